@@ -73,7 +73,8 @@ fn follow_copies_concurrent_changes() {
     let [mut source, mut target] = [Kind::Java393, Kind::Quorate].map(|kind| Ensemble::start(&[kind; 3]));
     let mut load = Workload::start(&source);
     load.wait_progress();
-    let mut command = copy(&source.hosts(), &target.hosts(), &[SUPER, "--follow"]);
+    // Without --delete, a node that is deleted while the watch is disconnected is only reported.
+    let mut command = copy(&source.hosts(), &target.hosts(), &[SUPER, "--follow", "--delete"]);
     let mut copy = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk copy");
     let mut errors = BufReader::new(copy.stderr.take().expect("piped"));
     let mut line = String::new();
