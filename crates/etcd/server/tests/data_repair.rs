@@ -6,6 +6,7 @@ use etcd_server::{FatalError, Server};
 use etcd_storage::layout::Layout;
 use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::Duration;
 use storage::{Disk, LogOptions};
@@ -20,7 +21,11 @@ fn data_file(cluster: &Cluster, index: usize) -> PathBuf {
 
 /// Returns a stopped cluster whose WALs no longer contain the put of `key`.
 async fn compacted_cluster(count: usize) -> Cluster {
-    let mut cluster = Cluster::start(count, |_| {}).await;
+    compact(Cluster::start(count, |_| {}).await).await
+}
+
+async fn compact(mut cluster: Cluster) -> Cluster {
+    let count = cluster.configs.len();
     cluster.client(0).put("key", MARK).await.unwrap();
     for index in 0..count {
         assert_eq!(cluster.client(index).value("key").await, MARK);
@@ -90,15 +95,21 @@ async fn member_with_the_shortest_log_repairs_the_other_two() {
 
 #[tokio::test]
 async fn sender_that_finds_corruption_is_repaired_too() {
-    let mut cluster = compacted_cluster(3).await;
-    fs::remove_file(data_file(&cluster, 0)).unwrap();
-    let mut bytes = fs::read(data_file(&cluster, 1)).unwrap();
-    while let Some(offset) = bytes.windows(MARK.len()).position(|window| window == MARK.as_bytes()) {
-        bytes[offset] ^= 1;
+    let cluster = Cluster::start(3, |_| {}).await;
+    // With debug assertions, redb reads every page at startup. So the damage comes later, and exceeds its cache.
+    let value = "v".repeat(500_000);
+    for _ in 0..DataFileCacheSizes::default().cache_bytes / value.len() + 3 {
+        cluster.client(0).put("large", value.as_str()).await.unwrap();
     }
-    fs::write(data_file(&cluster, 1), bytes).unwrap();
-    cluster.run(0).await;
+    let mut cluster = compact(cluster).await;
+    fs::remove_file(data_file(&cluster, 0)).unwrap();
     cluster.run(1).await;
+    let bytes = fs::read(data_file(&cluster, 1)).unwrap();
+    let file = fs::File::options().write(true).open(data_file(&cluster, 1)).unwrap();
+    for offset in (0..bytes.len()).step_by(1 << 16).filter(|&offset| bytes[offset..].starts_with(b"vvvvvvvv")) {
+        file.write_all_at(b"w", offset as u64).unwrap();
+    }
+    cluster.run(0).await;
     let reason = stopped(&mut cluster, 1).await;
     assert!(matches!(reason, FatalError::Damaged(_)), "{reason}");
     cluster.run(1).await;
