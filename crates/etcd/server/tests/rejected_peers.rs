@@ -114,7 +114,9 @@ async fn operator_can_force_rebootstrap() {
 async fn rebootstrap_fails_if_survivor_has_no_dir_id() {
     let mut cluster = cluster_with_two_wiped_members().await;
     // Simulate an upgrade from a release without data directory ids.
-    std::fs::remove_file(cluster.configs[2].data_dir.join("member/births")).unwrap();
+    for name in ["member/births", "member/births.copy"] {
+        std::fs::remove_file(cluster.configs[2].data_dir.join(name)).unwrap();
+    }
     cluster.run(2).await;
     let config = Config { rebootstrap: true, ..cluster.configs[0].clone() };
     let error = Server::start(config).await.expect_err("bootstrap would mix two histories").to_string();
