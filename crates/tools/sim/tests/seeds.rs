@@ -137,11 +137,18 @@ fn corrupt_data_files_are_repaired() {
 }
 
 /// Before the final repair, a member rejoins the healed core (seed 6) or recovers its lost entries there (seed 17).
+/// After it, a member waits for a slow snapshot (seed 36).
 #[test]
 fn final_repair_includes_late_members() {
-    for seed in [6, 17] {
+    for seed in [6, 17, 36] {
         assert_eq!(run(&SimOptions { protocol: SimTarget::Etcd, ..SimOptions::new(seed) }).violation, None);
     }
+}
+
+#[test]
+fn leader_replaces_a_snapshot_taken_in_read_only_mode() {
+    let options = SimOptions { protocol: SimTarget::ZooKeeper, members: 3, observers: 2, ..SimOptions::new(55) };
+    assert_eq!(run(&options).violation, None);
 }
 
 #[test]

@@ -35,7 +35,8 @@ impl<P: SystemUnderTest> Checker<P> {
         let record = &mut self.members[member];
         if ordinal == Some(record.applied) {
             record.synced = record.synced.max(record.applied);
-            record.snapshot = record.snapshot.max(record.applied);
+            // It also replaces a later snapshot of uncommitted transactions, which read-only mode can take.
+            record.snapshot = record.applied;
             record.installs += 1;
         } else {
             let detail = format!(

@@ -10,6 +10,9 @@ use raft::{Body, Message};
 use std::fmt;
 use std::time::Duration;
 
+/// Maximum time that a snapshot is in transit.
+pub(crate) const TRANSFER_MILLIS_MAX: u64 = 2_000;
+
 /// An in-flight snapshot.
 pub(crate) struct SnapshotTransfer {
     from: usize,
@@ -71,7 +74,7 @@ impl<S: Stack> World<Raft<S>> {
         // The newest snapshot is sent, even if it is newer than the requested one.
         let message = Message { term: message.term, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
         let link = self.current_link(from, to);
-        let millis_max = if self.rng.one_in(1, 5) { 2_000 } else { 50 };
+        let millis_max = if self.rng.one_in(1, 5) { TRANSFER_MILLIS_MAX } else { 50 };
         let latency = self.rng.between(Duration::from_millis(1), Duration::from_millis(millis_max));
         self.trace.record(self.now, (from << 8 | to << 16 | 14) as u64, || {
             format!("m{} sends m{} the snapshot at {}", from + 1, to + 1, snapshot.position)

@@ -5,6 +5,7 @@ use super::server::EtcdEvent;
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::on_raft::machine_storage::{MachineStorage, OutgoingSnapshot};
+use crate::on_raft::snapshot_transfer::TRANSFER_MILLIS_MAX;
 use crate::topology;
 use crate::world::{Phase, id, member_index};
 use consensus::{Configuration, Input, NodeId, Snapshot};
@@ -179,7 +180,10 @@ impl EtcdWorld {
             }
             core.iter().for_each(|&member| self.update_corrupt(member));
             if core.iter().all(|&member| self.members[member].is_healthy()) && self.agreed_leader(&core).is_some() {
-                self.await_convergence(&core);
+                // A member may need the new leader's snapshot, and shows no progress while that is in transit.
+                if self.run_until(self.now + Duration::from_millis(TRANSFER_MILLIS_MAX)) {
+                    self.await_convergence(&core);
+                }
                 return;
             }
         }
