@@ -45,6 +45,7 @@ fn read_entries(reader: &mut JksReader<'_>, password: &[u8]) -> Option<Result<Ke
                 let count = reader.read_u32()?;
                 let certificates = (0..count).map(|_| reader.read_certificate(version)).collect::<Option<Vec<_>>>()?;
                 if password.is_empty() {
+                    contents.has_locked_keys = true;
                     continue;
                 }
                 let Some(key) = decrypt_key(encrypted, password) else { return Some(Err(WRONG_PASSWORD.to_owned())) };

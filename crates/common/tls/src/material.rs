@@ -125,7 +125,13 @@ fn parse_identity(certificate: &LoadedFile, key: &LoadedFile) -> Result<LocalIde
             chain: pem::certificates(&certificate.bytes).map_err(|reason| certificate.error(reason))?,
         });
     }
-    let entry = key.open_store()?.keys.into_iter().find(|(_, chain)| !chain.is_empty());
+    let store = key.open_store()?;
+    if store.has_locked_keys {
+        return Err(
+            key.error("the private key is encrypted, but no password is set; set keyStore.password or keyStore.passwordPath")
+        );
+    }
+    let entry = store.keys.into_iter().find(|(_, chain)| !chain.is_empty());
     let (pkcs8, chain) =
         entry.ok_or_else(|| key.error("no private key with a certificate found; create one with keytool -genkeypair"))?;
     let private = PKey::private_key_from_pkcs8(&pkcs8).map_err(|_| key.error("private key is corrupt"))?;

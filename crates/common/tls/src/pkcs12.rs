@@ -14,7 +14,10 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, Str
     load_legacy_ciphers();
     let c_password = CString::new(password).map_err(|_| "password contains a NUL byte; save the password file as UTF-8")?;
     let store = Pkcs12::from_der(bytes).map_err(|_| "key store is truncated, corrupt, or not PKCS12")?;
-    let parsed = store.parse2(password).map_err(|_| "wrong password, or corrupt key store")?;
+    let parsed = store.parse2(password).map_err(|_| match password {
+        "" => "the store is encrypted, but no password is set; set keyStore.password or trustStore.password",
+        _ => "wrong password, or corrupt key store",
+    })?;
     contents(parsed, &ffi::trusted_by_java(&store, &c_password)).map_err(|error| format!("key store is corrupt: {error}"))
 }
 
@@ -37,5 +40,5 @@ fn contents(parsed: ParsedPkcs12_2, trusted: &[X509]) -> Result<KeyStoreContents
         Some(key) => vec![(key.private_key_to_pkcs8()?, encode(&chain)?)],
         None => Vec::new(),
     };
-    Ok(KeyStoreContents { keys, trusted: encode(trusted)? })
+    Ok(KeyStoreContents { keys, trusted: encode(trusted)?, has_locked_keys: false })
 }

@@ -55,6 +55,8 @@ pub struct KeyStoreContents {
     pub(crate) keys: Vec<(Vec<u8>, Vec<Vec<u8>>)>,
     /// The trusted certificates in DER.
     pub(crate) trusted: Vec<Vec<u8>>,
+    /// Whether private keys were skipped for lack of a password.
+    pub(crate) has_locked_keys: bool,
 }
 
 impl PasswordSource {

@@ -106,6 +106,16 @@ fn store_errors_name_the_file() {
     }
 }
 
+#[test]
+fn missing_password_is_named() {
+    for name in ["server.jks", "server.p12"] {
+        let mut settings = settings(&fixture(name), &fixture("trusted.p12"), "secret");
+        settings.key_store.password = PasswordSource::None;
+        let message = acceptor(settings).err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(message.contains(name) && message.contains("no password is set"), "{message:?}");
+    }
+}
+
 /// Sends more than the socket buffers hold in both directions. The tail must arrive without another write.
 #[tokio::test]
 async fn buffered_data_is_flushed_in_background() {
