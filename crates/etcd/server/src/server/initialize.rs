@@ -1,0 +1,107 @@
+//! Binds the ports, opens the data directory, and bootstraps or recovers the member.
+
+use super::connect::{StorageWithoutKeyspace, UnconnectedMemberParts, connect};
+use super::running::RunningMemberParts;
+use crate::cluster::corruption;
+use crate::config::{ClusterState, Config};
+use crate::disk::SnapshotTransfers;
+use crate::error::StartError;
+use crate::listen::Listeners;
+use crate::loops::codec::EtcdCodec;
+use crate::metrics::Metrics;
+use crate::peer::TransportState;
+use crate::peer::http::HttpClient;
+use crate::peer::identity::Identity;
+use crate::peer::known_members::DirIdRegistry;
+use crate::peer::rejected::RejectedPeers;
+use crate::shared::status::SharedStatus;
+use crate::startup::bootstrap::bootstrap_member;
+use crate::startup::join::join;
+use crate::startup::{assemble, data_dir, recovery_flags, versions};
+use consensus::{DirId, StateMachine};
+use etcd_storage::{DirIdsFile, MembershipFile, OpenOutcome, OpenedMemberDir};
+use etcd_wire::bootstrap::FIRST_TERM;
+use keyspace::ReadValues;
+use runtime::clock::{Clock, random_u64, wall};
+use runtime::panic_watch::PanicWatch;
+use std::sync::Arc;
+use storage::scrub::Mirror;
+use tokio::sync::{Notify, watch};
+
+/// Runs all startup steps that precede participation in the cluster.
+pub(super) async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
+    // Bind the ports first: if two members are configured with the same ports, the conflict shows before either touches its data.
+    let panic_watch = PanicWatch::default();
+    let listeners = Listeners::bind(config, &panic_watch).await?;
+    let client = HttpClient::new(listeners.connector(), config.dial_timeout());
+    versions::check_first_start(config, &client).await?;
+    let (opened, disk, mirrors) = data_dir::open(config)?;
+    let (store, joined) = match opened {
+        OpenOutcome::Member(mut store) => {
+            recovery_flags::apply(config, &mut store, &disk, &client).await?;
+            (*store, None)
+        }
+        OpenOutcome::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
+            let (store, cluster) = join(blank, config, &client).await?;
+            (store, Some(cluster))
+        }
+        OpenOutcome::Blank(blank) => (bootstrap_member(blank, config, &client, listeners.start_gate()).await?, None),
+    };
+    recovery_flags::record(config, &disk)?;
+    // An empty keyspace does not know the current peers yet.
+    let member_list = MembershipFile::read(&disk).filter(|_| store.machine.members().len() == 0);
+    let configuration = assemble::recover(&store, member_list.as_ref())?;
+    let cluster = joined.unwrap_or_else(|| configuration.clone());
+    let OpenedMemberDir { identity, recovered, log, machine, awaited_snapshot, data_file_dir: dir, journal, lock } = store;
+    let clock = Clock::new();
+    let me = identity.member();
+    let metrics = Arc::new(Metrics::new(me).with_slow_warnings(config.warning_request_duration, config.warning_apply_duration));
+    metrics.set_feature_gates(&config.reported_feature_gates);
+    let rejected_peers = RejectedPeers::default();
+    let (file, dir_ids) = DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;
+    let shared = Arc::new(TransportState {
+        identity: Identity::new(
+            me,
+            identity.cluster(),
+            random_u64(),
+            (&cluster.urls_of(me), machine.applied().index),
+            &config.listen_peer_urls,
+        ),
+        has_data: recovered.terms.last().is_some_and(|&(_, term)| term > FIRST_TERM) || recovered.base.epoch > FIRST_TERM,
+        has_legacy_peer: Arc::default(),
+        known_members: DirIdRegistry::new(cluster.names(), file, dir_ids, rejected_peers.clone()),
+        rejected_peers,
+        dial_timeout: config.dial_timeout(),
+        election_timeout: config.election_timeout,
+        client,
+        metrics: metrics.clone(),
+        priority: watch::Sender::new(replica::PriorityAnnouncement::not_ready(config.leader_priority)),
+        removed: Notify::new(),
+        panic_watch,
+    });
+    // As in etcd, skip the check on a newly bootstrapped member, which has no data yet.
+    if config.initial_corrupt_check && machine.revision() > 1 {
+        let members: Vec<_> = machine.members().cloned().collect();
+        let checked = corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
+        // A read error also causes a hash mismatch. The replica reports it before serving, which starts a repair.
+        if machine.values().is_intact() {
+            checked?;
+        }
+    }
+    mirrors.iter().for_each(Mirror::load);
+    let codec = EtcdCodec::new(me, wall().0, shared.has_legacy_peer.clone());
+    let disk = StorageWithoutKeyspace {
+        log,
+        snapshots: SnapshotTransfers::new(dir, machine.values().file().clone()),
+        journal,
+        lock,
+        root: disk,
+        awaited_snapshot,
+        member_list,
+        mirrors,
+    };
+    let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
+    let status = SharedStatus::new(replica.status(), replica.machine().revision());
+    let cluster_id = identity.cluster();
+    connect(config, UnconnectedMemberParts { disk, cluster_id, protocol, replica, cluster, clock, status, shared }, listeners)
+}
