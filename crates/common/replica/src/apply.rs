@@ -3,7 +3,7 @@
 //! A long-running command is applied incrementally, one step per loop iteration ([`StateMachine::begin_apply`]). Reads run
 //! between steps, as does the protocol if it shares the thread.
 
-use crate::{Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId};
+use crate::{Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId, RequestToken};
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -13,10 +13,12 @@ use consensus::{Entry, EntryKind, Position, Role, StateMachine};
 /// Bytes of entries and responses after which the replica yields to the driver.
 const APPLY_BYTES_PER_YIELD: usize = 4 << 20;
 
-/// Lets a driver measure each command, since the replica has no clock.
+/// Lets a driver measure and log each command, since the replica has no clock and no I/O.
 pub trait ApplyObserver<M: StateMachine>: Send {
+    /// Called when a request of this member gets its id. A request from a timer has no token.
+    fn on_request(&mut self, _token: Option<RequestToken>, _id: RequestId) {}
     /// Called before the first step of a command.
-    fn on_begin(&mut self, command: &M::Command);
+    fn on_begin(&mut self, machine: &M, entry: &Entry, id: Option<RequestId>, command: &M::Command);
     /// Called after its last step.
     fn on_end(&mut self, response: &M::Response);
 }
@@ -118,7 +120,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             None => self.machine.skip(position),
             Some(command) => {
                 if let Some(observer) = &mut self.apply_observer {
-                    observer.on_begin(&command);
+                    observer.on_begin(&self.machine, entry, id, &command);
                 }
                 let mut events = Vec::new();
                 let response = self.machine.begin_apply(position, command, &mut events);

@@ -256,6 +256,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     pub(crate) fn begin_request(&mut self, token: Option<RequestToken>, request: M::Request) -> WriteRequest<M::Request> {
         let id = self.codec.id(&request);
+        if let Some(observer) = &mut self.apply_observer {
+            observer.on_request(token, id);
+        }
         let encoded = self.codec.encode_request(id, &request);
         let deadline = self.queue_deadline();
         let kind = self.codec.kind(&request);

@@ -41,6 +41,11 @@ pub struct KeyList<'a> {
 }
 
 impl DeferredResponse {
+    /// The response without the unread keys.
+    pub fn partial(&self) -> &KeyspaceResponse {
+        &self.response
+    }
+
     /// See [`crate::Query::is_scan`].
     pub fn is_scan(&self) -> bool {
         self.reads.iter().flatten().any(|read| !read.request.is_in_key_order() && read.count > SHORT_SCAN_KEYS)

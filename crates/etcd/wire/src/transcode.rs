@@ -11,12 +11,14 @@ mod from_json;
 mod list_items;
 mod schema;
 mod to_json;
+mod to_text;
 mod wire;
 
 pub use from_json::from_json;
 pub use list_items::count_list_items;
 pub use schema::{MessageType, MethodDescriptor};
 pub use to_json::{JsonForm, to_json};
+pub use to_text::to_redacted_text;
 
 /// Maximum depth of nested messages, the same as in the protobuf decoder.
 const DEPTH_MAX: usize = 100;

@@ -88,7 +88,7 @@ impl ApplyTimer {
 }
 
 impl ApplyObserver<Machine> for ApplyTimer {
-    fn on_begin(&mut self, command: &Command) {
+    fn on_begin(&mut self, _: &Machine, _: &consensus::Entry, _: Option<replica::RequestId>, command: &Command) {
         self.current = RequestType::of(command).map(|op| (op, Instant::now()));
     }
 
