@@ -27,15 +27,21 @@ const PROMPTS: [&str; 3] = ["compares:", "success requests (get, put, del):", "f
 
 pub(super) async fn run(ctx: &Context, interactive: bool) -> Result {
     let (client, stdin) = (ctx.client()?, std::io::stdin());
-    // On a terminal, Ctrl-D cancels the transaction.
-    let must_be_complete = stdin.is_terminal() && (interactive || ctx.is_etcdctl());
+    // Like Go's etcdctl, never commit input that may be truncated. At a prompt, Ctrl-D cancels the transaction.
+    let must_be_complete = ctx.is_etcdctl() || (interactive && stdin.is_terminal());
     let request = read(stdin.lock(), ctx.policy.dialect, interactive, must_be_complete).map_err(Error::invalid_input)?;
     ctx.printer.txn(&client.write(async |rpc| rpc.kv().txn(request.clone()).await).await?)
 }
 
 /// Reads three sections, each ended by an empty line. Trailing sections may be omitted, unless `must_be_complete`.
-fn read(input: impl BufRead, dialect: Dialect, interactive: bool, must_be_complete: bool) -> Result<TxnRequest, String> {
-    let mut lines = input.split(b'\n').map(|line| line.map_err(|error| format!("cannot read the transaction: {error}")));
+fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool, must_be_complete: bool) -> Result<TxnRequest, String> {
+    let mut lines = std::iter::from_fn(|| {
+        let mut line = Vec::new();
+        match input.read_until(b'\n', &mut line) {
+            Ok(_) => (line.pop_if(|last| *last == b'\n').is_some() || !(line.is_empty() || must_be_complete)).then_some(Ok(line)),
+            Err(error) => Some(Err(format!("cannot read the transaction: {error}"))),
+        }
+    });
     let mut request = TxnRequest::default();
     for (section, prompt) in PROMPTS.into_iter().enumerate() {
         if interactive {
@@ -44,9 +50,7 @@ fn read(input: impl BufRead, dialect: Dialect, interactive: bool, must_be_comple
         loop {
             let line = lines.next().transpose()?;
             match (line.as_deref().map(<[u8]>::trim_ascii), section) {
-                (None, _) if must_be_complete || (dialect == Dialect::Etcdctl && request == TxnRequest::default()) => {
-                    return Err("EOF".to_owned());
-                }
+                (None, _) if must_be_complete => return Err("EOF".to_owned()),
                 (None, _) => return Ok(request),
                 (Some([]), _) => break,
                 (Some(line), 0) => request.compare.push(comparison(line)?),
@@ -149,8 +153,12 @@ mod tests {
     }
 
     #[test]
-    fn ending_the_input_on_a_terminal_cancels_the_transaction() {
-        assert_eq!(read(&b"\nput k v\n\n"[..], Dialect::Etcdctl, false, true), Err("EOF".to_owned()));
+    fn truncated_input_cancels_the_transaction() {
+        let input = b"\ndel --prefix old/\n\nget k\n \n";
+        for length in 0..input.len() {
+            assert_eq!(read(&input[..length], Dialect::Etcdctl, false, true), Err("EOF".to_owned()));
+        }
+        assert!(read(&input[..], Dialect::Etcdctl, false, true).is_ok());
     }
 
     #[test]
