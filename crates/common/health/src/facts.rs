@@ -1,0 +1,200 @@
+//! The input of the verdict. Different releases exchange these types as JSON, so every field has a default. `None` means unknown.
+
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// Everything that one member or client has found out about a cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClusterFacts {
+    pub product: Product,
+    /// Time of collection.
+    pub unix_seconds: i64,
+    /// All configured members, including those that are down.
+    pub members: Vec<Member>,
+    /// Set if the membership is unknown, so that `members` lists only those that were contacted.
+    pub is_partial: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Product {
+    #[default]
+    Etcd,
+    ZooKeeper,
+}
+
+/// A configured member.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Member {
+    pub id: String,
+    /// For display. May be empty or ambiguous.
+    pub name: String,
+    /// False for learners and observers.
+    pub is_voter: bool,
+    /// The group in a hierarchical quorum. If any voter has one, voters without a group are not counted.
+    pub group: Option<u64>,
+    /// The weight within `group`, 1 by default.
+    pub weight: Option<u64>,
+    pub contact: Contact,
+    /// Such as "Quorate 0.1.0", "etcd 3.5.16" or "ZooKeeper 3.9.3".
+    pub version: Option<String>,
+    /// The member's own report.
+    pub facts: Option<MemberFacts>,
+}
+
+/// The result of the request for a member's facts. Unless it responded, the other members' links take precedence.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Contact {
+    /// The process responded, with or without facts.
+    Responded,
+    /// The connection was refused or closed.
+    Failed,
+    TimedOut,
+    /// No request was sent, or its failure proves nothing.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// A member's report on itself.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberFacts {
+    /// The id of the leader, which may be this member. Empty if it follows a leader whose id is unknown, `None` without a leader.
+    pub leader: Option<String>,
+    /// The Raft term or Zab epoch.
+    pub term: u64,
+    /// The last applied log index or zxid.
+    pub applied: Option<u64>,
+    /// A log index or zxid that was committed at least two seconds ago.
+    pub committed_earlier: Option<u64>,
+    /// Determines the acceptable round-trip time.
+    pub election_timeout_ms: Option<u64>,
+    pub sync: Option<SyncFacts>,
+    /// Only the peers that this member expects to be connected to.
+    pub links: Vec<LinkFacts>,
+    pub alarms: Vec<Alarm>,
+    /// The size that counts toward the quota.
+    pub size_bytes: Option<u64>,
+    pub quota_bytes: Option<u64>,
+    pub disk: Option<DiskSpace>,
+    pub certificates: Vec<Certificate>,
+    pub is_repairing: bool,
+    /// Finished repairs of the last 24 hours.
+    pub recent_repairs: u64,
+    pub is_scrub_failing: bool,
+    /// Whether ZooKeeper serves in read-only mode.
+    pub is_read_only: bool,
+    /// Whether the digest of ZooKeeper's tree differs from the leader's.
+    pub has_digest_mismatch: bool,
+    /// Number of ZooKeeper subtrees whose quota rejects writes.
+    pub hard_quotas_reached: u64,
+    /// Number of ZooKeeper subtrees above a quota that is not enforced.
+    pub soft_quotas_exceeded: u64,
+    /// Set only if one client dominates the load. In requests per second.
+    pub busiest_client: Option<Share>,
+    /// Set only if one prefix dominates the space. In bytes.
+    pub largest_prefix: Option<Share>,
+}
+
+/// The latest syncs of the log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SyncFacts {
+    /// Number of syncs behind `median_us`. Zero if the member is idle.
+    pub count: u64,
+    pub median_us: u64,
+    /// The longest recent sync.
+    pub max_us: u64,
+    /// Total duration of the recent syncs that took half a second or more.
+    pub stalled_us: u64,
+    /// Age of the sync in progress, or zero.
+    pub pending_us: u64,
+}
+
+/// A member's view of a peer. The counters cover the recent past.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LinkFacts {
+    /// The peer's id.
+    pub peer: String,
+    /// Whether the peer is connected and has not fallen silent.
+    pub is_up: bool,
+    /// The last log index or zxid that the peer acknowledged. Only a leader knows it.
+    pub acknowledged: Option<u64>,
+    pub round_trip_us: Option<u64>,
+    pub sent_packets: u64,
+    pub lost_packets: u64,
+    pub reconnects: u64,
+}
+
+/// An active etcd alarm.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Alarm {
+    /// "NOSPACE" or "CORRUPT".
+    pub alarm: String,
+    /// The id of the member that the alarm concerns.
+    pub member: String,
+}
+
+/// The space of a file system.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DiskSpace {
+    pub free_bytes: u64,
+    pub total_bytes: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Certificate {
+    /// The port that uses the certificate, such as "client" or "peer".
+    pub port: String,
+    pub is_ca: bool,
+    pub expires_unix_seconds: i64,
+}
+
+/// The largest contributor to a total.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Share {
+    pub amount: u64,
+    pub total: u64,
+    /// Never serialized, because facts are public. An administrator's command fills it in before it calls `judge`.
+    #[serde(skip)]
+    pub name: Option<String>,
+}
+
+impl ClusterFacts {
+    /// Facts that were collected just now.
+    pub fn new(product: Product, members: Vec<Member>) -> ClusterFacts {
+        let unix_seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().cast_signed();
+        ClusterFacts { product, unix_seconds, members, is_partial: false }
+    }
+}
+
+impl DiskSpace {
+    /// Returns the file system with the least free space among those of `directories`. Blocks if a file system hangs.
+    pub fn of(directories: impl IntoIterator<Item = impl AsRef<Path>>) -> Option<DiskSpace> {
+        let statistics = directories.into_iter().filter_map(|directory| rustix::fs::statvfs(directory.as_ref()).ok());
+        let spaces = statistics.filter(|statistics| statistics.f_blocks > 0).map(|statistics| DiskSpace {
+            free_bytes: statistics.f_bavail.saturating_mul(statistics.f_frsize),
+            total_bytes: statistics.f_blocks.saturating_mul(statistics.f_frsize),
+        });
+        spaces.min_by_key(|space| space.free_bytes)
+    }
+}
+
+impl Certificate {
+    /// The certificates of a port, from the expiry times of its own certificate and of its CA.
+    pub fn of_port(port: &str, (own, ca): (Option<i64>, Option<i64>)) -> Vec<Certificate> {
+        let certificate =
+            |is_ca, expiry: Option<i64>| Some(Certificate { port: port.to_owned(), is_ca, expires_unix_seconds: expiry? });
+        certificate(false, own).into_iter().chain(certificate(true, ca)).collect()
+    }
+}

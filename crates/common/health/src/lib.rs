@@ -1,0 +1,24 @@
+//! Judges the health of an etcd cluster or a ZooKeeper ensemble.
+//!
+//! ```text
+//!   Recorders ──▶ MemberFacts ──▶ ClusterFacts ──▶ judge ──▶ Verdict ──▶ terminal, status page, exit code
+//!   (each member)                 (any member, or a client)
+//! ```
+//!
+//! [`judge`] is a pure function, so the status commands and the status page agree. `docs/problems.md` describes every [`Kind`].
+
+#![forbid(unsafe_code)]
+
+mod facts;
+mod problem;
+mod recorders;
+mod terminal;
+mod verdict;
+
+pub use facts::{
+    Alarm, Certificate, ClusterFacts, Contact, DiskSpace, LinkFacts, Member, MemberFacts, Product, Share, SyncFacts,
+};
+pub use problem::{Kind, Problem, Severity};
+pub use recorders::{LinkRecorder, PendingSync, Recorders, RequestPoint, RequestTotals, SyncRecorder, TICK_INTERVAL};
+pub use terminal::{CHECK_HELP, EXIT_UNKNOWN};
+pub use verdict::{MemberState, MemberVerdict, Verdict, judge, round_trip_limit};

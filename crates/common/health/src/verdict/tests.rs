@@ -1,0 +1,137 @@
+use super::*;
+use crate::{Alarm, Certificate, Contact, DiskSpace, Share, SyncFacts};
+
+/// A healthy cluster that member 0 leads.
+fn cluster(size: usize) -> ClusterFacts {
+    let link = |peer: usize| LinkFacts { peer: peer.to_string(), is_up: true, sent_packets: 100, ..LinkFacts::default() };
+    let member = |id: usize| {
+        let facts = MemberFacts {
+            leader: Some("0".to_owned()),
+            applied: Some(100),
+            committed_earlier: Some(90),
+            sync: Some(SyncFacts::default()),
+            links: (0..size).filter(|peer| *peer != id).map(link).collect(),
+            size_bytes: Some(10),
+            quota_bytes: Some(100),
+            disk: Some(DiskSpace { free_bytes: 1 << 34, total_bytes: 1 << 40 }),
+            ..MemberFacts::default()
+        };
+        Member { id: id.to_string(), name: format!("m{id}"), is_voter: true, facts: Some(facts), ..Member::default() }
+    };
+    ClusterFacts { members: (0..size).map(member).collect(), ..ClusterFacts::default() }
+}
+
+fn facts(cluster: &mut ClusterFacts, id: usize) -> &mut MemberFacts {
+    cluster.members[id].facts.as_mut().unwrap()
+}
+
+fn change_links_to(cluster: &mut ClusterFacts, id: usize, change: fn(&mut LinkFacts)) {
+    let links = cluster.members.iter_mut().flat_map(|member| &mut member.facts).flat_map(|facts| &mut facts.links);
+    links.filter(|link| link.peer == id.to_string()).for_each(change);
+}
+
+fn kill(cluster: &mut ClusterFacts, id: usize) {
+    (cluster.members[id].facts, cluster.members[id].contact) = (None, Contact::Failed);
+    change_links_to(cluster, id, |link| (link.is_up, link.lost_packets) = (false, 50));
+}
+
+fn outcome(cluster: &ClusterFacts) -> (Vec<Kind>, Option<usize>, u8) {
+    let verdict = judge(cluster);
+    (verdict.problems.iter().map(|problem| problem.kind).collect(), verdict.tolerates, verdict.exit_code())
+}
+
+#[test]
+fn tolerance_counts_only_voters_that_could_lead() {
+    let mut cluster = cluster(6);
+    cluster.members[5].is_voter = false;
+    assert_eq!(judge(&cluster).headline, "Healthy. Tolerates 2 more failures.");
+    kill(&mut cluster, 5);
+    assert_eq!(outcome(&cluster), (vec![Kind::MemberDown], Some(2), 1));
+    facts(&mut cluster, 1).is_repairing = true;
+    assert_eq!(judge(&cluster).tolerates, Some(1));
+    kill(&mut cluster, 4);
+    kill(&mut cluster, 3);
+    assert_eq!(judge(&cluster).headline, "Degraded: m3, m4 and m5 are down. Tolerates no more failures.");
+    kill(&mut cluster, 1);
+    assert_eq!(outcome(&cluster), (vec![Kind::MemberDown, Kind::NoQuorum], None, 2));
+}
+
+#[test]
+fn followers_of_a_dead_leader_have_no_leader() {
+    let mut cluster = cluster(3);
+    kill(&mut cluster, 0);
+    assert_eq!(outcome(&cluster), (vec![Kind::MemberDown, Kind::NoLeader], None, 2));
+}
+
+#[test]
+fn each_fact_raises_only_its_own_problem() {
+    type Change = fn(&mut MemberFacts);
+    let cases: [(Kind, usize, u8, Change); 19] = [
+        (Kind::SlowDisk, 1, 1, |facts| facts.sync = Some(SyncFacts { count: 3, median_us: 150_000, ..SyncFacts::default() })),
+        (Kind::DiskStalled, 0, 1, |facts| facts.sync = Some(SyncFacts { pending_us: 5_000_000, ..SyncFacts::default() })),
+        (Kind::DiskLow, 1, 1, |facts| facts.disk = Some(DiskSpace { free_bytes: 1 << 30, total_bytes: 1 << 40 })),
+        (Kind::DiskFull, 1, 2, |facts| facts.disk = Some(DiskSpace { free_bytes: 1 << 20, total_bytes: 1 << 40 })),
+        (Kind::QuotaLow, 1, 1, |facts| facts.size_bytes = Some(80)),
+        (Kind::QuotaFull, 1, 2, |facts| facts.alarms = vec![Alarm { alarm: "NOSPACE".into(), member: "removed".into() }]),
+        (Kind::QuotaFull, 1, 1, |facts| facts.hard_quotas_reached = 1),
+        (Kind::Corruption, 1, 2, |facts| facts.alarms = vec![Alarm { alarm: "CORRUPT".into(), member: "1".into() }]),
+        (Kind::MemberLagging, 1, 1, |facts| facts.applied = Some(89)),
+        (Kind::MemberIsolated, 0, 1, |facts| facts.leader = None),
+        (Kind::LossyLink, 1, 1, |facts| facts.links[0].lost_packets = 5),
+        (Kind::LossyLink, 1, 1, |facts| facts.links[0].reconnects = 3),
+        (Kind::SlowLink, 1, 1, |facts| facts.links[0].round_trip_us = Some(300_000)),
+        (Kind::LinkDown, 1, 1, |facts| facts.links[1].is_up = false),
+        (Kind::CertificateExpiring, 1, 1, |facts| facts.certificates = Certificate::of_port("peer", (Some(i64::MAX), Some(9)))),
+        (Kind::CertificateExpired, 1, 2, |facts| facts.certificates = Certificate::of_port("peer", (Some(i64::MIN), None))),
+        (Kind::ScrubFailing, 1, 1, |facts| facts.is_scrub_failing = true),
+        (Kind::StorageRepaired, 1, 0, |facts| facts.recent_repairs = 1),
+        (Kind::NoisyClient, 1, 0, |facts| facts.busiest_client = Some(Share::default())),
+    ];
+    for (kind, tolerates, code, change) in cases {
+        let mut cluster = cluster(3);
+        change(facts(&mut cluster, 2));
+        assert_eq!(outcome(&cluster), (vec![kind], Some(tolerates), code));
+    }
+}
+
+#[test]
+fn load_alone_is_no_problem() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 0).applied = Some(100_000);
+    facts(&mut cluster, 1).sync =
+        Some(SyncFacts { count: 9, median_us: 30_000, max_us: 600_000, stalled_us: 600_000, pending_us: 9 });
+    change_links_to(&mut cluster, 2, |link| (link.sent_packets, link.lost_packets, link.reconnects) = (100_000, 90, 1));
+    assert_eq!(outcome(&cluster), (vec![], Some(1), 0));
+}
+
+#[test]
+fn member_behind_all_lossy_links_is_named_before_its_lag() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 1).applied = Some(1);
+    change_links_to(&mut cluster, 1, |link| (link.lost_packets, link.round_trip_us) = (15, Some(400_000)));
+    let texts: Vec<_> = judge(&cluster).problems.into_iter().map(|problem| problem.text).collect();
+    assert_eq!(texts, ["lossy link from m1 to m0 and m2: 15% packet loss", "m1 is lagging 99 entries behind"]);
+}
+
+#[test]
+fn member_without_facts_is_judged_by_the_leader() {
+    let mut cluster = cluster(3);
+    cluster.members[0].version = Some("Quorate 1".to_owned());
+    cluster.members[2] = Member { facts: None, version: Some("etcd 3.5.16".to_owned()), ..cluster.members[2].clone() };
+    facts(&mut cluster, 0).links[1].acknowledged = Some(5);
+    assert_eq!(outcome(&cluster), (vec![Kind::MemberLagging, Kind::MixedVersions], Some(1), 1));
+    assert_eq!(judge(&cluster).unknown, ["size, fsync latency, free disk space, certificates of m2"]);
+    facts(&mut cluster, 0).links[1].is_up = false;
+    assert_eq!(judge(&cluster).members[2].state, MemberState::Down);
+    (0..2).for_each(|id| facts(&mut cluster, id).links.truncate(1));
+    assert_eq!(judge(&cluster).headline, "No problem found. Fault tolerance unknown.");
+}
+
+#[test]
+fn prefix_is_escaped_in_text_and_absent_from_serialized_facts() {
+    let mut cluster = cluster(1);
+    facts(&mut cluster, 0).largest_prefix = Some(Share { amount: 9, total: 10, name: Some("/secret\x1b".to_owned()) });
+    assert!(judge(&cluster).text().contains("prefix /secret\\u001b takes 90%"));
+    let public = serde_json::from_str(&serde_json::to_string(&cluster).unwrap()).unwrap();
+    assert!(judge(&public).text().contains("one prefix takes 90%"));
+}
