@@ -117,6 +117,11 @@ impl KeyHistory {
         self.latest
     }
 
+    /// The changes at or after `from`, oldest first.
+    pub(crate) fn changes_from(&self, from: Revision) -> impl Iterator<Item = KeyRevision> {
+        self.older.iter_from(&from).map(key_rev).chain(Some(self.latest).filter(|latest| latest.at >= from))
+    }
+
     /// Whether the key exists now.
     pub(crate) fn is_alive(&self) -> bool {
         !self.latest.is_deletion()

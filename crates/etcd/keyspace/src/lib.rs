@@ -85,7 +85,7 @@ pub use hash::{HashInProgress, etcd_row};
 pub use leases::StoredLeaseTtl as LeaseTerms;
 pub use members::{Member, has_configurable_learner_limit};
 pub use range::KeyRange;
-pub use read_view::{RangeCursor, ReadView};
+pub use read_view::{RangeCursor, ReadView, SpaceCursor};
 pub use request::{
     CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Op, PutRequest, RangeRequest, SortOrder,
     SortTarget, TxnRequest,

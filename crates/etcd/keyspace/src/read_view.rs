@@ -8,9 +8,11 @@
 mod chunks;
 mod listed;
 mod quick;
+mod space;
 mod value_order;
 
 pub use chunks::RangeCursor;
+pub use space::SpaceCursor;
 
 use crate::auth::AuthStore;
 use crate::index::Index;
