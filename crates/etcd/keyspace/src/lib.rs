@@ -479,6 +479,7 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
             Query::OperationCounts => Ok(KeyspaceResponse::OperationCounts(self.counts)),
             // An immutable read cannot renew a lease.
             Query::LeaseRenew { .. } => Ok(KeyspaceResponse::LeaseRenewal(Renewal::NotLeader)),
+            Query::LeaseRenewBatch(ids) => Ok(KeyspaceResponse::LeaseRenewals(alloc::vec![Some(Renewal::NotLeader); ids.len()])),
             Query::Leases => Ok(KeyspaceResponse::Leases { revision, ids: self.expiry.sorted_by_expiry(self.leases.ids()) }),
             Query::HashKv { revision } => self.hash_kv(revision).map(KeyspaceResponse::HashKv),
             Query::CompactionHashes => Ok(KeyspaceResponse::CompactionHashes(self.comparable_hashes())),
@@ -492,7 +493,13 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
     }
 
     fn attend(&mut self, query: Query) -> KeyspaceResult {
-        if let Query::LeaseRenew { id } = query { self.renew(id) } else { self.read(query) }
+        match query {
+            Query::LeaseRenew { id } => self.renew(id).map(KeyspaceResponse::LeaseRenewal).ok_or(KeyspaceError::LeaseNotFound),
+            Query::LeaseRenewBatch(ids) => {
+                Ok(KeyspaceResponse::LeaseRenewals(ids.into_iter().map(|id| self.renew(id)).collect()))
+            }
+            query => self.read(query),
+        }
     }
 
     fn begin_attend(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {

@@ -4,7 +4,7 @@
 //! applied before it completes. Only sweeps have to wait.
 
 use crate::view::RangeFetch;
-use crate::{KeyValue, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, ValueStore};
+use crate::{KeyValue, Keyspace, KeyspaceResponse, KeyspaceResult, Query, Renewal, ValueStore};
 use consensus::{LongQueryId, StateMachine};
 
 /// Maximum number of values fetched per batch, since values may be large.
@@ -31,8 +31,7 @@ impl<V: ValueStore> Keyspace<V> {
                 Ok(range_fetch) => self.fetch(range_fetch, None),
                 Err(error) => Ok(Err(error)),
             },
-            Query::LeaseRenew { id } => Ok(self.renew(id)),
-            query => Ok(self.read(query)),
+            query => Ok(self.attend(query)),
         }
     }
 
@@ -59,8 +58,8 @@ impl<V: ValueStore> Keyspace<V> {
         Err(LongQueryId(pin))
     }
 
-    pub(crate) fn renew(&mut self, id: i64) -> KeyspaceResult {
-        let ttl = self.leases.get(id).ok_or(KeyspaceError::LeaseNotFound)?;
-        Ok(KeyspaceResponse::LeaseRenewal(self.expiry.renew(id, ttl, self.applied.index)))
+    /// Returns `None` if the lease does not exist.
+    pub(crate) fn renew(&mut self, id: i64) -> Option<Renewal> {
+        Some(self.expiry.renew(id, self.leases.get(id)?, self.applied.index))
     }
 }

@@ -36,6 +36,8 @@ pub enum Query {
         /// The lease id.
         id: i64,
     },
+    /// Like one `LeaseRenew` for each of these lease ids.
+    LeaseRenewBatch(Vec<i64>),
     /// Lists all leases.
     Leases,
     /// Returns this member's lease counters.
@@ -137,6 +139,8 @@ pub enum KeyspaceResponse {
     },
     /// Response to `Query::LeaseRenew`. An unknown lease fails with [`KeyspaceError::LeaseNotFound`] instead.
     LeaseRenewal(Renewal),
+    /// Response to `Query::LeaseRenewBatch`, in the order of its ids. `None` stands for an unknown lease.
+    LeaseRenewals(Vec<Option<Renewal>>),
     /// Response to `Query::LeaseCounts`.
     LeaseCounts(Box<LeaseCounts>),
     /// Response to `Query::OperationCounts`.

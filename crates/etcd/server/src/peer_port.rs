@@ -27,8 +27,8 @@ use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::error::KnownError;
 use etcd_wire::json::{self, Member, PeerProbeResponse};
 use etcd_wire::peer::http::{
-    CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_INTERNAL, MEMBERS, NO_CONTENT, PROBING, PROMOTE,
-    PROTOBUF, RAFT, RAFT_TO, Rejection, SNAPSHOT, SNAPSHOT_REQUEST, STARTING, StreamType, VERSION, parse_id,
+    CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_BATCH, LEASES_INTERNAL, MEMBERS, NO_CONTENT,
+    PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Rejection, SNAPSHOT, SNAPSHOT_REQUEST, STARTING, StreamType, VERSION, parse_id,
 };
 use etcd_wire::peer::{ReceivedMessage, message};
 use etcd_wire::url::Url;
@@ -228,7 +228,7 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
             ctx.transport.receive_priority(request.headers());
             json_response(json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n")
         }
-        (LEASES | LEASES_INTERNAL, &Method::POST) => lease_query(request, ctx).await,
+        (LEASES | LEASES_BATCH | LEASES_INTERNAL, &Method::POST) => lease_query(request, ctx).await,
         (MEMBERS, &Method::GET) => with_identity(ctx, false, members(ctx).await),
         (VERSION, &Method::GET) => match ctx.version.peer_response().await {
             Ok(versions) => json_response(json::to_string(&versions)),
@@ -240,7 +240,7 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
             Method::POST => with_identity(ctx, false, promote(path.trim_start_matches(PROMOTE), ctx).await),
             _ => wrong_method("POST"),
         },
-        (RAFT | SNAPSHOT | SNAPSHOT_REQUEST | LEASES | LEASES_INTERNAL, _) => wrong_method("POST"),
+        (RAFT | SNAPSHOT | SNAPSHOT_REQUEST | LEASES | LEASES_BATCH | LEASES_INTERNAL, _) => wrong_method("POST"),
         (MEMBERS | VERSION | HASH_KV | DOWNGRADE_ENABLED, _) => wrong_method("GET"),
         _ if path.starts_with("/raft/stream/") => match *method {
             Method::GET => {
@@ -342,15 +342,19 @@ async fn send_snapshot(headers: &HeaderMap, ctx: &PeerPortState) -> PeerResponse
 
 /// Handles a lease query forwarded by a follower.
 async fn lease_query(request: Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
-    let internal = request.uri().path() == LEASES_INTERNAL;
-    let Some(body) = body::read_all(request.into_body(), &ctx.body_budget).await else {
+    let (head, body) = request.into_parts();
+    let Some(body) = body::read_all(body, &ctx.body_budget).await else {
         return text(StatusCode::BAD_REQUEST, "error reading body\n".to_owned());
     };
-    let reply = if internal { lease::time_to_live(body, &ctx.lessor).await } else { lease::renew(body, &ctx.lessor).await };
+    let (reply, content_type) = match head.uri.path() {
+        LEASES_BATCH => (lease::renew_batch(body, &ctx.lessor).await, "application/octet-stream"),
+        LEASES_INTERNAL => (lease::time_to_live(body, &ctx.lessor).await, PROTOBUF),
+        _ => (lease::renew(body, &ctx.lessor).await, PROTOBUF),
+    };
     match reply {
         Ok(body) => {
             let mut response = full_response(body);
-            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF));
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
             response
         }
         Err((status, message)) => text(status, message.to_owned()),

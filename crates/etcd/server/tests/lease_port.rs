@@ -65,6 +65,11 @@ async fn post(cluster: &Cluster, member: usize, path: &str, body: &[u8]) -> (u16
     (status, response[end..].to_vec())
 }
 
+/// A request or response body of `/leases/batch`.
+fn batch(numbers: &[i64]) -> Vec<u8> {
+    numbers.iter().flat_map(|number| number.to_be_bytes()).collect()
+}
+
 #[tokio::test]
 async fn keep_alive_responses_are_ordered_including_unknown_leases() {
     let cluster = Cluster::start(3, |_| {}).await;
@@ -109,6 +114,8 @@ async fn keep_alive_stream_fails_without_leader() {
         cluster.kill(other).await;
     }
     leader_optional.renew(id);
+    let (status, _) = post(&cluster, leader, "/leases/batch", &batch(&[id])).await;
+    assert_ne!(status, 200, "a leader without a quorum must not renew a batch");
     let no_leader = (Code::Unavailable, "etcdserver: no leader".to_owned());
     for result in [stream.next().await, leader_optional.next().await] {
         let result = result.unwrap_err();
@@ -144,6 +151,8 @@ async fn peer_lease_endpoints_match_etcd() {
     assert_eq!((status, header.is_some(), id, granted_ttl, keys), (200, true, 7, 60, vec![Bytes::from("a"), Bytes::from("b")]));
     assert!((58..=60).contains(&ttl), "{ttl}");
 
+    assert_eq!(post(&cluster, leader, "/leases/batch", &batch(&[7, 8, 7])).await, (200, batch(&[60, 0, 60])));
+
     let follower = (leader + 1) % 3;
     for (member, path, body, status, message) in [
         (leader, "/leases", keep_alive(8), 404, "lease not found\n"),
@@ -151,6 +160,9 @@ async fn peer_lease_endpoints_match_etcd() {
         (leader, "/leases", vec![0xff; 9], 400, "error unmarshalling request\n"),
         (leader, "/leases/internal", vec![0xff; 9], 400, "error unmarshalling request\n"),
         (leader, "/leases/internal", vec![], 400, "error unmarshalling request\n"),
+        (leader, "/leases/batch", vec![0xff; 9], 400, "error unmarshalling request\n"),
+        (leader, "/leases/batch", batch(&[7; 4097]), 400, "error unmarshalling request\n"),
+        (follower, "/leases/batch", batch(&[7]), 400, "not a primary lessor\n"),
         (leader, "/leases/elsewhere", vec![], 404, "404 page not found\n"),
         (follower, "/leases", keep_alive(7), 400, "not a primary lessor\n"),
         (follower, "/leases/internal", ttl_request(7, false), 500, "not a primary lessor\n"),
@@ -180,6 +192,7 @@ async fn expired_leases_do_not_block_renewals_through_follower() {
     alarm(AlarmAction::Activate).await;
     // The minimum TTL in this configuration is 2 s.
     sleep(Duration::from_secs(4)).await;
+    assert_eq!(post(&cluster, leader, "/leases/batch", &batch(&[EXPIRED, HEALTHY])).await, (200, batch(&[-1, 60])));
     let mut expired = KeepAlive::open(&client, false).await.unwrap();
     for id in 1..=EXPIRED {
         expired.renew(id);

@@ -7,16 +7,23 @@
 //! ```
 //!
 //! These requests bypass the log, except for one entry when a checkpointed lease is renewed; see [`Renewal::Renewed`].
+//!
+//! Concurrent renewals share one POST and one linearizable read ([`batcher`]). A renewal that its batch does not settle, for any
+//! reason, is repeated separately. All retries and waits are on that path.
+
+mod batcher;
 
 use crate::peer::Transport;
-use crate::peer::lease::{self, LeaderReply, LeaseQuery};
+use crate::peer::lease::{self, BatchError, LeaderReply, LeaseQuery, RENEW_SEPARATELY};
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle, RequestOutcome};
 use crate::shared::status::SharedStatus;
+use batcher::RenewalBatcher;
 use consensus::{NodeId, Position};
 use keyspace::{Command, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Query, Renewal};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Delay between retries, as in etcd.
@@ -35,6 +42,12 @@ pub(crate) struct LeaseQueryForwarder {
     transport: Arc<Transport>,
     timeout: Duration,
     forward_permits: Arc<Semaphore>,
+    /// `None` in the batcher's own copy, so that its task ends with the last other copy.
+    batcher: Option<RenewalBatcher>,
+    /// Held by a renewal that had no other to share a batch with.
+    lone_renewal: Arc<Mutex<()>>,
+    /// The latest term whose leader does not support batches. An upgraded leader has a new term.
+    term_without_batches: Arc<AtomicU64>,
 }
 
 /// An error from serving a lease query locally.
@@ -62,18 +75,50 @@ impl LeaseQueryForwarder {
         transport: Arc<Transport>,
         timeout: Duration,
     ) -> LeaseQueryForwarder {
-        LeaseQueryForwarder {
+        let batch_timeout = transport.shared.election_timeout;
+        let forwarder = LeaseQueryForwarder {
             handle,
             shared_status,
             transport,
             timeout,
             forward_permits: Arc::new(Semaphore::new(FORWARDED_MAX)),
+            batcher: None,
+            lone_renewal: Arc::default(),
+            term_without_batches: Arc::default(),
+        };
+        let for_batches = Arc::new(forwarder.clone());
+        let batcher = RenewalBatcher::start(batch_timeout, move |ids| for_batches.clone().renew_batch(ids));
+        LeaseQueryForwarder { batcher: Some(batcher), ..forwarder }
+    }
+
+    /// Renews a lease at the leader. Returns its TTL, or 0 if it does not exist.
+    pub(crate) async fn keep_alive(&self, id: i64) -> Result<i64, LeaseQueryError> {
+        let deadline = Instant::now() + self.timeout;
+        let mut _lone_renewal = None;
+        if let Some(batcher) = &self.batcher
+            && self.shared_status.term_and_role().term != self.term_without_batches.load(Ordering::Relaxed)
+        {
+            if batcher.is_idle()
+                && let Ok(guard) = self.lone_renewal.try_lock()
+            {
+                _lone_renewal = Some(guard);
+            } else if let Some(ttl @ 0..) = batcher.renew(id).await {
+                return Ok(ttl);
+            }
         }
+        // Boxed, so that a batched renewal needs only a small future.
+        Ok(match Box::pin(self.query_until(deadline, LeaseQuery::Renew { id })).await? {
+            LeaderReply::Renewed(ttl) => ttl,
+            _ => 0,
+        })
     }
 
     /// Queries the leader, retrying until the timeout. Switches to a new leader immediately.
     pub(crate) async fn query(&self, query: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
-        let deadline = Instant::now() + self.timeout;
+        self.query_until(Instant::now() + self.timeout, query).await
+    }
+
+    async fn query_until(&self, deadline: Instant, query: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
         let mut leadership = self.shared_status.leadership();
         loop {
             let Ok(current) = timeout_at(deadline, leadership.wait_for(|current| current.leader.is_some())).await else {
@@ -102,6 +147,40 @@ impl LeaseQueryForwarder {
         match query {
             LeaseQuery::Renew { id } => self.renew(id).await,
             LeaseQuery::TimeToLive { id, keys } => self.time_to_live(id, keys).await,
+        }
+    }
+
+    /// Renews leases after confirming leadership once. Returns for each its TTL, 0 if it does not exist, or [`RENEW_SEPARATELY`].
+    pub(crate) async fn renew_batch_local(&self, ids: Vec<i64>) -> Result<Vec<i64>, LocalLeaseQueryError> {
+        let (_, Ok(KeyspaceResponse::LeaseRenewals(renewals))) = self.read(Query::LeaseRenewBatch(ids)).await? else {
+            return Err(LocalLeaseQueryError::NotLeader);
+        };
+        let ttl = |renewal| match renewal {
+            None => 0,
+            Some(Renewal::Renewed { ttl, checkpointed: false }) => ttl,
+            Some(_) => RENEW_SEPARATELY,
+        };
+        Ok(renewals.into_iter().map(ttl).collect())
+    }
+
+    /// Makes one attempt to renew a batch at the current leader.
+    async fn renew_batch(self: Arc<Self>, ids: Vec<i64>) -> Option<Vec<i64>> {
+        let current = self.shared_status.term_and_role();
+        let leader = current.leader?;
+        let attempt = async {
+            if leader == self.local_id() {
+                return self.renew_batch_local(ids).await.ok();
+            }
+            let (_, url) = self.transport.peer(leader)?.urls.pick()?;
+            let result = lease::renew_batch(&self.transport.shared, leader, &url, &ids).await;
+            if result == Err(BatchError::Unsupported) {
+                self.term_without_batches.fetch_max(current.term, Ordering::Relaxed);
+            }
+            result.ok()
+        };
+        tokio::select! {
+            ttls = attempt => ttls,
+            () = self.shared_status.leader_changed(leader) => None,
         }
     }
 
@@ -152,7 +231,7 @@ impl LeaseQueryForwarder {
 
     /// Reads the local state machine after confirming leadership.
     async fn read(&self, query: Query) -> Result<(Position, KeyspaceResult), LocalLeaseQueryError> {
-        if self.shared_status.status().leader != Some(self.local_id()) {
+        if self.shared_status.term_and_role().leader != Some(self.local_id()) {
             return Err(LocalLeaseQueryError::NotLeader);
         }
         match self.handle.outcome(Operation::Read(query)).await.map_err(LocalLeaseQueryError::NoResponse)? {

@@ -2,13 +2,17 @@
 //!
 //! Each is a POST with protobuf bodies. Errors are one line of text, as written by Go's http.Error. A 404 is a definitive result:
 //! the lease does not exist.
+//!
+//! `/leases/batch` is Quorate's addition. Both bodies are arrays of big-endian `i64`: the request has lease ids, and the response has
+//! a TTL for each, 0 for an unknown lease, or [`RENEW_SEPARATELY`].
 
 use super::TransportState;
 use super::http::{HttpError, full, read_response_limited, request};
+use bytes::Bytes;
 use consensus::NodeId;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
-use etcd_wire::peer::http::{LEASES, LEASES_INTERNAL, PROTOBUF};
+use etcd_wire::peer::http::{LEASES, LEASES_BATCH, LEASES_INTERNAL, PROTOBUF};
 use etcd_wire::url::Url;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
@@ -18,6 +22,10 @@ use tracing::debug;
 
 /// Maximum response size. A response may list a million short keys attached to one lease.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of leases in a batch.
+pub(crate) const BATCH_LEASES_MAX: usize = 4096;
+/// Replaces the TTL of a lease that needs a request of its own, for example because it has expired but is not revoked yet.
+pub(crate) const RENEW_SEPARATELY: i64 = -1;
 
 /// Sends a query to `leader` at `url`. Returns `None` if there is no usable response.
 pub(crate) async fn query_leader(shared: &TransportState, leader: NodeId, url: &Url, query: LeaseQuery) -> Option<LeaderReply> {
@@ -38,6 +46,24 @@ pub(crate) async fn query_leader(shared: &TransportState, leader: NodeId, url: &
     }
 }
 
+/// Renews `ids` at `leader`, and returns their TTLs.
+pub(crate) async fn renew_batch(shared: &TransportState, leader: NodeId, url: &Url, ids: &[i64]) -> Result<Vec<i64>, BatchError> {
+    match exchange(shared, (leader, url), LEASES_BATCH, encode_batch(ids)).await {
+        Some((StatusCode::OK, body)) => decode_batch(&body).filter(|ttls| ttls.len() == ids.len()).ok_or(BatchError::Unsupported),
+        Some((StatusCode::NOT_FOUND, _)) => Err(BatchError::Unsupported),
+        _ => Err(BatchError::Failed),
+    }
+}
+
+pub(crate) fn encode_batch(numbers: &[i64]) -> Vec<u8> {
+    numbers.iter().flat_map(|number| number.to_be_bytes()).collect()
+}
+
+pub(crate) fn decode_batch(body: &[u8]) -> Option<Vec<i64>> {
+    let (numbers, rest) = body.as_chunks();
+    (rest.is_empty() && numbers.len() <= BATCH_LEASES_MAX).then(|| numbers.iter().copied().map(i64::from_be_bytes).collect())
+}
+
 fn lease(response: pb::LeaseTimeToLiveResponse) -> LeaderReply {
     let pb::LeaseTimeToLiveResponse { id, ttl, granted_ttl, keys, .. } = response;
     LeaderReply::Lease(TimeToLiveResult { id, granted_ttl, remaining_ttl: 0, expires_in: Some(ttl), keys })
@@ -51,22 +77,8 @@ async fn post<A: Message + Default>(
     body: Vec<u8>,
     to_reply: impl FnOnce(A) -> Option<LeaderReply>,
 ) -> Option<LeaderReply> {
-    let exchange = async {
-        let mut request = request(Method::POST, url, path, full(body.into()))?;
-        shared.add_request_headers(request.headers_mut());
-        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF));
-        let response = read_response_limited(RESPONSE_BYTES_MAX, shared.client.send(request).await?).await?;
-        shared.verify_history(leader, response.0.headers()).await.map_err(|error| HttpError::Failed(error.to_string()))?;
-        Ok::<_, HttpError>(response)
-    };
-    let (head, body) = match exchange.await {
-        Ok(response) => response,
-        Err(error) => {
-            debug!(%url, path, %error, "failed to forward a lease query to the leader");
-            return None;
-        }
-    };
-    match head.status() {
+    let (status, body) = exchange(shared, (leader, url), path, body).await?;
+    match status {
         StatusCode::OK => A::decode(body).ok().and_then(to_reply),
         StatusCode::NOT_FOUND => Some(LeaderReply::NoLease),
         // Go leaders also return this status, after one second.
@@ -76,6 +88,32 @@ async fn post<A: Message + Default>(
             None
         }
     }
+}
+
+async fn exchange(
+    shared: &TransportState,
+    (leader, url): (NodeId, &Url),
+    path: &str,
+    body: Vec<u8>,
+) -> Option<(StatusCode, Bytes)> {
+    let response = async {
+        let mut request = request(Method::POST, url, path, full(body.into()))?;
+        shared.add_request_headers(request.headers_mut());
+        if path != LEASES_BATCH {
+            request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF));
+        }
+        let (head, body) = read_response_limited(RESPONSE_BYTES_MAX, shared.client.send(request).await?).await?;
+        shared.verify_history(leader, head.headers()).await.map_err(|error| HttpError::Failed(error.to_string()))?;
+        Ok::<_, HttpError>((head.status(), body))
+    };
+    response.await.inspect_err(|error| debug!(%url, path, %error, "failed to forward a lease query to the leader")).ok()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum BatchError {
+    /// The leader is Go etcd or an older Quorate.
+    Unsupported,
+    Failed,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

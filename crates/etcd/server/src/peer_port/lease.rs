@@ -1,7 +1,7 @@
 //! Serves the lease queries that followers forward to the leader.
 
 use crate::cluster::lessor::{LeaseQueryForwarder, LocalLeaseQueryError};
-use crate::peer::lease::{LeaderReply, LeaseQuery};
+use crate::peer::lease::{LeaderReply, LeaseQuery, decode_batch, encode_batch};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -26,7 +26,7 @@ const TIMED_OUT: (StatusCode, &str) =
 /// Handles `/leases`.
 pub(super) async fn renew(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let pb::LeaseKeepAliveRequest { id } = Message::decode(body).map_err(|_| UNREADABLE)?;
-    match query_with_timeout(lessor, LeaseQuery::Renew { id }, StatusCode::BAD_REQUEST).await? {
+    match with_timeout(lessor.query_local(LeaseQuery::Renew { id }), StatusCode::BAD_REQUEST).await? {
         LeaderReply::Renewed(ttl) => Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into()),
         // Go members retry on this status. Waiting for the revocation would block other queries.
         LeaderReply::Expired => Err(TIMED_OUT),
@@ -34,12 +34,18 @@ pub(super) async fn renew(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseRep
     }
 }
 
+/// Handles `/leases/batch`.
+pub(super) async fn renew_batch(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
+    let ids = decode_batch(&body).ok_or(UNREADABLE)?;
+    Ok(encode_batch(&with_timeout(lessor.renew_batch_local(ids), StatusCode::BAD_REQUEST).await?).into())
+}
+
 /// Handles `/leases/internal`.
 pub(super) async fn time_to_live(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let request = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
     let pb::LeaseTimeToLiveRequest { id, keys } = request.lease_time_to_live_request.ok_or(UNREADABLE)?;
     let LeaderReply::Lease(lease) =
-        query_with_timeout(lessor, LeaseQuery::TimeToLive { id, keys }, StatusCode::INTERNAL_SERVER_ERROR).await?
+        with_timeout(lessor.query_local(LeaseQuery::TimeToLive { id, keys }), StatusCode::INTERNAL_SERVER_ERROR).await?
     else {
         return Err(NOT_FOUND);
     };
@@ -49,12 +55,11 @@ pub(super) async fn time_to_live(body: Bytes, lessor: &LeaseQueryForwarder) -> L
     Ok(LeaseInternalResponse { lease_time_to_live_response: Some(response) }.encode_to_vec().into())
 }
 
-async fn query_with_timeout(
-    lessor: &LeaseQueryForwarder,
-    query: LeaseQuery,
+async fn with_timeout<T>(
+    query: impl Future<Output = Result<T, LocalLeaseQueryError>>,
     not_primary: StatusCode,
-) -> Result<LeaderReply, (StatusCode, &'static str)> {
-    match timeout(QUERY_TIMEOUT, lessor.query_local(query)).await {
+) -> Result<T, (StatusCode, &'static str)> {
+    match timeout(QUERY_TIMEOUT, query).await {
         Ok(Ok(reply)) => Ok(reply),
         Ok(Err(LocalLeaseQueryError::NotLeader)) => Err((not_primary, NOT_PRIMARY)),
         Ok(Err(LocalLeaseQueryError::NoResponse(_))) | Err(_) => Err(TIMED_OUT),

@@ -26,6 +26,8 @@ pub const VERSION: &str = "/version";
 
 /// POST of a LeaseKeepAliveRequest, to the leader.
 pub const LEASES: &str = "/leases";
+/// POST of several keep-alives, to the leader. Only Quorate serves it.
+pub const LEASES_BATCH: &str = "/leases/batch";
 /// POST of a LeaseInternalRequest, to the leader.
 pub const LEASES_INTERNAL: &str = "/leases/internal";
 /// GET with a [`crate::json::PeerHashKvRequest`] body. Returns [`crate::json::PeerHashKvResponse`].

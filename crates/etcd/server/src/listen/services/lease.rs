@@ -22,6 +22,8 @@ use tonic::{Request, Response, Status};
 
 /// Maximum in-flight keep-alives per stream. One quorum round trip confirms all that are waiting. Responses are sent in order.
 const CONCURRENT_RENEWALS_MAX: usize = 256;
+/// Approximate memory of an in-flight keep-alive that is forwarded separately.
+const RENEWAL_BYTES: usize = 4 << 10;
 
 /// The Lease service.
 #[derive(Clone)]
@@ -39,11 +41,10 @@ impl LeaseService {
     async fn keep_alive(ctx: &CallerContext, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
         // Read the revision before renewing: a client must not see a renewal at a revision where the lease had already expired.
         let header = Some(ctx.header().at(ctx.status.revision()));
-        ctx.require(PermissionQuery::RenewLease(id)).await?;
-        let ttl = match ctx.lessor.query(LeaseQuery::Renew { id }).await.map_err(lease_error_status)? {
-            LeaderReply::Renewed(ttl) => ttl,
-            _ => 0,
-        };
+        if ctx.authenticator.is_enabled() {
+            Box::pin(ctx.require(PermissionQuery::RenewLease(id))).await?;
+        }
+        let ttl = ctx.lessor.keep_alive(id).await.map_err(lease_error_status)?;
         Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
     }
 }
@@ -143,7 +144,7 @@ fn run_in_order<F: Future>(
             && let Poll::Ready(Some(renewal)) =
                 waiting.take().map_or_else(|| renewals.poll_next_unpin(cx), |renewal: Box<F>| Poll::Ready(Some(*renewal)))
         {
-            if !reservation.resize(running.len() * size_of::<F>()) {
+            if !reservation.resize(running.len() * RENEWAL_BYTES) {
                 waiting = Some(Box::new(renewal));
                 break;
             }

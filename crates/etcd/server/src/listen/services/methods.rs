@@ -148,6 +148,11 @@ impl Method {
         !self.is_unary() || matches!(self.name.grpc_method, "Lock" | "Campaign")
     }
 
+    /// Whether a stream has exactly one response for each request.
+    pub(crate) fn responds_to_each_request(&self) -> bool {
+        self.name.grpc_method == "LeaseKeepAlive"
+    }
+
     /// Whether responses are driven by events, and continue after the last request.
     pub(crate) fn is_subscription(&self) -> bool {
         matches!(self.name.grpc_method, "Watch" | "Observe")

@@ -73,15 +73,25 @@ impl GrpcCall<'_> {
     }
 
     pub(super) async fn serve_streaming(&self, head: Head, body: RequestBody, mut responder: Responder) {
+        // Go's `KeepAliveOnce` opens a stream for each request. Sending the headers with the response saves a write. A client that
+        // has sent no request may be waiting for the headers.
+        let mut defers_headers =
+            self.method.responds_to_each_request() && poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx)).now_or_never().is_some();
         let mut responses = match Box::pin(self.call_streaming(head, body)).await {
             Ok(responses) => responses,
             Err(status) => return reject(responder, status),
         };
-        responder.send_headers(&HEAD);
+        if !defers_headers {
+            responder.send_headers(&HEAD);
+        }
         loop {
             // A stream that is always ready must not starve the connection's other calls.
             consume_budget().await;
-            match responses.next_batch().await {
+            let next = responses.next_batch().await;
+            if std::mem::take(&mut defers_headers) {
+                responder.send_headers(&HEAD);
+            }
+            match next {
                 Ok(Some(batch)) => responder.send_chunk(batch).await,
                 end => return finish(responder, end.map(drop)),
             };
