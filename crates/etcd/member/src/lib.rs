@@ -221,6 +221,12 @@ impl<Proof: Copy> Housekeeping<Proof> {
         self.watchers.on_request(stream, request);
     }
 
+    /// Like [`WatchStreamRequest::Consumed`], but takes effect before the next iteration delivers events. While all watchers are
+    /// synced, it therefore needs no iteration of its own.
+    pub fn on_stream_consumed(&mut self, stream: StreamId, bytes: usize) {
+        self.watchers.on_consumed(stream, bytes);
+    }
+
     /// Completes a [`HousekeepingEffect::Read`].
     pub fn on_page(&mut self, file: DataFileId, page: Page) {
         self.watchers.on_page((file == self.file).then_some(page));

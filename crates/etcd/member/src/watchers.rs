@@ -62,6 +62,10 @@ impl Watchers {
         self.requests.push((stream, request));
     }
 
+    pub(crate) fn on_consumed(&mut self, stream: StreamId, bytes: usize) {
+        self.watches.release(stream, bytes);
+    }
+
     pub(crate) fn on_page(&mut self, page: Option<Page>) {
         self.page = Some(page);
     }
@@ -91,7 +95,7 @@ impl Watchers {
     ) {
         match request {
             WatchStreamRequest::Open => return self.watches.open(now, stream),
-            WatchStreamRequest::Consumed(bytes) => return self.watches.release(stream, bytes),
+            WatchStreamRequest::Consumed(bytes) => return self.on_consumed(stream, bytes),
             WatchStreamRequest::Close => return self.watches.close(stream),
             WatchStreamRequest::Create(request) => self.watches.create(now, stream, request),
             WatchStreamRequest::CreateAsUser { user, revision, request } => {

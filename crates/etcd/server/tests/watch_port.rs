@@ -76,6 +76,32 @@ async fn stream_survives_invalid_requests_and_half_close() {
 }
 
 #[tokio::test]
+async fn watchers_of_one_key_get_every_event_beyond_the_stream_buffer() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let client = cluster.client(0);
+    let mut stream = WatchStream::open(client.channel.clone(), false).await.unwrap();
+    for id in 0..200 {
+        stream.create(WatchCreateRequest { prev_kv: id % 3 == 0, ..watch_all_keys() });
+        assert!(stream.next().await.unwrap().created);
+    }
+    client.put("k", "small").await.unwrap();
+    // Each put yields more than the stream's 1 MiB, so delivery depends on the reports of consumed bytes.
+    for _ in 0..3 {
+        client.put("k", &"x".repeat(6_000)).await.unwrap();
+    }
+    let mut revisions = [1; 200];
+    while revisions != [5; 200] {
+        let response = stream.next().await.unwrap();
+        let revision = &mut revisions[response.watch_id as usize];
+        for event in response.events {
+            *revision += 1;
+            assert_eq!(event.kv.unwrap().mod_revision, *revision);
+            assert_eq!(event.prev_kv.is_some(), response.watch_id % 3 == 0 && *revision > 2);
+        }
+    }
+}
+
+#[tokio::test]
 async fn revision_is_fragmented_only_on_request() {
     let cluster = Cluster::start(1, |config| config.max_request_bytes = 16 << 10).await;
     let client = cluster.client(0);

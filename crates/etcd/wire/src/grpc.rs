@@ -40,6 +40,29 @@ pub trait Message: Send + Sync + 'static {
 
     /// Encodes the message, including its prefix of [`PREFIX_BYTES`].
     fn framed(&self) -> Vec<u8>;
+
+    /// Like [`Message::framed`], without a copy if the message is already encoded.
+    fn into_framed(self: Box<Self>) -> Vec<u8> {
+        self.framed()
+    }
+}
+
+/// One or more encoded messages of a response stream, each with its prefix.
+#[derive(Debug)]
+pub struct FramedMessages(pub Vec<u8>);
+
+impl Message for FramedMessages {
+    fn read(bytes: Bytes) -> Result<Self, DecodeError> {
+        Ok(FramedMessages([&prefix(bytes.len())[..], &bytes].concat()))
+    }
+
+    fn framed(&self) -> Vec<u8> {
+        self.0.clone()
+    }
+
+    fn into_framed(self: Box<Self>) -> Vec<u8> {
+        self.0
+    }
 }
 
 /// Implements `Message` per type, so that the codec is compiled once, here, instead of in every dependent crate.
@@ -75,6 +98,11 @@ impl OutgoingMessage {
     /// Encodes the message, including its prefix of [`PREFIX_BYTES`].
     pub fn framed(&self) -> Vec<u8> {
         self.0.framed()
+    }
+
+    /// See [`Message::into_framed`].
+    pub fn into_framed(self) -> Vec<u8> {
+        self.0.into_framed()
     }
 }
 

@@ -6,6 +6,11 @@ use crate::pb::mvccpb;
 use keyspace::{CreateWatchRequest, KeyChange, KeyValue, WatchEvent, WatchPayload, WatchResponse};
 use pb::watch_create_request::FilterType;
 use prost::Message;
+use prost::encoding::{int64, message};
+use std::ops::Range;
+
+/// Number of consecutive revisions whose encoding [`frame_responses`] can reuse.
+const REUSED_REVISIONS: usize = 16;
 
 /// Converts a create request. Unknown filters are ignored (v3rpc's FiltersFromRequest).
 pub fn watch_request(request: pb::WatchCreateRequest) -> CreateWatchRequest {
@@ -46,6 +51,50 @@ pub fn watch_response(header: ResponseHeaderWithoutRevision, response: &WatchRes
     message
 }
 
+/// Encodes each response as a gRPC message, with its prefix.
+///
+/// The responses to the watchers of one key differ only in the watch id, so the fields before and after it are encoded once.
+pub fn frame_responses(header: ResponseHeaderWithoutRevision, responses: &[WatchResponse]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(responses.iter().map(WatchResponse::weight).sum());
+    let mut encoded: [Option<EncodedResponse<'_>>; REUSED_REVISIONS] = Default::default();
+    for response in responses {
+        // The compression flag, and space for the length.
+        bytes.extend_from_slice(&[0; 5]);
+        let start = bytes.len();
+        match &mut encoded[response.revision as usize % REUSED_REVISIONS] {
+            Some(same) if same.response.revision == response.revision && same.response.payload == response.payload => {
+                bytes.extend_from_within(same.before_id.clone());
+                encode_watch_id(response.watch_id, &mut bytes);
+                bytes.extend_from_within(same.after_id.clone());
+            }
+            slot => {
+                message::encode(1, &header.at(response.revision), &mut bytes);
+                let before_id = start..bytes.len();
+                encode_watch_id(response.watch_id, &mut bytes);
+                let id_end = bytes.len();
+                pb::WatchResponse { header: None, watch_id: 0, ..watch_response(header, response) }.encode_raw(&mut bytes);
+                *slot = Some(EncodedResponse { response, before_id, after_id: id_end..bytes.len() });
+            }
+        }
+        let length = (bytes.len() - start) as u32;
+        bytes[start - 4..start].copy_from_slice(&length.to_be_bytes());
+    }
+    bytes
+}
+
+/// The positions of a response's fields in the output.
+struct EncodedResponse<'a> {
+    response: &'a WatchResponse,
+    before_id: Range<usize>,
+    after_id: Range<usize>,
+}
+
+fn encode_watch_id(id: i64, bytes: &mut Vec<u8>) {
+    if id != 0 {
+        int64::encode(2, &id, bytes);
+    }
+}
+
 fn watch_event(event: &WatchEvent, prev_kv: bool) -> mvccpb::Event {
     let (kind, kv) = match &event.change {
         KeyChange::Put(kv) => (mvccpb::event::EventType::Put, kv.clone()),
@@ -73,7 +122,7 @@ pub fn fragments(response: pb::WatchResponse, limit: usize) -> impl Iterator<Ite
         let mut size = head.encoded_len();
         let mut count = 0;
         for event in &response.events {
-            size += prost::encoding::message::encoded_len(11, event);
+            size += message::encoded_len(11, event);
             if count > 0 && size >= limit {
                 break;
             }
@@ -165,6 +214,23 @@ mod tests {
                 assert!(more.encoded_len() >= limit);
             }
         }
+    }
+
+    #[test]
+    fn reused_encodings_equal_separate_ones() {
+        let header = ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
+        let events = |value, prev_kv| WatchPayload::Events { events: vec![put(5, value)], prev_kv, fragment: false };
+        let mut responses = Vec::new();
+        for payload in [events("a", false), events("a", true), events("b", true), WatchPayload::Progress, WatchPayload::Created] {
+            for (watch_id, revision) in [(0, 5), (0, 6), (300, 5), (-1, 6), (1, 5 + REUSED_REVISIONS as i64), (2, 5), (0, 5)] {
+                responses.push(WatchResponse { watch_id, revision, payload: payload.clone() });
+            }
+        }
+        let separate = responses.iter().flat_map(|response| {
+            let message = watch_response(header, response).encode_to_vec();
+            [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat()
+        });
+        assert_eq!(frame_responses(header, &responses), separate.collect::<Vec<_>>());
     }
 
     #[test]

@@ -84,6 +84,12 @@ impl WatchDispatcher {
         let (stream, watch_id, prev_kv, fragment) = (watcher.stream, watcher.id, watcher.prev_kv, watcher.fragment);
         // As in etcd, a synced watcher gets one response per revision. Clients rely on this.
         let bytes = if watcher.state == SyncState::Synced { 0 } else { RESPONSE_BYTES };
+        // The common case needs no second vector.
+        if events.len() == 1 && !self.is_full(stream) {
+            self.watchers[slot].idle = false;
+            let payload = WatchPayload::Events { events, prev_kv, fragment };
+            return self.send(stream, WatchResponse { watch_id, revision: upto, payload });
+        }
         let mut rest = events.into_iter().peekable();
         while let Some(first) = rest.peek() {
             if self.is_full(stream) {

@@ -32,7 +32,7 @@ use election::ElectionService;
 use etcd_wire::grpc::OutgoingMessage;
 use etcd_wire::grpc::server::{CallHandler, decode_request};
 use etcd_wire::pb::NOT_IMPLEMENTED;
-use etcd_wire::pb::etcdserverpb::{auth_server, cluster_server, kv_server, lease_server, maintenance_server, watch_server};
+use etcd_wire::pb::etcdserverpb::{auth_server, cluster_server, kv_server, lease_server, maintenance_server};
 use etcd_wire::pb::health::health_server;
 use etcd_wire::pb::v3electionpb::election_server;
 use etcd_wire::pb::v3lockpb::lock_server;
@@ -131,7 +131,7 @@ impl Services {
         let (messages, reservations) =
             self.open_stream(method, request, streams).await.inspect_err(|status| call.finish(status.code()))?;
         let budgets = method.is_subscription().then(|| self.ctx.budgets.clone());
-        Ok(ResponseStream { messages: Ok(messages), call, budgets, _reservations: reservations })
+        Ok(ResponseStream { messages: Ok(messages), rest: Bytes::new(), call, budgets, _reservations: reservations })
     }
 
     async fn open_stream(
@@ -167,7 +167,7 @@ impl Services {
             KV => kv_server::method(&self.kv, name),
             "etcdserverpb.Cluster" => cluster_server::method(&self.cluster, name),
             "etcdserverpb.Maintenance" => maintenance_server::method(&self.maintenance, name),
-            "etcdserverpb.Watch" => watch_server::method(&self.watch, name),
+            "etcdserverpb.Watch" => Some(self.watch.handler()),
             "etcdserverpb.Lease" => lease_server::method(&self.lease, name),
             "etcdserverpb.Auth" => auth_server::method(&self.auth, name),
             "v3lockpb.Lock" => lock_server::method(&self.lock, name),

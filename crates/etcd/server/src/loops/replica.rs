@@ -21,7 +21,6 @@ use crate::shared::quota::Quota;
 use crate::shared::status::SharedStatus;
 use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
-use crate::shared::watch::MessageToWatchStream;
 use crate::shared::workers::Workers;
 use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
 use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup};
@@ -241,7 +240,7 @@ impl ReplicaLoop {
         self.streams.forward_commands(&mut self.housekeeping);
         let mut driver = HousekeepingDriver {
             outputs: &self.outputs,
-            streams: &self.streams,
+            streams: &mut self.streams,
             pending: &mut self.pending,
             step_budget: &mut self.step_budget,
         };
@@ -249,8 +248,8 @@ impl ReplicaLoop {
         if result.is_err() {
             self.check_data_file_error()?;
         }
-        self.streams.end_if_stopped();
         let watches = self.housekeeping.watches();
+        self.streams.end_iteration(watches.unsynced() > 0);
         self.outputs.metrics.watches.set_counts(watches.streams(), watches.watchers(), watches.unsynced());
         Ok(())
     }
@@ -451,7 +450,7 @@ impl ReplicaLoop {
 /// Executes housekeeping tasks.
 struct HousekeepingDriver<'a> {
     outputs: &'a ReplicaOutputs,
-    streams: &'a Streams,
+    streams: &'a mut Streams,
     pending: &'a mut PendingRequests,
     step_budget: &'a mut BackgroundWorkBudget,
 }
@@ -460,10 +459,8 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
     fn execute(&mut self, machine: &Machine, task: HousekeepingEffect) {
         // Send errors are ignored: a disk thread that exits reports its own failure.
         match task {
-            HousekeepingEffect::Reply(stream, response) => self.streams.send(stream, MessageToWatchStream::Response(response)),
-            HousekeepingEffect::Notify(stream, response) => {
-                self.streams.send(stream, MessageToWatchStream::Notification(response))
-            }
+            HousekeepingEffect::Reply(stream, response) => self.streams.reply(stream, response),
+            HousekeepingEffect::Notify(stream, response) => self.streams.notify(stream, response),
             HousekeepingEffect::Respond(token, response) => self.pending.reply(token, response),
             HousekeepingEffect::Read(file, request) => {
                 let _ = self.outputs.reads.send(ReadCommand::Page { file, reader: machine.values().history_reader(), request });
@@ -483,6 +480,8 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
     }
 
     fn budget(&mut self, busy: bool) -> usize {
+        // Watch events must not wait for the background work that follows.
+        self.streams.flush();
         self.step_budget.steps(busy)
     }
 

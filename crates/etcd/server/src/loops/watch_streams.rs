@@ -1,57 +1,80 @@
 //! Open watch streams. Housekeeping handles their requests and produces their responses.
 
 use crate::metrics::Metrics;
-use crate::shared::watch::{MessageToWatchStream, WatchCommand};
+use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchReceivers, count_events};
 use etcd_member::{Housekeeping, WatchStreamRequest};
 use etcd_wire::error::KnownError;
-use keyspace::{StreamId, WatchPayload, WatchResponse};
+use keyspace::{StreamId, WatchResponse};
+use runtime::task::poll_batch;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::Context;
 use tokio::sync::mpsc;
 
-/// Maximum number of commands received per poll.
-const BATCH_MAX: usize = 1024;
-
 pub(crate) struct Streams {
-    senders: HashMap<StreamId, mpsc::UnboundedSender<MessageToWatchStream>>,
-    commands: mpsc::UnboundedReceiver<WatchCommand>,
+    streams: HashMap<StreamId, OpenStream>,
+    /// The streams that got notifications in this iteration.
+    notified: Vec<StreamId>,
+    receivers: WatchReceivers,
     /// Commands received but not yet handled.
     received: Vec<WatchCommand>,
+    /// Reports of consumed bytes received but not yet handled.
+    consumed: Vec<(StreamId, usize)>,
+    /// Whether a watcher may be waiting for space in its stream.
+    has_unsynced_watchers: bool,
     stopped: bool,
     metrics: Arc<Metrics>,
 }
 
+struct OpenStream {
+    sender: mpsc::UnboundedSender<MessageToWatchStream>,
+    /// Sent together, so that the stream wakes and writes once per iteration.
+    notifications: Vec<WatchResponse>,
+}
+
 impl Streams {
-    pub(crate) fn new(commands: mpsc::UnboundedReceiver<WatchCommand>, metrics: Arc<Metrics>) -> Streams {
-        Streams { senders: HashMap::new(), commands, received: Vec::new(), stopped: false, metrics }
+    pub(crate) fn new(receivers: WatchReceivers, metrics: Arc<Metrics>) -> Streams {
+        Streams {
+            streams: HashMap::new(),
+            notified: Vec::new(),
+            receivers,
+            received: Vec::new(),
+            consumed: Vec::new(),
+            has_unsynced_watchers: false,
+            stopped: false,
+            metrics,
+        }
     }
 
-    /// Receives queued commands. Returns true if there were any.
+    /// Receives queued commands. Returns true if they need an iteration.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> bool {
-        matches!(self.commands.poll_recv_many(cx, &mut self.received, BATCH_MAX), Poll::Ready(count) if count > 0)
+        poll_batch(&mut self.receivers.commands, cx, &mut self.received)
+            || self.has_unsynced_watchers && poll_batch(&mut self.receivers.consumed, cx, &mut self.consumed)
     }
 
     /// Forwards the received commands to housekeeping.
     pub(crate) fn forward_commands<Proof: Copy>(&mut self, housekeeping: &mut Housekeeping<Proof>) {
+        for (stream, bytes) in self.consumed.drain(..).chain(std::iter::from_fn(|| self.receivers.consumed.try_recv().ok())) {
+            housekeeping.on_stream_consumed(stream, bytes);
+        }
         for command in self.received.drain(..) {
             match command {
                 WatchCommand::Open { sender, .. } if self.stopped => {
                     let _ = sender.send(MessageToWatchStream::End(KnownError::Stopped));
                 }
                 WatchCommand::Open { stream, sender, .. } => {
-                    self.senders.insert(stream, sender);
+                    self.streams.insert(stream, OpenStream { sender, notifications: Vec::new() });
                     housekeeping.on_stream(stream, WatchStreamRequest::Open);
                 }
                 WatchCommand::Request(stream, request) => {
                     if request == WatchStreamRequest::Close {
-                        self.senders.remove(&stream);
+                        self.streams.remove(&stream);
                     }
                     housekeeping.on_stream(stream, request);
                 }
                 WatchCommand::Stop => {
                     self.stopped = true;
-                    for &stream in self.senders.keys() {
+                    for &stream in self.streams.keys() {
                         housekeeping.on_stream(stream, WatchStreamRequest::Close);
                     }
                 }
@@ -59,26 +82,52 @@ impl Streams {
         }
     }
 
-    pub(crate) fn send(&self, stream: StreamId, message: MessageToWatchStream) {
-        let Some(sender) = self.senders.get(&stream) else { return };
-        let events = match &message {
-            MessageToWatchStream::Notification(WatchResponse { payload: WatchPayload::Events { events, .. }, .. }) => {
-                events.len()
+    /// Completes a stream's request, after its earlier notifications.
+    pub(crate) fn reply(&mut self, id: StreamId, response: Option<WatchResponse>) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        stream.flush(&self.metrics);
+        let _ = stream.sender.send(MessageToWatchStream::Response(response));
+    }
+
+    /// Queues a notification until the next flush.
+    pub(crate) fn notify(&mut self, id: StreamId, response: WatchResponse) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        if stream.notifications.is_empty() {
+            self.notified.push(id);
+            // Most streams get one response, which may stay queued for long.
+            stream.notifications.reserve_exact(1);
+        }
+        stream.notifications.push(response);
+    }
+
+    /// Sends the queued notifications.
+    pub(crate) fn flush(&mut self) {
+        for id in self.notified.drain(..) {
+            if let Some(stream) = self.streams.get_mut(&id) {
+                stream.flush(&self.metrics);
             }
-            _ => 0,
-        };
-        // If the stream is gone, its close request is on the way.
-        if sender.send(message).is_ok() {
-            self.metrics.watches.pending(events);
         }
     }
 
-    /// Ends all streams if the member is stopping. Called after all responses have been sent.
-    pub(crate) fn end_if_stopped(&mut self) {
+    /// Flushes all streams, and then ends them if the member is stopping.
+    pub(crate) fn end_iteration(&mut self, has_unsynced_watchers: bool) {
+        self.has_unsynced_watchers = has_unsynced_watchers;
+        self.flush();
         if self.stopped {
-            for (_, sender) in self.senders.drain() {
-                let _ = sender.send(MessageToWatchStream::End(KnownError::Stopped));
+            for (_, stream) in self.streams.drain() {
+                let _ = stream.sender.send(MessageToWatchStream::End(KnownError::Stopped));
             }
+        }
+    }
+}
+
+impl OpenStream {
+    fn flush(&mut self, metrics: &Metrics) {
+        let responses = std::mem::take(&mut self.notifications);
+        let events = count_events(&responses);
+        // If the stream is gone, its close request is on the way.
+        if !responses.is_empty() && self.sender.send(MessageToWatchStream::Notifications(responses)).is_ok() {
+            metrics.watches.pending(events);
         }
     }
 }

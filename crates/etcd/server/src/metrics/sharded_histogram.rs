@@ -28,12 +28,17 @@ struct Shard<const BUCKETS: usize> {
 
 impl<const FIRST_NANOS: u64, const BUCKETS: usize> ShardedHistogram<FIRST_NANOS, BUCKETS> {
     pub(super) fn observe(&self, elapsed: Duration) {
+        self.observe_many(elapsed, 1);
+    }
+
+    /// Records `count` samples of the same duration.
+    pub(super) fn observe_many(&self, elapsed: Duration, count: u64) {
         let shard = self.0[thread_shard()]
             .get_or_init(|| Box::new(Shard { sum_seconds: AtomicU64::new(0), counts: [const { AtomicU64::new(0) }; BUCKETS] }));
         let bucket = (elapsed.as_nanos() as u64).div_ceil(FIRST_NANOS).next_power_of_two().ilog2() as usize;
-        shard.counts[bucket.min(BUCKETS - 1)].fetch_add(1, Ordering::Relaxed);
+        shard.counts[bucket.min(BUCKETS - 1)].fetch_add(count, Ordering::Relaxed);
         let mut sum = shard.sum_seconds.load(Ordering::Relaxed);
-        let add = |sum| (f64::from_bits(sum) + elapsed.as_secs_f64()).to_bits();
+        let add = |sum| (f64::from_bits(sum) + elapsed.as_secs_f64() * count as f64).to_bits();
         while let Err(current) = shard.sum_seconds.compare_exchange_weak(sum, add(sum), Ordering::Relaxed, Ordering::Relaxed) {
             sum = current;
         }

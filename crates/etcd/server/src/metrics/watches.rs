@@ -24,8 +24,11 @@ pub(crate) struct WatchMetrics {
 /// The kinds of watch responses whose send times are recorded separately.
 #[derive(Clone, Copy)]
 pub(crate) enum WatchSendKind {
-    /// A response with this number of events.
-    Events(usize),
+    /// Responses that were sent together, and their total number of events.
+    Events {
+        responses: usize,
+        events: usize,
+    },
     Control,
     Progress,
 }
@@ -62,9 +65,10 @@ impl WatchMetrics {
     /// Records the time to encode a response and to add it to a batch. A full batch also waits for flow control.
     pub(crate) fn record_send(&self, kind: WatchSendKind, elapsed: Duration) {
         match kind {
-            WatchSendKind::Events(count) => {
-                self.events_seconds.observe(elapsed);
-                self.per_event_seconds.observe(elapsed / u32::try_from(count.max(1)).unwrap_or(u32::MAX));
+            WatchSendKind::Events { responses, events } => {
+                let share = |count: usize| elapsed / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
+                self.events_seconds.observe_many(share(responses), responses as u64);
+                self.per_event_seconds.observe_many(share(events), responses as u64);
             }
             WatchSendKind::Control => self.control_seconds.observe(elapsed),
             WatchSendKind::Progress => self.progress_seconds.observe(elapsed),

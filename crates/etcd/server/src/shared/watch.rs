@@ -12,7 +12,7 @@
 use crate::budget::BudgetReservation;
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
-use keyspace::{StreamId, WatchResponse};
+use keyspace::{StreamId, WatchPayload, WatchResponse};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
@@ -38,8 +38,8 @@ pub(crate) enum WatchCommand {
 pub(crate) enum MessageToWatchStream {
     /// Completes a request, with its response if it has one.
     Response(Option<WatchResponse>),
-    /// An unsolicited message, such as events.
-    Notification(WatchResponse),
+    /// The unsolicited responses of one loop iteration, such as events.
+    Notifications(Vec<WatchResponse>),
     /// Ends the stream with this error.
     End(KnownError),
 }
@@ -48,13 +48,23 @@ pub(crate) enum MessageToWatchStream {
 #[derive(Clone, Debug)]
 pub(crate) struct WatchHandle {
     commands: mpsc::UnboundedSender<WatchCommand>,
+    consumed: mpsc::UnboundedSender<(StreamId, usize)>,
     last_stream_id: Arc<AtomicU64>,
 }
 
+/// The member's end of a [`WatchHandle`].
+#[derive(Debug)]
+pub(crate) struct WatchReceivers {
+    pub(crate) commands: mpsc::UnboundedReceiver<WatchCommand>,
+    /// A separate queue, because these frequent reports seldom need to wake the replica.
+    pub(crate) consumed: mpsc::UnboundedReceiver<(StreamId, usize)>,
+}
+
 impl WatchHandle {
-    pub(crate) fn new() -> (WatchHandle, mpsc::UnboundedReceiver<WatchCommand>) {
-        let (commands, receiver) = mpsc::unbounded_channel();
-        (WatchHandle { commands, last_stream_id: Arc::default() }, receiver)
+    pub(crate) fn new() -> (WatchHandle, WatchReceivers) {
+        let ((commands, commands_rx), (consumed, consumed_rx)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let receivers = WatchReceivers { commands: commands_rx, consumed: consumed_rx };
+        (WatchHandle { commands, consumed, last_stream_id: Arc::default() }, receivers)
     }
 
     /// Opens a stream.
@@ -65,8 +75,22 @@ impl WatchHandle {
         (stream, receiver)
     }
 
+    /// Reports that responses of this total weight have left the stream's queue.
+    pub(crate) fn report_consumed(&self, stream: StreamId, weight: usize) {
+        let _ = self.consumed.send((stream, weight));
+    }
+
     /// Send errors are ignored: a stopped member has already ended all streams.
     pub(crate) fn send(&self, command: WatchCommand) {
         let _ = self.commands.send(command);
     }
+}
+
+/// The total number of events in `responses`.
+pub(crate) fn count_events(responses: &[WatchResponse]) -> usize {
+    let count = |response: &WatchResponse| match &response.payload {
+        WatchPayload::Events { events, .. } => events.len(),
+        _ => 0,
+    };
+    responses.iter().map(count).sum()
 }

@@ -33,10 +33,10 @@ impl<M: Deref<Target = MethodMetrics>> CallMetricsGuard<M> {
         CallMetricsGuard { method, started: is_timed.then(Instant::now), code: Code::Cancelled }
     }
 
-    /// Counts one response message.
-    pub(super) fn sent(&self, bytes: usize) {
+    /// Counts response messages and their total size.
+    pub(super) fn sent(&self, messages: usize, bytes: usize) {
         self.method.metrics.grpc_sent_bytes().inc_by(bytes as u64);
-        self.method.counters.sent.inc();
+        self.method.counters.sent.inc_by(messages as u64);
     }
 
     /// Records the call's status. Without one, it counts as cancelled.
@@ -46,7 +46,7 @@ impl<M: Deref<Target = MethodMetrics>> CallMetricsGuard<M> {
 
     /// Records the only response message of a successful call.
     pub(crate) fn succeed(&mut self, bytes: usize) {
-        self.sent(bytes);
+        self.sent(1, bytes);
         self.finish(Code::Ok);
     }
 }

@@ -26,7 +26,7 @@ use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::{
     Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyValue,
     KeyspaceResponse, LeaseGrantRequest, Op, OpResult, PermissionQuery, PutRequest, Query, RangeRequest, RangeResult, SortOrder,
-    SortTarget, StreamId, TxnRequest, TxnResult, WatchEvent, WatchPayload, WatchRejection, check_txn,
+    SortTarget, StreamId, TxnRequest, TxnResult, WatchEvent, WatchPayload, WatchRejection, WatchResponse, check_txn,
 };
 use runtime::task::spawn;
 use std::collections::VecDeque;
@@ -208,6 +208,8 @@ pub(super) struct LocalWatch {
     id: StreamId,
     handle: WatchHandle,
     receiver: mpsc::UnboundedReceiver<MessageToWatchStream>,
+    /// Responses received but not yet examined.
+    responses: VecDeque<WatchResponse>,
     /// Events received but not yet consumed.
     events: VecDeque<Arc<WatchEvent>>,
 }
@@ -220,7 +222,7 @@ impl LocalWatch {
         let (id, receiver) = ctx.open_watch()?;
         let request = CreateWatchRequest { key, range_end, start_revision: revision, ..CreateWatchRequest::default() };
         handle.send(WatchCommand::Request(id, watch_for(caller, request)));
-        Ok(LocalWatch { id, handle: handle.clone(), receiver, events: VecDeque::new() })
+        Ok(LocalWatch { id, handle: handle.clone(), receiver, responses: VecDeque::new(), events: VecDeque::new() })
     }
 
     pub(super) async fn next(&mut self) -> Result<Arc<WatchEvent>, Status> {
@@ -228,13 +230,16 @@ impl LocalWatch {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
-            let response = match self.receiver.recv().await {
-                Some(MessageToWatchStream::Notification(response) | MessageToWatchStream::Response(Some(response))) => response,
-                Some(MessageToWatchStream::Response(None)) => continue,
-                Some(MessageToWatchStream::End(reason)) => return Err(unknown(reason.text())),
-                None => return Err(unknown(KnownError::Stopped.text())),
+            let Some(response) = self.responses.pop_front() else {
+                match self.receiver.recv().await {
+                    Some(MessageToWatchStream::Notifications(responses)) => self.responses = responses.into(),
+                    Some(MessageToWatchStream::Response(response)) => self.responses.extend(response),
+                    Some(MessageToWatchStream::End(reason)) => return Err(unknown(reason.text())),
+                    None => return Err(unknown(KnownError::Stopped.text())),
+                }
+                continue;
             };
-            self.handle.send(WatchCommand::Request(self.id, WatchStreamRequest::Consumed(response.weight())));
+            self.handle.report_consumed(self.id, response.weight());
             match response.payload {
                 WatchPayload::Events { events, .. } => self.events.extend(events),
                 WatchPayload::Compacted { .. } => return Err(unknown(KnownError::Compacted.text())),

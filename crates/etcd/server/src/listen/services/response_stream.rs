@@ -15,7 +15,7 @@ use tonic::codegen::BoxStream;
 use tonic::{Code, Status};
 
 /// Size at which a batch of ready messages is returned.
-const BATCH_BYTES: usize = 32 << 10;
+pub(super) const BATCH_BYTES: usize = 32 << 10;
 
 /// The reservations for a stream and, unless its requests are streamed too, for its request.
 pub(super) type Reservations = (StreamReservation, Option<BudgetReservation>);
@@ -24,6 +24,8 @@ pub(super) type Reservations = (StreamReservation, Option<BudgetReservation>);
 pub(crate) struct ResponseStream {
     /// Becomes `Err` with the call's final status after the last message.
     pub(super) messages: Result<BoxStream<OutgoingMessage>, Status>,
+    /// Messages that were encoded together with the one that [`ResponseStream::next`] returned last.
+    pub(super) rest: Bytes,
     pub(super) call: CallMetricsGuard<Arc<MethodMetrics>>,
     /// Counts the unread responses of a subscription. Other methods reserve memory before they read.
     pub(super) budgets: Option<Arc<ClientBudgets>>,
@@ -38,7 +40,11 @@ impl ResponseStream {
 
     /// The next message, without a prefix; `None` after the last.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
-        Ok(poll_fn(|cx| self.poll_batch(cx, 1)).await?.map(|message| message.slice(PREFIX_BYTES..)))
+        if self.rest.is_empty() {
+            self.rest = poll_fn(|cx| self.poll_batch(cx, 1)).await?.unwrap_or_default();
+        }
+        let bytes = message_sizes(&self.rest).next();
+        Ok(bytes.map(|bytes| self.rest.split_to(bytes).slice(PREFIX_BYTES..)))
     }
 
     fn poll_batch(&mut self, cx: &mut Context<'_>, batch_bytes: usize) -> Poll<Result<Option<Bytes>, Status>> {
@@ -47,13 +53,14 @@ impl ResponseStream {
             && let Ok(messages) = &mut self.messages
             && let Poll::Ready(next) = messages.poll_next_unpin(cx)
         {
-            match next.unwrap_or_else(|| Err(Status::ok(""))).and_then(encode).inspect(|message| self.call.sent(message.len())) {
+            match next.unwrap_or_else(|| Err(Status::ok(""))).and_then(encode) {
                 Ok(message) if batch.is_empty() => batch = message,
                 Ok(message) => batch.extend_from_slice(&message),
                 Err(status) => self.messages = Err(status),
             }
         }
         if !batch.is_empty() {
+            self.call.sent(message_sizes(&batch).count(), batch.len());
             let Some(budgets) = &self.budgets else { return Poll::Ready(Ok(Some(batch.into()))) };
             match budgets.stream_chunk(batch) {
                 Ok(batch) => return Poll::Ready(Ok(Some(batch))),
@@ -67,5 +74,15 @@ impl ResponseStream {
 }
 
 fn encode(message: OutgoingMessage) -> Result<Vec<u8>, Status> {
-    Some(message.framed()).filter(|bytes| u32::try_from(bytes.len()).is_ok()).ok_or_else(response_too_large)
+    Some(message.into_framed()).filter(|bytes| u32::try_from(bytes.len()).is_ok()).ok_or_else(response_too_large)
+}
+
+/// The size of each message in `batch`, including its prefix.
+fn message_sizes(mut batch: &[u8]) -> impl Iterator<Item = usize> {
+    std::iter::from_fn(move || {
+        let &[_, length @ ..] = batch.first_chunk::<PREFIX_BYTES>()?;
+        let bytes = PREFIX_BYTES + u32::from_be_bytes(length) as usize;
+        batch = &batch[bytes..];
+        Some(bytes)
+    })
 }

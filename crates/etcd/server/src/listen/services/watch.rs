@@ -1,24 +1,25 @@
 //! etcdserverpb.Watch.
 //!
 //! Each stream is a state machine that HTTP/2 polls only when flow control allows another message. A poll first reads the
-//! client's requests, then takes the next response. This provides backpressure: if a client stops reading, its requests are not
+//! client's requests, then takes the next responses. This provides backpressure: if a client stops reading, its requests are not
 //! read either, and the stream stalls.
 
 use super::campaign::watch_for;
 use super::leaderless::require_leader;
 use super::methods::message_bytes_max;
+use super::response_stream::BATCH_BYTES;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, known_error};
 use crate::listen::limits::streams::{StreamBudget, StreamReservation, WATCHER_BYTES};
 use crate::metrics::WatchSendKind;
-use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
+use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle, count_events};
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
-use etcd_wire::grpc::Streaming;
+use etcd_wire::grpc::server::CallHandler;
+use etcd_wire::grpc::{FramedMessages, Message, Streaming};
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd_wire::pb::etcdserverpb::watch_server::Watch;
-use etcd_wire::watch::{fragments, watch_request, watch_response};
+use etcd_wire::watch::{fragments, frame_responses, watch_request, watch_response};
 use keyspace::{StreamId, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -37,11 +38,14 @@ const IN_FLIGHT_REQUESTS_MAX: usize = 16;
 #[derive(Clone)]
 pub(super) struct WatchService(pub(super) Arc<ClientServiceContext>);
 
-impl Watch for WatchService {
-    async fn watch(
-        &self,
-        request: Request<Streaming<pb::WatchRequest>>,
-    ) -> Result<Response<BoxStream<pb::WatchResponse>>, Status> {
+impl WatchService {
+    /// Returns the handler for one call. The generated trait is not used, because its streams yield one message at a time.
+    pub(super) fn handler(self: &Arc<Self>) -> CallHandler {
+        let service = self.clone();
+        CallHandler::streams(move |request| async move { service.watch(request).await })
+    }
+
+    async fn watch(&self, request: Request<Streaming<pb::WatchRequest>>) -> Result<Response<BoxStream<FramedMessages>>, Status> {
         let ctx = CallerContext::for_request(&self.0, &request);
         let needs_leader = ctx.admit_stream(request.metadata())?;
         // Catch up if needed: the token may have been issued by a member that is further ahead. If it is still unknown, each
@@ -54,6 +58,7 @@ impl Watch for WatchService {
             requests: Some(request.into_inner()),
             responses,
             memory: WatcherMemory { reservation, pending: VecDeque::new(), watchers: BTreeMap::new() },
+            unsent: Vec::new().into_iter(),
             fragments: None,
             sending: None,
             unreported_weight: 0,
@@ -73,9 +78,11 @@ struct WatchStream {
     requests: Option<Streaming<pb::WatchRequest>>,
     responses: mpsc::UnboundedReceiver<MessageToWatchStream>,
     memory: WatcherMemory,
+    /// Responses taken from `responses` and not yet encoded.
+    unsent: std::vec::IntoIter<WatchResponse>,
     /// The remaining fragments of a split response.
     fragments: Option<Box<dyn Iterator<Item = pb::WatchResponse> + Send>>,
-    /// The last response and its start time. It counts as sent when the transport polls for the next.
+    /// The last responses and their start time. They count as sent when the transport polls for more.
     sending: Option<(WatchSendKind, Instant)>,
     /// Weight of the responses sent since the last report to the watch server. Reports are batched.
     unreported_weight: usize,
@@ -159,40 +166,54 @@ impl WatchStream {
         })
     }
 
-    /// Converts a response to a message. If it is fragmented, returns the first fragment and queues the rest.
-    fn message(&mut self, response: WatchResponse) -> pb::WatchResponse {
-        let kind = match &response.payload {
-            WatchPayload::Events { events, .. } => WatchSendKind::Events(events.len()),
+    /// Encodes a run of unsent event responses, or one other response. Of a fragmented response, returns the first fragment and
+    /// queues the rest.
+    fn encode_unsent(&mut self) -> Option<FramedMessages> {
+        let (unsent, mut weight) = (self.unsent.as_slice(), 0);
+        let first = unsent.first()?;
+        let run = unsent.iter().take_while(|response| {
+            weight += response.weight();
+            weight <= BATCH_BYTES && matches!(response.payload, WatchPayload::Events { .. }) && !may_fragment(response)
+        });
+        let count = run.count().max(1);
+        let responses = &unsent[..count];
+        let events = count_events(responses);
+        let kind = match first.payload {
+            WatchPayload::Events { .. } => WatchSendKind::Events { responses: count, events },
             WatchPayload::Progress => WatchSendKind::Progress,
             _ => WatchSendKind::Control,
         };
         self.sending = Some((kind, Instant::now()));
-        self.memory.release_if_ended(&response);
-        self.unreported_weight += response.weight();
+        self.ctx.metrics.watches.sent(events);
+        self.memory.release_if_ended(first);
+        self.unreported_weight += responses.iter().map(WatchResponse::weight).sum::<usize>();
         if self.unreported_weight >= self.report_threshold {
-            self.handle
-                .send(WatchCommand::Request(self.id, WatchStreamRequest::Consumed(std::mem::take(&mut self.unreported_weight))));
+            self.handle.report_consumed(self.id, std::mem::take(&mut self.unreported_weight));
         }
-        let message = watch_response(self.ctx.header(), &response);
-        let WatchPayload::Events { events, fragment, .. } = &response.payload else { return message };
-        self.ctx.metrics.watches.sent(events.len());
-        if !fragment {
-            return message;
+        let bytes = if may_fragment(first) {
+            let limit = message_bytes_max(self.ctx.config.max_request_bytes);
+            let fragments = self.fragments.insert(Box::new(fragments(watch_response(self.ctx.header(), first), limit)));
+            fragments.next().expect("a response has at least one fragment").framed()
+        } else {
+            frame_responses(self.ctx.header(), responses)
+        };
+        if count == unsent.len() {
+            // An idle stream must not keep the vector.
+            self.unsent = Vec::new().into_iter();
+        } else {
+            self.unsent.nth(count - 1);
         }
-        let mut fragments = fragments(message, message_bytes_max(self.ctx.config.max_request_bytes));
-        let first = fragments.next().expect("a response has at least one fragment");
-        self.fragments = Some(Box::new(fragments));
-        first
+        Some(FramedMessages(bytes))
     }
 
-    fn end(&mut self, status: Status) -> Poll<Option<Result<pb::WatchResponse, Status>>> {
+    fn end(&mut self, status: Status) -> Poll<Option<Result<FramedMessages, Status>>> {
         self.ended = true;
         Poll::Ready(Some(Err(status)))
     }
 }
 
 impl Stream for WatchStream {
-    type Item = Result<pb::WatchResponse, Status>;
+    type Item = Result<FramedMessages, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = &mut *self;
@@ -200,7 +221,7 @@ impl Stream for WatchStream {
             return Poll::Ready(None);
         }
         if let Some(fragment) = this.fragments.as_mut().and_then(Iterator::next) {
-            return Poll::Ready(Some(Ok(fragment)));
+            return Poll::Ready(Some(Ok(FramedMessages(fragment.framed()))));
         }
         this.fragments = None;
         if let Some((kind, started)) = this.sending.take() {
@@ -210,16 +231,15 @@ impl Stream for WatchStream {
             if let Err(status) = this.forward_requests(cx) {
                 return this.end(status);
             }
+            if let Some(messages) = this.encode_unsent() {
+                return Poll::Ready(Some(Ok(messages)));
+            }
             match this.responses.poll_recv(cx) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Some(MessageToWatchStream::Notification(response))) => {
-                    return Poll::Ready(Some(Ok(this.message(response))));
-                }
+                Poll::Ready(Some(MessageToWatchStream::Notifications(responses))) => this.unsent = responses.into_iter(),
                 Poll::Ready(Some(MessageToWatchStream::Response(reply))) => {
                     this.memory.complete(reply.as_ref());
-                    if let Some(response) = reply {
-                        return Poll::Ready(Some(Ok(this.message(response))));
-                    }
+                    this.unsent = Vec::from_iter(reply).into_iter();
                 }
                 Poll::Ready(Some(MessageToWatchStream::End(error))) => return this.end(known_error(error)),
                 Poll::Ready(None) => return this.end(known_error(KnownError::Stopped)),
@@ -232,14 +252,17 @@ impl Drop for WatchStream {
     fn drop(&mut self) {
         self.handle.send(WatchCommand::Request(self.id, WatchStreamRequest::Close));
         self.responses.close();
+        self.ctx.metrics.watches.sent(count_events(self.unsent.as_slice()));
         while let Ok(message) = self.responses.try_recv() {
-            if let MessageToWatchStream::Notification(WatchResponse { payload: WatchPayload::Events { events, .. }, .. }) =
-                message
-            {
-                self.ctx.metrics.watches.sent(events.len());
+            if let MessageToWatchStream::Notifications(responses) = message {
+                self.ctx.metrics.watches.sent(count_events(&responses));
             }
         }
     }
+}
+
+fn may_fragment(response: &WatchResponse) -> bool {
+    matches!(&response.payload, WatchPayload::Events { events, fragment: true, .. } if events.len() > 1)
 }
 
 /// Maps an error on the request stream to the call's final status.
