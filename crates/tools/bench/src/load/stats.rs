@@ -33,6 +33,14 @@ impl RequestStats {
         self.first_error.get_or_insert_with(|| reason.to_owned());
     }
 
+    /// Fails if there were only errors.
+    pub(crate) fn require_success(self) -> Result<RequestStats, String> {
+        match &self.first_error {
+            Some(reason) if self.latency.is_empty() => Err(format!("all requests failed; first error: {reason}")),
+            _ => Ok(self),
+        }
+    }
+
     pub(crate) fn merge(&mut self, other: &RequestStats) {
         self.latency.add(&other.latency).expect("histograms have the same bounds");
         self.failed += other.failed;

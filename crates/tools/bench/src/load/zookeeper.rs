@@ -71,12 +71,12 @@ impl ClientWorkload {
                 client::frame(received, self.value.len() + REPLY_OVERHEAD_BYTES).map_err(|error| error.to_string())?
             {
                 // Replies arrive in request order.
-                stats.record_success(now - in_flight.pop_front().ok_or("received a reply with no request pending")?);
+                let sent_at = in_flight.pop_front().ok_or("received a reply with no request pending")?;
                 // xid, zxid, err
-                if let Some(code) = frame.get(12..16).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes)
-                    && code != 0
-                {
-                    stats.failed(&format!("error {code}"));
+                match frame.get(12..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes) {
+                    Some(0) => stats.record_success(now - sent_at),
+                    Some(code) => stats.failed(&format!("error {code}")),
+                    None => return Err("received a truncated reply".to_owned()),
                 }
                 completed += 1;
                 if completed.is_multiple_of(PROGRESS_EVERY) {
@@ -116,5 +116,27 @@ pub(crate) fn create(path: String, value: &Bytes) -> WriteOp {
         acl: vec![Acl { permissions: Permissions::ALL, id: anyone }],
         mode: CreateMode::Persistent { sequential: false },
         op: opcode::CREATE,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::rc::Rc;
+    use tokio::net::{TcpListener, TcpStream};
+
+    #[tokio::test]
+    async fn error_replies_do_not_count_as_successes() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut stream = Stream::plain(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+        let (mut server, _) = listener.accept().await.unwrap();
+        for code in [-101, 0, -102] {
+            server.write_all(&[16, 1000, 0, 1, code].map(i32::to_be_bytes).concat()).await.unwrap();
+        }
+        let workload = ClientWorkload { kind: Kind::Get, node: "/a".to_owned(), count: 3, window: 3, value: Bytes::new() };
+        let stats = RefCell::default();
+        workload.run((&mut stream, &mut BytesMut::new()), &stats, Rc::new(drop)).await.unwrap();
+        let stats = stats.into_inner();
+        assert_eq!((stats.latency.len(), stats.failed, stats.first_error.as_deref()), (1, 2, Some("error -101")));
     }
 }

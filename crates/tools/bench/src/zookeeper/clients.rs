@@ -82,7 +82,7 @@ pub(super) async fn run(
         .await?;
     drop(tasks);
     let stats = Rc::into_inner(stats).expect("all clients have finished").into_inner();
-    Ok((clients, stats))
+    Ok((clients, stats.require_success()?))
 }
 
 /// Deletes the nodes created by this run, children first.

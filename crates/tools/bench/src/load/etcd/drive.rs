@@ -32,11 +32,7 @@ pub(crate) async fn drive<A: LoadClient>(
     for task in running {
         task.await.expect("client task panicked");
     }
-    let stats = Rc::into_inner(stats).expect("all clients have finished").into_inner();
-    match &stats.first_error {
-        Some(reason) if stats.latency.is_empty() => Err(format!("all requests failed; first error: {reason}")),
-        _ => Ok(stats),
-    }
+    Rc::into_inner(stats).expect("all clients have finished").into_inner().require_success()
 }
 
 async fn run_client<A: LoadClient>(
