@@ -1,21 +1,26 @@
 //! Benchmarks Quorate against etcd and ZooKeeper on one machine, and writes tables and charts to `docs/`.
 //!
-//! Each workload runs against the original and then against Quorate, never concurrently, for several rounds because machine speed
-//! varies over time. All results come from `quorate bench`, which can also be run directly. Quorate is built as for a release,
-//! unless a binary is given.
+//! Each workload runs against the original and then against Quorate, never concurrently. Headline workloads run for several
+//! rounds, because machine speed varies over time. All results come from `quorate bench`, which can also be run directly. Quorate
+//! is built as for a release, unless a binary is given.
 
 mod chart;
 mod cores;
 mod etcd;
+mod floor;
 mod page;
+mod saved;
 mod zookeeper;
 
-use crate::shell::{read, root};
+use crate::shell::{format_command, read, root};
+use floor::Floor;
 use page::Page;
+use saved::SavedRuns;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 /// A workload and its arguments to `quorate bench etcd` or `quorate bench zookeeper`.
 struct Workload {
@@ -50,8 +55,12 @@ const RELEASE_FOOTER: &str = "Quorate was built with profile-guided optimization
 const SOURCE_BUILD_FOOTER: &str =
     "Quorate was built without the profile-guided optimization of a release (`cargo xtask dist`).\n";
 
-/// Maximum number of rounds per workload.
-const ROUNDS: usize = 5;
+/// Number of rounds of a headline workload. The others run once.
+const ROUNDS: usize = 3;
+/// Timeout for one run of `quorate bench`.
+const RUN_TIMEOUT: Duration = Duration::from_secs(300);
+/// Selects Quorate, with the thread count that it has on a four-core host.
+const QUORATE_ARGS: [&str; 4] = ["--peer", "quorate", "--threads", "4"];
 
 /// The per-round results of one workload.
 struct Comparison {
@@ -67,9 +76,7 @@ struct Round {
 
 impl Comparison {
     fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
-        let mut values: Vec<f64> = self.rounds.iter().map(metric).collect();
-        values.sort_by(f64::total_cmp);
-        values[values.len() / 2]
+        median(&self.rounds, metric)
     }
 
     fn theirs(&self, index: usize) -> f64 {
@@ -109,13 +116,26 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
     };
     crate::peers::fetch()?;
     let program = binary.map_or_else(crate::dist::binary, Ok)?;
+    let binary = fs::read(&program).map_err(|error| format!("cannot read {}: {error}", program.display()))?;
+    let open = |page| SavedRuns::open(&root().join("target/bench-runs"), page, &binary);
+    let (mut all_saved, mut errors) = (Vec::new(), Vec::new());
     for page in pages {
-        let compared = compare(&program, page)?;
+        let saved = open(page.name)?;
+        let (compared, floor) = compare(&program, page, &saved, &mut errors)?;
         let docs = root().join("docs");
-        write(docs.join(format!("bench-{}.md", page.name)), &(page.text(&compared) + build_footer(&program)?))?;
+        write(docs.join(format!("bench-{}.md", page.name)), &(page.text(&compared, &floor) + build_footer(&program)?))?;
         write(docs.join(format!("bench-{}.svg", page.name)), &page.chart(&compared))?;
+        all_saved.push(saved);
     }
-    if selected.iter().all(|name| name == "cores") { cores::measure(&program) } else { Ok(()) }
+    if selected.iter().all(|name| name == "cores") {
+        let saved = open("cores")?;
+        errors.extend(cores::measure(&program, &saved).err());
+        all_saved.push(saved);
+    }
+    if !errors.is_empty() {
+        return Err(format!("the pages are incomplete; repeat the command to measure the missing runs:\n{}", errors.join("\n")));
+    }
+    all_saved.into_iter().try_for_each(SavedRuns::clear)
 }
 
 /// Returns the page footer that describes how `program` was built.
@@ -124,38 +144,80 @@ fn build_footer(program: &Path) -> Result<&'static str, String> {
     Ok(if version.contains("not a release") { SOURCE_BUILD_FOOTER } else { RELEASE_FOOTER })
 }
 
-fn compare(program: &Path, page: &Page) -> Result<Vec<Comparison>, String> {
+/// Runs a page's workloads. A round that fails is left out, and adds to `errors`.
+fn compare(program: &Path, page: &Page, saved: &SavedRuns, errors: &mut Vec<String>) -> Result<(Vec<Comparison>, Floor), String> {
     let mut compared: Vec<Comparison> =
         page.workloads.iter().map(|workload| Comparison { workload, rounds: Vec::new() }).collect();
+    let mut floors = Vec::new();
     for round in 1..=ROUNDS {
+        floors.push(saved.get_or_measure(("floor", round), || {
+            let medians: std::io::Result<_> = [floor::fsync_ms(), floor::round_trip_ms()].into_iter().collect();
+            medians.map_err(|error| format!("cannot measure the latency floor: {error}"))
+        })?);
         for Comparison { workload, rounds } in compared.iter_mut().filter(|compared| round <= compared.workload.rounds) {
             eprintln!("xtask: round {round} of {}: {}: {}, then Quorate", workload.rounds, workload.title, page.original);
-            rounds.push(Round {
-                theirs: measure(program, page, workload, page.peer)?,
-                ours: measure(program, page, workload, "quorate")?,
-            });
+            let pointers: Vec<&str> = workload.metrics.iter().map(|metric| metric.pointer).collect();
+            let run = |server_args: &[&str]| {
+                let key = (workload.arguments, server_args, &pointers, round);
+                saved.get_or_measure(key, || measure(program, page, workload, server_args))
+            };
+            match run(&["--peer", page.peer]).and_then(|theirs| Ok(Round { theirs, ours: run(&QUORATE_ARGS)? })) {
+                Ok(round) => rounds.push(round),
+                Err(error) => errors.push(error),
+            }
         }
     }
-    Ok(compared)
+    Ok((compared, Floor { fsync: median(&floors, |floor| floor[0]), round_trip: median(&floors, |floor| floor[1]) }))
 }
 
-fn measure(program: &Path, page: &Page, workload: &Workload, peer: &str) -> Result<Vec<f64>, String> {
+fn measure(program: &Path, page: &Page, workload: &Workload, server_args: &[&str]) -> Result<Vec<f64>, String> {
     let mut command = Command::new(program);
-    command
-        .args(["bench", page.name])
-        .args(workload.arguments.split(' '))
-        .args(["--peer", peer, "--json"])
-        .args(page.extra_args)
-        .current_dir(root());
-    let output = read(&mut command)?;
+    command.args(["bench", page.name]).args(workload.arguments.split(' ')).args(server_args).arg("--json").args(page.extra_args);
+    let output = read_with_timeout(command.current_dir(root()));
+    let output = output.map_err(|error| format!("`{}` failed: {error}", format_command(&command)))?;
     let object: Value =
         serde_json::from_str(&output).map_err(|error| format!("the benchmark output is not valid JSON ({error}): {output}"))?;
+    if let failed @ 1.. = count_failures(&object) {
+        eprintln!("xtask: warning: the results of `{}` exclude {failed} failed requests or events", format_command(&command));
+    }
     let metrics = workload.metrics.iter();
     metrics
         .map(|metric| {
             metric_value(&object, metric.pointer).ok_or_else(|| format!("the benchmark output lacks the metric {}", metric.label))
         })
         .collect()
+}
+
+/// Returns the output of a benchmark, which is small enough to wait in its pipe. Its servers exit when it is killed.
+fn read_with_timeout(command: &mut Command) -> std::io::Result<String> {
+    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let started = Instant::now();
+    while child.try_wait()?.is_none() {
+        if started.elapsed() > RUN_TIMEOUT {
+            child.kill().and_then(|()| child.wait())?;
+            return Err(std::io::Error::other(format!("timed out after {} s", RUN_TIMEOUT.as_secs())));
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    let output = child.wait_with_output()?;
+    if !output.status.success() {
+        return Err(std::io::Error::other(format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim())));
+    }
+    String::from_utf8(output.stdout).map_err(std::io::Error::other)
+}
+
+fn count_failures(report: &Value) -> u64 {
+    let count = |(name, value): (&String, &Value)| match name.as_str() {
+        "failed" | "missing" => value.as_u64().unwrap_or(0),
+        _ => count_failures(value),
+    };
+    report.as_object().into_iter().flatten().map(count).sum()
+}
+
+fn median<T>(rounds: &[T], metric: impl Fn(&T) -> f64) -> f64 {
+    let mut values: Vec<f64> = rounds.iter().map(metric).collect();
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
 }
 
 fn metric_value(object: &Value, pointer: &str) -> Option<f64> {

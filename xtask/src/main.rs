@@ -48,7 +48,7 @@ usage: cargo xtask <command>
            the members and durations, and adds load
   fuzz     run libFuzzer for QUORATE_FUZZ_SECONDS (default 180)
   bench [etcd | zookeeper | cores] [--binary FILE]
-           benchmark Quorate against etcd and ZooKeeper and write the results to docs/ (about two hours for all
+           benchmark Quorate against etcd and ZooKeeper and write the results to docs/ (about 25 minutes for all
            pages); uses a release build of HEAD unless `--binary` is given
   fix      format, apply Clippy's automatic fixes, and regenerate docs/reference/ and the protobuf code
   tidy     check crate dependencies, file conventions and links

@@ -6,7 +6,8 @@
 mod replay;
 mod socket;
 
-use super::{build_footer, write};
+use super::saved::SavedRuns;
+use super::{ROUNDS, build_footer, median, write};
 use crate::shell::root;
 use replay::{ReplayedConnection, replay};
 use socket::{KEY_STORE, connect, create_certificate};
@@ -18,8 +19,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const ROUNDS: usize = 5;
-const ROUND_DURATION: Duration = Duration::from_secs(3);
+const ROUND_DURATION: Duration = Duration::from_secs(1);
 /// Connections per client-serving thread.
 const CONNECTIONS_PER_THREAD: usize = 4;
 
@@ -81,6 +81,18 @@ struct Round {
     generator_nanoseconds: f64,
 }
 
+impl Round {
+    fn into_values(self) -> Vec<f64> {
+        let ThreadUsage { nanoseconds, serial_nanoseconds, sleeps } = self.server;
+        vec![self.requests, self.rate, nanoseconds, serial_nanoseconds, sleeps, self.generator_nanoseconds]
+    }
+
+    fn from_values(values: &[f64]) -> Option<Round> {
+        let &[requests, rate, nanoseconds, serial_nanoseconds, sleeps, generator_nanoseconds] = values else { return None };
+        Some(Round { requests, rate, server: ThreadUsage { nanoseconds, serial_nanoseconds, sleeps }, generator_nanoseconds })
+    }
+}
+
 /// CPU time and voluntary context switches, summed over a server's threads.
 #[derive(Clone, Default)]
 struct ThreadUsage {
@@ -90,7 +102,7 @@ struct ThreadUsage {
     sleeps: f64,
 }
 
-pub(super) fn measure(program: &Path) -> Result<(), String> {
+pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<(), String> {
     let total_cores = std::thread::available_parallelism().map_or(1, usize::from);
     let placement_for = |cores| Placement { servers: 1, cores, threads: cores, is_shared: cores == total_cores };
     let mut rows: Vec<Placement> =
@@ -111,9 +123,12 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
         let mut measured = vec![Vec::new(); rows.len()];
         for round in 1..=ROUNDS {
             eprintln!("xtask: round {round} of {ROUNDS}: {title}");
-            for (&placement, rounds) in rows.iter().zip(&mut measured) {
-                let round = run(program, product, has_tls, placement, total_cores);
-                rounds.push(round.map_err(|error| format!("cannot measure {title}: {error}"))?);
+            for (row, (&placement, rounds)) in rows.iter().zip(&mut measured).enumerate() {
+                let values = saved.get_or_measure((title, total_cores, row, round), || {
+                    let round = run(program, product, has_tls, placement, total_cores);
+                    round.map(Round::into_values).map_err(|error| format!("cannot measure {title}: {error}"))
+                })?;
+                rounds.push(Round::from_values(&values).ok_or("a saved run is invalid; delete target/bench-runs")?);
             }
         }
         for (&Placement { servers, cores, threads, is_shared }, rounds) in rows.iter().zip(&measured) {
@@ -136,7 +151,7 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
             );
         }
     }
-    let _ = writeln!(text, "\nMedians of {ROUNDS} rounds on a machine with {total_cores} cores.");
+    let _ = writeln!(text, "\nMedians of {ROUNDS} rounds of {ROUND_DURATION:?} on a machine with {total_cores} cores.");
     write(root().join("docs/bench-cores.md"), &(text + build_footer(program)?))
 }
 
@@ -144,15 +159,11 @@ fn speed_ups(rounds: &[Round], baseline: &[Round]) -> Vec<f64> {
     rounds.iter().zip(baseline).map(|(round, base)| round.rate / base.rate).collect()
 }
 
-fn median<T>(rounds: &[T], metric: fn(&T) -> f64) -> f64 {
-    let mut values: Vec<f64> = rounds.iter().map(metric).collect();
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
-}
-
 fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, total_cores: usize) -> std::io::Result<Round> {
     let Placement { servers: count, cores, threads, is_shared } = placement;
     let dir = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
+    // A failed attempt leaves its data behind.
+    let _ = fs::remove_dir_all(&dir);
     let serving = if threads < 3 { threads } else { threads - 1 };
     let (mut servers, mut loads) = (Vec::new(), Vec::new());
     for number in 0..count {

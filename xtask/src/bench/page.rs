@@ -1,7 +1,12 @@
-//! Renders a benchmark page for `docs/`, with one table per workload.
+//! Renders a benchmark page for `docs/`, with a summary and one table per workload.
 
-use super::{Comparison, Workload, chart};
+use super::floor::Floor;
+use super::{Comparison, ROUNDS, Workload, chart};
 use std::fmt::Write as _;
+
+/// Indexes of the median latency and the CPU time in the metrics of every headline workload.
+const P50: usize = 1;
+pub(super) const CPU: usize = 3;
 
 /// A benchmark page and its workloads.
 pub(super) struct Page {
@@ -20,12 +25,20 @@ pub(super) struct Page {
 }
 
 impl Page {
-    pub(super) fn text(&self, compared: &[Comparison]) -> String {
-        let mut text = self.intro.to_owned();
+    pub(super) fn text(&self, compared: &[Comparison], floor: &Floor) -> String {
+        let mut text = self.intro.to_owned() + &self.summary(compared, floor);
         for compared in compared {
             let workload = compared.workload;
-            write!(text, "\n## {}\n\n| | {} | Quorate | ratio | per round |\n", workload.title, self.original)
-                .expect("writing to a String cannot fail");
+            if compared.rounds.is_empty() {
+                text += &format!("\n## {}\n\nNot measured: the run failed.\n", workload.title);
+                continue;
+            }
+            write!(
+                text,
+                "\n## {}\n\n`{}`\n\n| | {} | Quorate | ratio | per round |\n",
+                workload.title, workload.arguments, self.original
+            )
+            .expect("writing to a String cannot fail");
             text.push_str("|---|---:|---:|---:|---|\n");
             for (index, metric) in workload.metrics.iter().enumerate() {
                 let (theirs, ours) = (round(compared.theirs(index)), round(compared.ours(index)));
@@ -48,7 +61,29 @@ impl Page {
             let (theirs, ours) = (compared.theirs(*metric), compared.ours(*metric));
             chart::Pair { title: format!("{}: {unit}", compared.workload.title), theirs, ours }
         };
-        chart::draw(self.original, &self.bars.iter().map(pair).collect::<Vec<_>>())
+        let measured = self.bars.iter().filter(|(workload, ..)| !compared[*workload].rounds.is_empty());
+        chart::draw(self.original, &measured.map(pair).collect::<Vec<_>>())
+    }
+
+    /// The headline workloads, and the latency floor.
+    fn summary(&self, compared: &[Comparison], &Floor { fsync, round_trip }: &Floor) -> String {
+        let original = self.original;
+        let mut text = format!(
+            "\n## Summary\n\nEach fraction is Quorate's result divided by that of {original} in the same round, so lower is better.\n\
+             CPU time is the sum over all servers.\n\n\
+             | workload | CPU time, fraction | median latency, fraction | {original}, ms | Quorate, ms |\n|---|---:|---:|---:|---:|\n"
+        );
+        for compared in compared.iter().filter(|compared| compared.workload.rounds == ROUNDS && !compared.rounds.is_empty()) {
+            let [cpu, latency] = [CPU, P50].map(|index| compared.median(|round| round.ours[index] / round.theirs[index]));
+            let (theirs, ours) = (round(compared.theirs(P50)), round(compared.ours(P50)));
+            text += &format!("| {} | {cpu:.2} | {latency:.2} | {theirs} | {ours} |\n", compared.workload.title);
+        }
+        text + &format!(
+            "\nThe latency floor of a write on this machine is **{:.2} ms**: one fsync ({fsync:.3} ms) and two loopback round trips\n\
+             ({round_trip:.3} ms each), measured before each round with no server running. In the workloads, three servers sync to\n\
+             that one disk.\n",
+            fsync + 2.0 * round_trip
+        )
     }
 }
 
@@ -71,13 +106,26 @@ mod tests {
             let metrics = |workload: &Workload, value: f64| vec![value; workload.metrics.len()];
             let round = |workload, theirs| Round { theirs: metrics(workload, theirs), ours: metrics(workload, 10.0) };
             let rounds = |workload| vec![round(workload, 20.0), round(workload, 90.0), round(workload, 30.0)];
-            let compared: Vec<Comparison> =
+            let mut compared: Vec<Comparison> =
                 page.workloads.iter().map(|workload| Comparison { workload, rounds: rounds(workload) }).collect();
-            let text = page.text(&compared);
-            assert_eq!(text.matches("\n## ").count(), page.workloads.len());
+            let floor = Floor { fsync: 0.2, round_trip: 0.05 };
+            let text = page.text(&compared, &floor);
+            assert!(text.contains("| 0.33 | 0.33 | 30.00 | 10.00 |") && text.contains("**0.30 ms**"), "{text}");
+            assert_eq!(text.matches("\n## ").count(), page.workloads.len() + 1);
             assert!(text.contains("| 30.00 | 10.00 | 3.0 x | 2.0, 9.0, 3.0 |"), "{text}");
             assert!(text.contains("| 30.00 | 10.00 | 0.3 x | 0.5, 0.1, 0.3 |"), "{text}");
             assert_eq!(page.chart(&compared).matches(page.original).count(), page.bars.len());
+            compared[0].rounds.clear();
+            assert_eq!(page.text(&compared, &floor).matches("Not measured").count(), 1);
+            assert!(page.chart(&compared).matches(page.original).count() < page.bars.len());
+        }
+    }
+
+    #[test]
+    fn headline_workloads_have_the_metrics_of_the_summary() {
+        for workload in etcd::PAGE.workloads.iter().chain(zookeeper::PAGE.workloads).filter(|it| it.rounds == ROUNDS) {
+            assert!(workload.metrics[P50].pointer.ends_with("/p50"), "{}", workload.title);
+            assert!(workload.metrics[CPU].pointer.ends_with("/server_cpu_us_per_request"), "{}", workload.title);
         }
     }
 }

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 /// Arguments to `quorate bench`. Branches that no workload takes are treated as cold, so every performance-critical path needs
 /// one.
-const WORKLOADS: [&str; 21] = [
+const WORKLOADS: [&str; 24] = [
     "etcd put --clients 100 --total 60000",
     "etcd put --clients 1000 --total 40000 --tls",
     "etcd put --clients 1 --total 3000",
@@ -19,6 +19,8 @@ const WORKLOADS: [&str; 21] = [
     "etcd kubernetes --total 10000 --compact-every 3000",
     "etcd kubernetes --total 5000 --tls",
     "etcd watch --watchers 1000 --streams 10 --clients 10 --total 4000",
+    "etcd watch --keys 1 --clients 1 --total 1000 --threads 4",
+    "etcd range --clients 100 --total 30000 --keys 10000 --threads 4",
     "etcd lease --leases 5000 --total 20000",
     "etcd lists --clients 10 --total 2000 --megabytes 30",
     "etcd startup --keys 100000",
@@ -28,6 +30,7 @@ const WORKLOADS: [&str; 21] = [
     "zookeeper create --total 100000",
     "zookeeper create --window 1 --total 30000",
     "zookeeper mixed --total 100000 --tls",
+    "zookeeper mixed --total 100000 --threads 4",
     "failover --peer quorate --kills 3",
     "failover --peer quorate-zookeeper --kills 3",
 ];

@@ -59,6 +59,9 @@ pub struct ZooKeeperBenchArgs {
     /// Number of servers to start
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) members: u16,
+    /// Number of threads of each Quorate server [default: the server's default]
+    #[arg(long, conflicts_with = "servers", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub(crate) threads: Option<u16>,
     /// Parent directory for the servers' data [default: the system temporary directory]
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
@@ -74,6 +77,12 @@ pub struct ZooKeeperBenchArgs {
     /// Total number of requests
     #[arg(long, default_value_t = 500_000)]
     pub(crate) total: u64,
+    /// Number of unmeasured requests to send first, about 1000 at a time, so that a JVM compiles its code. Not for `create`
+    #[arg(long, default_value_t = 0)]
+    pub(crate) warm_up: u64,
+    /// Also report the latency of a separate client that sends one setData at a time during the workload
+    #[arg(long)]
+    pub(crate) writer: bool,
     /// Data size per znode, in bytes
     #[arg(long, default_value_t = 256)]
     pub(crate) value_size: usize,
@@ -147,6 +156,9 @@ impl FailoverServerKind {
         self == other || self.is_quorate() && other.is_quorate()
     }
 }
+
+/// The error for `--threads` with Go etcd or Java ZooKeeper.
+pub(crate) const THREADS_NEED_QUORATE: &str = "--threads applies only to Quorate; omit it, or use --peer quorate";
 
 /// The spelling of a value on the command line.
 pub(crate) fn value_name(value: &impl ValueEnum) -> String {

@@ -9,22 +9,32 @@ pub(crate) use ensemble::{Ensemble, program};
 use super::load_result::UsageMeter;
 use super::progress;
 use super::usage::processes;
-use crate::args::ZooKeeperBenchArgs;
+use crate::args::{THREADS_NEED_QUORATE, ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload};
 use crate::layout::ClusterLayout;
 use bytes::Bytes;
+use std::cell::Cell;
 use zookeeper_client::ZkTlsArgs;
 
 /// `tickTime` and `syncLimit` for locally started servers, from ZooKeeper's sample configuration.
 const TICK_TIME_MS: u64 = 2000;
 const SYNC_LIMIT: u64 = 5;
+/// Minimum number of requests in flight during the warm-up, over all connections.
+const WARM_UP_IN_FLIGHT: u32 = 1000;
 
 pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, String> {
+    if options.threads.is_some() && options.peer != ZooKeeperServerKind::Quorate {
+        return Err(THREADS_NEED_QUORATE.to_owned());
+    }
+    if options.warm_up > 0 && options.load == ZooKeeperWorkload::Create {
+        return Err("--warm-up would change the number of nodes that `create` measures; increase --total instead".to_owned());
+    }
     if !options.servers.is_empty() {
         return run_workload(options, &options.servers, &ZkTlsArgs::default()).await;
     }
     let program = program(options.peer, options.binary.as_deref())?;
     let layout = ClusterLayout::loopback(options.members, options.dir.as_deref(), options.tls)?;
-    let ensemble = Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, &[]).await?;
+    let threads = options.threads.map(|threads| format!("threads={threads}"));
+    let ensemble = Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, threads.as_deref().as_slice()).await?;
     let (servers, tls) = ensemble.bench_endpoints();
     let result = run_workload(options, &servers, &tls).await;
     ensemble.shutdown().await;
@@ -35,11 +45,27 @@ async fn run_workload(options: &ZooKeeperBenchArgs, servers: &[String], tls: &Zk
     let value = Bytes::from(vec![b'x'; options.value_size]);
     let mut clients = clients::connect(servers, tls, options.connections).await?;
     clients::prepare(&mut clients, &value).await?;
+    if options.warm_up > 0 {
+        let window = options.window.max(WARM_UP_IN_FLIGHT / options.connections);
+        let warm_up = ZooKeeperBenchArgs { total: options.warm_up, window, ..options.clone() };
+        (clients, _) = clients::run(clients, &warm_up, &value, &progress(warm_up.total)).await?;
+    }
+    let writer = clients::connect(servers, tls, options.writer.into()).await?.pop();
     let processes = processes(servers);
     let bar = progress(options.total);
     let meter = UsageMeter::start(&processes);
-    let (mut clients, stats) = clients::run(clients, options, &value, &bar).await?;
-    let result = meter.stop(stats);
+    let is_done = Cell::new(false);
+    let workload = async {
+        let (clients, stats) = clients::run(clients, options, &value, &bar).await?;
+        is_done.set(true);
+        Ok::<_, String>((clients, meter.stop(stats)))
+    };
+    let writes = async {
+        let Some(writer) = writer else { return Ok(None) };
+        let meter = UsageMeter::start(&[]);
+        Ok(Some(meter.stop(clients::write_until(writer, &value, &is_done).await?)))
+    };
+    let ((mut clients, result), writes) = tokio::try_join!(workload, writes)?;
     bar.finish_and_clear();
     if !options.keep
         && let Some(client) = clients.first_mut()
@@ -50,5 +76,5 @@ async fn run_workload(options: &ZooKeeperBenchArgs, servers: &[String], tls: &Zk
     for client in clients {
         client.close().await;
     }
-    Ok(if options.json { report::json(&result, options) } else { report::text(&result, options) })
+    Ok(if options.json { report::json(&result, writes, options) } else { report::text(&result, writes, options) })
 }

@@ -62,6 +62,9 @@ pub struct ServerArgs {
     /// Number of members to start [default: 3; 1 for memory and startup]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) members: Option<u16>,
+    /// Number of threads of each Quorate member [default: the member's default]
+    #[arg(long, conflicts_with = "endpoints", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub(crate) threads: Option<u16>,
     /// Parent directory for the members' data [default: the system temporary directory]
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
@@ -122,6 +125,9 @@ pub struct KeyWorkloadArgs {
     /// Number of distinct keys
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
+    /// Number of keys to write in transactions immediately before the measurement; `range` writes at least --keys
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=9_999_999_999))]
+    pub(crate) fill: u64,
     #[command(flatten)]
     pub(crate) servers: ServerArgs,
 }
@@ -140,6 +146,9 @@ pub struct WatchArgs {
     /// Number of distinct keys to write and watch
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
+    /// Target puts per second; delayed puts catch up, and the delay counts as put latency [default: unlimited]
+    #[arg(long, conflicts_with = "never_read", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) rate: Option<u32>,
     /// Instead of event latency, compare puts with and without stalled watchers: one per member, which watches all keys and never
     /// reads
     #[arg(long)]

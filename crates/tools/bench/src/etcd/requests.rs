@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 /// Default limit on the number of connections.
 const CONNECTIONS_MAX: u32 = 100;
-/// Keys per transaction when populating the keyspace for reads. etcd's limit is 128.
+/// Keys per transaction when populating the keyspace. etcd's limit is 128.
 const BATCH: u16 = 100;
 
 fn name(kind: Kind) -> &'static str {
@@ -39,8 +39,13 @@ async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);
-    if matches!(kind, Kind::Range | Kind::SerializableRange) {
-        fill(&connections, options.keys, clients.key_size, &value, BATCH, &progress(options.keys)).await?;
+    let filled = match kind {
+        Kind::Range | Kind::SerializableRange => options.fill.max(options.keys),
+        Kind::Txn if options.fill > 0 => return Err("the txn workload needs unwritten keys; omit --fill".to_owned()),
+        Kind::Put | Kind::Txn => options.fill,
+    };
+    if filled > 0 {
+        fill(&connections, filled, clients.key_size, &value, BATCH, &progress(filled)).await?;
     }
     let (total, keys, key_size) = (options.total, options.keys, clients.key_size);
     let workload = crate::load::etcd::RequestWorkload { kind, clients: clients.clients, total, keys, key_size, value };

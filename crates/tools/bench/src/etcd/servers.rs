@@ -1,5 +1,6 @@
 //! The cluster under test, either started locally or already running.
 
+use crate::args::THREADS_NEED_QUORATE;
 use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
 use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use crate::layout::ClusterLayout;
@@ -9,7 +10,7 @@ use etcd_client::Endpoint;
 
 /// The members under test.
 pub(super) struct Servers {
-    /// The client endpoints.
+    /// The client endpoints. In a cluster that the benchmark started, the leader is first.
     pub(super) members: Vec<Endpoint>,
     /// The names and pids of the members that run on this machine.
     pub(super) processes: Vec<(String, u32)>,
@@ -23,13 +24,18 @@ impl Servers {
         let (members, cluster): (Vec<Endpoint>, _) = if options.endpoints.is_empty() {
             let program = match options.peer {
                 EtcdServerKind::Quorate => EtcdServerProgram::quorate(options.binary.as_deref()),
+                EtcdServerKind::Go if options.threads.is_some() => return Err(THREADS_NEED_QUORATE.to_owned()),
                 EtcdServerKind::Go => EtcdServerProgram::go(options.binary.as_deref())?,
             };
-            let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
+            let threads = options.threads.map(|threads| format!("--threads={threads}"));
+            let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).chain(threads).collect();
             let count = options.members.unwrap_or(count);
             let layout = ClusterLayout::loopback(count, options.dir.as_deref(), options.tls)?;
             let cluster = LocalEtcdCluster::start(program, layout, &flags).await?;
-            (cluster.endpoints(), Some(cluster))
+            // The results of a single client must not depend on which member won the election.
+            let mut endpoints = cluster.endpoints();
+            endpoints.rotate_left(cluster.wait_healthy().await?);
+            (endpoints, Some(cluster))
         } else {
             let url = |endpoint: &String| format!("http://{}", endpoint.trim_start_matches("http://").trim_end_matches('/'));
             (options.endpoints.iter().map(|endpoint| Endpoint::plain(&url(endpoint))).collect(), None)

@@ -41,8 +41,8 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
 async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupResult>, String> {
     write(options, servers).await?;
     let last = key(options.keys - 1, options.key_size);
-    let member = servers.members[0].clone();
     let cluster = servers.cluster.as_mut().expect("cluster is local");
+    let member = cluster.endpoints().remove(0);
     let mut starts = Vec::new();
     for (previous_exit, signal) in [("killed", Signal::KILL), ("stopped", Signal::TERM)] {
         cluster.signal(0, signal);

@@ -44,12 +44,14 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<String, String> {
         readers.push(tokio::task::spawn_local(read(stream, start, Rc::clone(&stats))));
     }
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
+    let schedule = options.rate.map(|rate| (Instant::now(), rate));
     let writer = |index: usize| Writer {
         client: keys::client(&connections[index % connections.len()]),
         keys: options.keys,
         key_size: clients.key_size,
         value_size: clients.value_size,
         start,
+        schedule,
     };
     let writers: Vec<Writer> = (0..clients.clients as usize).map(writer).collect();
     let bar = progress(options.total);
@@ -124,6 +126,8 @@ struct Writer {
     key_size: u16,
     value_size: usize,
     start: Instant,
+    /// The time of the first put, and the puts per second.
+    schedule: Option<(Instant, u32)>,
 }
 
 impl LoadClient for Writer {
@@ -133,6 +137,10 @@ impl LoadClient for Writer {
         value.put_bytes(b'x', self.value_size.saturating_sub(8));
         let put = PutRequest { key: key(number % self.keys, self.key_size), value: value.freeze(), ..Default::default() };
         self.client.put(put).await.map(drop)
+    }
+
+    fn scheduled_at(&self, number: u64) -> Option<Instant> {
+        self.schedule.map(|(first, rate)| first + Duration::from_secs(number) / rate)
     }
 }
 

@@ -6,7 +6,7 @@ use crate::load::zookeeper::{ClientWorkload, Kind, create};
 use crate::progress_callback;
 use bytes::Bytes;
 use indicatif::ProgressBar;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 use znodes::{QueryOp, WriteOp};
@@ -83,6 +83,17 @@ pub(super) async fn run(
     drop(tasks);
     let stats = Rc::into_inner(stats).expect("all clients have finished").into_inner();
     Ok((clients, stats.require_success()?))
+}
+
+/// Writes the root node, one request at a time, until `is_done` is set.
+pub(super) async fn write_until(mut client: Connection, value: &Bytes, is_done: &Cell<bool>) -> Result<RequestStats, String> {
+    let stats = RefCell::new(RequestStats::default());
+    while !is_done.get() {
+        let write = ClientWorkload { kind: Kind::Set, node: root(), count: 1, window: 1, value: value.clone() };
+        write.run(client.raw(), &stats, Rc::new(drop)).await?;
+    }
+    client.close().await;
+    stats.into_inner().require_success()
 }
 
 /// Deletes the nodes created by this run, children first.
