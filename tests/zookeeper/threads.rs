@@ -257,3 +257,12 @@ fn server_stops_serving_reads_after_quorum_loss() {
     wait("the leader to step down", || ensemble.servers[leader].mode().is_none());
     assert_eq!(client.version("/a"), None);
 }
+
+#[test]
+fn bench_reports_the_workload_apart_from_its_warm_up_and_the_writer() {
+    let arguments = "bench zookeeper set --members=1 --threads=4 --connections=2 --warm-up=70 --total=200 --writer --json";
+    let output =
+        std::process::Command::new(env!("CARGO_BIN_EXE_quorate")).args(arguments.split(' ')).output().expect("run quorate");
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    assert!(report["requests"] == 200 && report["writer"]["requests"].as_u64() > Some(0), "{report}");
+}

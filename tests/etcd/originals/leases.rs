@@ -83,6 +83,12 @@ fn keep_alives_are_forwarded_in_mixed_cluster() {
     let Some(fixture) = Fixture::start(&[Kind::Go, Kind::Quorate, Kind::Quorate]) else { return };
     for (leader, follower) in [(0, 1), (1, 0), (1, 2)] {
         fixture.move_leader(leader);
+        // Concurrent keep-alives form batches. A Go leader's 404 for a batch must not be taken for an unknown lease.
+        let mut bench = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        bench.args("bench etcd lease --leases=8 --clients=8 --total=200 --json --endpoints".split(' '));
+        let output = bench.arg(&fixture.cluster.members[follower].client).output().expect("run quorate");
+        let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("valid JSON");
+        assert_eq!(report["keep_alives"]["requests"], 200, "{report}");
         let id = fixture.grant(follower, 4);
         let started = Instant::now();
         while started.elapsed() < Duration::from_secs(6) {

@@ -229,7 +229,7 @@ fn bench_measures_running_cluster_and_cleans_up() {
             let stdout = client.run(&format!("bench etcd {workload} --json"));
             serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{workload}: {error}: {stdout}"))
         };
-        for workload in ["put", "range --keys 50", "range --consistency serializable --keys 50", "txn"] {
+        for workload in ["put --fill 150", "range --keys 50", "range --consistency serializable --keys 50", "txn"] {
             let report = measure(&format!("{workload} --clients 4 --connections 2 --total 200 --value-size 10"));
             assert_eq!((&report["requests"], &report["failed"]), (&200.into(), &0.into()), "{kind:?}: {workload}: {report}");
             let latency = |name: &str| report["latency_ms"][name].as_f64().expect("latency is reported");
@@ -237,7 +237,7 @@ fn bench_measures_running_cluster_and_cleans_up() {
             // The member is local, so its memory usage is reported.
             assert!(report["server_memory"][0]["bytes"].as_u64() > Some(1_000_000), "{kind:?}: {report}");
         }
-        let watched = measure("watch --watchers 30 --streams 3 --keys 10 --clients 4 --total 200");
+        let watched = measure("watch --watchers 30 --streams 3 --keys 10 --clients 4 --total 200 --rate 1000");
         assert_eq!((&watched["events"]["requests"], &watched["missing"]), (&600.into(), &0.into()), "{kind:?}: {watched}");
         let unread = measure("watch --never-read --clients 4 --total 160 --keys 10");
         assert_eq!(

@@ -1,6 +1,7 @@
 //! Watch streams: termination, fragmentation and metrics.
 
 use crate::support::Cluster;
+use crate::support::transports::{Transport, WATCH};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
@@ -9,6 +10,7 @@ use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{
     DeleteRangeRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
+use http_body_util::BodyExt;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -99,6 +101,25 @@ async fn watchers_of_one_key_get_every_event_beyond_the_stream_buffer() {
             assert_eq!(event.prev_kv.is_some(), response.watch_id % 3 == 0 && *revision > 2);
         }
     }
+}
+
+#[tokio::test]
+async fn gateway_separates_responses_that_were_encoded_together() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let request = Transport::JsonHttp2.request(WATCH, &r#"{"create_request":{"key":"YQ=="}}"#.repeat(3), &[]);
+    let mut body = Transport::JsonHttp2.send(cluster.address(0), request).await.unwrap().into_body();
+    let mut three_lines = async || {
+        let mut text = String::new();
+        while text.matches('\n').count() < 3 {
+            let frame = timeout(Duration::from_secs(30), body.frame()).await.expect("response within 30 s");
+            text += str::from_utf8(frame.unwrap().unwrap().data_ref().unwrap()).unwrap();
+        }
+        text
+    };
+    assert_eq!(three_lines().await.matches("created").count(), 3);
+    cluster.client(0).put("a", "1").await.unwrap();
+    let events = three_lines().await;
+    assert!(events.lines().all(|line| line.matches("MQ==").count() == 1), "{events}");
 }
 
 #[tokio::test]
