@@ -3,9 +3,11 @@
 //! `quorate dev` serves it with controls. Each member serves a read-only version at [`PATH`], showing its own view of the
 //! cluster.
 
+mod events;
 mod leader_history;
 mod view;
 
+pub use events::{displayed_events, is_short_pause, push_event};
 pub use leader_history::{LeaderHistory, LeaderPeriod};
 pub use view::{ClusterView, EventText, Link, LinkState, Member, Vote, wall_ms};
 
@@ -27,11 +29,11 @@ pub const HEADERS: [(&str, &str); 4] = [
 ];
 
 /// Interval at which the browser polls a member.
-const POLL_INTERVAL_MS: u32 = 100;
+const POLL_INTERVAL_MS: u32 = 250;
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 /// Static assets: name, content type and content.
-const FILES: [(&str, &str, &str); 8] = [
+const FILES: [(&str, &str, &str); 11] = [
     ("", "text/html; charset=utf-8", include_str!("page/browser/index.html")),
     ("page.css", "text/css; charset=utf-8", include_str!("page/browser/page.css")),
     ("main.js", JAVASCRIPT, include_str!("page/browser/main.js")),
@@ -39,7 +41,10 @@ const FILES: [(&str, &str, &str); 8] = [
     ("ring.js", JAVASCRIPT, include_str!("page/browser/ring.js")),
     ("links.js", JAVASCRIPT, include_str!("page/browser/links.js")),
     ("minute.js", JAVASCRIPT, include_str!("page/browser/minute.js")),
-    ("svg.js", JAVASCRIPT, include_str!("page/browser/svg.js")),
+    ("plots.js", JAVASCRIPT, include_str!("page/browser/plots.js")),
+    ("verdict.js", JAVASCRIPT, include_str!("page/browser/verdict.js")),
+    ("format.js", JAVASCRIPT, include_str!("page/browser/format.js")),
+    ("dom.js", JAVASCRIPT, include_str!("page/browser/dom.js")),
 ];
 
 /// A resource of the status page.
@@ -84,7 +89,7 @@ mod tests {
         let event = route("/quorate/events", async || ClusterView { title: "m1".to_owned(), ..ClusterView::default() })
             .await
             .expect("event stream exists");
-        assert!(event.text.starts_with("retry: 100\ndata: {\"title\":\"m1\"") && event.text.ends_with("}\n\n"), "{event:?}");
+        assert!(event.text.starts_with("retry: 250\ndata: {\"title\":\"m1\"") && event.text.ends_with("}\n\n"), "{event:?}");
         for other in ["/quorate/status", "/quorate", "/metrics", "/quorate/../etc/passwd"] {
             assert_eq!(route(other, async || ClusterView::default()).await, None, "{other}");
         }

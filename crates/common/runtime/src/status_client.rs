@@ -1,6 +1,7 @@
-//! A client for `/quorate/status` and `/quorate/journal` of either product.
+//! A client for the public routes under `/quorate/` of either product.
 
 use crate::page::LinkState;
+use health::{ClusterFacts, RequestPoint};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Bytes;
 use hyper_util::client::legacy::Client;
@@ -86,6 +87,22 @@ impl StatusClient {
     /// Fetches a member's status. Returns `None` on error or timeout.
     pub async fn status(&self, client_url: &str, timeout: Duration) -> Option<MemberReport> {
         serde_json::from_slice(&self.get(client_url, "/quorate/status", timeout).await?).ok()
+    }
+
+    /// Fetches a member's facts about its cluster.
+    pub async fn facts(&self, client_url: &str, timeout: Duration) -> Option<ClusterFacts> {
+        serde_json::from_slice(&self.get(client_url, "/quorate/facts", timeout).await?).ok()
+    }
+
+    /// Fetches the request rates and latencies that a member's status page plots.
+    pub async fn requests(&self, client_url: &str, timeout: Duration) -> Option<Vec<RequestPoint>> {
+        #[derive(Deserialize)]
+        struct View {
+            requests: Vec<RequestPoint>,
+        }
+        let event = self.get(client_url, "/quorate/events", timeout).await?;
+        let json = std::str::from_utf8(&event).ok()?.lines().find_map(|line| line.strip_prefix("data: "))?;
+        Some(serde_json::from_str::<View>(json).ok()?.requests)
     }
 
     /// Fetches a member's journal. Earlier releases do not serve it.

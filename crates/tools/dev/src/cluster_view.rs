@@ -2,6 +2,7 @@
 
 use super::flavor::ClusterKind;
 use journal::{Event, StatusEvent};
+use runtime::page::is_short_pause;
 use runtime::status_client::{LinkReport, MemberReport};
 use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
@@ -32,7 +33,7 @@ pub(super) struct Member {
     /// The member was permanently removed from the cluster.
     pub(super) removed: bool,
     /// Member id in hex. Empty until the first status report.
-    id: String,
+    pub(super) id: String,
     /// PID of the most recently spawned process, used to ignore responses that arrive after its exit.
     last_pid: u32,
     /// The latest status report.
@@ -194,7 +195,9 @@ impl ClusterView {
         for decision in decisions {
             let origin = (decision.event != Event::Unknown).then(|| (index, decision.event.without_durations()));
             let entry = LogEntry { wall_ms: decision.wall_ms, text: self.event_text(index, &decision.text), origin };
-            self.insert_event(entry.clone());
+            if !is_short_pause(&decision.event) {
+                self.insert_event(entry.clone());
+            }
             events.push(MemberEvent::Decided(entry));
         }
         if changed || was_unresponsive {

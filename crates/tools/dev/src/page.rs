@@ -9,6 +9,7 @@
 //! Any local user can view the page. Commands require the access key from the URL that `quorate dev` prints. The key is in the
 //! URL fragment, which browsers never send automatically.
 
+mod diagnosis;
 mod feed;
 mod guard;
 

@@ -111,6 +111,7 @@ impl Supervisor {
 
     /// Spawns a member and starts polling its status.
     fn spawn_and_poll(&mut self, member: usize) -> Result<(), String> {
+        self.feed.add_member(self.status_client.clone(), self.plans[member].status_url());
         self.spawn(member)?;
         tokio::spawn(poll_status(self.status_client.clone(), member, self.plans[member].status_url(), self.sender.clone()));
         Ok(())

@@ -6,11 +6,9 @@ use crate::status::{SharedStatus, lock};
 use journal::{Event, Source, StatusEvent, millis};
 use runtime::clock::wall;
 use runtime::journal_queue::{JournalEntry, JournalLimiter};
+use runtime::page::push_event;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
-
-/// Maximum number of decisions kept in memory. The journal retains more.
-const DECISIONS_KEPT: usize = 64;
 
 /// Writes decisions to the journal and the status. Clones share both.
 #[derive(Clone)]
@@ -61,10 +59,7 @@ impl DecisionLog {
 
     fn put(&self, event: StatusEvent, entry: Option<JournalEntry>) {
         let mut decisions = lock(&self.status.decisions);
-        if decisions.len() == DECISIONS_KEPT {
-            decisions.pop_front();
-        }
-        decisions.push_back(event);
+        push_event(&mut decisions, event);
         if let Some(entry) = entry {
             // If the data thread has exited, it reports the error itself.
             let _ = self.data.send(SnapshotAndFetchCommand::Journal(entry));

@@ -2,6 +2,7 @@
 
 use super::LeaderPeriod;
 use crate::clock::wall;
+use health::{RequestPoint, Verdict};
 use serde::{Deserialize, Serialize};
 
 /// The state of a cluster as seen by one observer.
@@ -25,11 +26,17 @@ pub struct ClusterView {
     pub story: Vec<EventText>,
     /// Leadership periods of the last few minutes.
     pub reigns: Vec<LeaderPeriod>,
+    /// The health of the cluster. `None` until facts are available.
+    pub verdict: Option<Verdict>,
+    /// Recent request rates and latencies, oldest first.
+    pub requests: Vec<RequestPoint>,
 }
 
 /// A member.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Member {
+    /// Identifies the member in the verdict.
+    pub id: String,
     /// Display name.
     pub name: String,
     /// Current role or state, as one word.

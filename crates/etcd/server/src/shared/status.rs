@@ -5,7 +5,7 @@ use consensus::{NodeId, Role, SmallMap};
 use etcd_member::{LearnerProgress, StartupState};
 use journal::StatusEvent;
 use runtime::integrity::Integrity;
-use runtime::page::{LeaderHistory, LeaderPeriod, wall_ms};
+use runtime::page::{LeaderHistory, LeaderPeriod, push_event, wall_ms};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,9 +13,6 @@ use std::time::Instant;
 use tokio::sync::watch;
 
 pub(crate) use replica::Status;
-
-/// Maximum number of decisions kept in memory. The journal on disk has more.
-const DECISIONS_MAX: usize = 64;
 
 /// The shared status. The replica writes it, and the other tasks read it.
 #[derive(Clone, Debug)]
@@ -179,11 +176,7 @@ impl SharedStatus {
     }
 
     pub(crate) fn record_decision(&self, event: StatusEvent) {
-        let mut inner = self.inner();
-        if inner.decisions.len() == DECISIONS_MAX {
-            inner.decisions.pop_front();
-        }
-        inner.decisions.push_back(event);
+        push_event(&mut self.inner().decisions, event);
     }
 
     /// Returns the leaders of the last few minutes, by member id.

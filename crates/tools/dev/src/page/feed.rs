@@ -4,7 +4,9 @@ use super::super::cluster_view::{ClusterView, Member, ProcessState, wall_ms};
 use super::super::flavor::ClusterKind;
 use super::super::links::LinkController;
 use super::super::writer::FinishedWrite;
+use super::diagnosis::Diagnosis;
 use runtime::page::{self, EventText, LeaderHistory, Link, LinkState, Vote};
+use runtime::status_client::StatusClient;
 use serde::Serialize;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,6 +19,7 @@ const RETENTION_MS: u64 = 120_000;
 /// Publishes the cluster state to the web UI.
 pub(in super::super) struct ClusterViewPublisher {
     view: watch::Sender<Arc<str>>,
+    diagnosis: Diagnosis,
     leader_history: LeaderHistory,
     writes: VecDeque<FinishedWrite>,
     /// Start times of in-flight writes.
@@ -42,12 +45,18 @@ impl ClusterViewPublisher {
     pub(in super::super) fn new() -> ClusterViewPublisher {
         ClusterViewPublisher {
             view: watch::Sender::new("{}".into()),
+            diagnosis: Diagnosis::default(),
             leader_history: LeaderHistory::default(),
             writes: VecDeque::new(),
             in_flight: Vec::new(),
             continuous_writes: false,
             paused: BTreeSet::new(),
         }
+    }
+
+    pub(in super::super) fn add_member(&mut self, client: StatusClient, status_url: String) {
+        let view = self.view.clone();
+        self.diagnosis.add(client, status_url, move || is_viewed(&view));
     }
 
     pub(in super::super) fn subscribe(&self) -> watch::Receiver<Arc<str>> {
@@ -74,8 +83,7 @@ impl ClusterViewPublisher {
         while self.writes.front().is_some_and(|write| write.at + RETENTION_MS < now) {
             self.writes.pop_front();
         }
-        // The HTTP handler always holds one receiver, and each connected browser adds another.
-        if self.view.receiver_count() < 2 {
+        if !is_viewed(&self.view) {
             return;
         }
         let events = cluster.event_log.iter().map(|entry| EventText {
@@ -93,6 +101,8 @@ impl ClusterViewPublisher {
             votes: votes(cluster, now),
             story: events.collect(),
             reigns: self.leader_history.all(),
+            verdict: self.diagnosis.verdict(cluster),
+            requests: self.diagnosis.requests(now),
         };
         let view = DevView {
             view,
@@ -122,6 +132,7 @@ impl ClusterViewPublisher {
         let leader =
             report.filter(|report| report.role != "leader").and_then(|report| cluster.name_of(report.leader.as_deref()?));
         page::Member {
+            id: member.id.clone(),
             name: member.name.clone(),
             role: match () {
                 () if member.removed => "removed",
@@ -140,6 +151,11 @@ impl ClusterViewPublisher {
             removed: member.removed,
         }
     }
+}
+
+/// The HTTP handler always holds one receiver, and each connected browser adds another.
+fn is_viewed(view: &watch::Sender<Arc<str>>) -> bool {
+    view.receiver_count() > 1
 }
 
 /// Returns the link state for each pair of members, merged from the reports of both ends.

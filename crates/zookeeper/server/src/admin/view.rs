@@ -7,7 +7,7 @@ use crate::clients::Clients;
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, route, wall_ms};
+use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, displayed_events, route, wall_ms};
 use std::rc::Rc;
 
 /// Returns `None` if the request is not for the status page.
@@ -31,12 +31,13 @@ fn view(clients: &Clients) -> ClusterView {
     let is_leader = core.serving() && status.role == Role::Leader;
     let learners: SmallMap<NodeId, zab::LearnerStatus> = protocol.learners.iter().copied().collect();
     let local = Member {
+        id: me.to_string(),
         name: me.to_string(),
         role: page::role(core).to_owned(),
         era: Some(status.epoch),
         numbers: [zxid(protocol.last), zxid(status.applied)],
         follows: status.leader.filter(|&leader| leader != me).map(|leader| leader.to_string()),
-        why: Some("this page shows the view of this server".to_owned()),
+        why: Some("this server".to_owned()),
         ..Member::default()
     };
     let (mut members, mut links) = (vec![local], Vec::new());
@@ -44,6 +45,7 @@ fn view(clients: &Clients) -> ClusterView {
         let (state, learner) = (core.shared.links.state_of(id), learners.get(&id));
         links.push(Link { between: [me.to_string(), id.to_string()], state, heard: core.received_bytes(id) });
         members.push(Member {
+            id: id.to_string(),
             name: id.to_string(),
             role: peer_role(state, learner, status.leader == Some(id)).to_owned(),
             numbers: [learner.map(|learner| zxid(learner.acked)).unwrap_or_default(), String::new()],
@@ -53,12 +55,12 @@ fn view(clients: &Clients) -> ClusterView {
         });
     }
     members.sort_by_key(|member| member.name.parse::<u64>().ok());
-    let decisions = core.decisions();
+    let decisions = Vec::from(core.decisions());
     let votes = decisions.iter().filter_map(|decision| {
         let (candidate, granted) = decision.event.vote()?;
         Some(Vote { at: decision.wall_ms, from: me.to_string(), to: candidate.to_owned(), yes: granted })
     });
-    let events = decisions.iter().map(|decision| EventText {
+    let events = displayed_events(&decisions).map(|decision| EventText {
         at: decision.wall_ms,
         text: format!("server {me}: {}", decision.text),
         routine: false,
@@ -73,6 +75,7 @@ fn view(clients: &Clients) -> ClusterView {
         votes: votes.filter(|vote| vote.is_fresh(now) && vote.from != vote.to).collect(),
         story: events.collect(),
         reigns: core.leader_history.borrow().all(),
+        ..ClusterView::default()
     }
 }
 

@@ -1,13 +1,13 @@
-// What stands between members, and the votes that pass.
-import { piece } from "./svg.js";
+// The links between members, and the votes that are sent over them.
+import { setAttributes, setText, shape } from "./dom.js";
 
 /** @typedef {import("./view").Link} Link */
 /** @typedef {import("./view").View} View */
 /** @typedef {Map<string, [number, number]>} Places */
 
-/** Something passes as long as more was heard within this time, in milliseconds. ZooKeeper's leaders ping once a second. */
+/** Time since the last message for which a link pulses, in milliseconds. ZooKeeper's leaders ping once a second. */
 const BEAT = 1600;
-/** A vote is on its way for so long, and is then shown beside the candidate. */
+/** Time for a vote to move to its candidate, and until it disappears, in milliseconds. */
 const [TRAVEL, SHOWN] = [500, 3000];
 
 /**
@@ -17,7 +17,7 @@ const [TRAVEL, SHOWN] = [500, 3000];
  * @property {SVGElement[]} lines
  * @property {SVGElement} cross
  * @property {number} heard
- * @property {number} at when more was heard last
+ * @property {number} at when `heard` last changed
  * @property {Link} link
  */
 
@@ -49,13 +49,12 @@ export function drawLinks(parent, view, places, act) {
     const [from, to] = follows(one, other) ? [other, one] : [one, other];
     const isFollowed = follows(to, from);
     const [[x1, y1], [x2, y2]] = [places.get(from) ?? [0, 0], places.get(to) ?? [0, 0]];
-    for (const piece of line.lines) set(piece, { x1, y1, x2, y2 });
-    set(line.cross, { transform: `translate(${(x1 + x2) / 2} ${(y1 + y2) / 2})` });
+    for (const segment of line.lines) setAttributes(segment, { x1, y1, x2, y2 });
+    setAttributes(line.cross, { transform: `translate(${(x1 + x2) / 2} ${(y1 + y2) / 2})` });
     const beats = link.state !== "cut" && now - line.at < BEAT;
-    set(line.group, { class: `link ${link.state}${isFollowed ? " followed" : ""}${isFollowed && beats ? " beats" : ""}` });
-    const told = `${one} – ${other}: ${WORDS[link.state]}`;
-    if (line.title.textContent !== told) line.title.textContent = told;
-    if (act) set(line.group, { "aria-label": `${link.state === "cut" ? "Heal" : "Cut"} the link between ${one} and ${other}`, "aria-pressed": String(link.state === "cut") });
+    setAttributes(line.group, { class: `link ${link.state}${isFollowed ? " followed" : ""}${isFollowed && beats ? " beats" : ""}` });
+    setText(line.title, `${one} – ${other}: ${WORDS[link.state]}`);
+    if (act) setAttributes(line.group, { "aria-label": `${link.state === "cut" ? "Heal" : "Cut"} the link between ${one} and ${other}`, "aria-pressed": String(link.state === "cut") });
   }
 }
 
@@ -73,9 +72,9 @@ function keyOf({ between }) {
  * @param {((order: import("./view").Order) => void) | null} act
  */
 function create(parent, link, act) {
-  const group = piece("g", act ? { role: "button", tabindex: 0 } : {});
-  const [title, wire, pulse, touch] = [piece("title", {}), piece("line", { class: "wire" }), piece("line", { class: "pulse" }), piece("line", { class: "touch" })];
-  const cross = piece("path", { class: "cross", d: "M-7-7 7 7M-7 7 7-7" });
+  const group = shape("g", act ? { role: "button", tabindex: 0 } : {});
+  const [title, wire, pulse, touch] = [shape("title", {}), shape("line", { class: "wire" }), shape("line", { class: "pulse" }), shape("line", { class: "touch" })];
+  const cross = shape("path", { class: "cross", d: "M-7-7 7 7M-7 7 7-7" });
   group.append(title, wire, pulse, cross, touch);
   parent.append(group);
   /** @type {Line} */
@@ -107,20 +106,9 @@ export function drawVotes(parent, view, places, radius) {
     const [dx, dy] = [end[0] - start[0], end[1] - start[1]];
     const way = 1 - (radius + 12) / Math.hypot(dx, dy);
     const part = still ? way : Math.max(0, Math.min(1, age / TRAVEL)) * way;
-    const mark = piece("g", { class: yes ? "yes" : "no", transform: `translate(${start[0] + dx * part} ${start[1] + dy * part})` });
-    mark.append(piece("title", {}, `${from} ${yes ? "voted for" : "rejected"} ${to}`), piece("circle", { r: 9 }), piece("text", { y: 4 }, yes ? "✓" : "✗"));
+    const mark = shape("g", { class: yes ? "yes" : "no", transform: `translate(${start[0] + dx * part} ${start[1] + dy * part})` });
+    mark.append(shape("title", {}, `${from} ${yes ? "voted for" : "rejected"} ${to}`), shape("circle", { r: 9 }), shape("text", { y: 4 }, yes ? "✓" : "✗"));
     marks.push(mark);
   }
   if (marks.length || parent.childElementCount) parent.replaceChildren(...marks);
-}
-
-/**
- * Only what differs: an attribute that is set anew begins its animation again.
- * @param {Element} element
- * @param {Record<string, string | number>} attributes
- */
-function set(element, attributes) {
-  for (const [name, value] of Object.entries(attributes)) {
-    if (element.getAttribute(name) !== String(value)) element.setAttribute(name, String(value));
-  }
 }

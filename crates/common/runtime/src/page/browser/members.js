@@ -1,107 +1,104 @@
-// A card for each member. Cards stay when numbers change, so that a button keeps the focus.
-import { colour } from "./svg.js";
+// A row for each member. Rows are updated in place, so that a button keeps the focus.
+import { append, setAttributes, setText } from "./dom.js";
+import { count, latency, period, size } from "./format.js";
 
 /** @typedef {import("./view").Member} Member */
-/** @typedef {(order: import("./view").Order) => void} Act */
+/** @typedef {import("./view").Order} Order */
+/** @typedef {import("./view").View} View */
+/** @typedef {import("./verdict").MemberDisplay} MemberDisplay */
+/** @typedef {(order: Order) => void} Act */
 
-/**
- * @typedef {object} Card
- * @property {HTMLLIElement} item
- * @property {(member: Member, view: import("./view").View) => void} show
- */
+/** @type {[string, (health: import("./view").MemberVerdict) => string | false][]} */
+const FIGURES = [
+  ["lag", ({ lag }) => lag !== null && count(lag)],
+  ["fsync", ({ fsync_us }) => fsync_us !== null && latency(fsync_us)],
+  ["round trip", ({ round_trip_us }) => round_trip_us !== null && latency(round_trip_us)],
+  ["size", ({ size_bytes, quota_bytes }) => size_bytes !== null && size(size_bytes) + (quota_bytes ? ` of ${size(quota_bytes)}` : "")],
+  ["disk free", ({ disk_free_bytes }) => disk_free_bytes !== null && size(disk_free_bytes)],
+  ["certificate", ({ certificate_seconds: seconds }) => seconds !== null && (seconds < 0 ? "expired" : period(seconds))],
+];
 
-/** @type {Map<string, Card>} */
-const cards = new Map();
+/** @type {Map<string, ReturnType<typeof createRow>>} */
+const rows = new Map();
 
 /**
  * @param {Element} list
- * @param {import("./view").View} view
- * @param {Act | null} act null: for looking only
+ * @param {View} view
+ * @param {MemberDisplay[]} members
+ * @param {Act | null} act null if the page is read-only
  */
-export function showMembers(list, view, act) {
-  const present = view.members.filter((member) => !member.removed);
-  for (const [name, { item }] of cards) {
-    if (present.some((member) => member.name === name)) continue;
+export function showMembers(list, view, members, act) {
+  for (const [name, { item }] of rows) {
+    if (members.some(({ member }) => member.name === name)) continue;
     item.remove();
-    cards.delete(name);
+    rows.delete(name);
   }
-  for (const [place, member] of present.entries()) {
-    const card = cards.get(member.name) ?? create(member.name, act);
-    cards.set(member.name, card);
-    // One that is moved loses the focus.
-    if (list.children[place] !== card.item) list.insertBefore(card.item, list.children[place] ?? null);
-    card.show(member, view);
+  list.classList.toggle("tls", members.some(({ health }) => typeof health?.certificate_seconds === "number"));
+  for (const [index, display] of members.entries()) {
+    const row = rows.get(display.member.name) ?? createRow(act);
+    rows.set(display.member.name, row);
+    // Moving an element removes its focus.
+    if (list.children[index] !== row.item) list.insertBefore(row.item, list.children[index] ?? null);
+    row.update(display, view);
   }
 }
 
-/**
- * @param {Member} member
- * @param {import("./view").View} view
- */
-function whereabouts(member, view) {
-  if (!view.writes) return member.why ?? "";
-  if (member.pid !== null) return `${member.client.replace("http://", "")}, pid ${member.pid}`;
-  const again = member.restart === null ? "" : `, restarting in ${member.restart} s`;
-  return `${member.why ?? "not running"}${again}`;
-}
-
-/**
- * @param {string} name
- * @param {Act | null} act
- * @returns {Card}
- */
-function create(name, act) {
+/** @param {Act | null} act */
+function createRow(act) {
   const item = document.createElement("li");
-  const heading = item.appendChild(document.createElement("h3"));
-  heading.append(`${name} `);
-  const role = heading.appendChild(document.createElement("span"));
-  role.className = "role";
-  const [numbers, place] = [item.appendChild(document.createElement("p")), item.appendChild(document.createElement("p"))];
-  const orders = document.createElement("p");
-  orders.className = "orders";
-  const call = (/** @type {HTMLButtonElement} */ made, /** @type {string} */ text) => {
-    if (made.textContent === text) return;
-    made.textContent = text;
-    made.setAttribute("aria-label", `${text} ${name}`);
+  const identity = append(item, "div");
+  const heading = append(identity, "h3");
+  const [title, badge, detail] = [append(heading, "span"), append(heading, "span", "badge"), append(identity, "p")];
+  const [process, progress] = [append(detail, "span"), append(detail, "span")];
+  const figures = append(item, "dl");
+  const values = FIGURES.map(([label]) => {
+    const figure = append(figures, "div", label.replace(" ", "-"));
+    append(figure, "dt", "", label);
+    return append(figure, "dd");
+  });
+  const updateControls = act && createControls(append(item, "div", "orders"), act);
+  const update = (/** @type {MemberDisplay} */ { member, health, name, role, tone }, /** @type {View} */ view) => {
+    item.className = `${role} ${tone}`;
+    setText(title, name);
+    setText(badge, health && ![role, "up", "down", "unknown"].includes(health.state) ? `${role}, ${health.state}` : role);
+    const positions = member.numbers.map((number, index) => number && `${view.numbers[index]} ${number}`);
+    const era = member.era !== null && `${view.era} ${member.era}`;
+    setText(process, [!view.writes && health?.version, connection(member)].filter(Boolean).join(", "));
+    setText(progress, [era, ...positions].filter(Boolean).join(", "));
+    FIGURES.forEach(([, format], index) => setText(values[index], (health && format(health)) || "–"));
+    updateControls?.(member, view);
   };
-  const button = (/** @type {string} */ text, /** @type {() => import("./view").Order | import("./view").Order[]} */ order) => {
-    const made = orders.appendChild(document.createElement("button"));
-    made.type = "button";
-    call(made, text);
-    // One that is disabled for good would lose the focus that it has.
-    made.addEventListener("click", () => {
-      if (made.getAttribute("aria-disabled") !== "true") [order()].flat().forEach((order) => act?.(order));
-    });
-    return made;
-  };
-  const kill = button("Kill", () => ({ kill: name }));
-  let paused = false;
-  const pause = button("Pause", () => (paused ? { continue: name } : { pause: name }));
-  const start = button("Start", () => ({ start: name }));
-  /** @type {import("./view").Link[]} */
-  let links = [];
-  let alone = false;
-  const apart = button("Isolate", () => links.map(({ between }) => (alone ? { heal: between } : { cut: between })));
-  if (act) item.append(orders);
-  return {
-    item,
-    show(member, view) {
-      item.className = `${member.role} ${colour(view.members, name)}`;
-      role.textContent = member.role;
-      const known = member.numbers.flatMap((number, place) => (number ? [`${view.numbers[place]} ${number}`] : []));
-      if (member.era !== null) known.unshift(`${view.era} ${member.era}`);
-      numbers.textContent = known.join(", ");
-      place.textContent = whereabouts(member, view);
-      paused = member.role === "paused";
-      links = view.links.filter(({ between }) => between.includes(name));
-      alone = links.length > 0 && links.every((link) => link.state === "cut");
-      call(pause, paused ? "Resume" : "Pause");
-      call(apart, alone ? "Reconnect" : "Isolate");
-      const allow = (/** @type {HTMLButtonElement} */ made, /** @type {boolean} */ may) => made.setAttribute("aria-disabled", String(!may));
-      allow(kill, member.ours);
-      allow(pause, member.ours);
-      allow(start, member.pid === null);
-      allow(apart, links.length > 0);
-    },
+  return { item, update };
+}
+
+/** @param {Member} member */
+function connection({ pid, client, why, restart }) {
+  if (pid !== null) return `${client.replace("http://", "")}, pid ${pid}`;
+  return restart === null ? why : `${why}, restarting in ${restart} s`;
+}
+
+/**
+ * Creates a member's buttons, and returns the function that updates them.
+ * @param {Element} parent
+ * @param {Act} act
+ */
+function createControls(parent, act) {
+  return (/** @type {Member} */ { name, role, ours, pid }, /** @type {View} */ view) => {
+    const links = view.links.filter(({ between }) => between.includes(name));
+    const isIsolated = links.length > 0 && links.every((link) => link.state === "cut");
+    /** @type {[string, boolean, Order[]][]} */
+    const controls = [
+      ["Kill", ours, [{ kill: name }]],
+      role === "paused" ? ["Resume", ours, [{ continue: name }]] : ["Pause", ours, [{ pause: name }]],
+      ["Start", pid === null, [{ start: name }]],
+      [isIsolated ? "Reconnect" : "Isolate", links.length > 0, links.map(({ between }) => (isIsolated ? { heal: between } : { cut: between }))],
+    ];
+    for (const [index, [text, isEnabled, orders]] of controls.entries()) {
+      const button = parent.querySelectorAll("button")[index] ?? append(parent, "button");
+      setText(button, text);
+      // The `disabled` attribute would remove the focus.
+      setAttributes(button, { "aria-label": `${text} ${name}`, "aria-disabled": String(!isEnabled) });
+      button.onclick = isEnabled ? () => orders.forEach(act) : null;
+    }
   };
 }

@@ -1,5 +1,6 @@
 /** A member, as `view.rs` describes it. */
 export interface Member {
+  id: string;
   name: string;
   role: string;
   client: string;
@@ -47,6 +48,34 @@ export interface Sentence {
   routine: boolean;
 }
 
+export type Severity = "ok" | "notice" | "warning" | "critical";
+
+/** The displayed fields of `health::Verdict`. */
+export interface Verdict {
+  severity: Severity;
+  headline: string;
+  problems: { kind: string; members: string[]; severity: Severity; text: string; manual: string }[];
+  members: MemberVerdict[];
+  unknown: string[];
+}
+
+export interface MemberVerdict {
+  id: string;
+  name: string;
+  state: "up" | "repairing" | "stalled" | "isolated" | "down" | "unknown";
+  is_leader: boolean;
+  is_voter: boolean;
+  severity: Severity;
+  version: string | null;
+  lag: number | null;
+  fsync_us: number | null;
+  round_trip_us: number | null;
+  size_bytes: number | null;
+  quota_bytes: number | null;
+  disk_free_bytes: number | null;
+  certificate_seconds: number | null;
+}
+
 /** What each event carries. */
 export interface View {
   title: string;
@@ -58,6 +87,8 @@ export interface View {
   votes: Vote[];
   story: Sentence[];
   reigns: Reign[];
+  verdict: Verdict | null;
+  requests: { wall_ms: number; per_second: number; latency_us: number | null }[];
   /** Only `quorate dev` writes, and takes orders. */
   writes?: Write[];
   /** When the writes began that have not ended. */

@@ -48,6 +48,7 @@ pub(super) fn view(ctx: &ClientServiceContext) -> ClusterView {
         named.replace(&ctx.member_id.to_string(), &own_name)
     };
     let own = Member {
+        id: ctx.member_id.to_string(),
         name: own_name.clone(),
         role: status.role.to_string(),
         era: Some(status.epoch),
@@ -57,7 +58,7 @@ pub(super) fn view(ctx: &ClientServiceContext) -> ClusterView {
             status.applied.index.to_string(),
         ],
         follows: status.leader.filter(|&leader| leader != ctx.member_id).map(|leader| ids_to_names(&leader.to_string())),
-        why: Some("this page shows this member's view".to_owned()),
+        why: Some("this member".to_owned()),
         ..Member::default()
     };
     let rejected_peers: SmallMap<NodeId, String> = ctx.rejected_peers.all().into_iter().collect();
@@ -73,6 +74,7 @@ pub(super) fn view(ctx: &ClientServiceContext) -> ClusterView {
             numbers: [log(peer.id), String::new()],
             follows: (status.role == Role::Leader && peer.uptime.is_some()).then(|| own_name.clone()),
             why: Some(rejected_peers.get(&peer.id).cloned().unwrap_or_else(|| describe_link(peer))),
+            id: peer.id.to_string(),
             name: peer.name.clone(),
             ..Member::default()
         });
@@ -84,7 +86,7 @@ pub(super) fn view(ctx: &ClientServiceContext) -> ClusterView {
         Some(Vote { at: decision.wall_ms, from: own_name.clone(), to: ids_to_names(candidate), yes: granted })
     });
     let votes = votes.filter(|vote| vote.is_fresh(now) && vote.to != own_name).collect();
-    let events = decisions.iter();
+    let events = page::displayed_events(&decisions);
     let events = events.map(|decision| EventText {
         at: decision.wall_ms,
         text: ids_to_names(&format!("{} {}", ctx.member_id, decision.text)),
@@ -102,6 +104,7 @@ pub(super) fn view(ctx: &ClientServiceContext) -> ClusterView {
         votes,
         story: events.collect(),
         reigns: periods,
+        ..ClusterView::default()
     }
 }
 
