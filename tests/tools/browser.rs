@@ -1,9 +1,9 @@
 //! Tests Quorate's web pages in Chromium. `tests/tools/browser` has one script per page.
 
-use crate::support::{free_ports, http_get, peer, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, stderr_text, wait};
 use crate::tools::dev::{Dev, base_port_of};
 use std::io::{BufRead, BufReader};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// Paths of Chromium and Playwright.
@@ -102,6 +102,23 @@ fn member_name_is_html_escaped() {
     wait("the member to serve its page", || http_get(&client, "/quorate/").is_some());
     browser.check("live.cjs", "text", &format!("{client}/quorate/"));
     member.kill().and_then(|()| member.wait()).expect("kill member");
+}
+
+#[test]
+fn narrow_page_distinguishes_long_names_and_shows_a_dead_member() {
+    let Some(browser) = Browser::find() else { return };
+    let url = |port: u16| format!("http://127.0.0.1:{port}");
+    let addresses: Vec<_> = free_ports(6).chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
+    let names = [1, 2, 3].map(|number| format!("control-plane-{number}.etcd.kube-system.svc.cluster.local"));
+    let peers: Vec<_> = names.iter().zip(&addresses).map(|(name, urls)| format!("{name}={}", urls.peer)).collect();
+    let mut cluster = Cluster::assemble(&[Kind::Quorate; 3], &addresses, &[], &[]);
+    for (member, name) in cluster.members.iter_mut().zip(&names) {
+        member.set_flag("--name", Some(Path::new(name)));
+        member.set_flag("--initial-cluster", Some(Path::new(&peers.join(","))));
+    }
+    cluster.respawn_all();
+    cluster.members[2].kill();
+    browser.check("live.cjs", "degraded", &format!("{}/quorate/", cluster.members[0].client));
 }
 
 #[test]

@@ -193,7 +193,7 @@ fn partition_requires_control_pipe() {
 }
 
 /// Fetches the current view from a member's status page.
-fn view_at(url: &str) -> Option<Value> {
+pub fn view_at(url: &str) -> Option<Value> {
     let response = http_get(url, "/quorate/events")?;
     let (_, event) = response.split_once("data: ")?;
     serde_json::from_str(event.lines().next()?).ok()
@@ -214,6 +214,8 @@ fn wait_for_settled_views(urls: &[String]) -> Vec<Value> {
                 .as_str()
                 .is_some_and(|title| title.contains(view["reigns"][0]["leader"].as_str().unwrap_or("no leader")));
             members.len() == 3
+                && view["verdict"]["tolerates"] == 1
+                && view["requests"][0]["per_second"].is_u64()
                 && count(&["leader"]) == 1
                 && count(&["follower", "connected"]) == 2
                 && logs == if is_leader { 3 } else { 1 }

@@ -28,6 +28,8 @@ async function killTheLeader(page) {
   await shows(page, new RegExp(`${first} down`));
   await isReplaced(page, first);
   await says(page, "#story", new RegExp(`${first} is down: killed by signal 9`));
+  await says(page, "#problems", new RegExp(`${first} is down`));
+  await says(page, "#rate-peak", /peak \d/);
   await says(page, "#longest", /Maximum latency: \d/);
   await press(page, `Start ${first}`);
   await shows(page, new RegExp(`${first} follower`));
@@ -73,6 +75,36 @@ check("text", async (page, address) => {
   await says(page, "#members", /<b>one<\/b>/);
   expect("the number of elements that the name made", await page.locator("b").count(), 0);
   expect("the number of buttons of a page for looking only", await page.locator("button:visible").count(), 0);
+});
+
+check("degraded", async (page, address) => {
+  await page.setViewportSize({ width: 360, height: 800 });
+  await page.goto(address);
+  await says(page, "#headline", /^Degraded: control-plane-3\S+ is down\. Tolerates no more failures\.$/);
+  await says(page, "#problems", /docs\/problems\.md#member_down/);
+  await says(page, "#members .disk-free", /\d .B/);
+  await says(page, "#rate-latest", /\d\/s/);
+  expect("the labels", String(await page.locator("#ring .name").allTextContents()), "control-plane-1,control-plane-2,control-plane-3");
+  const fill = await page.locator("#ring .down circle").evaluate((circle) => getComputedStyle(circle).fill);
+  const [red, green] = fill.match(/[\d.]+/g).map(Number);
+  expect(`whether ${fill} is red`, red > 2 * green, true);
+  expect("the page's width", await page.evaluate(() => document.documentElement.scrollWidth), 360);
+
+  for (const [names, labels] of [
+    ["ip-10-0-1-23.ec2.internal ip-10-0-2-23.ec2.internal", "ip-10-0-1-23 ip-10-0-2-23"],
+    ["production-main-etcd-0.etcd.svc production-main-etcd-1.etcd.svc", "…etcd-0… …etcd-1…"],
+    ["etcd.paris.example.com etcd.tokyo.example.com", "etcd.paris… etcd.tokyo…"],
+    [["a", "b"].map((middle) => "x".repeat(20) + middle + "x".repeat(20)).join(" "), "xxxxxxxxxxxx… #1 xxxxxxxxxxxx… #2"],
+  ]) {
+    const shorten = async ([url, names]) => (await import(url)).shorten(names.split(" "), 17).join(" ");
+    expect("the short names", await page.evaluate(shorten, [`${address}format.js`, names]), labels);
+  }
+
+  // Status 204 makes the browser give up, so the page must subscribe again.
+  await page.route("**/events", (route) => route.fulfill({ status: 204 }));
+  await says(page, "#headline", /^This member has not responded since/);
+  await page.unroute("**/events");
+  await says(page, "#headline", /^Degraded/);
 });
 
 run();

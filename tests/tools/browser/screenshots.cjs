@@ -37,13 +37,13 @@ async function tellAStory(page, address) {
 check("raft", async (page, address) => {
   await tellAStory(page, address);
   await page.waitForTimeout(4_000);
-  await shoot(page, 800);
+  await shoot(page, 890);
 });
 
 check("ensemble", async (page, address) => {
   await tellAStory(page, address);
   await page.waitForTimeout(12_000);
-  await shoot(page, 800);
+  await shoot(page, 890);
 });
 
 check("lab", async (page, address) => {
