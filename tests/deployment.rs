@@ -4,6 +4,7 @@ pub mod certificate_expiry;
 pub mod compatibility;
 pub mod corruption;
 pub mod dead_host;
+pub mod diagnosis;
 pub mod examples;
 pub mod manual;
 pub mod originals;

@@ -5,7 +5,7 @@
 mod damage;
 mod etcd;
 mod history;
-mod trial;
+pub mod trial;
 mod zookeeper;
 
 use crate::support::{self, count};

@@ -57,6 +57,31 @@ pub fn set_attached(index: usize, is_attached: bool) {
     shell(&format!("ip link set veth{} {}", index + 1, if is_attached { "master bridge0" } else { "nomaster" }));
 }
 
+/// Drops this share of the packets between two hosts, and no others. Needs nftables, because many kernels lack netem.
+pub fn set_loss(indexes: [usize; 2], percent: u8) {
+    assert!(is_isolated(), "only for use inside `run`");
+    let hosts = indexes.map(|index| format!("{SUBNET}.{}", index + 1)).join(", ");
+    shell(&format!(
+        "nft 'add table bridge faults; add chain bridge faults loss {{ type filter hook forward priority 0; }}; \
+         flush chain bridge faults loss; \
+         add rule bridge faults loss ip saddr {{ {hosts} }} ip daddr {{ {hosts} }} numgen random mod 100 < {percent} drop'"
+    ));
+}
+
+/// Limits the traffic to a host to a rate such as "1mbit", or removes the limit.
+pub fn set_rate_limit(index: usize, rate: Option<&str>) {
+    assert!(is_isolated(), "only for use inside `run`");
+    shell(&match rate {
+        Some(rate) => format!("tc qdisc add dev veth{} root tbf rate {rate} burst 10k latency 100ms", index + 1),
+        None => format!("tc qdisc delete dev veth{} root", index + 1),
+    });
+}
+
+/// The address from which the test connects to the hosts.
+pub fn client_ip() -> String {
+    format!("{SUBNET}.254")
+}
+
 /// The host at which the test reaches a member.
 pub fn host(member: &str) -> &str {
     if is_isolated() { member } else { "127.0.0.1" }

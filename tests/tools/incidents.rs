@@ -15,7 +15,7 @@
 //! | full disk, leader removal | x | | |
 
 pub mod etcd;
-mod fault_injector;
+pub mod fault_injector;
 pub mod network;
 pub mod variation;
 pub mod zookeeper;

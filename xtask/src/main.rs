@@ -43,6 +43,8 @@ usage: cargo xtask <command>
   prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--files all|data] [--binary FILE]
            damage the files of real clusters under load and tabulate the outcomes; --servers also accepts
            go-etcd and java-zookeeper
+  prove diagnosis
+           stage incidents that `quorate status` and the status page must name; needs root, iproute2 and nftables
   incidents [SEED]
            inject realistic failures into real clusters and show how `quorate why` diagnoses them; SEED varies
            the members and durations, and adds load

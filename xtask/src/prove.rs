@@ -41,17 +41,22 @@ struct Application {
     tests: &'static str,
 }
 
-/// Runs all release checks, or only the corruption trials or the applications that `arguments` names.
+/// Runs all release checks, or only the corruption trials, the diagnosis or the applications that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     if arguments.first().is_some_and(|argument| argument == "corruption") {
         let mut stages = Stages::default();
         stages.run("corruption trials", || corruption::trials(&arguments[1..]));
         return stages.report();
     }
+    if arguments == ["diagnosis"] {
+        let mut stages = Stages::default();
+        stages.run("diagnosis", diagnosis);
+        return stages.report();
+    }
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or corruption, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or corruption, or diagnosis, or no argument",
             names.join(", ")
         ));
     }
@@ -76,6 +81,7 @@ fn release_checks() -> Stages {
     stages.run("incidents", || incidents(None));
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
     stages.run("randomized incidents", || incidents(Some(&seed)));
+    stages.run("diagnosis", diagnosis);
     let storage = ["--workspace", "--test", "storage"];
     stages.run("per-sector corruption", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
     stages.run("corruption trials", || corruption::trials(&[]));
@@ -87,6 +93,13 @@ fn release_checks() -> Stages {
         IMPAIRMENTS.iter().try_for_each(|scenarios| on_hosts(&[scenarios, "--duration=600", "--peer-tls=off"]))
     });
     stages
+}
+
+/// Stages incidents that the status commands and the status page must name. Only two run at once: on an overloaded machine,
+/// members report real problems.
+fn diagnosis() -> Result<TestResults, String> {
+    let filter = ["--ignored", "--test-threads=2", "--show-output", "deployment::diagnosis::"];
+    cargo_test(&["--workspace", "--test", "processes"], &filter, &[("CI", "true")])
 }
 
 fn test_application(application: &Application) -> Result<TestResults, String> {

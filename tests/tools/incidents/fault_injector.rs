@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// Controls the faults of processes started with [`Self::environment`].
@@ -20,7 +21,7 @@ impl FaultInjector {
         let library = dir.path().join("saboteur.so");
         let compiled = Command::new(compiler).args(["-O1", "-shared", "-fPIC", "-o"]).arg(&library).arg(source).status();
         assert!(compiled.expect("run C compiler").success());
-        fs::write(dir.path().join("control"), [0; 32]).expect("create control file");
+        fs::write(dir.path().join("control"), [0; 48]).expect("create control file");
         let control_file = File::options().write(true).open(dir.path().join("control")).expect("open control file");
         FaultInjector { dir, control_file }
     }
@@ -40,9 +41,16 @@ impl FaultInjector {
         self.write_slot(0, i64::from(pid));
     }
 
-    /// Unblocks all fsyncs.
+    /// Delays every fsync of process `pid`.
+    pub fn slow_disk(&self, pid: u32, delay: Duration) {
+        self.write_slot(5, delay.as_micros() as i64);
+        self.write_slot(4, i64::from(pid));
+    }
+
+    /// Stops blocking and delaying fsyncs.
     pub fn release_disks(&self) {
         self.write_slot(0, 0);
+        self.write_slot(4, 0);
     }
 
     /// Simulates a full disk for process `pid`.

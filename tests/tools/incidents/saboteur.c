@@ -1,4 +1,4 @@
-/* LD_PRELOAD library that injects a stalled disk, a full disk or a clock jump. The test selects faults in a control file. */
+/* LD_PRELOAD library that injects a stalled, slow or full disk, or a clock jump. The test selects faults in a control file. */
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -15,6 +15,8 @@ struct control {
     long shift; /* PID whose wall clock is shifted */
     long seconds; /* clock offset */
     long full; /* PID whose disk is full */
+    long slow; /* PID whose syncs are delayed */
+    long delay_us;
 };
 
 static volatile struct control *control;
@@ -33,6 +35,8 @@ __attribute__((constructor)) static void map_control_file(void) {
 static void hang(void) {
     while (control && control->hang == getpid())
         usleep(10000);
+    if (control && control->slow == getpid())
+        usleep(control->delay_us);
 }
 
 int fdatasync(int file) {
