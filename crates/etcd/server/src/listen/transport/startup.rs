@@ -2,6 +2,7 @@
 
 use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
+use etcd_member::StartupState;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
@@ -19,9 +20,13 @@ pub(super) async fn admit(services: &Services, path: &str, streams: &StreamBudge
     let _permit = services.request_budget.call(is_watch, streams)?;
     if path == "/etcdserverpb.Maintenance/Status" || path.ends_with("/maintenance/status") {
         let _ = timeout(STATUS_WAIT, ctx.status.serving()).await;
-        return Ok(());
+        // Without its data file, a member cannot tell whether the cluster requires authentication.
+        if ctx.status.startup() != StartupState::Repairing || ctx.config.anonymous_cluster_info {
+            return Ok(());
+        }
+    } else {
+        // Many clients do not reopen a watch after an error.
+        let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.status.serving()).await;
     }
-    // Many clients do not reopen a watch after an error.
-    let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.status.serving()).await;
     ctx.status.startup().not_ready_reason().map_or(Ok(()), |reason| Err(Status::unavailable(format!("quorate: {reason}"))))
 }
