@@ -13,5 +13,6 @@ pub mod restore;
 pub mod tcp_gateway;
 pub mod threads;
 pub mod under_load;
+pub mod verdict;
 pub mod wal_dir;
 pub mod watches;

@@ -305,3 +305,17 @@ async fn write_timeout_is_reported_despite_silent_peer() {
     let result = tokio::time::timeout(Duration::from_secs(10), written).await.expect("write must not hang");
     assert_eq!(result.expect_err("write should fail").kind(), ErrorKind::TimedOut);
 }
+
+#[tokio::test]
+async fn ca_expiry_is_that_of_the_issuer_or_else_of_the_longest_lived_ca() {
+    let pki = Pki::new();
+    let identity = pki.issue("server", &[]);
+    let [short, issuer, long] = [1, 100, 200].map(|hours| Issuer::new("test authority", hours * HOUR).unwrap());
+    let issued = issuer.issue(CertificateParams { common_name: "issued", hosts: &[], validity: HOUR }).unwrap();
+    fs::write(pki.path("ca.pem"), [short, issuer, long].map(|ca| ca.issued.certificate).concat()).unwrap();
+    for (identity, hours) in [(issued.write(pki.dir.path(), "issued").unwrap(), 99), (identity, 199)] {
+        let acceptor = Acceptor::new(settings_with(identity, pki.ca_file()), HandshakeThread::start("test").unwrap()).unwrap();
+        let (own, ca) = acceptor.expiry().current();
+        assert_eq!((ca.unwrap() - own.unwrap() + 1800) / 3600, hours);
+    }
+}

@@ -61,8 +61,14 @@ pub(crate) enum QuorateCommand {
     Shared(SharedCommand),
     /// Watch a key or a range of keys for changes
     Watch(kv::WatchArgs),
-    /// Show the status of each endpoint
-    Status,
+    /// Show the status of each endpoint, and diagnose the whole cluster
+    Status {
+        #[arg(long, help = health::CHECK_HELP)]
+        check: bool,
+    },
+    /// List and disarm alarms
+    #[command(subcommand)]
+    Alarm(cluster::AlarmCommand),
     /// Show, upgrade or downgrade the etcd cluster version
     #[command(subcommand)]
     ClusterVersion(version::ClusterVersionCommand),

@@ -14,6 +14,7 @@ pub(crate) mod offline;
 pub(crate) mod recover;
 pub(crate) mod restore;
 mod snapshot;
+pub(crate) mod status;
 mod txn;
 pub(crate) mod version;
 pub(crate) mod watch;

@@ -21,6 +21,8 @@ pub(crate) enum ErrorKind {
     BrokenPipe,
     /// The user's command failed with this exit code.
     Child(u8),
+    /// The exit code of `quorate status --check`.
+    Verdict(u8),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,11 +81,13 @@ impl Error {
     pub(crate) fn report(self, dialect: Dialect) -> ExitCode {
         let Error { kind, message, .. } = self.report_cause();
         match dialect {
+            Dialect::Quorate if message.is_empty() => {}
             Dialect::Quorate => eprintln!("quorate: {message}"),
             Dialect::Etcdctl if message.is_empty() || kind == ErrorKind::BrokenPipe => {}
             Dialect::Etcdctl => eprintln!("Error: {message}"),
         }
         ExitCode::from(match (dialect, kind) {
+            (_, ErrorKind::Verdict(code)) => code,
             (Dialect::Quorate, _) | (_, ErrorKind::Failed) => 1,
             (_, ErrorKind::BadConnection) => 2,
             (_, ErrorKind::InvalidInput) => 3,

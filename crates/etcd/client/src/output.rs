@@ -14,7 +14,7 @@ mod table;
 mod tests;
 
 pub(crate) use auth::key_range;
-pub(crate) use endpoint::Health;
+pub(crate) use endpoint::{EndpointRow, Health};
 pub(crate) use json::Response;
 pub(crate) use kv::Selection;
 

@@ -4,6 +4,7 @@ pub(crate) mod announce;
 pub(crate) mod compactor;
 pub(crate) mod corruption;
 pub(crate) mod data_repair;
+pub(crate) mod diagnosis;
 pub(crate) mod lessor;
 pub(crate) mod membership;
 pub(crate) mod promotion;

@@ -94,6 +94,8 @@ pub(crate) struct Metrics {
     rpcs: RpcMetrics,
     clients: ClientRequestCounters,
     pub(crate) certificates: CertificateExpiry,
+    /// Recent measurements for the verdict and the status page.
+    pub(crate) recorders: ::health::Recorders,
     pub(crate) leases: LeaseMetrics,
     pub(crate) watches: WatchMetrics,
 }
@@ -119,6 +121,7 @@ impl Metrics {
         r.register_collector(Box::new(certificates.clone()));
         Metrics {
             certificates,
+            recorders: ::health::Recorders::default(),
             has_leader: metric(r, "etcd_server_has_leader", "Whether a leader exists"),
             is_leader: metric(r, "etcd_server_is_leader", "Whether this member is the leader"),
             is_learner: metric(r, "etcd_server_is_learner", "Whether this member is a learner"),

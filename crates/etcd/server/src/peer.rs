@@ -18,6 +18,7 @@ pub(crate) mod caller;
 pub(crate) mod chunks;
 mod connector;
 mod dial;
+pub(crate) mod facts;
 mod framing;
 pub(crate) mod hash;
 pub(crate) mod http;

@@ -7,6 +7,7 @@ mod body;
 mod lease;
 
 use crate::budget::ByteBudget;
+use crate::cluster::diagnosis::Diagnosis;
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::{MembershipChangeHandle, MembershipRejection};
 use crate::cluster::version::ClusterVersionHandle;
@@ -15,6 +16,7 @@ use crate::net::acceptor::{PortAcceptor, Schemes};
 use crate::net::address::Listener;
 use crate::net::connection_slots::ConnectionSlots;
 use crate::peer::chunks::Chunks;
+use crate::peer::facts::FACTS;
 use crate::peer::identity::{advertised_urls, incarnation};
 use crate::peer::stream::StreamBody;
 use crate::peer::watchdog::{WatchdogStream, WriteTimedOutFlag};
@@ -67,6 +69,7 @@ pub(crate) struct PeerPortState {
     snapshots: Arc<SnapshotTransfers>,
     status: SharedStatus,
     lessor: LeaseQueryForwarder,
+    diagnosis: Arc<Diagnosis>,
     body_budget: ByteBudget,
 }
 
@@ -78,8 +81,9 @@ impl PeerPortState {
         snapshots: Arc<SnapshotTransfers>,
         status: SharedStatus,
         lessor: LeaseQueryForwarder,
+        diagnosis: Arc<Diagnosis>,
     ) -> PeerPortState {
-        PeerPortState { transport, membership, version, snapshots, status, lessor, body_budget: body::budget() }
+        PeerPortState { transport, membership, version, snapshots, status, lessor, diagnosis, body_budget: body::budget() }
     }
 }
 
@@ -156,6 +160,7 @@ async fn serve_connection(
     (schemes, acceptor): (Schemes, PortAcceptor),
     gate: Arc<StartGate>,
 ) {
+    let local = socket.local_addr().ok();
     let mut timed_out = WriteTimedOutFlag::default();
     let add_watchdog = |socket| {
         let watched = WatchdogStream::new(socket);
@@ -168,7 +173,7 @@ async fn serve_connection(
         async move {
             let is_bootstrapping = gate.bootstrap_identity.get().is_some();
             Ok::<_, Infallible>(match gate.ctx.get() {
-                Some(ctx) => handle_request(request, from, ctx, timed_out).await,
+                Some(ctx) => handle_request(request, local, from, ctx, timed_out).await,
                 None if is_bootstrapping && request.uri().path() == MEMBERS => json_response("[]\n".to_owned()),
                 // Members that start together query each other immediately. Not responding would delay them by a second.
                 None => {
@@ -192,12 +197,14 @@ async fn serve_connection(
 /// Handles a request, unless the caller claims to be a member and fails the identity check.
 async fn handle_request(
     request: Request<Incoming>,
+    local: Option<SocketAddr>,
     from: SocketAddr,
     ctx: &PeerPortState,
     timed_out: WriteTimedOutFlag,
 ) -> PeerResponse {
     let shared = &ctx.transport.shared;
     shared.log_request_mismatch(request.headers(), from);
+    let stream = StreamType::parse(request.uri().path());
     let mut response = match caller::admit(&ctx.transport, request.headers(), from).await {
         Ok(()) => reply(request, ctx, timed_out).await,
         Err(error) => {
@@ -206,6 +213,9 @@ async fn handle_request(
             response
         }
     };
+    if let (Ok((_, peer)), Some(local), StatusCode::OK) = (stream, local, response.status()) {
+        shared.metrics.recorders.link(peer.0).add_socket(local, from);
+    }
     shared.known_members.add_header(response.headers_mut());
     response
 }
@@ -235,13 +245,15 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
             Err(_) => text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: too many requests\n".to_owned()),
         },
         (DOWNGRADE_ENABLED, &Method::GET) => with_identity(ctx, false, downgrade_enabled(ctx).await),
+        (FACTS | HASH_KV, &Method::GET) if is_other_cluster(request.headers(), ctx) => reject(Rejection::ClusterIdMismatch),
+        (FACTS, &Method::GET) => json_response(json::to_string(&ctx.diagnosis.report().await)),
         (HASH_KV, &Method::GET) => hash_kv(request, ctx).await,
         _ if path.starts_with(PROMOTE) => match *method {
             Method::POST => with_identity(ctx, false, promote(path.trim_start_matches(PROMOTE), ctx).await),
             _ => wrong_method("POST"),
         },
         (RAFT | SNAPSHOT | SNAPSHOT_REQUEST | LEASES | LEASES_BATCH | LEASES_INTERNAL, _) => wrong_method("POST"),
-        (MEMBERS | VERSION | HASH_KV | DOWNGRADE_ENABLED, _) => wrong_method("GET"),
+        (MEMBERS | VERSION | HASH_KV | FACTS | DOWNGRADE_ENABLED, _) => wrong_method("GET"),
         _ if path.starts_with("/raft/stream/") => match *method {
             Method::GET => {
                 let reply = stream(&request, ctx, timed_out).await;
@@ -253,6 +265,12 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
         },
         _ => text(StatusCode::NOT_FOUND, "404 page not found\n".to_owned()),
     }
+}
+
+/// A request without a cluster id is allowed: it may come from an operator with curl.
+fn is_other_cluster(headers: &HeaderMap, ctx: &PeerPortState) -> bool {
+    let cluster_id = headers.get(CLUSTER_ID).map(|id| id.to_str().unwrap_or(""));
+    cluster_id.is_some_and(|id| !id.is_empty() && id != format!("{:x}", ctx.transport.shared.identity.cluster))
 }
 
 fn with_identity(ctx: &PeerPortState, stream: bool, mut response: PeerResponse) -> PeerResponse {
@@ -413,12 +431,6 @@ async fn promote(id: &str, ctx: &PeerPortState) -> PeerResponse {
 
 /// Returns the local KV hash, for the corruption check.
 async fn hash_kv(request: Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
-    let identity = &ctx.transport.shared.identity;
-    // A request without a cluster id is allowed: it may come from an operator with curl.
-    let cluster_id = request.headers().get(CLUSTER_ID).map(|id| id.to_str().unwrap_or(""));
-    if cluster_id.is_some_and(|id| !id.is_empty() && id != format!("{:x}", identity.cluster)) {
-        return reject(Rejection::ClusterIdMismatch);
-    }
     let Some(body) = body::read_all(request.into_body(), &ctx.body_budget).await else {
         return text(StatusCode::BAD_REQUEST, "error reading body\n".to_owned());
     };

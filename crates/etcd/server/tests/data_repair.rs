@@ -86,6 +86,11 @@ async fn member_with_the_shortest_log_repairs_the_other_two() {
     let (status, body) = cluster.http(1, "/readyz").await;
     assert!(status == 503 && body.contains("repairing its data file"), "{status} {body}");
     assert_eq!(cluster.http(1, "/livez").await.0, 200);
+    let rejection = cluster.client(1).status().await.expect_err("the member cannot authenticate callers");
+    assert!(rejection.message().contains("repairing its data file"), "{rejection}");
+    let verdict = health::judge(&serde_json::from_str(&cluster.http(1, "/quorate/facts").await.1).unwrap());
+    assert!(verdict.problems.iter().any(|problem| problem.kind == health::Kind::StorageRepairing), "{verdict:?}");
+    assert_eq!(verdict.members.len(), 3);
     assert_eq!(fs::read(data_file(&cluster, 1)).unwrap(), b"garbage");
 
     cluster.run(0).await;

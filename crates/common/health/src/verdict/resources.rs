@@ -77,7 +77,10 @@ impl Judgement<'_> {
 
     /// ZooKeeper's quotas limit subtrees, so they are less severe than etcd's.
     fn check_path_quotas(&mut self) {
-        let Some((_, facts)) = reports(self.cluster).max_by_key(|(_, facts)| (facts.sync.is_some(), facts.applied)) else {
+        // Only the leader knows that a quota has just rejected a write.
+        let best = reports(self.cluster)
+            .max_by_key(|(member, facts)| (facts.sync.is_some(), self.leader == Some(&member.id), facts.applied));
+        let Some((_, facts)) = best else {
             return;
         };
         if facts.hard_quotas_reached > 0 {

@@ -7,11 +7,8 @@ use crate::connection::endpoint::Endpoint;
 use crate::error::{Error, Result};
 use crate::output::{self, Health, go};
 use etcd_wire::pb::etcdserverpb::{DefragmentRequest, HashKvRequest, RangeRequest};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::task::LocalSet;
-
-/// Maximum time that `quorate status` waits for each step on an endpoint.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn run(ctx: &Context, command: EndpointCommand) -> Result {
     match command {
@@ -28,29 +25,6 @@ pub(crate) async fn run(ctx: &Context, command: EndpointCommand) -> Result {
             ctx.printer.hashes(&hashes).and(outcome)
         }
     }
-}
-
-/// `quorate status`: probes each endpoint once, and also lists those that are down.
-pub(crate) async fn overview(ctx: &Context) -> Result {
-    let client = ctx.client()?;
-    let (mut statuses, mut storage, mut failures) = (Vec::new(), Vec::new(), Vec::new());
-    let timeout = ctx.policy.timeout.min(PROBE_TIMEOUT);
-    for endpoint in &client.endpoints {
-        let result = client.probe(endpoint, timeout).await;
-        let state = if result.is_ok() { endpoint.storage_status(timeout).await } else { None };
-        storage.push(state.map(|state| state.summary()).unwrap_or_default());
-        failures.extend(result.as_ref().err().cloned());
-        statuses.push((endpoint.url.clone(), result.ok().map(|(_, status)| status)));
-    }
-    let (down, total) = (failures.len(), statuses.len());
-    if down == total {
-        return Err(ctx.policy.unavailable(&failures));
-    }
-    ctx.printer.overview(statuses, storage)?;
-    if down > 0 {
-        return Err(Error::failed(format!("{down} of {total} members did not respond\n  {}", failures.join("\n  "))));
-    }
-    Ok(())
 }
 
 pub(crate) async fn defragment(ctx: &Context, scope: ScopeArgs) -> Result {

@@ -8,7 +8,6 @@ use etcd_wire::pb::etcdserverpb::StatusResponse;
 use http_body_util::{BodyExt, Limited};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
-use runtime::integrity::StorageStatus;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -82,14 +81,21 @@ impl Endpoint {
         Session::anonymous(self.connect(timeout).await?, &Policy::QUORATE).status(timeout).await
     }
 
-    /// Requests the state of the member's storage. Go members and earlier releases have none.
-    pub(crate) async fn storage_status(&self, timeout: Duration) -> Option<StorageStatus> {
+    /// Another member's client URL, with the same TLS settings. Returns `None` for another scheme, so that credentials meant for
+    /// TLS are never sent in plaintext.
+    pub(crate) fn sibling(&self, url: &str) -> Option<Endpoint> {
+        let scheme = if self.tls.is_some() { "https://" } else { "http://" };
+        url.starts_with(scheme).then(|| Endpoint { url: url.to_owned(), tls: self.tls.clone() })
+    }
+
+    /// Requests one of Quorate's public routes. Go members have none.
+    pub(crate) async fn get_json(&self, path: &str, timeout: Duration) -> Option<serde_json::Value> {
         const BODY_BYTES_MAX: usize = 1 << 20;
         let fetch = async {
-            let request = tonic::codegen::http::Request::get("/quorate/status").body(tonic::body::Body::empty()).ok()?;
+            let request = tonic::codegen::http::Request::get(path).body(tonic::body::Body::empty()).ok()?;
             let response = self.connect(timeout).await.ok()?.oneshot(request).await.ok()?;
             let body = Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await.ok()?.to_bytes();
-            serde_json::from_value(serde_json::from_slice::<serde_json::Value>(&body).ok()?.get_mut("storage")?.take()).ok()
+            serde_json::from_slice(&body).ok()
         };
         tokio::time::timeout(timeout, fetch).await.ok().flatten()
     }

@@ -3,7 +3,7 @@
 use crate::args::cluster::MemberCommand;
 use crate::args::options::QuorateOptions;
 use crate::args::{QuorateCommand, SharedCommand, arguments_of};
-use crate::commands::{self, Context, block_on, endpoint, recover, restore, watch};
+use crate::commands::{self, Context, block_on, maintenance, recover, restore, status, watch};
 use crate::connection::Policy;
 use crate::dialect::Dialect;
 use crate::output::Format;
@@ -21,13 +21,16 @@ impl Command {
     pub fn run(self) -> ExitCode {
         let QuorateOptions { write_out, timeout, connection } = self.options;
         let format = write_out.unwrap_or(match *self.command {
-            QuorateCommand::Status | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => Format::Columns,
+            QuorateCommand::Status { .. } | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => {
+                Format::Columns
+            }
             _ => Format::Simple,
         });
         let ctx = Context::new(connection, Policy { timeout, ..Policy::QUORATE }, format, false);
         let result = match *self.command {
             QuorateCommand::Shared(command) => commands::run(&ctx, command),
-            QuorateCommand::Status => block_on(endpoint::overview(&ctx)),
+            QuorateCommand::Status { check } => block_on(status::run(&ctx, check)),
+            QuorateCommand::Alarm(command) => block_on(maintenance::alarm(&ctx, command)),
             QuorateCommand::ClusterVersion(command) => block_on(commands::version::run(&ctx, command)),
             QuorateCommand::Restore(args) => restore::run(&args, Dialect::Quorate),
             QuorateCommand::Watch(args) => block_on(watch::quorate(&ctx, &args)),

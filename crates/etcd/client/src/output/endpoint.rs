@@ -1,9 +1,10 @@
 //! Health, status, hashes and alarms.
 
 use super::{Fields, Format, Printer, Response, go, json, lines};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use cli::units::size;
 use etcd_wire::pb::etcdserverpb::{AlarmResponse, HashKvResponse, StatusResponse};
+use health::Verdict;
 use std::time::Duration;
 
 pub(crate) struct Health {
@@ -16,6 +17,22 @@ pub(crate) struct Health {
 impl Health {
     pub(crate) fn is_healthy(&self) -> bool {
         self.error.is_empty()
+    }
+}
+
+/// An endpoint in `quorate status`.
+pub(crate) struct EndpointRow {
+    pub(crate) endpoint: String,
+    pub(crate) status: Option<StatusResponse>,
+    pub(crate) storage: String,
+}
+
+impl EndpointRow {
+    fn cells(&self) -> [String; 9] {
+        let status = self.status.as_ref();
+        let [id, version, term, index, applied] = status.map(status_cells).unwrap_or_default();
+        let (role, errors) = (status.map_or("down", role).to_owned(), status.map(|status| status.errors.join(" ")));
+        [self.endpoint.clone(), id, role, term, index, applied, version, self.storage.clone(), errors.unwrap_or_default()]
     }
 }
 
@@ -124,18 +141,27 @@ impl Printer {
     }
 
     /// Prints `quorate status`. Only the table includes the endpoints that are down.
-    pub(crate) fn overview(&self, statuses: Vec<(String, Option<StatusResponse>)>, storage: Vec<String>) -> Result {
-        if self.format == Format::Columns {
-            let rows = statuses.into_iter().zip(storage).map(|((endpoint, status), storage)| {
-                let [id, version, term, index, applied] = status.as_ref().map(status_cells).unwrap_or_default();
-                let role = status.as_ref().map_or("down", role).to_owned();
-                [endpoint, id, role, term, index, applied, version, storage, status.unwrap_or_default().errors.join(" ")]
-            });
-            return self
-                .rows(["endpoint", "member", "role", "term", "committed", "applied", "version", "storage", "errors"], rows);
-        }
-        let up: Vec<_> = statuses.into_iter().filter_map(|(endpoint, status)| Some((endpoint, status?))).collect();
+    pub(crate) fn overview(&self, rows: &[EndpointRow], verdict: Option<&Verdict>) -> Result {
+        let up: Vec<_> = rows.iter().filter_map(|row| Some((row.endpoint.clone(), row.status.clone()?))).collect();
         match self.format {
+            Format::Columns => self.batch(|printer| {
+                if !up.is_empty() {
+                    let headings = ["endpoint", "member", "role", "term", "committed", "applied", "version", "storage", "errors"];
+                    printer.rows(headings, rows.iter().map(EndpointRow::cells))?;
+                    printer.print("\n")?;
+                }
+                printer.print(verdict.map(Verdict::text).unwrap_or_default())
+            }),
+            Format::Json => {
+                let verdict = serde_json::to_string(&verdict).map_err(Error::failed)?;
+                if up.is_empty() {
+                    return self.json(format!(r#"[{{"Verdict":{verdict}}}]"#));
+                }
+                self.json(json::array(&up, |(endpoint, status)| {
+                    let (endpoint, status) = (json::string(endpoint), json::response(status));
+                    format!(r#"{{"Endpoint":{endpoint},"Status":{status},"Verdict":{verdict}}}"#)
+                }))
+            }
             Format::Simple => self.print(lines(up.iter().map(|(endpoint, status)| {
                 let [id, version, term, index, applied] = status_cells(status);
                 format!("{endpoint}, {id}, {version}, {}, {}, {term}, {index}, {applied}", status.db_size, is_leader(status))

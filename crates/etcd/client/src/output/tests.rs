@@ -63,12 +63,16 @@ fn json_encodes_integers_and_oneofs_as_go_does() {
 fn the_overview_shows_roles_and_failed_endpoints() {
     let header = |member_id| Some(pb::ResponseHeader { member_id, ..Default::default() });
     let status = |id, leader| Some(pb::StatusResponse { header: header(id), leader, ..Default::default() });
-    let statuses = [status(1, 1), status(2, 1), status(3, 0), None].map(|status| ("a".to_owned(), status));
-    let table = printed(Format::Columns, |printer| printer.overview(statuses.to_vec(), vec![String::new(); 4]));
+    let statuses = [status(1, 1), status(2, 1), status(3, 0), None].map(|status| EndpointRow {
+        endpoint: "a".to_owned(),
+        status,
+        storage: String::new(),
+    });
+    let table = printed(Format::Columns, |printer| printer.overview(&statuses, None));
     let column = table.find("ROLE").expect("a heading");
-    let roles: Vec<_> = table.lines().skip(1).filter_map(|line| line[column..].split("  ").next()).collect();
+    let roles: Vec<_> = table.trim_end().lines().skip(1).filter_map(|line| line[column..].split("  ").next()).collect();
     assert_eq!(roles, ["leader", "follower", "no leader", "down"], "{table}");
-    assert_eq!(printed(Format::Simple, |printer| printer.overview(statuses.to_vec(), vec![String::new(); 4])).lines().count(), 3);
+    assert_eq!(printed(Format::Simple, |printer| printer.overview(&statuses, None)).lines().count(), 3);
 }
 
 #[test]

@@ -63,9 +63,12 @@ impl LogWriter for LogWorker {
 
     fn persist(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         let start = Instant::now();
+        // On a hung disk, the write may already block.
+        let pending = self.metrics.recorders.sync.start();
         self.log.write(batch)?;
         let written = Instant::now();
         self.log.sync()?;
+        drop(pending);
         self.metrics.log_written(payload_bytes(batch), written - start);
         self.metrics.log_synced(written.elapsed());
         if let Some(last) = batch.last() {

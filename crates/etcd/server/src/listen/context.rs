@@ -2,6 +2,7 @@
 
 use super::limits::responses::ClientBudgets;
 use crate::auth::{Authenticator, PasswordWorkers};
+use crate::cluster::diagnosis::Diagnosis;
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::MembershipChangeHandle;
 use crate::cluster::version::ClusterVersionHandle;
@@ -46,6 +47,7 @@ pub(crate) struct ClientServiceContext {
     pub(super) watches: WatchHandle,
     pub(super) status: SharedStatus,
     pub(super) lessor: LeaseQueryForwarder,
+    pub(super) diagnosis: Arc<Diagnosis>,
     pub(super) snapshotting: Arc<SnapshotTransfers>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) budgets: Arc<ClientBudgets>,
@@ -67,6 +69,7 @@ pub(crate) struct ClientServiceDependencies {
     pub(crate) watches: WatchHandle,
     pub(crate) status: SharedStatus,
     pub(crate) lessor: LeaseQueryForwarder,
+    pub(crate) diagnosis: Arc<Diagnosis>,
     pub(crate) snapshotting: Arc<SnapshotTransfers>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) quota: Arc<Quota>,
@@ -100,6 +103,7 @@ impl ClientServiceContext {
             watches,
             status,
             lessor,
+            diagnosis,
             snapshotting,
             metrics,
             quota,
@@ -121,6 +125,7 @@ impl ClientServiceContext {
             watches,
             status,
             lessor,
+            diagnosis,
             snapshotting,
             metrics,
             budgets,

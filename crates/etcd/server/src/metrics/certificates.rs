@@ -1,5 +1,6 @@
 //! The expiry of the member's own certificates. A port without TLS has no metric.
 
+use health::Certificate;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -16,12 +17,21 @@ impl CertificateExpiry {
     pub(crate) fn set_monitors(&self, monitors: [Option<ExpiryMonitor>; 2]) {
         self.0.get_or_init(|| monitors);
     }
+
+    /// Rereads the certificates and CAs of both ports, which blocks.
+    pub(crate) fn current(&self) -> Vec<Certificate> {
+        self.monitors().flat_map(|(port, monitor)| Certificate::of_port(port, monitor.current())).collect()
+    }
+
+    fn monitors(&self) -> impl Iterator<Item = (&'static str, &ExpiryMonitor)> {
+        let monitors = ["client", "peer"].into_iter().zip(self.0.get().into_iter().flatten());
+        monitors.filter_map(|(port, monitor)| Some((port, monitor.as_ref()?)))
+    }
 }
 
 impl Collector for CertificateExpiry {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        for (port, monitor) in ["client", "peer"].into_iter().zip(self.0.get().into_iter().flatten()) {
-            let Some(monitor) = monitor else { continue };
+        for (port, monitor) in self.monitors() {
             let name = format!("quorate_{port}_certificate_expiry_timestamp_seconds");
             let help = "When the member's own certificate chain expires";
             ConstGauge::new(monitor.expires_at()).encode(encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?)?;

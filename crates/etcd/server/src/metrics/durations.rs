@@ -45,6 +45,13 @@ impl Metrics {
         RequestTimer { metrics: &self.durations, request_type, started: Instant::now(), success: false }
     }
 
+    /// The totals of `etcd_server_request_duration_seconds`.
+    pub(crate) fn request_totals(&self) -> health::RequestTotals {
+        let shards = self.durations.requests.cache.iter().flatten().filter_map(OnceLock::get).flat_map(CoarseHistogram::totals);
+        let (requests, seconds) = shards.fold((0, 0.0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
+        health::RequestTotals { requests, timed: requests, latency: Duration::from_secs_f64(seconds) }
+    }
+
     pub(crate) fn record_range_duration(&self, elapsed: Duration, success: bool) {
         self.durations.ranges.get(RequestType::Range, success, RangeLabels { success }).observe(elapsed);
     }

@@ -97,6 +97,7 @@ impl Metrics {
     }
 
     pub(crate) fn round_trip(&self, to: NodeId, elapsed: Duration) {
+        self.recorders.link(to.0).record_round_trip(elapsed);
         self.peers.round_trips.get_or_create(&PeerLabel::new(to)).observe(elapsed.as_secs_f64());
     }
 }

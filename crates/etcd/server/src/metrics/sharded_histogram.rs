@@ -27,6 +27,14 @@ struct Shard<const BUCKETS: usize> {
 }
 
 impl<const FIRST_NANOS: u64, const BUCKETS: usize> ShardedHistogram<FIRST_NANOS, BUCKETS> {
+    /// The number of observations and their sum in seconds, for each shard.
+    pub(super) fn totals(&self) -> impl Iterator<Item = (u64, f64)> {
+        self.0.iter().filter_map(OnceLock::get).map(|shard| {
+            let count = shard.counts.iter().map(|count| count.load(Ordering::Relaxed)).sum::<u64>();
+            (count, f64::from_bits(shard.sum_seconds.load(Ordering::Relaxed)))
+        })
+    }
+
     pub(super) fn observe(&self, elapsed: Duration) {
         self.observe_many(elapsed, 1);
     }

@@ -145,6 +145,9 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
     let response = check_response(shared, peer, response).await?;
     peer.link.set_address(address);
     read(shared, peer, kind, response).await;
+    if kind == StreamType::Message {
+        shared.metrics.recorders.link(peer.id.0).record_reconnect();
+    }
     Ok(())
 }
 

@@ -15,6 +15,10 @@ impl StoredMemberList {
         StoredMemberList { members: members.into_iter().map(|member| (member.id, member)).collect() }
     }
 
+    pub(crate) fn members(&self) -> Vec<Member> {
+        self.members.values().cloned().collect()
+    }
+
     /// Returns the peer URLs of all members except `me`. Invalid URLs are skipped, so such a member appears to be down.
     pub(crate) fn others(&self, me: NodeId) -> impl Iterator<Item = (NodeId, Vec<Url>)> + '_ {
         self.members.values().filter(move |member| member.id != me.0).map(|member| {

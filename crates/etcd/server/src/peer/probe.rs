@@ -25,12 +25,15 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
     let mut dir_id_updates = shared.known_members.subscribe();
     let mut priority_updates = shared.priority.subscribe();
     let (mut slow_probes, mut min_rtt) = (0, Duration::MAX);
+    // Consecutive probes above the verdict's limit. They are also rechecked early.
+    let mut late_probes = 0;
     loop {
         for url in &urls.all() {
             let started = Instant::now();
             if let Ok(Ok(())) = timeout(INTERVAL, probe(&shared, &link, url)).await {
                 let rtt = started.elapsed();
                 shared.metrics.round_trip(link.peer(), rtt);
+                late_probes = if rtt > health::round_trip_limit(shared.election_timeout) { late_probes + 1 } else { 0 };
                 // Elections need a round-trip time of at most half the election timeout.
                 (slow_probes, min_rtt) =
                     if rtt * 2 > shared.election_timeout { (slow_probes + 1, min_rtt.min(rtt)) } else { (0, Duration::MAX) };
@@ -40,7 +43,8 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
         if slow_probes == SLOW_PROBES_THRESHOLD {
             link.report_high_latency(min_rtt);
         }
-        let pause = if (1..SLOW_PROBES_THRESHOLD).contains(&slow_probes) { RECHECK_INTERVAL } else { INTERVAL };
+        let needs_recheck = [slow_probes, late_probes].iter().any(|count| (1..SLOW_PROBES_THRESHOLD).contains(count));
+        let pause = if needs_recheck { RECHECK_INTERVAL } else { INTERVAL };
         tokio::select! {
             _ = timeout(pause, dir_id_updates.changed()) => {}
             _ = priority_updates.changed() => {}

@@ -3,6 +3,7 @@
 use super::running::RunningMemberParts;
 use crate::auth::Authenticator;
 use crate::cluster::data_repair::DataRepair;
+use crate::cluster::diagnosis::Diagnosis;
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::MembershipChangeHandle;
 use crate::cluster::version::{ClusterVersionHandle, VersionPolicy};
@@ -119,6 +120,7 @@ pub(super) fn connect(
     let policy = VersionPolicy { target: config.target_cluster_version, is_new, is_joining };
     let version =
         ClusterVersionHandle { handle: handle.clone(), status: status.clone(), shared: transport.shared.clone(), policy };
+    let diagnosis = Diagnosis::start(config, &handle, &status, &transport, cluster.members());
     let peer_port = PeerPortState::new(
         transport.clone(),
         membership.clone(),
@@ -126,6 +128,7 @@ pub(super) fn connect(
         snapshots.clone(),
         status.clone(),
         lessor.clone(),
+        diagnosis.clone(),
     );
     let quota = Arc::new(Quota::new(config.quota_backend_bytes));
     if let Some(bytes) = config.quota_backend_bytes {
@@ -144,6 +147,7 @@ pub(super) fn connect(
         watches: watches.clone(),
         status: status.clone(),
         lessor,
+        diagnosis,
         snapshotting: snapshots.clone(),
         metrics: metrics.clone(),
         quota: quota.clone(),

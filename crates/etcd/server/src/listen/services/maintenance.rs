@@ -1,6 +1,7 @@
 //! etcdserverpb.Maintenance: status, alarms, checksums, snapshots and leadership transfer.
 
 use super::downgrade;
+use crate::cluster::diagnosis::alarm_name;
 use crate::disk::BoltSnapshotReader;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known_error, replica_error_status, unexpected_response};
@@ -45,7 +46,7 @@ impl Maintenance for MaintenanceService {
         }
         errors.extend(startup.not_ready_reason().map(str::to_owned));
         errors.extend(ctx.status.overdue_promotion().filter(|_| status.role == Role::Leader));
-        errors.extend(machine.alarms.iter().map(|alarm| format!("memberID:{} alarm:{} ", alarm.member, name(alarm.alarm))));
+        errors.extend(machine.alarms.iter().map(|alarm| format!("memberID:{} alarm:{} ", alarm.member, alarm_name(alarm.alarm))));
         Ok(Response::new(pb::StatusResponse {
             header: Some(ctx.header().at(machine.revision)),
             version: SERVER.to_owned(),
@@ -196,15 +197,6 @@ fn kind(alarm: AlarmKind) -> pb::AlarmType {
         AlarmKind::None => pb::AlarmType::None,
         AlarmKind::NoSpace => pb::AlarmType::Nospace,
         AlarmKind::Corrupt => pb::AlarmType::Corrupt,
-    }
-}
-
-/// The alarm's name as etcd prints it.
-pub(crate) fn name(alarm: AlarmKind) -> &'static str {
-    match alarm {
-        AlarmKind::None => "NONE",
-        AlarmKind::NoSpace => "NOSPACE",
-        AlarmKind::Corrupt => "CORRUPT",
     }
 }
 

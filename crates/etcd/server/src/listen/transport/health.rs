@@ -1,7 +1,7 @@
 //! Health checks of this member and its cluster.
 
+use crate::cluster::diagnosis::alarm_name;
 use crate::listen::context::ClientServiceContext;
-use crate::listen::services::maintenance::name;
 use bytes::Bytes;
 use consensus::Role;
 use etcd_member::StartupState;
@@ -67,8 +67,8 @@ pub(super) fn peer_rejection_hints(ctx: &ClientServiceContext) -> String {
 pub(super) async fn check_health(ctx: &ClientServiceContext, excluded: &[&str], serializable: bool) -> Health {
     match alarms(ctx).await {
         Ok(alarms) => {
-            if let Some(alarm) = alarms.into_iter().find(|&alarm| !excluded.contains(&name(alarm))) {
-                return Health::unhealthy(format!("ALARM {}", name(alarm)));
+            if let Some(alarm) = alarms.into_iter().find(|&alarm| !excluded.contains(&alarm_name(alarm))) {
+                return Health::unhealthy(format!("ALARM {}", alarm_name(alarm)));
             }
         }
         Err(status) => return Health::unhealthy(format!("RANGE ERROR:{}", status.message())),

@@ -2,11 +2,12 @@
 
 use super::health::{HealthCheck, LIVE, READY, check_health, peer_rejection_hints};
 use super::page;
+use crate::cluster::diagnosis::alarm_name;
 use crate::listen::context::ClientServiceContext;
-use crate::listen::services::maintenance;
 use crate::metrics::Metrics;
 use crate::peer::link_report::PeerLinkReport;
 use crate::shared::handle::Operation;
+use ::health::{Alarm, MemberFacts};
 use bytes::Bytes;
 use consensus::NodeId;
 use core::time::Duration;
@@ -82,7 +83,7 @@ pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, 
         return response;
     }
     let is_monitoring = matches!(path, "/metrics" | "/health") || checks(path).is_some();
-    let is_extra = all_endpoints && matches!(path, "/version" | "/quorate/status" | "/quorate/journal");
+    let is_extra = all_endpoints && matches!(path, "/version" | "/quorate/status" | "/quorate/facts" | "/quorate/journal");
     if !is_monitoring && !is_extra {
         return not_found();
     }
@@ -96,7 +97,8 @@ pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, 
             metrics(ctx, accepted.contains("application/openmetrics-text")).await
         }
         "/version" => version(ctx).await,
-        "/quorate/status" => text(StatusCode::OK, JSON, status(ctx)),
+        "/quorate/status" => text(StatusCode::OK, JSON, status(ctx, ctx.diagnosis.local_facts().await)),
+        "/quorate/facts" => text(StatusCode::OK, JSON, json::to_string(&*ctx.diagnosis.cluster_facts().await)),
         "/quorate/journal" => match runtime::journal_queue::read(&ctx.config.data_dir.join(MEMBER), Journal::tail).await {
             Ok(lines) => text(StatusCode::OK, TEXT, lines),
             Err(reason) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason),
@@ -164,8 +166,7 @@ async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<B
     ctx.metrics.auth_revision(ctx.authenticator.revision());
     match ctx.handle.machine_status().await {
         Some(machine) => {
-            ctx.metrics
-                .set_alarms(machine.alarms.iter().map(|alarm| (NodeId(alarm.member), maintenance::name(alarm.alarm))).collect());
+            ctx.metrics.set_alarms(machine.alarms.iter().map(|alarm| (NodeId(alarm.member), alarm_name(alarm.alarm))).collect());
             text(
                 StatusCode::OK,
                 content_type,
@@ -191,6 +192,9 @@ struct StatusJson {
     version: &'static str,
     /// replaying, joining or serving.
     startup: &'static str,
+    /// The reason that the member does not serve clients yet.
+    not_ready: Option<&'static str>,
+    alarms: Vec<Alarm>,
     /// The warning about a member that was added as a voter and does not vote yet.
     overdue_promotion: Option<String>,
     storage: runtime::integrity::StorageStatus,
@@ -209,6 +213,7 @@ struct StatusJson {
     strangers: Vec<RejectedPeerJson>,
     /// Recent decisions, oldest first.
     decisions: Vec<DecisionJson>,
+    facts: MemberFacts,
 }
 
 #[derive(Serialize)]
@@ -234,7 +239,7 @@ struct DecisionJson {
     event: journal::Event,
 }
 
-fn status(ctx: &ClientServiceContext) -> String {
+fn status(ctx: &ClientServiceContext, facts: MemberFacts) -> String {
     let status = ctx.status.status();
     let decisions = ctx.status.decisions().into_iter().map(|decision| DecisionJson {
         time: json::rfc3339(Duration::from_millis(decision.wall_ms)),
@@ -248,6 +253,9 @@ fn status(ctx: &ClientServiceContext) -> String {
         pid: std::process::id(),
         version: env!("CARGO_PKG_VERSION"),
         startup: ctx.status.startup().name(),
+        not_ready: ctx.status.startup().not_ready_reason(),
+        alarms: facts.alarms.clone(),
+        facts,
         overdue_promotion: ctx.status.overdue_promotion(),
         storage: ctx.status.integrity().status(),
         role: status.role.to_string(),
