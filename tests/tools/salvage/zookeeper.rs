@@ -71,6 +71,14 @@ fn transactions_after_a_gap_are_recovered() {
 }
 
 #[test]
+fn write_that_cannot_be_replayed_is_reported_although_the_digest_matches() {
+    let limits = "/zookeeper/quota/a/zookeeper_limits";
+    let ensemble = stopped_server([create("/zookeeper/quota/a", "parent"), create(limits, "count=1"), create("/a", "last")]);
+    overwrite(&ensemble.servers[0].dir, "parent", "broken");
+    assert_eq!(salvage(&ensemble.servers[0].dir, &[], 1)["lost_keys"], json!([limits]));
+}
+
+#[test]
 fn separate_log_directory_must_be_named() {
     let mut ensemble = stopped_server([create("/a", "first")]);
     let server = &mut ensemble.servers[0];

@@ -8,7 +8,7 @@ use crate::Result;
 use crate::report::{LostWrites, Salvage, Unit, key_name};
 use consensus::{Position, StateMachine};
 use std::collections::{BTreeMap, BTreeSet};
-use znodes::{Acl, Change, Header, Permissions, Tree, TreeDigest, Txn, TxnOpCode};
+use znodes::{Acl, Change, Header, MultiOpResult, OpResponse, Permissions, Tree, TreeDigest, Txn, TxnOpCode};
 use zookeeper_storage::Survey;
 use zookeeper_wire::txn;
 
@@ -23,6 +23,8 @@ pub(super) struct Replay {
     uncertain_upto: Option<Position>,
     /// The last known write to each path since the snapshot, and whether the node existed after it.
     expected: BTreeMap<String, (Position, bool)>,
+    /// The paths of the writes that the tree rejected.
+    unapplied: BTreeSet<String>,
     /// Whether any node is known to have had a restrictive ACL.
     uses_acls: bool,
 }
@@ -41,15 +43,16 @@ impl Gap {
 impl Replay {
     pub(super) fn run(tree: Tree, survey: &Survey) -> Result<Replay> {
         let (base, uses_acls) = (tree.applied(), tree.has_restricted_nodes());
-        let (gaps, expected) = Default::default();
-        let mut replay = Replay { tree, gaps, end: base, digest_matches: None, uncertain_upto: None, expected, uses_acls };
+        let (gaps, expected, unapplied) = Default::default();
+        let mut replay =
+            Replay { tree, gaps, end: base, digest_matches: None, uncertain_upto: None, expected, unapplied, uses_acls };
         let is_corrupt_after = |position| survey.log.corrupt.iter().any(|range| range.after == position && range.offset > 0);
         let snapshots = || survey.corrupt_snapshots.iter().map(|snapshot| snapshot.position);
         for (&position, payload) in survey.log.transactions.iter().filter(|(position, _)| **position > base) {
             let txn =
                 txn::decode(payload).map_err(|error| format!("cannot replay transaction {:#x}: {error}", position.zxid()))?;
             let (previous, matched) = (replay.end, replay.digest_matches);
-            replay.apply(txn);
+            replay.apply(txn)?;
             // Zxids do not reveal a gap before a new epoch.
             let hides_gap = position.epoch > previous.epoch
                 && (survey
@@ -97,6 +100,7 @@ impl Replay {
             self.digest_matches = None;
         }
         let mut salvage = Salvage { lost_writes: self.gaps.iter().map(Gap::lost_writes).collect(), ..Salvage::default() };
+        salvage.lost_keys = self.unapplied_nodes();
         let Some(uncertain_upto) = self.uncertain_upto else { return (self.tree, salvage) };
         let is_proven = self.digest_matches == Some(true);
         if is_proven {
@@ -122,12 +126,23 @@ impl Replay {
         (self.tree, salvage)
     }
 
+    /// The nodes that are missing because their writes failed. Writes also fail harmlessly on a fuzzy snapshot, so a node that the
+    /// digest covers counts only if the digest differs.
+    fn unapplied_nodes(&self) -> BTreeSet<String> {
+        let is_lost = |path: &&String| {
+            (self.digest_matches == Some(false) || path.starts_with("/zookeeper/"))
+                && self.expected.get(*path).is_some_and(|(_, exists)| *exists)
+                && self.tree.stat(path).is_none()
+        };
+        self.unapplied.iter().filter(is_lost).map(|path| key_name(path.as_bytes())).collect()
+    }
+
     fn add_gap(&mut self, after: Position, last: Option<Position>) {
         self.gaps.push(Gap { after, last });
         self.uncertain_upto = Some(last.unwrap_or(Position::from_zxid(i64::MAX.cast_unsigned())));
     }
 
-    fn apply(&mut self, mut txn: Txn) {
+    fn apply(&mut self, mut txn: Txn) -> Result<()> {
         let (position, previous) = (txn.header.position, self.end);
         let digest = txn.digest.filter(|digest| digest.version == TreeDigest::VERSION);
         let changes = match txn.change {
@@ -147,13 +162,20 @@ impl Replay {
             }
             applied.push((kind, change));
         }
+        let paths: Vec<_> = applied.iter().map(|(_, change)| written_path(change).cloned()).collect();
         txn.change = Change::Multi(applied);
         let mismatches = self.tree.digest_mismatches().0;
-        let _ = self.tree.apply(position, txn, &mut Vec::new());
+        let results = match self.tree.apply(position, txn, &mut Vec::new()) {
+            Ok(OpResponse::Multi(results)) => results,
+            other => Err(format!("cannot replay transaction {:#x}: {other:?}", position.zxid()))?,
+        };
+        let failed = paths.into_iter().zip(results).filter(|(_, result)| matches!(result, MultiOpResult::Failed { .. }));
+        self.unapplied.extend(failed.filter_map(|(path, _)| path));
         self.end = position;
         // The tree does not count a mismatch while it is fuzzy.
         let matches = digest.map(|digest| digest.value == self.tree.digest());
         self.digest_matches = matches.filter(|matches| *matches || self.tree.digest_mismatches().0 > mismatches);
+        Ok(())
     }
 
     fn track(&mut self, change: &Change, position: Position) {
@@ -183,11 +205,18 @@ impl Replay {
             let position = Position::from_zxid(self.tree.applied().zxid() + 1);
             let header = Header { session, cxid: 0, position, time: 0, kind: TxnOpCode::CLOSE_SESSION };
             let txn = Txn { header, change: Change::CloseSession { paths: Vec::new() }, digest: None };
-            let _ = self.tree.apply(position, txn, &mut Vec::new());
+            self.tree.apply(position, txn, &mut Vec::new()).expect("closing a session cannot fail");
         }
         if !sessions.is_empty() {
             let deleted = nodes - self.tree.node_count();
             warnings.push(format!("closed {} sessions and deleted their {deleted} ephemeral nodes", sessions.len()));
         }
+    }
+}
+
+fn written_path(change: &Change) -> Option<&String> {
+    match change {
+        Change::Create { path, .. } | Change::SetData { path, .. } | Change::SetAcl { path, .. } => Some(path),
+        _ => None,
     }
 }
