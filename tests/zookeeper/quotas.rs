@@ -42,6 +42,10 @@ fn unenforced_quota_is_counted_under_an_escaped_label() {
     client.write(create("/a\"b/c", 11, PERSISTENT));
     let metrics = http_get(&format!("http://127.0.0.1:{port}"), "/metrics").expect("GET /metrics");
     assert!(metrics.contains(r#"quorate_quota_exceeded_warning_per_namespace{key="a\"b"} 1"#), "{metrics}");
+
+    client.write(WriteOp::Delete { path: limits_of("/a\"b"), version: -1 });
+    let metrics = http_get(&format!("http://127.0.0.1:{port}"), "/metrics").expect("GET /metrics");
+    assert!(!metrics.contains("_per_namespace{"), "a deleted quota kept its label: {metrics}");
 }
 
 /// Creates a top-level node with a soft limit of two nodes and a hard limit of ten bytes.

@@ -147,7 +147,7 @@ impl ReplicaLoop {
         let violations = self.core.replica.borrow_mut().machine_mut().take_quota_violations();
         if !violations.is_empty() {
             self.quota_warnings.warn(&violations, self.now);
-            self.core.metrics().count_quota_violations(&violations);
+            self.core.metrics().count_quota_violations(&violations, &self.core.tree());
         }
         self.on_admin_requests();
         self.execute_effects()?;

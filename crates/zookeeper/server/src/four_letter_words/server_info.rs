@@ -134,6 +134,7 @@ pub(crate) fn with_metrics<T>(clients: &Clients, render: impl FnOnce(&MetricsInp
     let audit = clients.audit().map(|audit| audit.counts()).unwrap_or_default();
     let storage = clients.core().shared.integrity().status();
     let quotas = QuotaGauges::sample(&clients.core().tree());
+    clients.core().metrics().retain_quota_namespaces(&quotas);
     let (connections, member_counters) = (clients.connections(), clients.core().metrics());
     render(&MetricsInput {
         gauges,

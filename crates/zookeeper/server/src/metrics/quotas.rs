@@ -9,6 +9,8 @@ use znodes::{QuotaResource, QuotaViolation, QuotaViolations, Tree};
 
 /// Period in which each limit gets at most one warning.
 const WARNING_PERIOD: Duration = Duration::from_secs(1);
+/// Number of new counter labels after which the obsolete ones are dropped.
+const PRUNE_INTERVAL_LABELS: usize = 256;
 
 /// A metric's values by namespace.
 pub(crate) type ByNamespace = BTreeMap<String, i64>;
@@ -60,7 +62,15 @@ impl QuotaWarnings {
 }
 
 impl MemberCounters {
-    pub(crate) fn count_quota_violations(&mut self, violations: &QuotaViolations) {
+    /// Drops the counters of namespaces that no longer have a quota.
+    pub(crate) fn retain_quota_namespaces(&mut self, gauges: &QuotaGauges) {
+        for counter in [&mut self.quota_exceeded_error_per_namespace, &mut self.quorate_quota_exceeded_warning_per_namespace] {
+            counter.retain(|namespace, _| gauges.quota_count_limit_per_namespace.contains_key(namespace));
+        }
+    }
+
+    pub(crate) fn count_quota_violations(&mut self, violations: &QuotaViolations, tree: &Tree) {
+        let labels = self.quota_label_count();
         for ((path, _), violation) in violations {
             let counter = if violation.is_rejected {
                 &mut self.quota_exceeded_error_per_namespace
@@ -69,6 +79,14 @@ impl MemberCounters {
             };
             add(counter, path, violation.writes.cast_signed());
         }
+        // Also bound the labels of a server whose metrics are never read.
+        if self.quota_label_count() / PRUNE_INTERVAL_LABELS > labels / PRUNE_INTERVAL_LABELS {
+            self.retain_quota_namespaces(&QuotaGauges::sample(tree));
+        }
+    }
+
+    fn quota_label_count(&self) -> usize {
+        self.quota_exceeded_error_per_namespace.len() + self.quorate_quota_exceeded_warning_per_namespace.len()
     }
 }
 
