@@ -120,7 +120,7 @@ impl Connections {
         Some(PendingWrite { event: event(write)?, parts })
     }
 
-    fn user_names(&self, mut ids: Vec<&Id>) -> String {
+    pub(crate) fn user_names(&self, mut ids: Vec<&Id>) -> String {
         ids.sort_by_cached_key(|id| java_bucket(id));
         let mut remaining_bytes = DIGEST_USERS_BYTES_MAX;
         let mut users: Vec<&str> = Vec::new();

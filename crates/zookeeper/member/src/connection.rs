@@ -4,6 +4,7 @@ use crate::lease::SessionLease;
 use crate::login::LoginStage;
 use crate::send::OUTPUT_BYTES_HIGH;
 use crate::stats::short_name;
+use crate::trace::ConnectionTraces;
 use crate::{ConnectionStats, DecodedWrites, Outcome};
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
@@ -119,6 +120,7 @@ pub(crate) struct Connection {
     /// Whether the connection is in the dirty list, which is processed at the end of the iteration.
     pub(crate) is_dirty: bool,
     pub(crate) stats: ConnectionStats,
+    pub(crate) traces: ConnectionTraces,
 }
 
 impl Connection {
@@ -154,6 +156,7 @@ impl Connection {
             lease: None,
             is_dirty: false,
             stats: ConnectionStats::new(wall),
+            traces: ConnectionTraces::default(),
         }
     }
 

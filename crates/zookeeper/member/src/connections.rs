@@ -6,6 +6,7 @@ use crate::hold::ElectionHold;
 use crate::iteration::IterationOutput;
 use crate::lease::Confirmations;
 use crate::publish::Publisher;
+use crate::trace::{Trace, Tracer};
 use crate::window::RequestWindow;
 use crate::{
     ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoginSettings, MntrCounters, QueuedReplicaRequests,
@@ -55,6 +56,7 @@ pub(crate) struct RequestAwaitingReplica {
     pub(crate) sync: Option<Box<Query>>,
     /// Bytes reserved in the [window](crate::window).
     pub(crate) bytes: usize,
+    pub(crate) trace: Option<Trace>,
 }
 
 /// All client connections of a server.
@@ -99,6 +101,7 @@ pub struct Connections {
     pub(crate) next_ensemble_warning: Instant,
     /// `None` without an audit log.
     pub(crate) audit: Option<AuditTrail>,
+    pub(crate) tracer: Tracer,
     pub(crate) is_draining: bool,
     pub(crate) hold: ElectionHold,
     pub(crate) confirmations: Confirmations,
@@ -171,6 +174,7 @@ impl Connections {
             events: Vec::new(),
             next_ensemble_warning: Instant::ZERO,
             audit: None,
+            tracer: Tracer::default(),
             is_draining: false,
             hold: ElectionHold::default(),
             confirmations: Confirmations::NONE,
@@ -326,6 +330,7 @@ impl Connections {
 
     /// Starts closing a connection. Buffered output may still be sent, but no further input is read or output added.
     pub(crate) fn close(&mut self, id: ConnectionId) {
+        self.trace_close(id);
         let Some(connection) = self.get_mut(id) else { return };
         if connection.stage == ConnectionStage::Closing {
             return;
@@ -370,6 +375,7 @@ impl Connections {
     /// Closes a connection and frees its slot. The socket counts toward the limits until [`Connections::on_socket_closed`].
     pub fn remove(&mut self, id: ConnectionId) {
         self.close(id);
+        self.trace_remove(id);
         let Some(connection) = self.slots.get_mut(id.slot as usize).filter(|slot| slot.generation == id.generation) else {
             return;
         };
@@ -463,6 +469,11 @@ impl Connections {
         let token = RequestToken(self.next_token);
         self.next_token += 1;
         token
+    }
+
+    /// Returns the address of a connection's client.
+    pub fn address_of(&self, id: ConnectionId) -> Option<SocketAddr> {
+        self.get(id).map(|connection| connection.address)
     }
 
     /// Returns a connection's session id, or `None` if the connection is closed.

@@ -29,6 +29,8 @@ pub struct WriteDecoder {
 pub struct DecodedWrites {
     writes: VecDeque<DecodedWrite>,
     bytes: usize,
+    /// The time at which the relay read the oldest input that comes with these writes.
+    pub(crate) read_at: Option<consensus::Instant>,
 }
 
 #[derive(Debug)]
@@ -138,6 +140,9 @@ impl Connections {
     /// Adds decoded writes from a connection's [relay](crate::ConnectionRelay::take_decoded). Call this before passing their
     /// bytes to [`Connections::receive`].
     pub fn add_decoded(&mut self, id: ConnectionId, writes: DecodedWrites) {
+        if let Some(connection) = self.get_mut(id) {
+            connection.traces.arrivals.relayed_at = writes.read_at;
+        }
         match self.get_mut(id) {
             Some(connection) if connection.decoded.writes.is_empty() => connection.decoded = writes,
             Some(connection) => connection.decoded.append(writes, 0, 0),

@@ -2,7 +2,7 @@
 
 use crate::connection::ConnectionStage;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
-use zookeeper_wire::words::FourLetterWord;
+use zookeeper_wire::words::{FACTS_REQUEST, FourLetterWord};
 
 /// The maximum frame size for a client without a session. Java applies the same limit as to any other client.
 const HANDSHAKE_BYTES_MAX: usize = 4096;
@@ -16,6 +16,9 @@ impl Connections {
     fn on_bytes(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) {
         self.counters.bytes_received_count += bytes.len() as u64;
         let Some(connection) = self.get_mut(id) else { return };
+        if !bytes.is_empty() {
+            connection.traces.arrivals.record(connection.received_bytes, connection.input.len(), view.now);
+        }
         connection.received_bytes += bytes.len() as u64;
         connection.last_active = view.now;
         connection.touched_at = Some(view.now);
@@ -65,7 +68,7 @@ impl Connections {
             let Some(&first) = rest.first_chunk::<4>() else { return consumed };
             let is_handshake = connection.stage == ConnectionStage::Handshake;
             if is_handshake && let Some(word) = FourLetterWord::from_bytes(first) {
-                let Some(mask) = parse_trace_mask(word, rest) else { return consumed };
+                let Some(mask) = parse_argument(word, rest) else { return consumed };
                 self.count_received(id);
                 self.on_word(id, word, mask);
                 return bytes.len();
@@ -89,6 +92,8 @@ impl Connections {
                 return bytes.len();
             }
             let Some(frame) = rest[4..].get(..frame_len) else { return consumed };
+            let frame_end = connection.received_bytes - (rest.len() - 4 - frame_len) as u64;
+            self.tracer.frame_arrived_at = connection.traces.arrivals.of(frame_end);
             let decoded =
                 self.get_mut(id).and_then(|connection| connection.decoded.take(connection.received_bytes - rest.len() as u64));
             if is_handshake {
@@ -126,10 +131,10 @@ pub(crate) fn has_complete_frame(bytes: &[u8]) -> bool {
     usize::try_from(i32::from_be_bytes(*length)).map_or(true, |length| rest.len() >= length)
 }
 
-/// Returns the 8-byte mask after `stmk`, or 0 for other words. Returns `None` if the mask is incomplete.
-fn parse_trace_mask(word: FourLetterWord, bytes: &[u8]) -> Option<i64> {
+/// Returns the 8-byte mask after `stmk`, 1 for a [`FACTS_REQUEST`], or else 0. Returns `None` if the mask is incomplete.
+fn parse_argument(word: FourLetterWord, bytes: &[u8]) -> Option<i64> {
     match word {
         FourLetterWord::SetTraceMask => bytes[4..].first_chunk().map(|mask| i64::from_be_bytes(*mask)),
-        _ => Some(0),
+        _ => Some(bytes.starts_with(FACTS_REQUEST).into()),
     }
 }

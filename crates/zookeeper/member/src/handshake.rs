@@ -157,7 +157,9 @@ impl Connections {
         let bytes = self.reserve_window(id, frame_bytes);
         let token = self.token();
         let write_id = (request.session, request.cxid);
-        self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: Some(write_id), sync: None, bytes });
+        let trace = self.trace_write(id, op, &request.op, view.now);
+        self.submitted
+            .insert(token, RequestAwaitingReplica { connection: id, write_id: Some(write_id), sync: None, bytes, trace });
         self.in_flight.insert(write_id);
         self.enqueue(id, WaitingRequest::Submitted { token, xid: request.cxid, op, received_at: view.now, outcome: None });
         self.audit_submitted(id, token, &request.op);

@@ -233,6 +233,7 @@ impl Connections {
         for token in core::mem::take(&mut self.hold.syncs) {
             if let Some(request) = self.submitted.remove(&token) {
                 self.release_window(request.bytes);
+                self.trace_reply(request.trace);
             }
         }
     }

@@ -58,6 +58,7 @@ mod send;
 mod session;
 mod stats;
 mod summary;
+mod trace;
 mod view;
 mod watching;
 mod window;
@@ -80,6 +81,7 @@ pub use send::{SendResult, Sockets};
 pub use session::SessionTouch;
 pub use stats::ConnectionStats;
 pub use summary::{AvgMinMax, Distribution, PacketSizes};
+pub use trace::{RequestTrace, operation_name};
 pub use view::{ServerView, is_read_only, reported_position};
 
 /// A known bug that the simulator must find.

@@ -56,6 +56,7 @@ impl Connections {
         self.counters.bytes_received_count += reads.request_bytes;
         self.counters.response_bytes += reads.reply_bytes;
         self.counters.readlatency.add_zeros(reads.count);
+        self.tracer.requests += reads.count;
         self.totals.received += reads.count;
         self.totals.sent += reads.count;
         self.totals.latency.add_zeros(reads.count);

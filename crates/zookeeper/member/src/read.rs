@@ -52,7 +52,9 @@ impl Connections {
             return true;
         }
         let Some(read) = SimpleRead::parse(frame) else { return false };
+        let reply_start = self.output_len(id);
         self.read_node(view, id, read.xid, read.op, read.path, read.watch, view.now);
+        self.trace_fast_read(id, read.op, read.path, reply_start);
         self.publish_node(view, id, &read);
         true
     }

@@ -75,6 +75,9 @@ impl ConnectionRelay {
             served += 1;
         }
         self.decoded.append(decoded, (length - bytes.len()) as u64, self.forwarded_bytes);
+        if !bytes.is_empty() {
+            self.decoded.read_at.get_or_insert(now);
+        }
         self.input.extend_from_slice(bytes);
         self.forwarded_bytes += bytes.len() as u64;
         served

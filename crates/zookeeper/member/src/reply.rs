@@ -22,7 +22,15 @@ impl Connections {
                 self.mark_dirty(waiter);
             }
         }
-        let id = request.connection;
+        let mut trace = request.trace;
+        if let Some(trace) = &mut trace {
+            trace.set_outcome(&outcome);
+        }
+        self.deliver_outcome(view, request.connection, token, outcome);
+        self.trace_reply(trace);
+    }
+
+    fn deliver_outcome(&mut self, view: &ServerView<'_>, id: ConnectionId, token: RequestToken, outcome: Outcome) {
         let Some(connection) = self.get_mut(id) else { return };
         let found = connection.queue.iter_mut().find_map(|waiting| match waiting {
             WaitingRequest::Submitted { token: other, outcome, .. } if *other == token => Some(outcome),

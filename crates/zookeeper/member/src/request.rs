@@ -79,8 +79,9 @@ impl Connections {
             RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
                 let (token, bytes) = (self.token(), self.reserve_window(id, frame.len()));
+                let trace = self.trace_sync(id, &query.op, view.now);
                 let sync = Some(Box::new(query.clone()));
-                self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: None, sync, bytes });
+                self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: None, sync, bytes, trace });
                 self.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at: view.now, outcome: None });
                 self.requests.queries.push((token, query));
             }
@@ -88,9 +89,14 @@ impl Connections {
             RequestBody::Sasl { token } => self.on_sasl(view, id, xid, &token),
             // Java: PrepRequestProcessor, without reconfigEnabled.
             RequestBody::Reconfig(reconfig) => {
-                self.audit_rejected(id, &WriteOp::Reconfig(reconfig));
+                let write = WriteOp::Reconfig(reconfig);
+                self.audit_rejected(id, &write);
                 let error = ErrorCode::ReconfigDisabled.number();
                 self.reply_in_order(view, id, false, |out| encode_header(xid, view.zxid, error, out));
+                if let Some(mut trace) = self.trace_write(id, op, &write, view.now) {
+                    trace.code = Some(error);
+                    self.trace_reply(Some(trace));
+                }
             }
             RequestBody::Rejected(error @ ErrorCode::Unimplemented) => {
                 // Java: `UnimplementedRequestProcessor`, which disconnects the client.
@@ -105,13 +111,11 @@ impl Connections {
                     return true;
                 }
                 let Some(connection) = self.get(id) else { return true };
+                let received_at = self.tracer.frame_arrived_at;
                 if connection.queue.is_empty() {
-                    self.serve_locally(view, id, call, view.now);
+                    self.serve_locally(view, id, call, received_at);
                 } else {
-                    self.enqueue(
-                        id,
-                        WaitingRequest::Local { request: Box::new(call), bytes: frame.len(), received_at: view.now },
-                    );
+                    self.enqueue(id, WaitingRequest::Local { request: Box::new(call), bytes: frame.len(), received_at });
                 }
             }
         }
@@ -171,6 +175,7 @@ impl Connections {
         call: RequestWithHeader,
         received_at: consensus::Instant,
     ) {
+        let (trace, reply_start) = (self.trace_local(id, &call, received_at), self.output_len(id));
         let RequestWithHeader { xid, op, request } = call;
         let encode_error = |error: ErrorCode, out: &mut BytesMut| encode_header(xid, view.zxid, error.number(), out);
         match request {
@@ -193,6 +198,7 @@ impl Connections {
                 unreachable!("operation {} cannot be served locally", op)
             }
         }
+        self.trace_local_reply(trace, reply_start);
     }
 
     /// Appends a reply and updates the statistics.

@@ -92,7 +92,12 @@ impl Connections {
         }
         let permit = self.permit(id);
         let Some(connection) = self.get_mut(id) else { return };
-        match sockets.send(id, &mut connection.output, permit) {
+        let output_bytes = connection.output.len();
+        let result = sockets.send(id, &mut connection.output, permit);
+        let sent_bytes = output_bytes - connection.output.len();
+        self.trace_sent(id, sent_bytes);
+        let Some(connection) = self.get_mut(id) else { return };
+        match result {
             SendResult::All if connection.stage == ConnectionStage::Closing => return sockets.hang_up(id),
             SendResult::Broken => {
                 self.abort(id);

@@ -8,6 +8,7 @@ mod logins;
 mod relays;
 mod requests;
 mod sessions;
+mod traces;
 mod watches;
 
 use crate::connection::ConnectionStage;

@@ -1,5 +1,8 @@
 //! Four-letter words: commands that a client sends instead of its first frame, to get a text response.
 
+/// Requests the facts for `quorate zk status` as JSON. Other servers ignore the bytes after the word, and respond to `srvr`.
+pub const FACTS_REQUEST: &[u8] = b"srvr facts\n";
+
 /// A known four-letter word (Java: `FourLetterCommands`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[expect(missing_docs, reason = "names mirror ZooKeeper's")]

@@ -1,0 +1,340 @@
+//! Follows requests from their arrival until the socket accepts their reply, for the slow request log.
+//!
+//! ```text
+//!   write, sync ──▶ RequestAwaitingReplica ──▶ replied ──▶ finish_traces ──▶ the driver, if slow
+//!   read ──────────────────────────────────────▶  ▲              │ the socket is full
+//!                                                 └── send ── unsent
+//! ```
+//!
+//! Traces are recycled, so a fast request allocates nothing. Of a connection's small, fast reads in one step, only the first is
+//! traced. Reads that a relay serves never wait, and are not traced.
+
+mod arrivals;
+mod describe;
+
+pub use describe::operation_name;
+
+use crate::connection::{ConnectionStage, WaitingRequest};
+use crate::request::decode_request;
+use crate::{ConnectionId, Connections, Outcome};
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+use arrivals::Arrivals;
+use consensus::{Instant, Position};
+use core::net::SocketAddr;
+use core::time::Duration;
+use znodes::{MultiOpResult, OpResponse, WriteOp};
+use zookeeper_wire::client::RequestWithHeader;
+use zookeeper_wire::opcode;
+
+/// Maximum number of traces kept for reuse.
+const SPARE_TRACES_MAX: usize = 2048;
+/// Maximum number of a connection's unsent replies, or abandoned reads and frames, that are traced.
+const CONNECTION_TRACES_MAX: usize = 16;
+/// Size from which a reply is always traced.
+const LARGE_REPLY_BYTES: usize = 32 << 10;
+
+/// The course of one request. It contains neither node data nor credentials.
+#[derive(Clone, Debug)]
+pub struct RequestTrace {
+    /// The opcode.
+    pub op: i32,
+    /// The first path in the request, truncated. Empty if there is none.
+    pub path: String,
+    /// The client's address.
+    pub address: SocketAddr,
+    /// The session id.
+    pub session: i64,
+    /// The comma-separated names under which the client has authenticated.
+    pub users: String,
+    /// The time at which the request was read from the socket.
+    pub arrived_at: Instant,
+    /// The time at which it was executed or submitted to the replica, if ever.
+    pub started_at: Option<Instant>,
+    /// The time at which its reply was ready.
+    pub replied_at: Option<Instant>,
+    /// Whether it needed the leader.
+    pub is_replicated: bool,
+    /// The transaction of a write.
+    pub position: Option<Position>,
+    /// ZooKeeper's error code, or 0 for success. `None` if the request has no known result.
+    pub code: Option<i32>,
+    /// Whether the connection closed before the reply was sent.
+    pub is_abandoned: bool,
+    connection: ConnectionId,
+    /// The offset of the reply's end in the connection's output stream.
+    reply_end: u64,
+    admin_action: Option<String>,
+}
+
+/// Boxed, so that the tables that hold it stay compact.
+pub(crate) type Trace = Box<RequestTrace>;
+
+#[derive(Default)]
+pub(crate) struct Tracer {
+    /// `None` disables the tracing of all but administrative writes.
+    slow_threshold: Option<Duration>,
+    replied: Vec<Trace>,
+    spare: Vec<Trace>,
+    admin_writes: Vec<(String, RequestTrace)>,
+    /// The number of finished requests, including those without a trace.
+    pub(crate) requests: u64,
+    latency: Duration,
+    /// The arrival time of the frame that is being handled.
+    pub(crate) frame_arrived_at: Instant,
+}
+
+#[derive(Default)]
+pub(crate) struct ConnectionTraces {
+    pub(crate) arrivals: Arrivals,
+    /// Total bytes that the socket has accepted.
+    sent_bytes: u64,
+    unsent: Vec<Trace>,
+}
+
+impl Connections {
+    /// Starts tracing requests. The driver must then call [`Connections::finish_traces`].
+    pub fn enable_tracing(&mut self, slow_threshold: Duration) {
+        self.tracer.slow_threshold = Some(slow_threshold);
+    }
+
+    /// Whether [`Connections::finish_traces`] has work.
+    pub fn has_traces(&self) -> bool {
+        !self.tracer.replied.is_empty()
+    }
+
+    /// Reports the slow ones among the requests that ended with a flush, which lasted from `flush_start` until `now`.
+    pub fn finish_traces(&mut self, flush_start: Instant, now: Instant, mut on_slow: impl FnMut(&RequestTrace)) {
+        let mut replied = core::mem::take(&mut self.tracer.replied);
+        for mut trace in replied.drain(..) {
+            trace.replied_at.get_or_insert(flush_start);
+            if let Some(connection) = self.get_mut(trace.connection)
+                && !trace.is_abandoned
+                && connection.traces.sent_bytes < trace.reply_end
+                && connection.traces.unsent.len() < CONNECTION_TRACES_MAX
+            {
+                connection.traces.unsent.push(trace);
+                continue;
+            }
+            self.tracer.requests += 1;
+            self.tracer.latency += now.since(trace.arrived_at);
+            if self.is_slow(trace.arrived_at, now) {
+                self.name_users(&mut trace);
+                on_slow(&trace);
+            }
+            if self.tracer.spare.len() < SPARE_TRACES_MAX {
+                self.tracer.spare.push(trace);
+            }
+        }
+        self.tracer.replied = replied;
+    }
+
+    /// The number of requests other than pings, and the sum of their latencies. Reads without a trace count as immediate.
+    pub fn request_totals(&self) -> (u64, Duration) {
+        (self.tracer.requests, self.tracer.latency)
+    }
+
+    /// Takes the finished administrative writes, each with a description.
+    pub fn take_admin_writes(&mut self) -> Vec<(String, RequestTrace)> {
+        core::mem::take(&mut self.tracer.admin_writes)
+    }
+
+    /// Begins the trace of a write that is submitted at `now`.
+    pub(crate) fn trace_write(&mut self, id: ConnectionId, op: i32, write: &WriteOp, now: Instant) -> Option<Trace> {
+        let admin_action = describe::admin_action(write);
+        if admin_action.is_none() {
+            self.tracer.slow_threshold?;
+        }
+        let mut trace = self.new_trace(id, op, describe::write_path(write), self.tracer.frame_arrived_at)?;
+        (trace.started_at, trace.is_replicated, trace.admin_action) = (Some(now), true, admin_action);
+        Some(trace)
+    }
+
+    /// Begins the trace of a sync that is submitted at `now`.
+    pub(crate) fn trace_sync(&mut self, id: ConnectionId, sync: &znodes::QueryOp, now: Instant) -> Option<Trace> {
+        self.tracer.slow_threshold?;
+        let mut trace = self.new_trace(id, opcode::SYNC, describe::query_path(sync), self.tracer.frame_arrived_at)?;
+        (trace.started_at, trace.is_replicated) = (Some(now), true);
+        Some(trace)
+    }
+
+    /// Begins the trace of a request that does not need the replica.
+    pub(crate) fn trace_local(&mut self, id: ConnectionId, call: &RequestWithHeader, arrived_at: Instant) -> Option<Trace> {
+        self.tracer.slow_threshold.filter(|_| call.op != opcode::PING)?;
+        self.new_trace(id, call.op, describe::request_path(&call.request), arrived_at)
+    }
+
+    /// Traces a simple read, whose reply begins at `reply_start` in the output.
+    pub(crate) fn trace_fast_read(&mut self, id: ConnectionId, op: i32, path: &str, reply_start: usize) {
+        let arrived_at = self.tracer.frame_arrived_at;
+        let is_represented = self.tracer.replied.last().is_some_and(|last| last.connection == id)
+            && self.output_len(id) < reply_start + LARGE_REPLY_BYTES
+            && (arrived_at == self.now || !self.is_slow(arrived_at, self.now));
+        if is_represented {
+            self.tracer.requests += 1;
+        } else if self.tracer.slow_threshold.is_some() {
+            let trace = self.new_trace(id, op, path, arrived_at);
+            self.trace_local_reply(trace, reply_start);
+        }
+    }
+
+    /// Records the reply that begins at `reply_start` in the output, unless the request continues in a later step.
+    pub(crate) fn trace_local_reply(&mut self, trace: Option<Trace>, reply_start: usize) {
+        let Some(mut trace) = trace else { return };
+        // │ length: int │ xid: int │ zxid: long │ error: int │
+        let code = self.get(trace.connection).and_then(|connection| connection.output.get(reply_start + 16..)?.first_chunk());
+        if let Some(code) = code {
+            (trace.started_at, trace.code) = (Some(self.now), Some(i32::from_be_bytes(*code)));
+            self.trace_reply(Some(trace));
+        }
+    }
+
+    /// Records that a request has ended, and that its reply, if any, is the last one in the output.
+    pub(crate) fn trace_reply(&mut self, trace: Option<Trace>) {
+        let Some(mut trace) = trace else { return };
+        if let Some(connection) = self.get(trace.connection) {
+            trace.reply_end = connection.traces.sent_bytes + connection.output.len() as u64;
+        }
+        if let Some(action) = trace.admin_action.take() {
+            self.name_users(&mut trace);
+            self.tracer.admin_writes.push((action, (*trace).clone()));
+        }
+        if self.tracer.slow_threshold.is_some() {
+            self.tracer.replied.push(trace);
+        }
+    }
+
+    /// Records that the socket has accepted `bytes`.
+    pub(crate) fn trace_sent(&mut self, id: ConnectionId, bytes: usize) {
+        let Some(connection) = self.get_mut(id) else { return };
+        connection.traces.sent_bytes += bytes as u64;
+        if bytes > 0 && !connection.traces.unsent.is_empty() {
+            let unsent = core::mem::take(&mut connection.traces.unsent);
+            self.tracer.replied.splice(..0, unsent);
+        }
+    }
+
+    /// Ends the requests that a closing connection has not started. Those at the replica end with their outcome.
+    pub(crate) fn trace_close(&mut self, id: ConnectionId) {
+        let Some(connection) = self.get(id) else { return };
+        let (mut tokens, mut waiting) = (Vec::new(), Vec::new());
+        for request in &connection.queue {
+            match request {
+                WaitingRequest::Submitted { token, .. } => tokens.push(*token),
+                WaitingRequest::Local { request, received_at, .. } if waiting.len() < CONNECTION_TRACES_MAX => {
+                    waiting.push((RequestWithHeader::clone(request), *received_at));
+                }
+                _ => {}
+            }
+        }
+        let mut input = &connection.input[..];
+        while connection.stage == ConnectionStage::Open
+            && waiting.len() < CONNECTION_TRACES_MAX
+            && let Some((length, rest)) = input.split_first_chunk()
+            && let Some((frame, rest)) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)
+            && let Ok(call) = decode_request(frame, self.settings.frame_bytes_max)
+        {
+            waiting.push((call, connection.traces.arrivals.of(connection.received_bytes - rest.len() as u64)));
+            input = rest;
+        }
+        for token in tokens {
+            let users = self.users_of(id).unwrap_or_default();
+            if let Some(trace) = self.submitted.get_mut(&token).and_then(|request| request.trace.as_mut()) {
+                (trace.users, trace.is_abandoned) = (users, true);
+            }
+        }
+        for (call, arrived_at) in waiting {
+            if let Some(trace) = self.trace_local(id, &call, arrived_at) {
+                self.abandon(trace);
+            }
+        }
+    }
+
+    /// Ends the requests whose replies are discarded with their connection.
+    pub(crate) fn trace_remove(&mut self, id: ConnectionId) {
+        let Some(connection) = self.get_mut(id) else { return };
+        core::mem::take(&mut connection.traces.unsent).into_iter().for_each(|trace| self.abandon(trace));
+    }
+
+    pub(crate) fn output_len(&self, id: ConnectionId) -> usize {
+        self.get(id).map_or(0, |connection| connection.output.len())
+    }
+
+    fn abandon(&mut self, mut trace: Trace) {
+        trace.is_abandoned = true;
+        self.name_users(&mut trace);
+        self.tracer.replied.push(trace);
+    }
+
+    fn new_trace(&mut self, id: ConnectionId, op: i32, path: &str, arrived_at: Instant) -> Option<Trace> {
+        let (address, session) = self.get(id).map(|connection| (connection.address, connection.session))?;
+        let new = RequestTrace {
+            op,
+            path: String::new(),
+            address,
+            session,
+            users: String::new(),
+            arrived_at,
+            started_at: None,
+            replied_at: None,
+            is_replicated: false,
+            position: None,
+            code: None,
+            is_abandoned: false,
+            connection: id,
+            reply_end: 0,
+            admin_action: None,
+        };
+        let mut trace = match self.tracer.spare.pop() {
+            Some(mut spare) => {
+                *spare = RequestTrace { path: core::mem::take(&mut spare.path), ..new };
+                spare.path.clear();
+                spare
+            }
+            None => Box::new(new),
+        };
+        describe::push_truncated(&mut trace.path, path);
+        Some(trace)
+    }
+
+    fn is_slow(&self, arrived_at: Instant, now: Instant) -> bool {
+        self.tracer.slow_threshold.is_some_and(|threshold| now.since(arrived_at) >= threshold)
+    }
+
+    fn name_users(&self, trace: &mut RequestTrace) {
+        if let Some(users) = self.users_of(trace.connection) {
+            trace.users = users;
+        }
+    }
+
+    fn users_of(&self, id: ConnectionId) -> Option<String> {
+        Some(self.authenticated_users(&self.get(id)?.ids))
+    }
+
+    /// The comma-separated user names of these identities, without password hashes and addresses.
+    pub fn authenticated_users(&self, ids: &[znodes::Id]) -> String {
+        self.user_names(ids.iter().filter(|id| id.scheme != "ip").collect())
+    }
+}
+
+impl RequestTrace {
+    pub(crate) fn set_outcome(&mut self, outcome: &Outcome) {
+        if let Outcome::Applied(position, _) = outcome {
+            self.position = Some(*position);
+        }
+        let (Outcome::Applied(_, response) | Outcome::Read(_, response)) = outcome else {
+            self.is_abandoned = true;
+            return;
+        };
+        let failure = |result: &MultiOpResult| match *result {
+            MultiOpResult::Failed { code } if code != 0 => Some(code),
+            _ => None,
+        };
+        self.code = Some(match response {
+            Ok(OpResponse::Multi(results)) => results.iter().find_map(failure).unwrap_or(0),
+            Ok(_) => 0,
+            Err(error) => error.number(),
+        });
+    }
+}
