@@ -8,6 +8,7 @@
 //!   GET  /metrics             on a separate port (metricsProvider.httpPort)
 //!   GET  /quorate/            HTML status page, on both ports
 //!   GET  /quorate/status      server state and recent decisions
+//!   GET  /quorate/facts       health measurements of all servers
 //!   GET  /quorate/journal     all decisions in the journal
 //! ```
 //!
@@ -25,8 +26,8 @@ mod view;
 
 use crate::clients::Clients;
 use crate::four_letter_words::with_metrics;
-use crate::metrics;
 use crate::net::encryption::is_port_probe;
+use crate::{health_facts, metrics};
 use backup::{BackupCommand, Caller, LastRuns};
 use body::{ResponseBody, text_response};
 use commands::{HttpMethod, base_path, command_name};
@@ -130,16 +131,21 @@ async fn respond(
         return command.run(clients, request, caller.clone(), last_runs).await;
     }
     if kind == HttpServiceKind::Metrics && !clients.core().config().status_page_on_metrics_port {
-        return route(clients, &request, kind);
+        return route(clients, &request, caller, kind).await;
     }
     match view::response(clients, &request).await {
         Some(response) => response,
         None if kind == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => journal(clients).await,
-        None => route(clients, &request, kind),
+        None => route(clients, &request, caller, kind).await,
     }
 }
 
-fn route(clients: &Rc<Clients>, request: &Request<Incoming>, kind: HttpServiceKind) -> Response<ResponseBody> {
+async fn route(
+    clients: &Rc<Clients>,
+    request: &Request<Incoming>,
+    caller: &Caller,
+    kind: HttpServiceKind,
+) -> Response<ResponseBody> {
     let path = request.uri().path();
     // Drop the watches of recently disconnected clients, so that the response omits them.
     clients.sweep();
@@ -150,9 +156,13 @@ fn route(clients: &Rc<Clients>, request: &Request<Incoming>, kind: HttpServiceKi
         }
         HttpServiceKind::Metrics => not_found(clients),
         HttpServiceKind::Commands if path == "/quorate/status" => {
-            text_response(clients, StatusCode::OK, "application/json", page::status(clients))
+            text_response(clients, StatusCode::OK, "application/json", page::status(clients).await)
         }
-        HttpServiceKind::Commands => command(clients, request),
+        HttpServiceKind::Commands if path == "/quorate/facts" => {
+            let facts = serde_json::json!(health_facts::cluster_facts(clients).await);
+            text_response(clients, StatusCode::OK, "application/json", format!("{facts}\n"))
+        }
+        HttpServiceKind::Commands => command(clients, request, caller),
     }
 }
 
@@ -163,7 +173,7 @@ async fn journal(clients: &Rc<Clients>) -> Response<ResponseBody> {
     }
 }
 
-fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<ResponseBody> {
+fn command(clients: &Rc<Clients>, request: &Request<Incoming>, caller: &Caller) -> Response<ResponseBody> {
     let Some(name) = command_name(clients, request.uri().path()) else { return not_found(clients) };
     if name.is_empty() {
         return text_response(
@@ -185,7 +195,7 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<Respo
             );
         }
     };
-    let (status, text) = commands::run(clients, method, name, request.uri().query().unwrap_or(""));
+    let (status, text) = commands::run(clients, method, name, request.uri().query().unwrap_or(""), caller.actor(""));
     text_response(clients, status, "application/json", text)
 }
 

@@ -17,6 +17,7 @@ mod kerberos_auth;
 mod listen;
 mod log;
 mod mailbox;
+mod request_log;
 mod socket_task;
 mod sockets;
 mod threads;
@@ -30,6 +31,7 @@ use crate::replica_state::{Mode, ReplicaThreadState};
 use crate::status::lock;
 use consensus::{Instant, Position};
 use replica::RequestToken;
+use request_log::{SlowRequestLog, log_admin_write};
 use runtime::clock::{random_u64, wall};
 use socket_task::SocketWriter;
 use sockets::ClientSockets;
@@ -51,8 +53,9 @@ const WINDOW_BYTES: usize = 32 << 20;
 /// Maximum bytes per socket read.
 const SCRATCH_BYTES: usize = 64 << 10;
 
-/// Executes a four-letter word, given the mask argument of `stmk`. Returns the first page of the response and any further pages.
-pub(crate) type WordHandler = fn(&Clients, FourLetterWord, i64) -> (String, Option<Box<dyn PagedResponse>>);
+/// Executes a four-letter word, given the mask argument of `stmk` and the client's address. Returns the first page of the
+/// response and any further pages.
+pub(crate) type WordHandler = fn(&Clients, FourLetterWord, i64, Option<SocketAddr>) -> (String, Option<Box<dyn PagedResponse>>);
 
 /// The remainder of a long response to a four-letter word.
 pub(crate) trait PagedResponse {
@@ -86,6 +89,10 @@ pub(crate) struct Clients {
     /// Whether the replica loop has stopped.
     is_aborted: Cell<bool>,
     audit: OnceCell<Rc<AuditLog>>,
+    pub(crate) slow_requests: SlowRequestLog,
+    /// The connections that wait for [`Clients::send_facts`].
+    facts_waiters: RefCell<Vec<ConnectionId>>,
+    pub(crate) facts_requested: Notify,
 }
 
 impl Clients {
@@ -111,6 +118,7 @@ impl Clients {
         let millis = u64::try_from(wall().0.as_millis()).unwrap_or(0);
         let frame_bytes_max = settings.frame_bytes_max;
         let mut connections = Connections::new(settings, zookeeper_wire::session::first_id(config.id, millis), RequestToken(1));
+        connections.enable_tracing(config.slow_request_threshold.unwrap_or(Duration::MAX));
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
         let clients = Clients {
             connections: RefCell::new(connections),
@@ -129,6 +137,9 @@ impl Clients {
             stopping: watch::Sender::new(false),
             is_aborted: Cell::new(false),
             audit: OnceCell::new(),
+            slow_requests: SlowRequestLog::default(),
+            facts_waiters: RefCell::default(),
+            facts_requested: Notify::new(),
             core,
         };
         Rc::new(clients)
@@ -266,10 +277,16 @@ impl Clients {
         self.process_outputs();
         let words = self.connections.borrow_mut().take_words();
         for (id, word, mask) in words {
+            if word == FourLetterWord::Srvr && mask != 0 && self.core.config().client_port_facts {
+                self.facts_waiters.borrow_mut().push(id);
+                self.facts_requested.notify_one();
+                continue;
+            }
             // Drop the watches of recently disconnected clients, so that the response omits them.
             self.sweep();
             self.count_relayed();
-            let (text, rest) = (self.word_handler)(self, word, mask);
+            let address = self.connections().address_of(id);
+            let (text, rest) = (self.word_handler)(self, word, mask, address);
             self.send_page(id, &text, rest);
             self.send_next_page(id);
         }
@@ -281,7 +298,15 @@ impl Clients {
         if let Some(audit) = self.audit() {
             audit.record(connections.take_audit_events());
         }
+        connections.take_admin_writes().iter().for_each(|(action, trace)| log_admin_write(action, trace));
+        let clock = self.core.clock();
+        let flush_start = connections.has_traces().then(|| clock.now());
         connections.flush(&mut *self.sockets.borrow_mut());
+        if connections.has_traces() {
+            let now = clock.now();
+            let log = |trace: &_| self.slow_requests.record(trace, &self.core.shared.timeline, clock, now);
+            connections.finish_traces(flush_start.unwrap_or(now), now, log);
+        }
         let requests = connections.take_requests();
         if !requests.is_empty() {
             self.core.submit(requests);
@@ -296,6 +321,13 @@ impl Clients {
         if let Some(watches) = connections.take_discarded() {
             // If the spawn fails, the watches are dropped on this thread.
             let _ = std::thread::Builder::new().name("free".to_owned()).spawn(move || drop(watches));
+        }
+    }
+
+    /// Responds to every pending [`zookeeper_wire::words::FACTS_REQUEST`].
+    pub(crate) fn send_facts(&self, text: &str) {
+        if !self.is_aborted.get() {
+            self.facts_waiters.take().into_iter().for_each(|id| self.send_page(id, text, None));
         }
     }
 

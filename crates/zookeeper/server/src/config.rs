@@ -100,6 +100,10 @@ pub struct Config {
     pub metrics_address: Option<SocketAddr>,
     /// `audit.enable`. `None` disables the audit log.
     pub audit: Option<AuditSettings>,
+    /// `quorate.slowRequestThresholdMs`: minimum duration of a logged request. `None` disables the slow request log.
+    pub slow_request_threshold: Option<Duration>,
+    /// `quorate.clientPortFacts`: whether the client port serves the facts for `quorate zk status`.
+    pub client_port_facts: bool,
     /// `enforceQuota`: whether writes that exceed a hard quota are rejected.
     pub enforce_quota: bool,
     /// `extendedTypesEnabled`: whether TTL nodes are allowed.
@@ -217,6 +221,8 @@ impl Config {
             admin_interval: Duration::from_secs(300),
             metrics_address: None,
             audit: None,
+            slow_request_threshold: Some(Duration::from_millis(100)),
+            client_port_facts: true,
             enforce_quota: false,
             extended_types: false,
             local_sessions: false,

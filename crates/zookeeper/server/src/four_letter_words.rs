@@ -15,14 +15,21 @@ pub(crate) use report::report;
 pub(crate) use server_info::{VERSION, dir_size, mode_name, peer_state, proposal_sizes, server_state, with_metrics};
 pub(crate) use settings::{data_dirs, environment};
 
+use crate::admin_log::Actor;
 use crate::clients::{Clients, PagedResponse};
+use std::net::SocketAddr;
 use tracing::debug;
 use zookeeper_wire::words::FourLetterWord;
 
 pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
 /// Returns the response to `word`, or its first page and the remainder. `mask` is the argument of `stmk`.
-pub(crate) fn execute(clients: &Clients, word: FourLetterWord, mask: i64) -> (String, Option<Box<dyn PagedResponse>>) {
+pub(crate) fn execute(
+    clients: &Clients,
+    word: FourLetterWord,
+    mask: i64,
+    address: Option<SocketAddr>,
+) -> (String, Option<Box<dyn PagedResponse>>) {
     let is_serving = clients.serves_clients() || clients.is_read_only();
     match word {
         _ if !is_serving || !clients.is_allowed(word) => {}
@@ -31,19 +38,21 @@ pub(crate) fn execute(clients: &Clients, word: FourLetterWord, mask: i64) -> (St
         FourLetterWord::Wchp => return lists::wchp(),
         _ => {}
     }
-    (unpaged_response(clients, word, mask), None)
+    (unpaged_response(clients, word, mask, address), None)
 }
 
-fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64) -> String {
+fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64, address: Option<SocketAddr>) -> String {
     if !clients.is_allowed(word) {
         return format!("{} is not executed because it is not in the whitelist.\n", word.name());
     }
     debug!(word = word.name(), "processing four-letter word");
+    let actor = Actor { address, ..Actor::default() };
     match word {
         FourLetterWord::Ruok => return "imok".to_owned(),
         FourLetterWord::GetTraceMask => return clients.trace_mask().to_string(),
         FourLetterWord::SetTraceMask => {
             clients.set_trace_mask(mask);
+            actor.log("set_trace_mask", "ok");
             return mask.to_string();
         }
         FourLetterWord::Envi => return settings::envi(),
@@ -73,10 +82,12 @@ fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64) -> Strin
         FourLetterWord::Stat => state::srvr(clients, true),
         FourLetterWord::Crst => {
             clients.reset_connections();
+            actor.log("connection_stat_reset", "ok");
             "Connection stats reset.\n".to_owned()
         }
         FourLetterWord::Srst => {
             clients.reset();
+            actor.log("stat_reset", "ok");
             "Server stats reset.\n".to_owned()
         }
         FourLetterWord::Ruok

@@ -9,6 +9,7 @@
 //!   server                       the public handle, startup and shutdown
 //!   protocol_loop, replica_loop  the event loops of Zab and of the tree
 //!   admin                        HTTP: the admin server, Prometheus metrics, the status page
+//!   health_facts                 the facts of all members, for the verdict
 //!   four_letter_words            srvr, mntr and the other text commands
 //!   clients                      client connections
 //!   replica_state                state shared by the replica loop and the client connections
@@ -16,7 +17,7 @@
 //!   disk                         the transaction log and snapshot threads
 //!   peer                         the election and quorum ports
 //!   config                       validated settings
-//!   audit                        the audit log
+//!   audit, admin_log             the audit log; administrative actions in the ordinary log
 //!   peer_auth                    SASL between servers
 //!   membership, net              the stored membership; addresses, sockets and TLS
 //! ```
@@ -27,6 +28,7 @@
 extern crate cli;
 
 mod admin;
+mod admin_log;
 mod assemble;
 mod audit;
 mod blocking_pool;
@@ -37,6 +39,7 @@ mod disk;
 mod engine;
 mod error;
 mod four_letter_words;
+mod health_facts;
 mod journal;
 mod membership;
 mod messages;

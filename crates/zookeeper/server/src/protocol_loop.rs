@@ -10,6 +10,7 @@ mod restore;
 mod servers;
 
 use crate::config::Config;
+use crate::disk::log::last_position;
 use crate::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand, SnapshotTransfers};
 use crate::engine::{ProtocolEffect, ProtocolRunner};
 use crate::error::FatalError;
@@ -25,6 +26,7 @@ use crate::status::{SharedStatus, lock};
 use bytes::Bytes;
 use consensus::{FetchRecipient, Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Role, SmallMap, SmallSet};
 use journal::{Event, millis};
+use logfile::Stage;
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::contacts::ContactTracker;
 use runtime::panic_watch::PanicWatch;
@@ -103,6 +105,8 @@ struct ProtocolLoop {
     restore: Option<PreparedRestore>,
     /// Set after a restore, while queued commands still come from the old replica.
     drops_old_commands: bool,
+    /// The last transaction that the timeline has as committed.
+    marked_commit: Position,
 }
 
 /// Serves the peer ports on this thread, and runs the loop until a fatal error.
@@ -111,7 +115,8 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     let (peer_events, peers) = mpsc::unbounded_channel();
     let inbox = Inbox::new(peer_events);
     let sender_info = SenderInfo { sid: config.id as i64, configuration: Bytes::from(config.ensemble.to_string()) };
-    let election = ElectionTransport::new(&config, &memberships, inbox.clone(), panic_watch.clone());
+    let election =
+        ElectionTransport::new(&config, &memberships, inbox.clone(), panic_watch.clone(), parts.status.reports.clone());
     let quorum = QuorumTransport::new(&config, &memberships, sender_info, snapshot_transfers.receiver(), inbox, panic_watch);
     let register = |ports: Vec<_>| ports.into_iter().map(TcpListener::from_std).collect::<Result<Vec<_>, _>>();
     let opened = register(parts.election_ports).and_then(|ports| {
@@ -148,6 +153,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         peer_memberships: SmallMap::new(),
         restore: None,
         drops_old_commands: false,
+        marked_commit: Position::ZERO,
     };
     let error = match opened {
         Ok(()) => event_loop.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
@@ -201,7 +207,12 @@ impl ProtocolLoop {
             match message {
                 MessageFromReplica::Replaced => self.drops_old_commands = false,
                 MessageFromReplica::Command(_) if self.drops_old_commands => {}
-                MessageFromReplica::Command(command) => self.protocol.on_command(self.now, command, &mut self.effects),
+                MessageFromReplica::Command(command) => {
+                    if matches!(command, replica::ProtocolCommand::Forward { .. }) {
+                        self.mark(Stage::Forwarded, Position::ZERO);
+                    }
+                    self.protocol.on_command(self.now, command, &mut self.effects);
+                }
                 MessageFromReplica::ClientsDrained => {
                     self.protocol.consensus_mut().on_clients_drained();
                     self.handle(Input::Timeout);
@@ -225,6 +236,7 @@ impl ProtocolLoop {
         self.quorum.flush();
         self.quorum.serve_observers(self.protocol.consensus().is_observer_master());
         self.persist_previous_memberships();
+        self.mark_commit();
         self.publish();
         // Must come last: nothing may be proposed between the check and the restore.
         if let Some((restore, membership_version)) = restore {
@@ -244,6 +256,22 @@ impl ProtocolLoop {
         if let Some(reconfig) = &self.config.reconfig {
             *lock(&self.status.ensemble) = ensemble_state(protocol, reconfig.voters_min)
                 .map(|state| znodes::EnsembleState { config: self.membership_text.clone(), ..state });
+        }
+    }
+
+    /// A transaction is applied only once it is also synced here (DESIGN 12), so the wait for that counts as fsync.
+    fn mark_commit(&mut self) {
+        let zab = self.protocol.consensus();
+        let committed = consensus::Consensus::committed(zab).min(zab.synced());
+        if std::mem::replace(&mut self.marked_commit, committed) != committed {
+            self.mark(Stage::Committed, committed);
+        }
+    }
+
+    /// Records a batch's progress for the slow request log.
+    fn mark(&self, stage: Stage, position: Position) {
+        if let Some(now) = self.clock.tokio_deadline(self.now) {
+            self.status.timeline.record(stage, position.zxid(), now.into_std());
         }
     }
 
@@ -406,6 +434,9 @@ impl ProtocolLoop {
     }
 
     fn persist(&self, persists: &mut Vec<Persist>) {
+        if let Some(last) = last_position(persists) {
+            self.mark(Stage::Appended, last);
+        }
         if !persists.is_empty() {
             self.send_to_log_thread(LogCommand::Persist(std::mem::take(persists)));
         }

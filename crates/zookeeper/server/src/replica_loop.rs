@@ -148,6 +148,7 @@ impl ReplicaLoop {
         if !violations.is_empty() {
             self.quota_warnings.warn(&violations, self.now);
             self.core.metrics().count_quota_violations(&violations, &self.core.tree());
+            self.core.health.record_quota_violations(violations);
         }
         self.on_admin_requests();
         self.execute_effects()?;

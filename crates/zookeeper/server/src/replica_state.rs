@@ -18,7 +18,7 @@ use crate::disk::UploadedSnapshotImporter;
 use crate::engine::{Replica, Tree};
 use crate::messages::AdminRequest;
 use crate::metrics::MemberCounters;
-use crate::status::{ProtocolStatus, SharedStatus, lock};
+use crate::status::{HealthState, ProtocolStatus, SharedStatus, lock};
 use consensus::{NodeId, Position, Role};
 use journal::StatusEvent;
 use replica::RequestToken;
@@ -52,6 +52,7 @@ pub(crate) struct ReplicaThreadState {
     pub(crate) uploads: UploadedSnapshotImporter,
     /// Number of snapshots installed from a leader.
     pub(crate) installs: Cell<u64>,
+    pub(crate) health: HealthState,
 }
 
 /// Commands queued by the client side for the next iteration.
@@ -115,6 +116,7 @@ impl ReplicaThreadState {
             leader_history: RefCell::default(),
             uploads,
             installs: Cell::new(0),
+            health: HealthState::default(),
         })
     }
 

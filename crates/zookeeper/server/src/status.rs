@@ -3,19 +3,24 @@
 //! The protocol loop updates its part before it sends an iteration's reports, so that part is never older than the replica's
 //! state. These locks are never nested.
 
+mod health_state;
 mod links;
 mod mutex;
 mod peer_infos;
 
+pub(crate) use health_state::HealthState;
 pub(crate) use mutex::lock;
 
 use crate::disk::RewriteQueue;
 use crate::engine::Protocol;
 use crate::metrics::MemberCounters;
+use crate::peer::election::ReportExchange;
 use crate::peer::quorum::LinkStats;
 use consensus::{Instant, NodeId, Position};
+use health::Recorders;
 use journal::StatusEvent;
 use links::LinkStates;
+use logfile::Timeline;
 use peer_infos::PeerImplementationTable;
 use runtime::integrity::Integrity;
 use std::collections::{BTreeSet, VecDeque};
@@ -40,6 +45,9 @@ pub(crate) struct SharedStatus {
     /// Whether a restore is in progress.
     pub(crate) is_restoring: AtomicBool,
     pub(crate) rewrites: RewriteQueue,
+    pub(crate) recorders: Recorders,
+    pub(crate) timeline: Arc<Timeline>,
+    pub(crate) reports: Arc<ReportExchange>,
     integrity: Integrity,
 }
 

@@ -6,13 +6,14 @@ use super::commands::{command_name, render_reply};
 use super::json::fields;
 use super::outcome::{Rejection, internal_error, unavailable, wait_until};
 use super::restore;
+use crate::admin_log::Actor;
 use crate::clients::Clients;
 use crate::four_letter_words::NOT_SERVING;
 use crate::messages::AdminRequest;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, EXPECT, HeaderValue};
-use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode};
 use runtime::task::spawn_local;
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -43,6 +44,14 @@ pub(super) struct Caller {
     pub(super) address: SocketAddr,
     /// The subject of a certificate that the clients' trust store accepts.
     pub(super) subject: Option<String>,
+}
+
+impl Caller {
+    /// The caller under the names `users`, or else under the subject of its certificate.
+    pub(super) fn actor<'a>(&'a self, users: &'a str) -> Actor<'a> {
+        let users = self.subject.as_deref().filter(|_| users.is_empty()).unwrap_or(users);
+        Actor { address: Some(self.address), session: None, users }
+    }
 }
 
 /// When each command was last started.
@@ -86,14 +95,16 @@ impl BackupCommand {
             // A restore through another server may have just finished, so wait up to a tick for this one to serve again.
             wait_until(task_clients.core().config().tick, || self == BackupCommand::Snapshot || task_clients.core().serving())
                 .await;
-            let result = match self
-                .check(&task_clients, &head.headers, &caller)
-                .and_then(|()| self.check_rate_limit(&task_clients, &last_runs))
-            {
+            let ids = head.headers.get(AUTHORIZATION).map(|credentials| identify(&task_clients, &caller, credentials));
+            let users = task_clients.connections().authenticated_users(ids.as_deref().unwrap_or_default());
+            let actor = caller.actor(&users);
+            let admitted = self.check(&task_clients, ids).and_then(|()| self.check_rate_limit(&task_clients, &last_runs));
+            let result = match admitted.inspect(|()| actor.log(self.name(), "started")) {
                 Err(rejection) => Err(rejection),
                 Ok(()) if self == BackupCommand::Snapshot => snapshot(&task_clients, head.uri.query().unwrap_or("")).await,
                 Ok(()) => restore(&task_clients, &mut body, &last_runs).await,
             };
+            actor.log(self.name(), result.as_ref().map_or_else(|(_, reason)| reason.as_str(), |_| "ok"));
             if result.is_err() && !head.headers.contains_key(EXPECT) {
                 // Many clients send the whole body before they read the response.
                 let _ = timeout(DRAIN_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await;
@@ -114,15 +125,14 @@ impl BackupCommand {
     }
 
     /// Checks the preconditions in the same order as Java (`Commands.runCommand`).
-    fn check(self, clients: &Clients, headers: &HeaderMap, caller: &Caller) -> Result<(), Rejection> {
+    fn check(self, clients: &Clients, ids: Option<Vec<Id>>) -> Result<(), Rejection> {
         let reject = |status, reason: &str| Err((status, reason.to_owned()));
         if !clients.core().serving() {
             return reject(StatusCode::OK, NOT_SERVING);
         }
-        let Some(credentials) = headers.get(AUTHORIZATION) else {
+        let Some(ids) = ids else {
             return reject(StatusCode::UNAUTHORIZED, "Auth info is missing for the command");
         };
-        let ids = identify(clients, caller, credentials);
         if ids.is_empty() {
             return reject(StatusCode::UNAUTHORIZED, "Not authenticated");
         }

@@ -2,6 +2,7 @@
 
 use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
+use crate::admin_log::Actor;
 use crate::clients::Clients;
 use crate::four_letter_words::{self, NOT_SERVING, PathListCursor, VERSION, data_dirs, dir_size};
 use crate::metrics::GaugeNumber;
@@ -34,6 +35,9 @@ struct Command {
     /// The placeholder field that `run` leaves empty, and the paged list that fills it.
     list: Option<(&'static str, ListConstructor)>,
 }
+
+/// The commands that change the server's state.
+const ACTIONS: [&str; 4] = ["connection_stat_reset", "observer_connection_stat_reset", "set_trace_mask", "stat_reset"];
 
 const EPHEMERALS: &str = "session_id_to_ephemeral_paths";
 const WATCHERS: &str = "session_id_to_watched_paths";
@@ -105,7 +109,13 @@ pub(super) fn links(base_path: &str, other_names: impl Iterator<Item = &'static 
     names.into_iter().map(|name| format!("<a href=\"{base_path}/{name}\">{name}</a>\n<br/>\n")).collect()
 }
 
-pub(super) fn run(clients: &Clients, method: HttpMethod, name: &str, query: &str) -> (StatusCode, TextWithList) {
+pub(super) fn run(
+    clients: &Clients,
+    method: HttpMethod,
+    name: &str,
+    query: &str,
+    actor: Actor<'_>,
+) -> (StatusCode, TextWithList) {
     let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| method == HttpMethod::Get);
     let list = found.and_then(|command| command.list).map(|(field, list)| (field, list()));
     // The status is 200 even if the command fails, because existing scripts expect that.
@@ -115,7 +125,13 @@ pub(super) fn run(clients: &Clients, method: HttpMethod, name: &str, query: &str
         Some(command) if command.needs_server && !clients.core().serving() && !clients.is_read_only() => {
             render_reply(name, Err(NOT_SERVING.to_owned()))
         }
-        Some(command) => render_reply(command.names[0], (command.run)(clients, query)),
+        Some(command) => {
+            let (name, reply) = (command.names[0], (command.run)(clients, query));
+            if ACTIONS.contains(&name) {
+                actor.log(name, if reply.is_ok() { "ok" } else { "BadArguments" });
+            }
+            render_reply(name, reply)
+        }
     };
     (StatusCode::OK, TextWithList { text, list })
 }

@@ -1,6 +1,7 @@
 //! `/quorate/status`: this server's state and the reasons for its latest decisions. Java has no such page.
 
 use crate::clients::Clients;
+use crate::health_facts;
 use crate::replica_state::ReplicaThreadState;
 use consensus::{NodeId, Role};
 use serde_json::json;
@@ -18,7 +19,8 @@ pub(super) fn role(core: &ReplicaThreadState) -> &'static str {
 }
 
 /// Renders the status as JSON.
-pub(super) fn status(clients: &Clients) -> String {
+pub(super) async fn status(clients: &Clients) -> String {
+    let facts = health_facts::facts(clients).await;
     let core = clients.core();
     let status = core.status();
     let links: Vec<_> = core
@@ -41,6 +43,8 @@ pub(super) fn status(clients: &Clients) -> String {
         "committed": format!("0x{:x}", status.committed.zxid()),
         "links": links,
         "storage": core.shared.integrity().status(),
+        "facts": facts,
+        "requests": core.shared.recorders.requests(),
         "decisions": core.decisions(),
     });
     format!("{page}\n")

@@ -4,8 +4,11 @@ use super::event::{DiskEvent, failure_reporter};
 use crate::engine::Tree;
 use crate::error::FatalError;
 use consensus::{Persist, Position};
+use health::SyncRecorder;
+use logfile::{Stage, Timeline};
 use runtime::clock::wall;
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 use storage::repair::Damage;
@@ -38,11 +41,17 @@ pub(crate) enum LogCommand {
 }
 
 /// Starts the log thread, which holds the directory `lock` for as long as it can write.
-pub(crate) fn start(log: Log, lock: Lock, events: UnboundedSender<DiskEvent>) -> std::io::Result<DiskThread<LogCommand>> {
+pub(crate) fn start(
+    log: Log,
+    lock: Lock,
+    events: UnboundedSender<DiskEvent>,
+    syncs: SyncRecorder,
+    timeline: Arc<Timeline>,
+) -> std::io::Result<DiskThread<LogCommand>> {
     let on_failure = failure_reporter(events.clone());
     DiskThread::start("log".to_owned(), on_failure, move |commands| {
         let _lock = lock;
-        let mut writer = LogWorker { log, events, purge_pending: false };
+        let mut writer = LogWorker { log, events, syncs, timeline, purge_pending: false };
         write_log(&mut writer, commands).map_err(FatalError::from)?;
         if let Err(error) = writer.log.close() {
             error!(%error, "failed to close the transaction log");
@@ -58,9 +67,16 @@ pub(crate) async fn send_periodically(commands: Sender<LogCommand>, command: fn(
     }
 }
 
+/// The position of the last transaction in a batch.
+pub(crate) fn last_position(batch: &[Persist]) -> Option<Position> {
+    batch.iter().rev().find_map(|persist| Some(persist.append.as_ref()?.entries.last()?.position))
+}
+
 struct LogWorker {
     log: Log,
     events: UnboundedSender<DiskEvent>,
+    syncs: SyncRecorder,
+    timeline: Arc<Timeline>,
     /// Whether obsolete files may remain.
     purge_pending: bool,
 }
@@ -75,11 +91,17 @@ impl LogWriter for LogWorker {
 
     fn persist(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         let Some(&Persist { ticket, .. }) = batch.last() else { return Ok(()) };
+        let pending_sync = self.syncs.start();
         self.log.write(batch)?;
-        self.log_set_aside_data();
+        LogWorker::log_set_aside_data(&mut self.log);
         let started = Instant::now();
         self.log.sync()?;
-        self.send_event(DiskEvent::Persisted { ticket, duration: started.elapsed(), count: batch.len() });
+        drop(pending_sync);
+        let synced = Instant::now();
+        if let Some(last) = last_position(batch) {
+            self.timeline.record(Stage::Synced, last.zxid(), synced);
+        }
+        self.send_event(DiskEvent::Persisted { ticket, duration: synced - started, count: batch.len() });
         Ok(())
     }
 
@@ -106,7 +128,7 @@ impl LogWriter for LogWorker {
             LogCommand::Install { sealed, tree, last_common } => {
                 self.log.ensure_dir()?;
                 let durable = self.log.install(sealed, last_common)?;
-                self.log_set_aside_data();
+                LogWorker::log_set_aside_data(&mut self.log);
                 self.send_event(DiskEvent::Installed { position: durable.position(), tree });
                 Ok(())
             }
@@ -133,8 +155,8 @@ impl LogWriter for LogWorker {
 
 impl LogWorker {
     /// Logs data that was set aside, so that transactions are never dropped silently.
-    fn log_set_aside_data(&mut self) {
-        for SetAsideData { dir, last, after } in self.log.take_set_aside() {
+    fn log_set_aside_data(log: &mut Log) {
+        for SetAsideData { dir, last, after } in log.take_set_aside() {
             let last = format_args!("{:x}", last.zxid());
             if after == Position::ZERO {
                 warn!(

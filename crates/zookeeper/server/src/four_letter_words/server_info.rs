@@ -80,11 +80,11 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ("digest_mismatches_count", integer(tree.digest_mismatches().0)),
     ];
     if let Some(tls) = &core.config().client_tls {
-        gauges.push(("quorate_client_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(tls.expires_at())));
+        gauges.push(("quorate_client_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(tls.expiry().expires_at())));
     }
     // The admin server presents the same certificate as the peer ports.
-    let admin_expiry = core.config().admin_tls.as_ref().map(|tls| tls.expires_at());
-    if let Some(expiry) = core.config().peer_tls.as_ref().map(|tls| tls.expires_at()).or(admin_expiry) {
+    let admin_expiry = core.config().admin_tls.as_ref().map(|tls| tls.expiry().expires_at());
+    if let Some(expiry) = core.config().peer_tls.as_ref().map(|tls| tls.expiry().expires_at()).or(admin_expiry) {
         gauges.push(("quorate_peer_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(expiry)));
     }
     let mode = core.mode();

@@ -69,9 +69,8 @@ impl PeerTls {
         Ok(PeerTls { acceptor: Acceptor::new(settings, thread)?, connector, options })
     }
 
-    /// Expiry time of this server's certificate, in Unix seconds.
-    pub(crate) fn expires_at(&self) -> i64 {
-        self.acceptor.expiry().expires_at()
+    pub(crate) fn expiry(&self) -> &tls::ExpiryMonitor {
+        self.acceptor.expiry()
     }
 
     /// Performs the TLS handshake, if enabled, on an outgoing connection to the peer at `endpoints`.
@@ -101,9 +100,8 @@ impl ClientTls {
         Ok(ClientTls { acceptor: Acceptor::new(settings, start_handshake_thread("tls-clients")?)?, port_unification })
     }
 
-    /// Expiry time of this server's certificate, in Unix seconds.
-    pub(crate) fn expires_at(&self) -> i64 {
-        self.acceptor.expiry().expires_at()
+    pub(crate) fn expiry(&self) -> &tls::ExpiryMonitor {
+        self.acceptor.expiry()
     }
 
     /// Performs the TLS handshake, or accepts plaintext if `is_optional`. Also returns the client's certificate, if any.
@@ -134,9 +132,8 @@ impl AdminTls {
         Ok(AdminTls { acceptor: Acceptor::new(settings, start_handshake_thread("tls-admin")?)?, x509_trust, is_optional })
     }
 
-    /// Expiry time of this server's certificate, in Unix seconds.
-    pub(crate) fn expires_at(&self) -> i64 {
-        self.acceptor.expiry().expires_at()
+    pub(crate) fn expiry(&self) -> &tls::ExpiryMonitor {
+        self.acceptor.expiry()
     }
 
     /// Performs the TLS handshake, or accepts plaintext if allowed. Also returns the certificate that identifies the caller.

@@ -19,8 +19,11 @@ mod dial;
 mod keep_alive;
 mod listen;
 mod priority;
+mod reports;
 #[cfg(test)]
 mod tests;
+
+pub(crate) use reports::ReportExchange;
 
 use crate::config::Config;
 use crate::membership::Memberships;
@@ -78,6 +81,7 @@ pub(crate) struct ElectionTransport {
     logins: Option<Arc<PeerAuth>>,
     inbox: Inbox,
     panic_watch: PanicWatch,
+    reports: Arc<ReportExchange>,
     peers: RefCell<SmallMap<i64, Peer>>,
     /// The local address of the last connection to each peer. Detects self-connections, because this server may have taken over a
     /// former peer's address.
@@ -130,6 +134,7 @@ impl ElectionTransport {
         memberships: &Memberships,
         inbox: Inbox,
         panic_watch: PanicWatch,
+        reports: Arc<ReportExchange>,
     ) -> Rc<ElectionTransport> {
         let endpoints = |server: &Server| server.addresses.iter().map(QuorumAndElectionAddress::election).collect::<Vec<_>>();
         let others = memberships.servers().filter(|&(id, _)| id != config.me());
@@ -148,6 +153,7 @@ impl ElectionTransport {
             logins: config.peer_logins.clone(),
             inbox,
             panic_watch,
+            reports,
             peers: RefCell::new(peers.collect()),
             local_addresses: RefCell::default(),
         })

@@ -274,6 +274,12 @@ impl QuorumTransport {
         }));
     }
 
+    /// The local and remote address of the link to a member.
+    pub(crate) fn socket_addresses(&self, peer: NodeId) -> Option<(SocketAddr, SocketAddr)> {
+        self.endpoints.borrow().get(&peer)?;
+        self.links.borrow().get(&peer).and_then(|handle| handle.link.local_address().zip(handle.link.address()))
+    }
+
     /// The most recent connection to any peer.
     pub(crate) fn last_connection_id(&self) -> PeerConnectionId {
         self.inbox.last_connection_id()

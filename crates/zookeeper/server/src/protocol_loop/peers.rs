@@ -16,6 +16,11 @@ impl ProtocolLoop {
                 info!(%peer, ?link, "connected");
                 self.connections.insert((peer, link), connection);
                 self.status.links.mark_up(peer, link);
+                if link == LinkKind::Quorum
+                    && let Some((local, remote)) = self.quorum.socket_addresses(peer)
+                {
+                    self.status.recorders.link(peer.0).add_socket(local, remote);
+                }
                 self.handle(Input::Connected { peer, link, incarnation: 0 });
             }
             PeerEvent::Disconnected { peer, link, connection, loss } => {

@@ -1,6 +1,7 @@
 //! Connects the leader priority policy to Zab and the election port.
 
 use super::ProtocolLoop;
+use crate::admin_log::Actor;
 use consensus::{Consensus, LinkKind};
 use journal::{Event, Reason};
 use replica::{PriorityAnnouncement, PriorityTransfer, PriorityView};
@@ -44,6 +45,7 @@ impl ProtocolLoop {
         let PriorityTransfer { peer, peer_priority, priority } = transfer;
         let reason = Reason::HigherPriority { peer: peer.0.to_string(), peer_priority, priority };
         info!("{transfer}");
+        Actor::default().log(&format!("transfer leadership to server {}, which has a higher priority", peer.0), "started");
         self.journal.record(Event::TransferNeeded { reason }, transfer.to_string());
     }
 }

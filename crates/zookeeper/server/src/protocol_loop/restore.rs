@@ -15,6 +15,7 @@
 //! A restore is rejected in an ensemble with Java servers; `status::peer_infos` gives the reason.
 
 use super::ProtocolLoop;
+use crate::admin_log::Actor;
 use crate::assemble;
 use crate::config::Config;
 use crate::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand};
@@ -56,6 +57,8 @@ impl ProtocolLoop {
         }
         let is_leader = self.protocol.consensus().established().is_some_and(|epoch| epoch as i64 == vote.epoch);
         if is_leader && !self.status.is_restoring.load(Ordering::Relaxed) {
+            Actor::default()
+                .log(&format!("transfer leadership to server {}, which requested it for a restore", peer.0), "started");
             let event = Event::YieldedForRestore { peer: peer.0.to_string() };
             self.journal.record(event, format!("is transferring leadership to {peer} for a snapshot restore"));
             self.handle(Input::TransferLeadership { to: Some(peer) });

@@ -7,6 +7,7 @@
 
 use super::ports::Ports;
 use super::{rewrite, scrub, standalone_peers};
+use crate::admin_log::Actor;
 use crate::assemble::{self, repair_policy, storage_options, tree_settings};
 use crate::audit::AuditLog;
 use crate::clients::Clients;
@@ -14,6 +15,7 @@ use crate::config::Config;
 use crate::disk::{self, SnapshotTransfers, TreeFactory, UploadedSnapshotImporter};
 use crate::error::{FatalError, StartError};
 use crate::four_letter_words::{self, report};
+use crate::health_facts;
 use crate::journal::DecisionLog;
 use crate::membership::Memberships;
 use crate::net::address::listen;
@@ -239,7 +241,8 @@ fn assemble(
 
     let (disk_events, disk) = mpsc::unbounded_channel();
     let reader = log.reader();
-    let log = disk::log::start(log, lock, disk_events.clone()).map_err(StartError::Thread)?;
+    let log = disk::log::start(log, lock, disk_events.clone(), status.recorders.sync.clone(), status.timeline.clone())
+        .map_err(StartError::Thread)?;
     let schedule = |command: fn() -> disk::log::LogCommand, interval| {
         spawn_local(core.panic_watch.task(disk::log::send_periodically(log.commands.clone(), command, interval)));
     };
@@ -259,6 +262,7 @@ fn assemble(
     let client_addresses = ports.clients.open(&clients)?;
     spawn_local(core.panic_watch.task(serve_activity_reports(clients.clone(), reports)));
 
+    spawn_local(core.panic_watch.task(health_facts::run(clients.clone())));
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
     let journal = DecisionLog::start(config, status.clone(), data.commands.clone());
     let parts = ProtocolLoopParts {
@@ -312,6 +316,7 @@ async fn serve_activity_reports(clients: Rc<Clients>, mut requests: ActivityRepo
 /// Transfers leadership and flushes pending replies, so that neither peers nor clients have to time out.
 async fn shut_down_gracefully(core: &ReplicaThreadState, clients: &Clients) {
     if core.status().role == Role::Leader && !core.config().is_standalone() {
+        Actor::default().log("transfer leadership before shutdown", "started");
         match timeout(LEADERSHIP_TRANSFER_TIMEOUT, core.transfer_leadership()).await {
             Ok(Ok(outcome)) => info!(?outcome, "leadership transfer finished"),
             Ok(Err(_)) => {}

@@ -1,6 +1,6 @@
 //! Keys for monitoring and admin commands.
 
-use super::super::value::{COUNT, LONG, PORT, ValueKind};
+use super::super::value::{COUNT, LONG, OPTIONAL_COUNT, PORT, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
 const PROMETHEUS: &str = "metrics use neither worker threads nor a JVM";
@@ -11,6 +11,10 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("quorate.log.format", ValueKind::Text, "zookeeper"),
     key("quorate.log.level", ValueKind::Text, "info"),
     key("quorate.log.file", ValueKind::Text, "stderr"),
+    key("quorate.slowRequestThresholdMs", OPTIONAL_COUNT, "100")
+        .extension("minimum duration of a request that is logged as slow; -1 disables the log"),
+    key("quorate.clientPortFacts", ValueKind::Bool, "true")
+        .extension("whether the client port serves the membership and health measurements to quorate zk status"),
     key("4lw.commands.whitelist", ValueKind::Text, "srvr"),
     key("admin.enableServer", ValueKind::Bool, "true"),
     // Java defaults to 0.0.0.0. Quorate defaults to loopback, because most commands are unauthenticated.

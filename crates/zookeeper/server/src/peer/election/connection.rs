@@ -1,5 +1,6 @@
 //! Sends and receives notifications over an established connection.
 
+use super::reports::ReportChannel;
 use super::{ElectionTransport, node, priority};
 use crate::membership::Memberships;
 use crate::net::socket::ClientOrPeerSocket;
@@ -23,21 +24,31 @@ pub(crate) async fn run(
     unread: BytesMut,
     wake: Rc<Notify>,
 ) {
+    let channel = election.reports.open((!is_unconfigured).then(|| node(sid).0));
     let error = tokio::select! {
-        error = read(&election, sid, is_unconfigured, connection, &socket, unread) => error,
-        error = write(&election, sid, &socket, &wake) => error,
+        error = read(&election, sid, is_unconfigured, connection, &socket, unread, &channel) => error,
+        error = write(&election, sid, &socket, &wake, &channel) => error,
     };
     election.on_closed(sid, connection, &error);
 }
 
-async fn write(election: &ElectionTransport, sid: i64, mut stream: &ClientOrPeerSocket, wake: &Notify) -> io::Error {
+async fn write(
+    election: &ElectionTransport,
+    sid: i64,
+    mut stream: &ClientOrPeerSocket,
+    wake: &Notify,
+    channel: &ReportChannel,
+) -> io::Error {
     loop {
-        while let Some(notification) = election.take_pending(sid) {
-            if let Err(error) = stream.write_all(&notification).await {
+        while let Some(frame) = election.take_pending(sid).or_else(|| channel.take_output()) {
+            if let Err(error) = stream.write_all(&frame).await {
                 return error;
             }
         }
-        wake.notified().await;
+        tokio::select! {
+            () = wake.notified() => {}
+            () = channel.has_output.notified() => {}
+        }
     }
 }
 
@@ -48,6 +59,7 @@ async fn read(
     connection: PeerConnectionId,
     mut stream: &ClientOrPeerSocket,
     mut buffer: BytesMut,
+    channel: &ReportChannel,
 ) -> io::Error {
     let from = stream.peer_addr().ok().map(|address| address.ip());
     let mut last_membership = Bytes::new();
@@ -63,8 +75,12 @@ async fn read(
             Err(malformed) => return io::Error::new(ErrorKind::InvalidData, malformed),
         };
         let permit = limit.reserve(frame.len()).await;
+        if election.reports.receive(channel, &frame) {
+            continue;
+        }
         // Skip malformed notifications, as Java does.
         let Ok(ReceivedNotification { notification, configuration, .. }) = notification(&frame) else { continue };
+        channel.set_supported(configuration.as_deref().is_some_and(priority::supports_reports));
         let (announcement, membership) = priority::split(configuration.as_deref().unwrap_or_default());
         if sid >= 0 && last_membership != membership {
             last_membership = Bytes::copy_from_slice(membership);

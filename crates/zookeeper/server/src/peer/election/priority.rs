@@ -3,10 +3,12 @@
 use replica::PriorityAnnouncement;
 
 const PREFIX: &str = "#leaderPriority ";
+/// A further word in the comment, which announces support for [`super::reports`].
+const REPORTS: &str = "reports";
 
 /// The comment comes first, because earlier releases read trailing comments as a previous membership.
 pub(super) fn prepend(announcement: PriorityAnnouncement, membership: &[u8]) -> Vec<u8> {
-    [format!("{PREFIX}{announcement}\n").as_bytes(), membership].concat()
+    [format!("{PREFIX}{announcement} {REPORTS}\n").as_bytes(), membership].concat()
 }
 
 /// Splits a text into the announcement, if it has one, and the membership.
@@ -14,6 +16,11 @@ pub(super) fn split(text: &[u8]) -> (Option<PriorityAnnouncement>, &[u8]) {
     let Some(rest) = text.strip_prefix(PREFIX.as_bytes()) else { return (None, text) };
     let mut parts = rest.splitn(2, |&byte| byte == b'\n');
     (parts.next().map(PriorityAnnouncement::parse), parts.next().unwrap_or_default())
+}
+
+pub(super) fn supports_reports(text: &[u8]) -> bool {
+    let comment = text.strip_prefix(PREFIX.as_bytes()).and_then(|rest| rest.split(|&byte| byte == b'\n').next());
+    comment.is_some_and(|comment| comment.split(|&byte| byte == b' ').any(|word| word == REPORTS.as_bytes()))
 }
 
 #[cfg(test)]
@@ -30,6 +37,7 @@ mod tests {
         let text = prepend(announcement, membership);
         assert_eq!(split(&text), (Some(announcement), membership));
         assert_eq!(split(membership), (None, membership));
+        assert!(supports_reports(&text) && !supports_reports(membership) && !supports_reports(b"#leaderPriority 50\n"));
         // Earlier releases decode the whole text.
         assert_eq!(Memberships::decode(&text), Memberships::decode(membership));
         assert_eq!(Memberships::decode(&text).len(), 2);

@@ -49,8 +49,13 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
         let port = local.local_addr().expect("get local address").port();
         drop(local);
         let endpoint = HostPort { host: "127.0.0.1".to_owned(), port };
-        let election =
-            ElectionTransport::new(&config, &Memberships::only(&config.ensemble), Inbox::new(sender), PanicWatch::default());
+        let election = ElectionTransport::new(
+            &config,
+            &Memberships::only(&config.ensemble),
+            Inbox::new(sender),
+            PanicWatch::default(),
+            Default::default(),
+        );
         election.open(listen(bind(&[endpoint], false).await.expect("rebind the port")).expect("listen"));
         test(Fixture { election, port, events, others: [one, three] }).await;
     });

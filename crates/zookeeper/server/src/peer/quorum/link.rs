@@ -70,6 +70,10 @@ impl QuorumConnection {
         self.outbox.borrow_mut().append(|out| sender_info.append(packet, out));
     }
 
+    pub(crate) fn local_address(&self) -> Option<SocketAddr> {
+        self.stream.local_addr().ok()
+    }
+
     pub(crate) fn push_snapshot(&self, snapshot: OutgoingSnapshot) {
         self.outbox.borrow_mut().push_snapshot(snapshot);
     }

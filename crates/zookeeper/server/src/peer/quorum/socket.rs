@@ -39,6 +39,10 @@ impl PartitionableSocket {
         self.socket()?.peer_addr()
     }
 
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.socket()?.tcp().local_addr()
+    }
+
     pub(crate) async fn readable(&self) -> io::Result<()> {
         self.wait_until_healed().await;
         let socket = self.socket()?;

@@ -1,0 +1,112 @@
+//! This server's own facts.
+
+use crate::blocking_pool::BlockingPool;
+use crate::clients::Clients;
+use crate::config::Config;
+use crate::replica_state::ReplicaThreadState;
+use consensus::{NodeId, Role};
+use health::{Certificate, DiskSpace, LinkFacts, MemberFacts};
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
+use znodes::QuotaResource;
+
+/// Maximum age of the facts from files. Decrypting a key store is expensive.
+const FILES_AGE_MAX: Duration = Duration::from_secs(3);
+/// Timeout for reading them, after which the previous ones are reported.
+const FILES_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time for which a rejected write marks its quota as full. The usage of a byte quota rarely equals its limit.
+const REJECTION_WINDOW: Duration = Duration::from_secs(15);
+/// Minimum silence after which a link counts as down.
+const SILENCE_LIMIT_MIN: Duration = Duration::from_secs(2);
+
+pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
+    let core = clients.core();
+    let files = timeout(FILES_TIMEOUT, core.health.files.get(FILES_AGE_MAX)).await.ok();
+    let (disk, certificates) = files.or_else(|| core.health.files.try_get(Duration::MAX)).as_deref().cloned().unwrap_or_default();
+    update_windows(core);
+    let (status, storage, recorders) = (core.status(), core.shared.integrity().status(), &core.shared.recorders);
+    let (hard_quotas_reached, soft_quotas_exceeded) = count_quotas(core);
+    MemberFacts {
+        leader: core.serving().then(|| status.leader.map(|leader| leader.0.to_string()).unwrap_or_default()),
+        term: status.epoch,
+        applied: Some(status.applied.zxid()),
+        committed_earlier: recorders.committed_earlier(),
+        election_timeout_ms: Some(journal::millis(core.config().tick)),
+        sync: Some(recorders.sync.facts()),
+        links: links(core),
+        size_bytes: Some(core.tree().approximate_data_size()),
+        disk,
+        certificates,
+        is_repairing: storage.repairing,
+        recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
+        is_scrub_failing: storage.scrub.error.is_some(),
+        is_read_only: clients.is_read_only(),
+        has_digest_mismatch: core.tree().digest_mismatches().0 > 0,
+        hard_quotas_reached,
+        soft_quotas_exceeded,
+        ..MemberFacts::default()
+    }
+}
+
+pub(super) async fn read_files(config: &Config) -> (Option<DiskSpace>, Vec<Certificate>) {
+    let directories = [config.data_dir.clone(), config.data_log_dir.clone()];
+    let monitors = [
+        config.client_tls.as_ref().map(|tls| ("client", tls.expiry().clone())),
+        config.peer_tls.as_ref().map(|tls| ("quorum", tls.expiry().clone())),
+        // The admin server presents the same certificate as the peer ports.
+        config.admin_tls.as_ref().filter(|_| config.peer_tls.is_none()).map(|tls| ("admin", tls.expiry().clone())),
+    ];
+    let read = move || {
+        let certificates = monitors.into_iter().flatten().flat_map(|(port, expiry)| Certificate::of_port(port, expiry.current()));
+        (DiskSpace::of(directories), certificates.collect())
+    };
+    BlockingPool::new(1).run(read).await.unwrap_or_default()
+}
+
+/// Records which links have received data, and forgets old quota rejections.
+pub(super) fn update_windows(core: &ReplicaThreadState) {
+    let previous = core.health.received_bytes.take();
+    let current = core.protocol().traffic.into_iter().map(|link| {
+        let unchanged = previous.get(&link.peer).filter(|(bytes, _)| *bytes == link.received_bytes);
+        (link.peer, unchanged.copied().unwrap_or_else(|| (link.received_bytes, Instant::now())))
+    });
+    core.health.received_bytes.replace(current.collect());
+    core.health.quota_rejections.borrow_mut().retain(|_, (_, at)| at.elapsed() < REJECTION_WINDOW);
+}
+
+/// The quorum links that exist, and on a leader also those that should.
+fn links(core: &ReplicaThreadState) -> Vec<LinkFacts> {
+    let (config, protocol, received) = (core.config(), core.protocol(), core.health.received_bytes.borrow());
+    let is_leader = core.serving() && core.status().role == Role::Leader;
+    let is_expected = |id: &&NodeId| {
+        let connects_to_leader = protocol.voters.contains(id) || config.observer_master_port.is_none();
+        **id != config.me() && (received.contains_key(id) || is_leader && connects_to_leader)
+    };
+    let link = |id: &NodeId| {
+        let learner = protocol.learners.iter().find_map(|(other, learner)| (other == id).then_some(learner));
+        // A leader pings twice per tick, but a learner does not respond while it synchronizes.
+        let is_synchronizing = !core.serving() || learner.is_some_and(|learner| !learner.synced);
+        let is_up = received.get(id).is_some_and(|(_, at)| is_synchronizing || at.elapsed() < config.tick.max(SILENCE_LIMIT_MIN));
+        // The ACK of NEWLEADER names no transaction, and observers send no further ones.
+        let acking = learner.filter(|learner| !learner.observer && learner.acked.index > 0);
+        let measured = core.shared.recorders.link(id.0).facts(id.0.to_string(), is_up);
+        LinkFacts { acknowledged: acking.map(|learner| learner.acked.zxid()), ..measured }
+    };
+    core.servers().servers.keys().filter(is_expected).map(link).collect()
+}
+
+/// The number of quotas that reject writes, and of others that are exceeded.
+fn count_quotas(core: &ReplicaThreadState) -> (u64, u64) {
+    let (rejections, mut counts) = (core.health.quota_rejections.borrow(), (0, 0));
+    for (path, limits, usage) in core.tree().quota_values() {
+        let (mut is_full, mut is_exceeded) = (false, false);
+        for (resource, used) in [(QuotaResource::Count, usage.count()), (QuotaResource::Bytes, usage.bytes())] {
+            let limit = limits.limit(resource);
+            let has_rejected = || rejections.get(&(path.to_owned(), resource)).is_some_and(|(earlier, _)| *earlier == limit);
+            is_full |= limit.is_hard && core.config().enforce_quota && (used >= limit.value || has_rejected());
+            is_exceeded |= (0..used).contains(&limit.value);
+        }
+        counts = (counts.0 + u64::from(is_full), counts.1 + u64::from(is_exceeded && !is_full));
+    }
+    counts
+}
