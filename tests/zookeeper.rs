@@ -5,6 +5,7 @@ pub mod audit;
 pub mod auth_schemes;
 pub mod command;
 pub mod consistency;
+pub mod diagnosis;
 pub mod dump;
 pub mod elections;
 pub mod failover;

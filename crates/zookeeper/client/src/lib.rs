@@ -48,14 +48,22 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
-        Ok(runtime) => runtime.block_on(execute(connection_args, action)),
+        Ok(runtime) => match *action {
+            ZkSubcommand::Status { check } => {
+                let outcome = runtime.block_on(status::status(connection_args, check));
+                // Do not wait for name lookups that have timed out.
+                runtime.shutdown_background();
+                outcome
+            }
+            _ => runtime.block_on(execute(connection_args, action)).map(|()| ExitCode::SUCCESS),
+        },
         Err(error) => Err(format!("cannot start the async runtime: {error}")),
     };
     match outcome {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => code,
         Err(reason) => {
             eprintln!("quorate zk: {reason}");
-            ExitCode::FAILURE
+            if matches!(action, ZkSubcommand::Status { check: true }) { health::EXIT_UNKNOWN.into() } else { ExitCode::FAILURE }
         }
     }
 }
@@ -66,13 +74,8 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
     }
     let security = connection_args.security_args.load(&connection_args.encryption)?;
     let connection_args = &ConnectionArgs { security, ..connection_args.clone() };
-    match action {
-        // Needs no session, so it also works on servers that are not serving clients.
-        ZkSubcommand::Status => return status::status(&servers(connection_args), connection_args).await,
-        ZkSubcommand::Watch { path, recursive } => {
-            return watch::watch(connection_args, path, *recursive).await.map_err(actions::Failure::message);
-        }
-        _ => {}
+    if let ZkSubcommand::Watch { path, recursive } = action {
+        return watch::watch(connection_args, path, *recursive).await.map_err(actions::Failure::message);
     }
     let mut connection = connect(connection_args).await?;
     let result = match action {

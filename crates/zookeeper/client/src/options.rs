@@ -127,8 +127,11 @@ pub enum ZkSubcommand {
     Reconfig(ReconfigArgs),
     /// Copy a subtree to another ensemble while both are running
     Copy(Box<CopyArgs>),
-    /// Show the status of each server
-    Status,
+    /// Show the status of each server, and the ensemble's health
+    Status {
+        #[arg(long, help = health::CHECK_HELP)]
+        check: bool,
+    },
 }
 
 #[derive(Args, Clone, Debug)]

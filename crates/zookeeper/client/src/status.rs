@@ -1,11 +1,18 @@
-//! Server status from `srvr`, the four-letter command that every ZooKeeper server supports.
+//! Server status from `srvr`, the four-letter command that every ZooKeeper server supports, and the verdict on the ensemble.
+
+mod probe;
+mod survey;
 
 use super::encryption::Transport;
 use super::options::ConnectionArgs;
 use cli::table::Table;
+use health::Verdict;
+use probe::{exchange, probe_all};
 use serde_json::{Value, json};
+use std::io;
+use std::process::ExitCode;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use survey::Survey;
 
 /// The parsed output of `srvr`.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -13,6 +20,7 @@ pub struct SrvrOutput {
     /// "leader", "follower", "observer", "standalone".
     pub mode: String,
     version: String,
+    quorate_version: Option<String>,
     zxid: String,
     connections: String,
     outstanding: String,
@@ -22,17 +30,29 @@ pub struct SrvrOutput {
 }
 
 /// Queries each server separately, so that one being down does not hide the others' status.
-pub(super) async fn status(servers: &[String], connection_args: &ConnectionArgs) -> Result<(), String> {
-    let timeout = connection_args.timeout.min(Duration::from_secs(2));
-    let mut responses = Vec::new();
-    for server in servers {
-        responses.push((server, query(server, &connection_args.security.transport, timeout).await));
+pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Result<ExitCode, String> {
+    let security = connection_args.security_args.load(&connection_args.encryption)?;
+    let connection_args = &ConnectionArgs { security, ..connection_args.clone() };
+    let servers = super::servers(connection_args);
+    let probes = probe_all(&servers, connection_args).await;
+    let verdict = Survey::run(&probes, connection_args).await.map(Survey::verdict);
+    let responses: Vec<_> = probes.iter().map(|probe| (&probe.address, probe.srvr.clone())).collect();
+    if connection_args.json {
+        print!("{}", format_json(&responses, verdict.as_ref()));
+    } else {
+        print!(
+            "{}{}",
+            format_table(&responses),
+            verdict.as_ref().map(|verdict| format!("\n{}", verdict.text())).unwrap_or_default()
+        );
     }
-    print!("{}", if connection_args.json { format_json(&responses) } else { format_table(&responses) });
+    if let Some(verdict) = verdict.filter(|_| check) {
+        return Ok(verdict.exit_code().into());
+    }
     let failures: Vec<String> =
         responses.iter().filter_map(|(server, response)| Some(format!("{server}: {}", response.as_ref().err()?))).collect();
     match failures.len() {
-        0 => Ok(()),
+        0 => Ok(ExitCode::SUCCESS),
         count if count == servers.len() => Err(format!(
             "no server responded\n  {}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set \
              --servers",
@@ -44,22 +64,14 @@ pub(super) async fn status(servers: &[String], connection_args: &ConnectionArgs)
 
 /// Queries one server without TLS.
 pub async fn srvr(server: &str, timeout: Duration) -> Result<SrvrOutput, String> {
-    query(server, &Transport::Plaintext, timeout).await
+    parse_response(exchange(server, &Transport::Plaintext, b"srvr", timeout).await)
 }
 
-async fn query(server: &str, transport: &Transport, timeout: Duration) -> Result<SrvrOutput, String> {
-    let exchange = async {
-        let mut stream = transport.connect(server).await?;
-        stream.write_all(b"srvr").await?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await?;
-        Ok::<String, std::io::Error>(response)
-    };
-    match tokio::time::timeout(timeout, exchange).await {
-        Ok(Ok(response)) => parse(&response).ok_or_else(|| response.lines().next().unwrap_or("empty response").to_owned()),
-        Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => Err("connection refused".to_owned()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no response within {} ms", timeout.as_millis())),
+fn parse_response(response: io::Result<String>) -> Result<SrvrOutput, String> {
+    match response {
+        Ok(response) => parse(&response).ok_or_else(|| response.lines().next().unwrap_or("empty response").to_owned()),
+        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Err("connection refused".to_owned()),
+        Err(error) => Err(error.to_string()),
     }
 }
 
@@ -74,6 +86,7 @@ fn parse(response: &str) -> Option<SrvrOutput> {
         mode: value("Mode"),
         // "3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on …"
         version: version.split([',', '-']).next().unwrap_or_default().to_owned(),
+        quorate_version: version.split_once("-quorate-").and_then(|(_, rest)| rest.split(',').next()).map(str::to_owned),
         zxid: value("Zxid"),
         connections: value("Connections"),
         outstanding: value("Outstanding"),
@@ -106,7 +119,7 @@ fn format_table(responses: &SrvrOutputsByServer<'_>) -> String {
     table.text()
 }
 
-fn format_json(responses: &SrvrOutputsByServer<'_>) -> String {
+fn format_json(responses: &SrvrOutputsByServer<'_>, verdict: Option<&Verdict>) -> String {
     let number = |text: &str| text.parse::<u64>().map_or(Value::Null, Value::from);
     let to_json = |(server, response): &(&String, Result<SrvrOutput, String>)| match response {
         Ok(srvr) => {
@@ -125,7 +138,11 @@ fn format_json(responses: &SrvrOutputsByServer<'_>) -> String {
         }
         Err(reason) => json!({ "server": server, "error": reason }),
     };
-    format!("{}\n", Value::from(responses.iter().map(to_json).collect::<Vec<Value>>()))
+    let mut rows: Vec<Value> = responses.iter().map(to_json).collect();
+    if let Some(verdict) = verdict {
+        rows.iter_mut().for_each(|row| row["verdict"] = json!(verdict));
+    }
+    format!("{}\n", Value::from(rows))
 }
 
 #[cfg(test)]
@@ -144,7 +161,7 @@ mod tests {
         let table = format_table(&responses);
         assert!(table.contains("a:1     follower  0x100000004  6      2            0            0/0.5/12"), "{table}");
         assert!(table.contains("b:1     down"), "{table}");
-        let object: Value = serde_json::from_str(&format_json(&responses)).expect("valid JSON");
+        let object: Value = serde_json::from_str(&format_json(&responses, None)).expect("valid JSON");
         assert_eq!((&object[0]["latency_ms"][1], &object[1]["error"]), (&json!(0.5), &json!("connection refused")));
         assert_eq!(parse("This ZooKeeper instance is not currently serving requests\n"), None);
     }

@@ -1,0 +1,100 @@
+//! The slow request log, administrative log lines and the verdict of `quorate zk status`.
+
+use crate::support::zookeeper::client::{Client, PERSISTENT, create, get};
+use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
+use crate::support::{http_get, quorate_binary, wait};
+use serde_json::Value;
+use std::process::Command;
+use znodes::{WriteOp, limits_of, stats_of};
+
+#[test]
+fn follower_reports_on_the_whole_ensemble() {
+    let settings = &["admin.enableServer=false", "group.1=1:2:3", "weight.1=1", "weight.2=1", "weight.3=1"];
+    let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 4], &Setup { observers: 1, settings, ..Setup::default() });
+    let leader = ensemble.leader();
+    let (follower, victim) = (ensemble.servers[(leader + 1) % 3].address(), (leader + 2) % 3);
+    wait_for_verdict(&follower, |_, verdict| verdict["tolerates"] == 1 && verdict["unknown"][0].is_null());
+
+    let mut client = Client::new(&ensemble.servers[leader]);
+    set_quota(&mut client);
+    wait_for_verdict(&follower, |code, verdict| {
+        assert_ne!(client.try_write(create("/app/large", 11, PERSISTENT)), 0);
+        assert!(!verdict.to_string().contains("/app"), "{verdict}");
+        code == 1 && has_problem(verdict, "quota_full")
+    });
+
+    ensemble.servers[victim].kill();
+    wait_for_verdict(&follower, |_, verdict| verdict["tolerates"] == 0 && verdict["members"][victim]["state"] == "down");
+    ensemble.servers[leader].kill();
+    wait_for_verdict(&follower, |code, verdict| code == 2 && has_problem(verdict, "no_quorum"));
+    ensemble.kill_all();
+    wait_for_verdict(&follower, |code, _| code == 3);
+}
+
+#[test]
+fn servers_without_reports_are_judged_by_srvr() {
+    let setup = Setup { settings: &["quorate.clientPortFacts=false"], ..Setup::default() };
+    let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &setup);
+    assert!(ensemble.servers[0].four_letter_word("srvr facts\n").unwrap().starts_with("Zookeeper version"));
+    wait_for_verdict(&ensemble.hosts(), |_, verdict| {
+        verdict["tolerates"] == 1 && verdict["unknown"].to_string().contains("fsync")
+    });
+    wait_for_verdict(&ensemble.servers[0].address(), |_, verdict| verdict["members"][2]["state"] == "unknown");
+    ensemble.servers[0].kill();
+    wait_for_verdict(&ensemble.hosts(), |code, verdict| code == 1 && has_problem(verdict, "member_down"));
+}
+
+#[test]
+fn log_names_slow_requests_and_administrators() {
+    let setup = Setup { settings: &["quorate.slowRequestThresholdMs=0", "quorate.log.format=json"], ..Setup::default() };
+    let ensemble = Ensemble::start_with(&[Kind::Quorate], &setup);
+    let server = &ensemble.servers[0];
+    let mut client = Client::new(server);
+    client.authenticate("digest", "alice:hidden-password");
+    client.request(get(1, "/missing\n"));
+    set_quota(&mut client);
+    client.write(WriteOp::SetData { path: "/app".into(), data: Some("hidden".into()), version: -1 });
+    server.four_letter_word("srst");
+    http_get(&format!("http://127.0.0.1:{}", server.admin), "/commands/crst");
+    server.snapshot();
+
+    assert_eq!(line(server, "operation", "getData")["path"], "/missing\n");
+    let write = line(server, "operation", "create");
+    assert_eq!([&write["path"], &write["user"], &write["result"]], ["/app", "alice", "ok"]);
+    let millis = |name: &str| write[format!("{name}-ms")].as_f64().unwrap();
+    let sum: f64 = ["queue", "fsync", "replication", "apply", "send"].map(millis).iter().sum();
+    assert!((sum - millis("took")).abs() < 0.01, "{write}");
+    assert_eq!(line(server, "action", "set quota /app count=-1,bytes=-1,countHardLimit=-1,byteHardLimit=10")["user"], "alice");
+    for action in ["stat_reset", "connection_stat_reset", "snapshot"] {
+        assert!(line(server, "action", action)["client"].as_str().unwrap().starts_with("127.0.0.1:"));
+    }
+    assert!(!server.log().contains("hidden"), "{}", server.log());
+}
+
+fn set_quota(client: &mut Client) {
+    for path in ["/app", "/zookeeper/quota/app", &limits_of("/app"), &stats_of("/app")] {
+        client.write(create(path, 0, PERSISTENT));
+    }
+    client.write(WriteOp::SetData { path: limits_of("/app"), data: Some("byteHardLimit=10".into()), version: -1 });
+}
+
+/// The first log line with this value in `field`.
+fn line(server: &Server, field: &str, value: &str) -> Value {
+    let log = server.log();
+    log.lines().flat_map(serde_json::from_str::<Value>).find(|line| line[field] == value).expect(value)
+}
+
+/// Waits until the exit code of `--check` and the verdict meet a condition.
+fn wait_for_verdict(servers: &str, mut condition: impl FnMut(i32, &Value) -> bool) {
+    wait("the expected verdict", || {
+        let output =
+            Command::new(quorate_binary()).args(["zk", "status", "--check", "--json", "--servers", servers]).output().unwrap();
+        let rows: Value = serde_json::from_slice(&output.stdout).unwrap();
+        println!("{}", rows[0]["verdict"]["headline"]);
+        condition(output.status.code().unwrap(), &rows[0]["verdict"])
+    });
+}
+
+fn has_problem(verdict: &Value, kind: &str) -> bool {
+    verdict["problems"].as_array().is_some_and(|problems| problems.iter().any(|problem| problem["kind"] == kind))
+}
