@@ -77,15 +77,17 @@ impl Timeline {
         let batch = find(Stage::Appended, position.unwrap_or(0), received);
         let (entry, appended) = (position.or(batch.map(|mark| mark.position)).unwrap_or(u64::MAX), time(batch));
         let submitted = time(find(Stage::Forwarded, 0, received)).min(appended);
+        let synced = time(find(Stage::Synced, entry, received));
         let (committed, applied) = match find(Stage::Applied, entry, received) {
             // That batch did not contain the write.
             Some(_) if position.is_none() => (finished, finished),
             applied => {
                 let applied = time(applied).max(submitted);
-                (time(find(Stage::Committed, entry, received)).clamp(submitted, applied), applied)
+                // An entry that the other members have committed still waits for the local fsync.
+                (time(find(Stage::Committed, entry, received)).max(synced).clamp(submitted, applied), applied)
             }
         };
-        let fsync = time(find(Stage::Synced, entry, received)).min(committed).saturating_duration_since(appended);
+        let fsync = synced.min(committed).saturating_duration_since(appended);
         Phases {
             queue: submitted - received,
             fsync,
@@ -95,14 +97,17 @@ impl Timeline {
         }
     }
 
-    /// How long a linearizable read waited for entries that were committed, but not applied, when it was `received`.
-    pub fn apply_wait(&self, received: Instant, finished: Instant) -> Duration {
+    /// The phases of a wait for a read index. Apart from syncing and applying the entries committed before, it is replication.
+    pub fn read_phases(&self, received: Instant, finished: Instant) -> Phases {
         let position = |stage| self.marks(stage).iter().rfind(|mark| mark.at < received).map(|mark| mark.position);
-        let applied = position(Stage::Applied);
-        let Some(committed) = position(Stage::Committed).filter(|&committed| Some(committed) > applied) else {
-            return Duration::ZERO;
+        let committed = position(Stage::Committed);
+        let reached = |stage| match committed.filter(|_| committed > position(stage)) {
+            Some(entry) => self.find(stage, entry, received).map_or(finished, |mark| mark.at.min(finished)),
+            None => received,
         };
-        self.find(Stage::Applied, committed, received).map_or(finished, |mark| mark.at.min(finished)) - received
+        let applied = reached(Stage::Applied);
+        let synced = reached(Stage::Synced).min(applied);
+        Phases { fsync: synced - received, apply: applied - synced, replication: finished - applied, ..Phases::default() }
     }
 
     fn find(&self, stage: Stage, position: u64, since: Instant) -> Option<Mark> {
@@ -135,7 +140,10 @@ mod tests {
             [(Appended, 4, 11), (Synced, 4, 13), (Appended, 7, 15), (Synced, 7, 25), (Committed, 7, 85), (Applied, 9, 89)];
         assert_eq!(phases(Some(5), &leader), [5, 10, 60, 4, 21]);
         assert_eq!(phases(Some(5), &[&leader[..], &[(Forwarded, 0, 2), (Forwarded, 0, 12)]].concat()), [2, 10, 63, 4, 21]);
-        assert_eq!(phases(Some(5), &[(Appended, 5, 10), (Committed, 5, 30), (Applied, 5, 110)]), [0, 20, 0, 80, 0]);
+        assert_eq!(
+            phases(Some(5), &[(Appended, 5, 10), (Committed, 5, 30), (Synced, 5, 90), (Applied, 5, 110)]),
+            [0, 80, 0, 20, 0]
+        );
     }
 
     #[test]
@@ -153,8 +161,11 @@ mod tests {
         let (timeline, start) = (Timeline::default(), Instant::now());
         let at = |millis| start + Duration::from_millis(millis);
         timeline.record(Committed, 5, at(10));
+        timeline.record(Synced, 5, at(45));
         timeline.record(Applied, 5, at(50));
-        assert_eq!([5, 20, 60].map(|received| timeline.apply_wait(at(received), at(99)).as_millis()), [0, 30, 0]);
+        let phases = [5, 20, 47, 60].map(|received| timeline.read_phases(at(received), at(100)));
+        let phases = phases.map(|phases| [phases.fsync, phases.apply, phases.replication].map(|phase| phase.as_millis()));
+        assert_eq!(phases, [[0, 0, 95], [25, 5, 50], [0, 3, 50], [0, 0, 40]]);
     }
 
     #[test]
