@@ -9,6 +9,7 @@ pub mod hosts;
 pub mod originals;
 pub mod priority;
 pub mod recovery;
+pub mod request_logs;
 pub mod restore;
 pub mod tcp_gateway;
 pub mod threads;

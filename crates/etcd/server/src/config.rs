@@ -117,6 +117,8 @@ pub struct Config {
     pub warning_request_duration: Duration,
     /// Commands that take longer to apply are logged.
     pub warning_apply_duration: Duration,
+    /// The destination of the audit log, if it is enabled.
+    pub audit_log: Option<logfile::AuditOutput>,
     /// Type of token issued to authenticated users.
     pub auth_token: TokenKind,
     /// Idle time after which a simple token expires.
@@ -210,6 +212,7 @@ impl Config {
             extensive_metrics: false,
             warning_request_duration: Duration::from_millis(300),
             warning_apply_duration: Duration::from_millis(100),
+            audit_log: None,
             auth_token: TokenKind::Simple,
             auth_token_ttl: Duration::from_secs(300),
             bcrypt_cost: 10,

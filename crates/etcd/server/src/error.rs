@@ -31,6 +31,14 @@ pub enum StartError {
     /// A certificate, key or other TLS setting is unusable.
     #[error("TLS: {0}")]
     Tls(#[from] tls::TlsSetupError),
+    /// The audit log cannot be opened.
+    #[error("cannot open the audit log {output}: {source}; check --audit-log-path")]
+    AuditLog {
+        /// The file or stream.
+        output: String,
+        /// The underlying error.
+        source: std::io::Error,
+    },
     /// The address is in use or is not local.
     #[error("cannot listen on {url}: {source}")]
     Listen {
@@ -114,6 +122,7 @@ impl StartError {
             StartError::Discovery(_) => false,
             // A port in use may be released, and a missing address may be assigned later.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
+            StartError::AuditLog { source, .. } => source.kind() != std::io::ErrorKind::StorageFull,
             StartError::Import(ImportError::Open(error)) | StartError::Open(error) => is_permanent(error),
             StartError::Import(error) => {
                 !matches!(error, ImportError::Running(_) | ImportError::Receive(_) | ImportError::Io { .. })

@@ -19,6 +19,7 @@
 //! | `shared` | handles to the replica loop, and the status and views that it publishes |
 //! | `net` | sockets, TLS and connection limits |
 //! | `config`, `metrics` | settings and Prometheus metrics |
+//! | `request_log` | slow request thresholds, administrative log lines and the audit log |
 //! | `auth` | tokens and password hashing |
 //! | `error`, `budget`, `priority` | error types, memory budgets and thread priority |
 
@@ -42,6 +43,7 @@ mod net;
 mod peer;
 mod peer_port;
 mod priority;
+mod request_log;
 mod server;
 mod shared;
 mod startup;
@@ -49,6 +51,7 @@ mod startup;
 pub use auth::{JwtKeys, TokenKind, TokenOptionError};
 pub use config::{ClusterState, Config, Discovery, DiscoveryCredentials, DiscoveryService, Retention};
 pub use error::{FatalError, StartError, StartOrFatalError};
+pub use logfile::{AuditOutput, Rotation};
 pub use runtime::scrub::ScrubSettings;
 pub use server::Server;
 pub use startup::versions::check_versions;

@@ -1,5 +1,6 @@
 //! The two event loops of a member: [`protocol`] drives Raft, and [`self::replica`] drives the state machine.
 
+mod apply_observer;
 pub(crate) mod codec;
 mod messages;
 mod pending;

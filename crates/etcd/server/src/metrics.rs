@@ -7,6 +7,7 @@
 //! Each file in `metrics/` defines one subsystem's families and the `Metrics` methods that update them. This file has the
 //! server-level ones.
 
+mod audit;
 mod certificates;
 mod classic;
 mod clients;
@@ -24,15 +25,15 @@ mod request_type;
 mod rpcs;
 mod sharded;
 mod sharded_histogram;
-mod slow_log;
 mod watches;
 
-pub(crate) use durations::{ApplyTimer, RequestTimer};
+pub(crate) use durations::RequestTimer;
 pub(crate) use request_type::RequestType;
 pub(crate) use rpcs::{RpcCounters, RpcMethodLabels};
 pub(crate) use sharded::ShardedCounter;
 pub(crate) use watches::WatchSendKind;
 
+use crate::request_log::RequestLog;
 use certificates::CertificateExpiry;
 use clients::ClientRequestCounters;
 use consensus::{NodeId, Role};
@@ -96,6 +97,7 @@ pub(crate) struct Metrics {
     pub(crate) certificates: CertificateExpiry,
     /// Recent measurements for the verdict and the status page.
     pub(crate) recorders: ::health::Recorders,
+    pub(crate) request_log: RequestLog,
     pub(crate) leases: LeaseMetrics,
     pub(crate) watches: WatchMetrics,
 }
@@ -151,8 +153,16 @@ impl Metrics {
             clients: ClientRequestCounters::new(r),
             leases: LeaseMetrics::new(r),
             watches: WatchMetrics::new(r),
+            request_log: RequestLog::new(Duration::MAX, Duration::MAX, None),
             registry,
         }
+    }
+
+    pub(crate) fn with_request_log(mut self, request_log: RequestLog) -> Metrics {
+        if let Some(audit) = &request_log.audit {
+            self.registry.register_collector(Box::new(audit::AuditCollector(audit.clone())));
+        }
+        Metrics { request_log, ..self }
     }
 
     /// Renders the metrics served during startup: the process metrics and the absence of a leader.

@@ -12,6 +12,7 @@ mod shutdown;
 
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
+use crate::request_log::audit::AuditLog;
 use etcd_storage::layout::Layout;
 use initialize::initialize;
 use journal::{Journal, Source};
@@ -152,21 +153,26 @@ impl MemberRunner {
                     return;
                 }
             };
-            let (stopped, threads) = runtime.block_on(self.run());
+            let mut audit = None;
+            let (stopped, threads) = runtime.block_on(self.run(&mut audit));
             // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
             runtime.shutdown_background();
             let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
+            // Close it last, to record the calls that the shutdown canceled.
+            if let Some(audit) = audit {
+                audit.close();
+            }
             // Corruption can also make the database panic.
             let panicked = panicked && !matches!(stopped, Err(FatalError::Damaged(_)));
             let _ = exited.send(if panicked { Err(FatalError::Panicked) } else { stopped });
         })
     }
 
-    async fn run(self) -> (Result<(), FatalError>, DiskThreads) {
+    async fn run(self, audit: &mut Option<Arc<AuditLog>>) -> (Result<(), FatalError>, DiskThreads) {
         let MemberRunner { config, mut started, ready, commands } = self;
         let repairs = repair::history(&Layout::of(&config.data_dir).disk(Disk::private));
         let initialized = tokio::select! {
-            initialized = initialize(&config) => initialized,
+            initialized = initialize(&config, audit) => initialized,
             // The caller cancelled the start.
             () = started.closed() => return (Ok(()), DiskThreads::new()),
         };

@@ -163,6 +163,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
             duration => duration,
         },
         warning_apply_duration: values.duration(effective_flag("warning-apply-duration", "experimental-warning-apply-duration")),
+        audit_log: super::log::audit_output(values, warnings)?,
         extensive_metrics: metrics == "extensive",
         watch_progress_notify_interval: watch_progress,
         client_tls: tls.clients,

@@ -50,6 +50,17 @@ fn check_member(mut values: FlagValues) -> Result<CheckReport, ConfigError> {
         facts.push(("log", log.display().to_string()));
         warnings.extend(directories::warnings(log, LOCK));
     }
+    if let Some(output) = &config.audit_log {
+        facts.push(("audit log", output.to_string()));
+        if let Some(path) = output.path().filter(|path| path.exists())
+            && let Err(error) = rustix::fs::access(path, rustix::fs::Access::WRITE_OK)
+        {
+            warnings.push(format!("{output} is not writable by the current user: {error}"));
+        }
+        if let crate::AuditOutput::RotatedFile(path, _) = output {
+            warnings.extend(Path::new(".").join(path).parent().into_iter().flat_map(|dir| directories::warnings(dir, LOCK)));
+        }
+    }
     if let Some(other) = last_name(&config.data_dir).filter(|name| *name != config.name) {
         let (dir, name) = (config.data_dir.display(), &config.name);
         warnings.push(format!("{dir} belongs to member {other}, but --name is {name}; check --data-dir"));

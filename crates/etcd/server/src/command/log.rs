@@ -4,7 +4,7 @@ use super::error::ConfigError;
 use super::sources::FlagValues;
 use cli::logging::{self, LogFormat};
 use jiff::tz::TimeZone;
-use logfile::{RotatingFile, Rotation};
+use logfile::{AuditOutput, RotatingFile, Rotation};
 use serde_json::{Map, Value};
 use std::path::Path;
 
@@ -30,9 +30,7 @@ impl LogSettings {
         };
         let mut rotation = None;
         if values.bool("enable-log-rotation") {
-            let json = values.text("log-rotation-config-json");
-            let invalid = |reason| ConfigError::Invalid(format!("--log-rotation-config-json={json}: {reason}"));
-            rotation = Some(parse_rotation(json, warnings).map_err(invalid)?);
+            rotation = Some(read_rotation(values, "log-rotation-config-json", warnings)?);
             if !settings.writes_files() {
                 warnings.push("--enable-log-rotation has no effect without a file path in --log-outputs".to_owned());
             }
@@ -57,8 +55,37 @@ impl LogSettings {
     }
 }
 
-/// Parses the value of `--log-rotation-config-json`.
-fn parse_rotation(json: &str, warnings: &mut Vec<String>) -> Result<Rotation, String> {
+/// The destination of the audit log, if it is enabled.
+pub(super) fn audit_output(values: &FlagValues, warnings: &mut Vec<String>) -> Result<Option<AuditOutput>, ConfigError> {
+    const ROTATION: &str = "audit-log-rotation-config-json";
+    let rotation = read_rotation(values, ROTATION, warnings)?;
+    let name = values.text("audit-log-path");
+    let (path, invalid) = (Path::new(name), |reason| super::error::invalid(format!("--audit-log-path={name} {reason}")));
+    let resolve = |path: &str| std::fs::canonicalize(path).or_else(|_| std::path::absolute(path)).ok();
+    let output = match name {
+        "" => None,
+        "stdout" | "-" | "/dev/stdout" => Some(AuditOutput::Stdout),
+        "stderr" | "/dev/stderr" => Some(AuditOutput::Stderr),
+        _ if path.is_dir() || name.ends_with('/') => return invalid("is a directory; name a file in it"),
+        _ if values.list("log-outputs").iter().any(|output| resolve(output) == resolve(name)) => {
+            return invalid("is also in --log-outputs; give the audit log its own file");
+        }
+        // A device or a named pipe cannot be rotated.
+        _ if path.exists() && !path.is_file() => Some(AuditOutput::SharedFile(path.to_owned())),
+        _ => return Ok(Some(AuditOutput::RotatedFile(path.to_owned(), rotation))),
+    };
+    if values.is_changed(ROTATION) {
+        warnings.push(format!("--{ROTATION} has no effect unless --audit-log-path names a regular file"));
+    }
+    Ok(output)
+}
+
+fn read_rotation(values: &FlagValues, flag: &'static str, warnings: &mut Vec<String>) -> Result<Rotation, ConfigError> {
+    let json = values.text(flag);
+    parse_rotation(flag, json, warnings).map_err(|reason| ConfigError::Invalid(format!("--{flag}={json}: {reason}")))
+}
+
+fn parse_rotation(flag: &str, json: &str, warnings: &mut Vec<String>) -> Result<Rotation, String> {
     let fields: Map<String, Value> =
         serde_json::from_str(json).map_err(|error| format!("improperly formatted log rotation config: {error}"))?;
     let mut rotation = Rotation::default();
@@ -74,7 +101,7 @@ fn parse_rotation(json: &str, warnings: &mut Vec<String>) -> Result<Rotation, St
             "localtime" => rotation.zone = if switch? { TimeZone::system() } else { TimeZone::UTC },
             "compress" => rotation.compress = switch?,
             _ => warnings.push(format!(
-                "--log-rotation-config-json: {key:?} has no effect; the keys are maxsize, maxage, maxbackups, localtime and compress"
+                "--{flag}: {key:?} has no effect; the keys are maxsize, maxage, maxbackups, localtime and compress"
             )),
         }
     }
@@ -87,16 +114,18 @@ mod tests {
 
     #[test]
     fn rotation_keys_ignore_case_and_zero_means_unlimited() {
-        let rotation = parse_rotation(r#"{"MaxBackups": 2, "maxage": 0, "compress": true}"#, &mut Vec::new()).unwrap();
+        let rotation = parse_rotation("flag", r#"{"MaxBackups": 2, "maxage": 0, "compress": true}"#, &mut Vec::new()).unwrap();
         assert_eq!((rotation.backups_max, rotation.days_max, rotation.compress), (Some(2), None, true));
     }
 
     #[test]
     fn invalid_settings_are_reported() {
         let mut warnings = Vec::new();
-        assert!(parse_rotation("{", &mut warnings).unwrap_err().starts_with("improperly formatted"));
-        assert!(parse_rotation(r#"{"maxsize": "1"}"#, &mut warnings).unwrap_err().ends_with("maxsize must be an integer"));
-        assert_eq!(parse_rotation(r#"{"maxsize": 0, "max_age": 1}"#, &mut warnings).unwrap().bytes_max, 100 << 20);
+        assert!(parse_rotation("flag", "{", &mut warnings).unwrap_err().starts_with("improperly formatted"));
+        assert!(
+            parse_rotation("flag", r#"{"maxsize": "1"}"#, &mut warnings).unwrap_err().ends_with("maxsize must be an integer")
+        );
+        assert_eq!(parse_rotation("flag", r#"{"maxsize": 0, "max_age": 1}"#, &mut warnings).unwrap().bytes_max, 100 << 20);
         assert_eq!(warnings.len(), 1);
     }
 }

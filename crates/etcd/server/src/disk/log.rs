@@ -69,6 +69,7 @@ impl LogWriter for LogWorker {
         let written = Instant::now();
         self.log.sync()?;
         drop(pending);
+        self.metrics.request_log.on_synced(batch, written);
         self.metrics.log_written(payload_bytes(batch), written - start);
         self.metrics.log_synced(written.elapsed());
         if let Some(last) = batch.last() {

@@ -21,7 +21,7 @@ use keyspace::{Caller, Command, KeyspaceResponse, PermissionQuery, Query};
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tonic::metadata::MetadataMap;
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Extensions, Request, Status};
 use tracing::warn;
 
@@ -30,6 +30,11 @@ pub(super) const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 
 /// Minimum interval between warnings about anonymous requests.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The auth token of a call, with an optional `Bearer` prefix.
+pub(super) fn token(metadata: &MetadataMap) -> Option<&AsciiMetadataValue> {
+    TOKEN_KEYS.iter().find_map(|key| metadata.get(*key).filter(|token| token.to_str().is_ok()))
+}
 
 /// The unverified credentials that a call carries.
 #[derive(Clone, Default)]
@@ -78,7 +83,7 @@ impl CallerContext {
     }
 
     fn from_call(ctx: &Arc<ClientServiceContext>, metadata: &MetadataMap, extensions: &Extensions) -> CallerContext {
-        let token = TOKEN_KEYS.iter().find_map(|key| metadata.get(*key)?.to_str().ok());
+        let token = token(metadata).and_then(|token| token.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
         let name = extensions.get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
         CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name } }

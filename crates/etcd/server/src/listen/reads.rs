@@ -11,6 +11,7 @@ pub(super) mod streamed;
 
 use super::context::{ClientServiceContext, keyspace_error_status, known_error, replica_error_status};
 use super::limits::too_many_requests;
+use crate::request_log::progress;
 use crate::shared::handle::Operation;
 use crate::shared::unsent::{ResponseReservation, UnsentResponses};
 use crate::shared::views::{BorrowedView, ReadView};
@@ -74,7 +75,9 @@ impl ClientServiceContext {
             }
             if unsent.is_full() { Err(too_many_requests()) } else { read(view, &unsent) }
         };
-        pool.run(job).await
+        let (dequeued, result) = pool.run(move || (Instant::now(), job())).await;
+        progress::with(|progress| progress.dequeued = progress.dequeued.or(Some(dequeued)));
+        result
     }
 
     /// Returns a view of the local keyspace that is at least as recent as any response this member has sent.

@@ -15,6 +15,7 @@ mod lease;
 mod lock;
 pub(super) mod maintenance;
 pub(super) mod methods;
+pub(super) mod observer;
 pub(super) mod response_stream;
 mod watch;
 
@@ -37,15 +38,17 @@ use etcd_wire::pb::health::health_server;
 use etcd_wire::pb::v3electionpb::election_server;
 use etcd_wire::pb::v3lockpb::lock_server;
 use etcd_wire::request_id::RequestIdGenerator;
-use futures_util::stream::{self, StreamExt};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 use health::HealthService;
 use kv::KvService;
 use lease::LeaseService;
 use lock::LockService;
 use maintenance::MaintenanceService;
 use methods::{Method, MethodTable, unknown_method};
+use observer::{CallObserver, Client, logs_every_request};
 use response_stream::{Reservations, ResponseStream};
 use runtime::clock::wall;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Semaphore;
 use tonic::codegen::BoxStream;
@@ -101,9 +104,24 @@ impl Services {
         method: &Method,
         request: Request<Bytes>,
         was_compressed: bool,
+        observer: &mut CallObserver<'_>,
     ) -> Result<Reply, Status> {
         let is_kv = method.name.grpc_service == KV;
-        let _reservation = admit_message(&self.request_budget, method, request.get_ref(), is_kv && !was_compressed)?;
+        let admitted = admit_message(&self.request_budget, method, request.get_ref(), is_kv && !was_compressed);
+        observer.begin(request.metadata(), request.get_ref(), admitted.is_ok());
+        let _reservation = admitted?;
+        let reply = observer.track(pin!(self.dispatch_unary(ctx, method, request, is_kv))).await?;
+        observer.record(None);
+        Ok(reply)
+    }
+
+    async fn dispatch_unary(
+        &self,
+        ctx: &Arc<ClientServiceContext>,
+        method: &Method,
+        request: Request<Bytes>,
+        is_kv: bool,
+    ) -> Result<Reply, Status> {
         // Each branch is boxed, so that a call keeps only the memory of its own handler.
         match method.name.grpc_method {
             "Range" if is_kv => Box::pin(kv::range(ctx, decode_request(request)?)).await,
@@ -126,12 +144,35 @@ impl Services {
         method: &Arc<Method>,
         request: Request<BoxStream<Bytes>>,
         streams: &StreamBudget,
+        client: &Client,
     ) -> Result<ResponseStream, Status> {
+        let is_finite = !method.name.is_stream() && !method.is_subscription();
+        let mut observer = is_finite.then(|| CallObserver::owning(&self.ctx, method, client));
+        let request = if !is_finite && logs_every_request() {
+            let mut observer = CallObserver::owning(&self.ctx, method, client);
+            observer.set_credentials(request.metadata());
+            request.map(|messages| messages.inspect_ok(move |message| observer.log_stream_request(message)).boxed())
+        } else {
+            request
+        };
         let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
         let (messages, reservations) =
-            self.open_stream(method, request, streams).await.inspect_err(|status| call.finish(status.code()))?;
+            self.open_stream(method, request, streams, observer.as_deref_mut()).await.inspect_err(|status| {
+                call.finish(status.code());
+                if let Some(observer) = &mut observer {
+                    observer.finish(Err(status));
+                }
+            })?;
         let budgets = method.is_subscription().then(|| self.ctx.budgets.clone());
-        Ok(ResponseStream { messages: Ok(messages), rest: Bytes::new(), call, budgets, _reservations: reservations })
+        Ok(ResponseStream {
+            messages: Ok(messages),
+            rest: Bytes::new(),
+            call,
+            budgets,
+            observer,
+            sent_bytes: 0,
+            _reservations: reservations,
+        })
     }
 
     async fn open_stream(
@@ -139,6 +180,7 @@ impl Services {
         method: &Arc<Method>,
         mut request: Request<BoxStream<Bytes>>,
         streams: &StreamBudget,
+        mut observer: Option<&mut CallObserver<'static>>,
     ) -> Result<(BoxStream<OutgoingMessage>, Reservations), Status> {
         let (reservation, mut message_reservation) = (streams.reserve(STREAM_BYTES)?, None);
         request.extensions_mut().insert(streams.clone());
@@ -155,10 +197,19 @@ impl Services {
         } else {
             // The single request message is charged until the call ends, because handlers keep copies of its fields.
             let message = request.get_mut().next().await.ok_or_else(missing_message)??;
-            message_reservation = admit_message(&self.request_budget, method, &message, false)?;
+            let admitted = admit_message(&self.request_budget, method, &message, false);
+            if let Some(observer) = &mut observer {
+                observer.begin(request.metadata(), &message, admitted.is_ok());
+            }
+            message_reservation = admitted?;
             *request.get_mut() = Box::pin(stream::iter([Ok(message)]));
         }
-        Ok((self.handler(method)?.call(request).await?.into_inner(), (reservation, message_reservation)))
+        let handler = pin!(self.handler(method)?.call(request));
+        let response = match observer {
+            Some(observer) => observer.track(handler).await.inspect(|_| observer.begin_sending()),
+            None => handler.await,
+        };
+        Ok((response?.into_inner(), (reservation, message_reservation)))
     }
 
     fn handler(&self, method: &Method) -> Result<CallHandler, Status> {

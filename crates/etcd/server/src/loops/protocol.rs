@@ -16,6 +16,7 @@ use crate::shared::status::SharedStatus;
 use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, SmallSet, Snapshot};
 use etcd_member::LearnerProgress;
 use journal::{Event, Reason, millis};
+use logfile::Stage;
 use raft::{CampaignReason, Decision};
 use replica::{PriorityTransfer, PriorityView};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
@@ -64,6 +65,8 @@ pub(crate) struct ProtocolLoop {
     /// The most recently logged leader.
     leader: Option<NodeId>,
     contacts: ContactTracker,
+    /// The last index and the commit index in the timeline.
+    timeline_indexes: [u64; 2],
     effects: Vec<ProtocolEffect>,
 }
 
@@ -80,6 +83,7 @@ impl ProtocolLoop {
             flushed: None,
             data_file_lags: false,
             leader: None,
+            timeline_indexes: [0; 2],
             effects: Vec::new(),
         }
     }
@@ -128,7 +132,18 @@ impl ProtocolLoop {
         let raft = self.protocol.consensus();
         let own = (self.outputs.me, raft.last().index);
         self.outputs.status.refresh_last_indexes(|| raft.progress().map(|(id, progress)| (id, progress.matched())).chain([own]));
+        self.update_timeline();
         self.execute_effects()
+    }
+
+    fn update_timeline(&mut self) {
+        let raft = self.protocol.consensus();
+        let stages = [(Stage::Appended, raft.last().index), (Stage::Committed, raft.commit_index())];
+        for ((stage, index), recorded) in stages.into_iter().zip(&mut self.timeline_indexes) {
+            if std::mem::replace(recorded, index) != index {
+                self.outputs.metrics.request_log.timeline.record(stage, index, std::time::Instant::now());
+            }
+        }
     }
 
     fn handle(&mut self, input: Input<raft::Message>) {
@@ -198,6 +213,9 @@ impl ProtocolLoop {
     }
 
     fn on_replica(&mut self, message: MessageFromReplica) {
+        if matches!(message, MessageFromReplica::Command(replica::ProtocolCommand::Forward { .. })) {
+            self.outputs.metrics.request_log.timeline.record(Stage::Forwarded, 0, std::time::Instant::now());
+        }
         match message {
             MessageFromReplica::Command(command) => self.protocol.on_command(self.now, command, &mut self.effects),
             MessageFromReplica::Flushed(flushed) => self.flushed = flushed,

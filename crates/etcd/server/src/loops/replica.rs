@@ -5,6 +5,7 @@
 //!
 //! Responses are sent after the iteration's status is published, so a client never sees a status older than its last response.
 
+use super::apply_observer::CommandObserver;
 use super::messages::{MessageFromProtocol, MessageFromReplica};
 use super::pending::{PendingRequests, RequestKindForMetrics};
 use super::step_budget::BackgroundWorkBudget;
@@ -14,7 +15,7 @@ use crate::auth::Authenticator;
 use crate::decision_log::DecisionLogger;
 use crate::disk::{DataCommand, DataEvent, DiskThreadsEvent, ReadCommand, SnapshotTransfers};
 use crate::error::FatalError;
-use crate::metrics::{ApplyTimer, Metrics};
+use crate::metrics::Metrics;
 use crate::peer::member_list::StoredMemberList;
 use crate::shared::handle::{Operation, ReplicaRequest};
 use crate::shared::quota::Quota;
@@ -26,6 +27,7 @@ use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
 use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup};
 use etcd_storage::{DataValues, Machine, MembershipFile};
 use keyspace::{KeyspaceResponse, MembersResult, Query};
+use logfile::Stage;
 use replica::{ProtocolReport, Rejection, RequestToken};
 use runtime::clock::{Clock, wall};
 use runtime::panic_watch::PanicWatch;
@@ -111,7 +113,7 @@ impl ReplicaLoop {
         let configuration = replica.snapshot_metadata().configuration;
         let members = configuration.voters.into_iter().chain(configuration.learners);
         let peer_kinds = PeerKinds::new(members.filter(|&member| member != outputs.me));
-        replica.set_apply_observer(Box::new(ApplyTimer::new(outputs.metrics.clone())));
+        replica.set_apply_observer(Box::new(CommandObserver::new(outputs.me, outputs.metrics.clone())));
         replica.machine_mut().set_lease_checkpoints(outputs.lease_checkpoints.unwrap_or(peer_kinds.all_run_quorate()));
         let replica_loop = ReplicaLoop {
             replica,
@@ -150,6 +152,7 @@ impl ReplicaLoop {
         loop {
             if idle_wakeup <= self.now {
                 idle_wakeup = self.now + IDLE_WAKEUP_INTERVAL;
+                self.outputs.metrics.request_log.report_suppressed();
                 // Snapshot transfers read the file directly.
                 if let Some(damage) = self.replica.machine().values().file().poll_error().and_then(|error| error.damage()) {
                     self.outputs.status.integrity().report(damage);
@@ -200,6 +203,8 @@ impl ReplicaLoop {
         }
         let busy = has_requests || self.replica.status().applied != applied;
         if self.replica.status().applied != applied {
+            let index = self.replica.status().applied.index;
+            self.outputs.metrics.request_log.timeline.record(Stage::Applied, index, std::time::Instant::now());
             self.outputs.metrics.applied(self.clock.now().since(self.now));
         }
         self.check_data_file_error()?;
@@ -248,6 +253,7 @@ impl ReplicaLoop {
         if result.is_err() {
             self.check_data_file_error()?;
         }
+        self.outputs.metrics.request_log.poll_compaction(|| !self.replica.machine_mut().sweep(0));
         let watches = self.housekeeping.watches();
         self.streams.end_iteration(watches.unsynced() > 0);
         self.outputs.metrics.watches.set_counts(watches.streams(), watches.watchers(), watches.unsynced());
@@ -319,9 +325,15 @@ impl ReplicaLoop {
     fn on_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
         let rejects_writes = self.housekeeping.rejects_writes(self.replica.machine());
-        for ReplicaRequest { operation, response_tx, reservation, permit } in requests.drain(..) {
+        for ReplicaRequest { operation, response_tx, reservation, permit, origin } in requests.drain(..) {
             drop(permit);
-            let register = |kind| self.pending.add(response_tx, reservation, kind);
+            let register = |kind| {
+                let token = self.pending.add(response_tx, reservation, kind);
+                if let Some((audit, origin)) = self.outputs.metrics.request_log.audit.as_ref().zip(origin) {
+                    audit.batch().insert(token, origin);
+                }
+                token
+            };
             match operation {
                 Operation::Write(_) | Operation::DeferrableWrite(..) if rejects_writes => {
                     let token = register(RequestKindForMetrics::Log);
@@ -367,6 +379,10 @@ impl ReplicaLoop {
         }
         if !writes.is_empty() {
             self.handle(Event::Requests(writes));
+        }
+        if let Some(audit) = &self.outputs.metrics.request_log.audit {
+            // The remaining writes were rejected.
+            audit.batch().clear();
         }
         if !reads.is_empty() {
             self.handle(Event::Queries(reads));

@@ -1,22 +1,16 @@
 //! The durations of requests, of applying commands, and of reading ranges.
 
 use super::sharded_histogram::{CoarseHistogram, FineHistogram};
-use super::slow_log::SlowLog;
 use super::{Metrics, RequestType, metric};
-use etcd_storage::Machine;
-use keyspace::{Command, KeyspaceError, KeyspaceResult};
+use crate::request_log::progress;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
-use replica::ApplyObserver;
 use std::hash::Hash;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
-use tracing::warn;
 
 pub(super) struct DurationMetrics {
-    slow_requests: SlowLog,
-    slow_applies: SlowLog,
     requests: CachedFamily<RequestLabels, CoarseHistogram>,
     applies: CachedFamily<ApplyLabels, FineHistogram>,
     ranges: CachedFamily<RangeLabels, FineHistogram>,
@@ -25,8 +19,6 @@ pub(super) struct DurationMetrics {
 impl DurationMetrics {
     pub(super) fn new(r: &mut Registry) -> DurationMetrics {
         DurationMetrics {
-            slow_requests: SlowLog::new(Duration::MAX),
-            slow_applies: SlowLog::new(Duration::MAX),
             requests: CachedFamily::new(metric(r, "etcd_server_request_duration_seconds", "Latency of requests, by type")),
             applies: CachedFamily::new(metric(r, "etcd_server_apply_duration_seconds", "Time to apply a log entry, by type")),
             ranges: CachedFamily::new(metric(r, "etcd_server_range_duration_seconds", "Time to read a range from local state")),
@@ -35,14 +27,15 @@ impl DurationMetrics {
 }
 
 impl Metrics {
-    /// Logs the requests and the commands that take longer than these durations.
-    pub(crate) fn with_slow_warnings(mut self, request: Duration, apply: Duration) -> Metrics {
-        (self.durations.slow_requests, self.durations.slow_applies) = (SlowLog::new(request), SlowLog::new(apply));
-        self
+    pub(crate) fn record_apply_duration(&self, op: RequestType, elapsed: Duration, success: bool) {
+        self.durations.applies.get(op, success, ApplyLabels { op, success, version: "v3" }).observe(elapsed);
     }
 
+    /// A range is measured from the start of its call, which saves a clock read. A write may follow a long wait for a lock.
     pub(crate) fn time_request(&self, request_type: RequestType) -> RequestTimer<'_> {
-        RequestTimer { metrics: &self.durations, request_type, started: Instant::now(), success: false }
+        let received = progress::with(|progress| progress.received).filter(|_| request_type == RequestType::Range);
+        let started = received.unwrap_or_else(Instant::now);
+        RequestTimer { metrics: &self.durations, request_type, started, success: false }
     }
 
     /// The totals of `etcd_server_request_duration_seconds`.
@@ -76,38 +69,6 @@ impl Drop for RequestTimer<'_> {
         let took = self.started.elapsed();
         let labels = RequestLabels { success: self.success, r#type: self.request_type };
         self.metrics.requests.get(self.request_type, self.success, labels).observe(took);
-        if self.metrics.slow_requests.admits(self.started, took) {
-            warn!(request = ?self.request_type, "time spent" = ?took, success = self.success, "request stats");
-        }
-    }
-}
-
-/// Measures each command from its first step to its last.
-pub(crate) struct ApplyTimer {
-    metrics: Arc<Metrics>,
-    current: Option<(RequestType, Instant)>,
-}
-
-impl ApplyTimer {
-    pub(crate) fn new(metrics: Arc<Metrics>) -> ApplyTimer {
-        ApplyTimer { metrics, current: None }
-    }
-}
-
-impl ApplyObserver<Machine> for ApplyTimer {
-    fn on_begin(&mut self, _: &Machine, _: &consensus::Entry, _: Option<replica::RequestId>, command: &Command) {
-        self.current = RequestType::of(command).map(|op| (op, Instant::now()));
-    }
-
-    fn on_end(&mut self, response: &KeyspaceResult) {
-        let Some((op, started)) = self.current.take() else { return };
-        let (took, slow) = (started.elapsed(), &self.metrics.durations.slow_applies);
-        // As in etcd, a compacted revision is not a failure.
-        let success = matches!(response, Ok(_) | Err(KeyspaceError::Compacted));
-        self.metrics.durations.applies.get(op, success, ApplyLabels { op, success, version: "v3" }).observe(took);
-        if slow.admits(started, took) {
-            warn!(request = ?op, ?took, expected_duration = ?slow.threshold, "apply request took too long");
-        }
     }
 }
 

@@ -14,6 +14,8 @@ use crate::peer::http::HttpClient;
 use crate::peer::identity::Identity;
 use crate::peer::known_members::DirIdRegistry;
 use crate::peer::rejected::RejectedPeers;
+use crate::request_log::RequestLog;
+use crate::request_log::audit::AuditLog;
 use crate::shared::status::SharedStatus;
 use crate::startup::bootstrap::bootstrap_member;
 use crate::startup::join::join;
@@ -28,14 +30,21 @@ use std::sync::Arc;
 use storage::scrub::Mirror;
 use tokio::sync::{Notify, watch};
 
-/// Runs all startup steps that precede participation in the cluster.
-pub(super) async fn initialize(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
+/// Runs all startup steps that precede participation in the cluster. The caller must close `audit`.
+pub(super) async fn initialize(
+    config: &Arc<Config>,
+    audit: &mut Option<Arc<AuditLog>>,
+) -> Result<RunningMemberParts, StartError> {
     // Bind the ports first: if two members are configured with the same ports, the conflict shows before either touches its data.
     let panic_watch = PanicWatch::default();
     let listeners = Listeners::bind(config, &panic_watch).await?;
     let client = HttpClient::new(listeners.connector(), config.dial_timeout());
     versions::check_first_start(config, &client).await?;
     let (opened, disk, mirrors) = data_dir::open(config)?;
+    if let Some(output) = &config.audit_log {
+        let failed = |source| StartError::AuditLog { output: output.to_string(), source };
+        *audit = Some(AuditLog::open(output, &config.name).map_err(failed)?);
+    }
     let (store, joined) = match opened {
         OpenOutcome::Member(mut store) => {
             recovery_flags::apply(config, &mut store, &disk, &client).await?;
@@ -55,7 +64,8 @@ pub(super) async fn initialize(config: &Arc<Config>) -> Result<RunningMemberPart
     let OpenedMemberDir { identity, recovered, log, machine, awaited_snapshot, data_file_dir: dir, journal, lock } = store;
     let clock = Clock::new();
     let me = identity.member();
-    let metrics = Arc::new(Metrics::new(me).with_slow_warnings(config.warning_request_duration, config.warning_apply_duration));
+    let request_log = RequestLog::new(config.warning_request_duration, config.warning_apply_duration, audit.clone());
+    let metrics = Arc::new(Metrics::new(me).with_request_log(request_log));
     metrics.set_feature_gates(&config.reported_feature_gates);
     let rejected_peers = RejectedPeers::default();
     let (file, dir_ids) = DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;

@@ -6,6 +6,8 @@
 use super::unsent::ResponseReservation;
 use super::views::ViewSender;
 use crate::budget::{BudgetReservation, ByteBudget};
+use crate::request_log::audit::Origin;
+use crate::request_log::progress;
 use consensus::{NodeId, StateMachine};
 use etcd_member::{ChecksumScope, Options, ReadIndexRequest, SharedReadIndex};
 use futures_util::FutureExt;
@@ -13,6 +15,7 @@ use futures_util::future::Shared;
 use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query};
 use replica::Rejection;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
 
 /// Maximum total size of queued requests.
@@ -34,6 +37,8 @@ pub(crate) struct ReplicaRequest {
     pub(crate) reservation: ResponseReservation,
     /// The request's share of the queue budget.
     pub(crate) permit: BudgetReservation,
+    /// The client of an audited write.
+    pub(crate) origin: Option<Arc<Origin>>,
 }
 
 /// An operation for the replica.
@@ -127,10 +132,13 @@ impl ReplicaHandle {
             let ((response_tx, response_rx), reservation) = (oneshot::channel(), ResponseReservation::default());
             let (operation, permit) = (Operation::ReadIndex(request), self.queued.force_reserve(0));
             // If the replica has stopped, the response channel closes and reports it.
-            let _ = self.requests.send(ReplicaRequest { operation, response_tx, reservation, permit });
+            let _ = self.requests.send(ReplicaRequest { operation, response_tx, reservation, permit, origin: None });
             response_rx.shared()
         });
-        match outcome.await {
+        progress::begin_read_index();
+        let outcome = outcome.await;
+        progress::end_read_index();
+        match outcome {
             Ok(RequestOutcome::Read(..)) => Ok(()),
             Ok(RequestOutcome::Rejected(rejection)) => Err(NoResponse::Rejected(rejection)),
             _ => Err(NoResponse::Stopped),
@@ -139,19 +147,24 @@ impl ReplicaHandle {
 
     /// Requests a leadership transfer.
     pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<(), NoResponse> {
-        match self.outcome(Operation::Transfer(to)).await? {
+        self.complete(Operation::Transfer(to)).await
+    }
+
+    /// Runs an operation whose response has no content.
+    async fn complete(&self, operation: Operation) -> Result<(), NoResponse> {
+        match self.outcome(operation).await? {
             RequestOutcome::Rejected(rejection) => Err(NoResponse::Rejected(rejection)),
             _ => Ok(()),
         }
     }
 
     /// Waits until all compacted revisions are physically removed.
-    pub(crate) async fn wait_for_sweep(&self) {
-        let _ = self.outcome(Operation::WaitForSweep).await;
+    pub(crate) async fn wait_for_sweep(&self) -> Result<(), NoResponse> {
+        self.complete(Operation::WaitForSweep).await
     }
 
-    pub(crate) async fn defragment(&self) {
-        let _ = self.outcome(Operation::Defragment).await;
+    pub(crate) async fn defragment(&self) -> Result<(), NoResponse> {
+        self.complete(Operation::Defragment).await
     }
 
     /// Flushes all applied entries to the data file.
@@ -220,8 +233,24 @@ impl ReplicaHandle {
             | Operation::Checksum(_) => self.queued.force_reserve(0),
         };
         let (response_tx, response_rx) = oneshot::channel();
-        self.requests.send(ReplicaRequest { operation, response_tx, reservation, permit }).map_err(|_| NoResponse::Stopped)?;
-        response_rx.await.map_err(|_| NoResponse::Stopped)
+        let (is_read, mut origin) = (matches!(operation, Operation::Read(_)), None);
+        if is_read {
+            progress::begin_read_index();
+        } else if matches!(operation, Operation::Write(_) | Operation::DeferrableWrite(..)) {
+            progress::with(|progress| {
+                (progress.submitted, progress.index, origin) = (Some(Instant::now()), None, progress.origin.clone())
+            });
+        }
+        self.requests
+            .send(ReplicaRequest { operation, response_tx, reservation, permit, origin })
+            .map_err(|_| NoResponse::Stopped)?;
+        let outcome = response_rx.await.map_err(|_| NoResponse::Stopped)?;
+        if is_read {
+            progress::end_read_index();
+        } else if let RequestOutcome::Applied(position, _) = &outcome {
+            progress::with(|progress| progress.index = Some(position.index));
+        }
+        Ok(outcome)
     }
 }
 
@@ -229,6 +258,13 @@ impl ReplicaHandle {
 mod tests {
     use super::*;
     use keyspace::PutRequest;
+
+    #[test]
+    fn maintenance_fails_if_the_replica_has_stopped() {
+        let handle = ReplicaHandle::new(mpsc::unbounded_channel().0);
+        assert_eq!(handle.defragment().now_or_never(), Some(Err(NoResponse::Stopped)));
+        assert_eq!(handle.wait_for_sweep().now_or_never(), Some(Err(NoResponse::Stopped)));
+    }
 
     #[test]
     fn reads_share_a_read_index_only_until_it_is_dequeued() {

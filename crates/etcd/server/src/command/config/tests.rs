@@ -27,6 +27,16 @@ fn defaults_match_etcd() {
 }
 
 #[test]
+fn audit_log_is_off_by_default_and_validated() {
+    assert!(valid_config("").audit_log.is_none());
+    let output = valid_config("--audit-log-path=audit.log").audit_log;
+    assert!(matches!(output, Some(crate::AuditOutput::RotatedFile(_, rotation)) if rotation.backups_max == Some(10)));
+    assert!(config_error("--audit-log-path=.").contains("is a directory"));
+    assert!(config_error("--audit-log-path=./a.log --log-outputs=a.log").contains("its own file"));
+    assert!(config_error("--audit-log-rotation-config-json={").contains("--audit-log-rotation-config-json"));
+}
+
+#[test]
 fn scrub_flags_are_applied_and_validated() {
     assert_eq!(valid_config("").scrub, ScrubSettings::default());
     let scrub = valid_config("--scrub-interval=0 --scrub-bytes-per-second=65536").scrub;

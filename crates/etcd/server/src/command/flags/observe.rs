@@ -26,6 +26,14 @@ pub(super) const FLAGS: &[Flag] = &[
         r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
         "Log rotation settings, as JSON.",
     ),
+    flag("audit-log-path", FlagKind::Text, "", "Write an audit log to this file, or to stdout or stderr.").quorate_only(),
+    flag(
+        "audit-log-rotation-config-json",
+        FlagKind::Text,
+        r#"{"maxsize": 100, "maxage": 0, "maxbackups": 10, "localtime": false, "compress": false}"#,
+        "Rotation settings of the audit log, as JSON.",
+    )
+    .quorate_only(),
     flag("enable-pprof", FlagKind::Bool, "false", "Serve Go pprof profiles.").ignored("Quorate has no Go runtime to profile"),
     flag("metrics", FlagKind::Text, "basic", "Metrics detail: basic, or extensive to include gRPC histograms."),
     flag("enable-distributed-tracing", FlagKind::Bool, "false", "Export traces with OpenTelemetry.").new_in_36().ignored(TRACING),

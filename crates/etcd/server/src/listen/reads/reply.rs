@@ -6,6 +6,7 @@ use crate::budget::BudgetReservation;
 use crate::listen::context::ClientServiceContext;
 use crate::listen::limits::response_too_large;
 use crate::listen::limits::responses::ResponsePermit;
+use crate::request_log::progress;
 use crate::shared::workers::offload_if;
 use keyspace::KeyspaceResponse;
 use tonic::Status;
@@ -29,6 +30,12 @@ impl Reply {
         (result, reservation, rest): StartedResponse,
         permit: ResponsePermit,
     ) -> Result<Reply, Status> {
+        progress::with(|progress| match &result {
+            KeyspaceResponse::Range(range) => progress.count = range.count,
+            KeyspaceResponse::DeleteRange(deletion) => progress.count = deletion.deleted,
+            KeyspaceResponse::Txn(txn) => progress.count = txn.responses.len() as i64,
+            _ => {}
+        });
         if let Some(rest) = rest {
             return Ok(Reply::Partial(Box::new(PartialResponse { first: result, rest })));
         }

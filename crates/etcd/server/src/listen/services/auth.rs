@@ -121,7 +121,7 @@ impl Auth for AuthService {
             };
             if verified_hash.as_ref() != Some(&hash) {
                 if !ctx.passwords.matches(password.clone(), hash.clone()).await.map_err(hashing_error_status)? {
-                    warn!(user = name, "authentication failed: incorrect password");
+                    warn!(user_name = name, "authentication failed: invalid password");
                     return Err(known_error(KnownError::AuthFailed));
                 }
                 verified_hash = Some(hash);

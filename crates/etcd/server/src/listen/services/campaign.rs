@@ -15,6 +15,7 @@
 use crate::listen::caller::{CallerContext, CallerIdentity};
 use crate::listen::context::unexpected_response;
 use crate::listen::reads::deferred::write_txn;
+use crate::request_log::progress::{self, Progress};
 use crate::shared::handle::Operation;
 use crate::shared::quota;
 use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
@@ -72,7 +73,7 @@ impl LockOrElectionHandle {
     /// cancels meanwhile. A key that wins at once stays, as after a lost response: a retry with the same lease may already rely on it.
     pub(super) async fn enqueue(&self, key: Bytes, lease: i64, value: Bytes) -> Result<Candidate, Status> {
         let (ctx, oldest) = (self.ctx.clone(), Op::Range(self.oldest()));
-        let write = tokio::spawn(async move {
+        let write = tokio::spawn(progress::inherit(progress::current(), async move {
             let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
             let txn =
                 if_created(&ctx, &key, 0, vec![put, oldest.clone()], vec![Op::Range(single_key_request(&key)), oldest]).await?;
@@ -82,7 +83,7 @@ impl LockOrElectionHandle {
             let must_wait = first_kv(&txn, 1).is_some_and(|owner| owner.create_revision != created);
             let waiting = must_wait.then(|| CampaignKeyGuard::new(&ctx, key, created));
             Ok(Candidate { revision: txn.revision, created, existing_value: existing.map(|kv| kv.value.clone()), waiting })
-        });
+        }));
         write.await.map_err(|error| unknown(error.to_string()))?
     }
 
@@ -262,11 +263,12 @@ pub(super) struct CampaignKeyGuard {
     ctx: CallerContext,
     key: Option<Bytes>,
     created: i64,
+    progress: Option<Progress>,
 }
 
 impl CampaignKeyGuard {
     pub(super) fn new(ctx: &CallerContext, key: Bytes, created: i64) -> CampaignKeyGuard {
-        CampaignKeyGuard { ctx: ctx.clone(), key: Some(key), created }
+        CampaignKeyGuard { ctx: ctx.clone(), key: Some(key), created, progress: progress::current() }
     }
 
     /// Disarms the guard, keeping the key.
@@ -279,10 +281,10 @@ impl Drop for CampaignKeyGuard {
     fn drop(&mut self) {
         let Some(key) = self.key.take() else { return };
         let (ctx, created) = (self.ctx.clone(), self.created);
-        spawn(async move {
+        spawn(progress::inherit(self.progress.take(), async move {
             let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
             // If the delete fails, the key is removed when its lease expires.
             let _ = if_created(&ctx, &key, created, vec![delete], Vec::new()).await;
-        });
+        }));
     }
 }

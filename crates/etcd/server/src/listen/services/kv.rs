@@ -3,12 +3,15 @@
 //! The dispatcher calls `Range`, `Put`, `DeleteRange` and `Txn` directly: the generated [`Kv`] trait cannot return a partial response.
 
 use crate::listen::caller::CallerContext;
-use crate::listen::context::{ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, unexpected_response};
+use crate::listen::context::{
+    ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
+};
 use crate::listen::limits::responses::{ResponsePermit, is_large, is_large_txn};
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{self, FIRST_BYTES, StartedResponse};
 use crate::listen::reads::{deferred, range_stream};
 use crate::metrics::RequestType;
+use crate::request_log::progress;
 use crate::shared::handle::Operation;
 use crate::shared::quota;
 use etcd_wire::error::KnownError;
@@ -43,7 +46,8 @@ pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: Request<pb::
     if !serializable {
         ctx.wait_read_index(request.bytes()).await?;
     }
-    let (large, started) = (is_large(&request), Instant::now());
+    let large = is_large(&request);
+    let started = progress::with(|progress| progress.confirmed).flatten().unwrap_or_else(Instant::now);
     let record = |success| ctx.metrics.record_range_duration(started.elapsed(), success);
     let (response, permit) = read_local(ctx, Query::Range(request), large).await.inspect_err(|_| record(false))?;
     record(true);
@@ -164,7 +168,7 @@ impl Kv for KvService {
         let response = ctx.submit(Operation::Write(Command::Compact(request))).await;
         // As in etcd, wait for physical removal even if the revision was already compacted.
         if physical && response.as_ref().err().is_none_or(|status| status.message() == KnownError::Compacted.text()) {
-            ctx.handle.wait_for_sweep().await;
+            ctx.handle.wait_for_sweep().await.map_err(|reason| replica_error_status(reason, false))?;
         }
         match response? {
             KeyspaceResponse::Compact { revision } => Ok(Response::new(kv::compaction_response(ctx.header(), revision))),

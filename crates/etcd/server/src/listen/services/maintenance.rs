@@ -106,7 +106,10 @@ impl Maintenance for MaintenanceService {
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
         let _timer = ctx.metrics.time_defrag();
-        ctx.handle.defragment().await;
+        info!("starting defragment");
+        let result = ctx.handle.defragment().await.map_err(|reason| replica_error_status(reason, false));
+        result.inspect_err(|status| warn!(error = status.message(), "failed to defragment"))?;
+        info!("finished defragment");
         Ok(Response::new(pb::DefragmentResponse::default()))
     }
 
@@ -133,7 +136,7 @@ impl Maintenance for MaintenanceService {
         }
         ctx.handle.flush().await;
         let snapshot = ctx.snapshotting.export().await.map_err(|error| export_error_status(&error))?;
-        info!("sending a snapshot of {} bytes to a client", snapshot.remaining_bytes());
+        info!(total_bytes = snapshot.remaining_bytes(), "sending database snapshot to client");
         Ok(Response::new(Box::pin(snapshot_chunks(snapshot))))
     }
 
@@ -149,7 +152,9 @@ impl Maintenance for MaintenanceService {
         if ctx.status.status().role != Role::Leader {
             return Err(known_error(KnownError::NotLeader));
         }
+        info!(local_member_id = %ctx.member_id, transferee_member_id = %target, "leadership transfer starting");
         ctx.handle.transfer(Some(target)).await.map_err(|error| replica_error_status(error, false))?;
+        info!(old_leader_member_id = %ctx.member_id, new_leader_member_id = %target, "leadership transfer finished");
         Ok(Response::new(pb::MoveLeaderResponse::default()))
     }
 }
@@ -157,7 +162,10 @@ impl Maintenance for MaintenanceService {
 /// Streams the snapshot in chunks, followed by its checksum (etcd: maintenanceServer.Snapshot).
 fn snapshot_chunks(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     stream::try_unfold(Some(snapshot), |reader| async move {
-        let Some(mut snapshot) = reader else { return Ok(None) };
+        let Some(mut snapshot) = reader else {
+            info!("successfully sent database snapshot to client");
+            return Ok(None);
+        };
         let version = recorded_storage_version(snapshot.cluster().cluster_version.as_deref());
         let version = version.map(|version| version.to_string()).unwrap_or_default();
         let chunk = snapshot.next_chunk(CHUNK_BYTES).await.map_err(|error| export_error_status(&error))?;

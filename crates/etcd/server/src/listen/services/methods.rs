@@ -2,7 +2,7 @@
 
 use super::call_metrics::MethodMetrics;
 use crate::metrics::{Metrics, RpcMethodLabels};
-use etcd_wire::transcode::MethodDescriptor;
+use etcd_wire::transcode::{MethodDescriptor, to_redacted_text};
 use std::sync::Arc;
 use tonic::Status;
 
@@ -76,11 +76,38 @@ pub(crate) struct MethodTable(Vec<Arc<Method>>);
 pub(crate) struct Method {
     pub(crate) path: &'static str,
     pub(super) name: RpcMethodLabels,
+    pub(super) class: MethodClass,
     /// Present for every method that has a gateway path.
     pub(super) descriptor: Option<MethodDescriptor>,
     /// Maximum size of a request message.
     pub(crate) message_bytes_max: usize,
     pub(crate) metrics: Arc<MethodMetrics>,
+}
+
+/// Decides where a method's calls are recorded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MethodClass {
+    /// In the audit log, if denied.
+    Read,
+    /// In the audit log.
+    Write,
+    /// In the audit log and the ordinary log.
+    Administrative,
+}
+
+impl MethodClass {
+    fn of(method: &str) -> MethodClass {
+        match method {
+            "Put" | "DeleteRange" | "Txn" | "LeaseGrant" | "LeaseRevoke" | "Authenticate" | "Lock" | "Unlock" | "Campaign"
+            | "Proclaim" | "Resign" => MethodClass::Write,
+            "Compact" | "Alarm" | "Defragment" | "MoveLeader" | "Snapshot" | "Downgrade" => MethodClass::Administrative,
+            "MemberList" | "AuthStatus" | "UserGet" | "UserList" | "RoleGet" | "RoleList" => MethodClass::Read,
+            _ if ["Member", "Auth", "User", "Role"].iter().any(|prefix| method.starts_with(prefix)) => {
+                MethodClass::Administrative
+            }
+            _ => MethodClass::Read,
+        }
+    }
 }
 
 impl MethodTable {
@@ -92,6 +119,7 @@ impl MethodTable {
             Arc::new(Method {
                 path,
                 name,
+                class: MethodClass::of(grpc_method),
                 descriptor: MethodDescriptor::by_path(&path[1..]),
                 message_bytes_max: if is_lease { LEASE_BYTES_MAX } else { message_bytes_max(max_request_bytes) },
                 metrics: Arc::new(MethodMetrics::new(metrics, name)),
@@ -139,6 +167,11 @@ pub(crate) fn unknown_method(path: &str) -> Status {
 }
 
 impl Method {
+    /// A request message for the log, without values and passwords.
+    pub(super) fn request_text(&self, message: &[u8]) -> String {
+        self.descriptor.map(|descriptor| to_redacted_text(descriptor.input, message)).unwrap_or_default()
+    }
+
     pub(crate) fn is_unary(&self) -> bool {
         self.name.grpc_type == UNARY
     }

@@ -1,6 +1,7 @@
 //! The responses of a streaming call, encoded and counted for any transport.
 
 use super::call_metrics::{CallMetricsGuard, MethodMetrics};
+use super::observer::CallObserver;
 use crate::budget::BudgetReservation;
 use crate::listen::limits::response_too_large;
 use crate::listen::limits::responses::ClientBudgets;
@@ -29,6 +30,9 @@ pub(crate) struct ResponseStream {
     pub(super) call: CallMetricsGuard<Arc<MethodMetrics>>,
     /// Counts the unread responses of a subscription. Other methods reserve memory before they read.
     pub(super) budgets: Option<Arc<ClientBudgets>>,
+    /// Present for a snapshot or a range.
+    pub(super) observer: Option<Box<CallObserver<'static>>>,
+    pub(super) sent_bytes: usize,
     pub(super) _reservations: Reservations,
 }
 
@@ -61,6 +65,7 @@ impl ResponseStream {
         }
         if !batch.is_empty() {
             self.call.sent(message_sizes(&batch).count(), batch.len());
+            self.sent_bytes += batch.len();
             let Some(budgets) = &self.budgets else { return Poll::Ready(Ok(Some(batch.into()))) };
             match budgets.stream_chunk(batch) {
                 Ok(batch) => return Poll::Ready(Ok(Some(batch))),
@@ -69,6 +74,9 @@ impl ResponseStream {
         }
         let Err(status) = &self.messages else { return Poll::Pending };
         self.call.finish(status.code());
+        if let Some(mut observer) = self.observer.take() {
+            observer.finish(if status.code() == Code::Ok { Ok(self.sent_bytes) } else { Err(status) });
+        }
         Poll::Ready(if status.code() == Code::Ok { Ok(None) } else { Err(status.clone()) })
     }
 }

@@ -8,6 +8,7 @@ use crate::config::Config;
 use crate::listen::limits::requests::RequestBudget;
 use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
+use crate::listen::services::observer::Client;
 use crate::net::acceptor::{PortAcceptor, Schemes};
 use crate::net::connection_slots::{ConnectionSlot, ConnectionSlots};
 use http_body_util::BodyExt;
@@ -66,6 +67,8 @@ pub(crate) async fn serve(
     server: ConnectionServer,
 ) {
     let ConnectionServer { acceptor, config, services, mut closing, connected, request_budget, stream_budget, .. } = server;
+    // A dual-stack socket reports IPv4 clients as `::ffff:a.b.c.d`.
+    let address = SocketAddr::new(caller.1.ip().to_canonical(), caller.1.port());
     let handshake_timeout = if slot.is_over_limit { OVER_LIMIT_TIMEOUT } else { HANDSHAKE_TIMEOUT };
     // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of neither.
     let handshake = Box::pin(async {
@@ -82,7 +85,8 @@ pub(crate) async fn serve(
     let user = user.filter(|_| config.client_tls.require_client_certificate);
     let guards =
         Guards { apis, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: slot.is_over_limit };
-    let router = Arc::new(PerConnectionRouter::new(services, guards, user, stream_budget.for_new_connection()));
+    let client = Client { address, certificate_user: user };
+    let router = Arc::new(PerConnectionRouter::new(services, guards, client, stream_budget.for_new_connection()));
     let result = if first == PREFACE {
         serve_http2(stream, &config, request_budget.connection(), &router, &mut closing).await
     } else {
@@ -165,7 +169,7 @@ async fn serve_http1(
 
     let Some((call, services)) = router.take_upgrade() else { return Ok(()) };
     let is_unary = call.is_unary(services);
-    let mut call = pin!(call.run(services, &buffered));
+    let mut call = pin!(call.run(services, &router.client, &buffered));
     tokio::select! {
         () = &mut call => {}
         // Let a unary call finish, so that the client learns the outcome of its write.

@@ -19,6 +19,7 @@ use crate::listen::limits::streams::StreamBudget;
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::Format;
 use crate::listen::services::call_metrics::CallMetricsGuard;
+use crate::listen::services::observer::{CallObserver, Client};
 use crate::listen::services::{Services, methods};
 use crate::shared::workers::offload_if;
 use bytes::Bytes;
@@ -55,6 +56,7 @@ pub(super) async fn response(
     request: Request<Body>,
     services: &Services,
     streams: &StreamBudget,
+    client: &Client,
     deadline: Deadline,
 ) -> Response<Body> {
     let Some(method) = services.methods.by_gateway_path(request.uri().path()) else {
@@ -65,7 +67,10 @@ pub(super) async fn response(
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
         return response;
     }
-    deadline.limit(Box::pin(call(request, method, services, streams, deadline))).await.unwrap_or_else(|status| failure(&status))
+    deadline
+        .limit(Box::pin(call(request, method, services, streams, client, deadline)))
+        .await
+        .unwrap_or_else(|status| failure(&status))
 }
 
 async fn call(
@@ -73,6 +78,7 @@ async fn call(
     (method, types): (&Arc<methods::Method>, MethodDescriptor),
     services: &Services,
     streams: &StreamBudget,
+    client: &Client,
     deadline: Deadline,
 ) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
@@ -91,7 +97,7 @@ async fn call(
     drop(reservation);
     if method.is_unary() {
         let mut call = CallMetricsGuard::begin(&*method.metrics, services.ctx.config.extensive_metrics);
-        let response = call_unary(services, method, request.map(|()| first.unwrap_or_default()), types.output).await;
+        let response = call_unary(services, method, client, request.map(|()| first.unwrap_or_default()), types.output).await;
         let (body, bytes) = response.inspect_err(|status| call.finish(status.code()))?;
         call.succeed(bytes);
         return Ok(json(body));
@@ -99,7 +105,7 @@ async fn call(
     drop(permit);
     let request = request.map(|()| stream::iter(first.map(Ok)).chain(rest).boxed());
     let response = async {
-        let mut responses = services.streaming(method, request, streams).await?;
+        let mut responses = services.streaming(method, request, streams, client).await?;
         // An error before the first message sets the HTTP status.
         let first = responses.next().await?;
         Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, services.ctx.clone()))))
@@ -110,26 +116,44 @@ async fn call(
 /// Returns the response's body, and the size of its gRPC message.
 async fn call_unary(
     services: &Services,
-    method: &methods::Method,
+    method: &Arc<methods::Method>,
+    client: &Client,
     request: tonic::Request<Bytes>,
     output: &'static MessageType,
 ) -> Result<(Body, usize), Status> {
     let ctx = &services.ctx;
-    match services.unary(ctx, method, request, false).await? {
+    let mut observer = CallObserver::owning(ctx, method, client);
+    match services.unary(ctx, method, request, false, &mut observer).await.inspect_err(|status| observer.finish(Err(status)))? {
         Reply::Complete(message, reservation) => {
+            observer.begin_sending();
             if reservation.is_some() {
                 // Encoding took a while, and the replica may be waiting for this thread.
                 tokio::task::yield_now().await;
             }
             let bytes = message.len();
             let text = to_json(output, Bytes::from(message).slice(PREFIX_BYTES..)).await?;
-            Ok((Body::new(Full::new(ctx.budgets.text(text))), bytes))
+            observer.finish(Ok(bytes));
+            let text = ObservedText { text: ctx.budgets.text(text), _observer: observer };
+            Ok((Body::new(Full::new(Bytes::from_owner(text))), bytes))
         }
         Reply::Partial(partial) => {
-            let response = Box::pin(partial.encode(ctx, Format::Json(output))).await?;
+            let response =
+                Box::pin(partial.encode(ctx, Format::Json(output))).await.inspect_err(|status| observer.finish(Err(status)))?;
             let bytes = response.message_bytes;
-            Ok((streamed_body(response, ctx.clone()), bytes))
+            Ok((streamed_body(response, ctx.clone(), observer), bytes))
         }
+    }
+}
+
+/// A response whose call ends when the connection has written it.
+struct ObservedText {
+    text: Bytes,
+    _observer: Box<CallObserver<'static>>,
+}
+
+impl AsRef<[u8]> for ObservedText {
+    fn as_ref(&self) -> &[u8] {
+        &self.text
     }
 }
 

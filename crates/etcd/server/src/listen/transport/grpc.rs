@@ -13,9 +13,9 @@ use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{ChunkSink, Format, PartialResponse};
 use crate::listen::services::call_metrics::CallMetricsGuard;
 use crate::listen::services::methods::Method;
+use crate::listen::services::observer::{CallObserver, Client};
 use crate::listen::services::response_stream::ResponseStream;
 use crate::listen::services::{Services, missing_message};
-use crate::net::acceptor::ClientCertificateUser;
 use bytes::{Bytes, BytesMut};
 use etcd_wire::grpc::PREFIX_BYTES;
 use framing::{ENCODING, MessageReader, decompress, is_gzip, parse_prefix, truncated};
@@ -42,34 +42,38 @@ pub(super) struct GrpcCall<'a> {
     pub(super) services: &'a Services,
     pub(super) method: &'a Arc<Method>,
     pub(super) ctx: &'a Arc<ClientServiceContext>,
-    pub(super) user: Option<&'a ClientCertificateUser>,
+    pub(super) client: &'a Client,
     pub(super) streams: &'a StreamBudget,
 }
 
 impl GrpcCall<'_> {
     pub(super) async fn serve_unary(&self, head: Head, body: &mut RequestBody, mut responder: Responder) {
         let mut call = CallMetricsGuard::begin(&*self.method.metrics, self.ctx.config.extensive_metrics);
-        let (message, reservation) = match self.call_unary(head, body).await {
+        let mut observer = CallObserver::borrowing(self.ctx, self.method, self.client);
+        let (message, reservation) = match self.call_unary(head, body, &mut observer).await {
             Ok(Reply::Complete(message, reservation)) => (message, reservation),
             Ok(Reply::Partial(partial)) => {
-                return match Box::pin(self.send_streamed(*partial, responder)).await {
+                return match Box::pin(self.send_streamed(*partial, responder, &mut observer)).await {
                     Ok(bytes) => call.succeed(bytes),
                     Err(code) => call.finish(code),
                 };
             }
             Err(status) => {
                 call.finish(status.code());
+                observer.finish(Err(&status));
                 return reject(responder, status);
             }
         };
         let bytes = message.len();
         if !responder.try_send_response(&HEAD, &message, &TRAILERS) {
+            observer.begin_sending();
             let _reservation = reservation.unwrap_or_else(|| self.ctx.budgets.reserve_blocked(bytes));
             responder.send_headers(&HEAD);
             responder.send_chunk(message.into()).await;
             responder.end_with(&TRAILERS);
         }
         call.succeed(bytes);
+        observer.finish(Ok(bytes));
     }
 
     pub(super) async fn serve_streaming(&self, head: Head, body: RequestBody, mut responder: Responder) {
@@ -99,28 +103,36 @@ impl GrpcCall<'_> {
     }
 
     /// Returns the size of the message, or the code with which the call failed.
-    async fn send_streamed(&self, partial: PartialResponse, mut responder: Responder) -> Result<usize, Code> {
+    async fn send_streamed(
+        &self,
+        partial: PartialResponse,
+        mut responder: Responder,
+        observer: &mut CallObserver<'_>,
+    ) -> Result<usize, Code> {
         let response = match partial.encode(self.ctx, Format::Grpc).await {
             Ok(response) => response,
             Err(status) => {
                 let code = status.code();
+                observer.finish(Err(&status));
                 reject(responder, status);
                 return Err(code);
             }
         };
         responder.send_headers(&HEAD);
+        observer.begin_sending();
         let (bytes, sent) = (response.message_bytes, response.send(self.ctx, &mut responder).await);
         let outcome = sent.as_ref().map(|()| bytes).map_err(Status::code);
+        observer.finish(sent.as_ref().map(|()| bytes));
         finish(responder, sent);
         outcome
     }
 
-    async fn call_unary(&self, head: Head, body: &mut RequestBody) -> Result<Reply, Status> {
+    async fn call_unary(&self, head: Head, body: &mut RequestBody, observer: &mut CallObserver<'_>) -> Result<Reply, Status> {
         let _reservation = self.method.is_long_lived().then(|| self.streams.reserve(STREAM_BYTES)).transpose()?;
         let is_gzip = is_gzip(head.field(ENCODING))?;
         let (is_compressed, length) = parse_prefix(self.peek_prefix(body).await?, is_gzip, self.method.message_bytes_max)?;
         let message = self.read_message(body, PREFIX_BYTES + length, is_compressed).await?;
-        self.services.unary(self.ctx, self.method, self.request(head, message), is_compressed).await
+        self.services.unary(self.ctx, self.method, self.request(head, message), is_compressed, observer).await
     }
 
     async fn call_streaming(&self, head: Head, body: RequestBody) -> Result<ResponseStream, Status> {
@@ -135,7 +147,7 @@ impl GrpcCall<'_> {
             is_gzip: is_gzip(head.field(ENCODING))?,
             received: self.method.metrics.counters.received.clone(),
         };
-        self.services.streaming(self.method, self.request(head, reader.into_stream()), self.streams).await
+        self.services.streaming(self.method, self.request(head, reader.into_stream()), self.streams, self.client).await
     }
 
     async fn peek_prefix(&self, body: &RequestBody) -> Result<[u8; PREFIX_BYTES], Status> {
@@ -199,7 +211,7 @@ impl GrpcCall<'_> {
             }
         }
         let mut extensions = Extensions::new();
-        if let Some(user) = self.user {
+        if let Some(user) = &self.client.certificate_user {
             extensions.insert(user.clone());
         }
         Request::from_parts(MetadataMap::from_headers(metadata), extensions, message)

@@ -11,7 +11,7 @@ use crate::listen::limits::responses::CHARGED_RESPONSE_BYTES_MIN;
 use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
 use crate::listen::services::methods::unknown_method;
-use crate::net::acceptor::ClientCertificateUser;
+use crate::listen::services::observer::Client;
 use crate::shared::status::SharedStatus;
 use http_body_util::BodyExt;
 use http2::{CallFuture, EncodedResponseHeaders, Head, RequestBody, Responder};
@@ -31,8 +31,7 @@ pub(super) struct PerConnectionRouter {
     ctx: OnceLock<Arc<ClientServiceContext>>,
     pub(super) guards: Guards,
     streams: StreamBudget,
-    /// The user named in the client certificate.
-    user: Option<ClientCertificateUser>,
+    pub(super) client: Client,
     /// Signals that a request has arrived, for connections over the limit.
     pub(super) request_received: Notify,
     /// The call to run after a WebSocket upgrade.
@@ -43,11 +42,11 @@ impl PerConnectionRouter {
     pub(super) fn new(
         services: Arc<OnceLock<Services>>,
         guards: Guards,
-        user: Option<ClientCertificateUser>,
+        client: Client,
         streams: StreamBudget,
     ) -> PerConnectionRouter {
         let (ctx, request_received, upgrade) = (OnceLock::new(), Notify::new(), Mutex::new(None));
-        PerConnectionRouter { services, ctx, guards, streams, user, request_received, upgrade }
+        PerConnectionRouter { services, ctx, guards, streams, client, request_received, upgrade }
     }
 
     /// The member's status, if it has not started serving yet.
@@ -82,7 +81,7 @@ impl PerConnectionRouter {
                 services,
                 method,
                 ctx: router.connection_context(services),
-                user: router.user.as_ref(),
+                client: &router.client,
                 streams: &router.streams,
             };
             if method.is_unary() {
@@ -135,7 +134,7 @@ impl PerConnectionRouter {
                 Route::Preflight => Response::default(),
                 Route::GatewayError(status) => gateway::reject(&status),
                 Route::Gateway(deadline) => {
-                    Box::pin(gateway::response(request.map(|()| body), services, &self.streams, deadline)).await
+                    Box::pin(gateway::response(request.map(|()| body), services, &self.streams, &self.client, deadline)).await
                 }
                 Route::WebSocket => {
                     let (response, call) = websocket::accept(request, self.streams.clone());

@@ -3,6 +3,7 @@
 use super::{JSON, to_json};
 use crate::listen::context::ClientServiceContext;
 use crate::listen::reads::streamed::{ChunkSink, StreamedResponse};
+use crate::listen::services::observer::CallObserver;
 use crate::listen::services::response_stream::ResponseStream;
 use crate::listen::transport::deadline::Deadline;
 use bytes::Bytes;
@@ -36,12 +37,20 @@ impl ChunkSink for BodySink<'_> {
 }
 
 /// The body of a streamed response. An error aborts it, because the status has already been sent.
-pub(super) fn streamed_body(response: StreamedResponse, ctx: Arc<ClientServiceContext>) -> Body {
+pub(super) fn streamed_body(
+    response: StreamedResponse,
+    ctx: Arc<ClientServiceContext>,
+    mut observer: Box<CallObserver<'static>>,
+) -> Body {
+    observer.begin_sending();
     let (frames, mut receiver) = mpsc::channel(1);
     // The body is not polled while the client does not read. A separate task can still release the view.
     runtime::task::spawn(async move {
         let mut sink = BodySink { frames, ctx: &ctx };
-        if let Err(status) = response.send(&ctx, &mut sink).await {
+        let (bytes, sent) = (response.message_bytes, response.send(&ctx, &mut sink).await);
+        observer.finish(sent.as_ref().map(|()| bytes));
+        drop(observer);
+        if let Err(status) = sent {
             let _ = sink.frames.send(Err(status)).await;
         }
     });

@@ -7,6 +7,7 @@ use super::{JSON, plain_text, response};
 use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
 use crate::listen::services::methods::message_bytes_max;
+use crate::listen::services::observer::Client;
 use crate::listen::transport::boxed;
 use crate::listen::transport::deadline::Deadline;
 use crate::listen::transport::metered_reader::BufferedBytes;
@@ -108,7 +109,7 @@ impl WebSocketCall {
     }
 
     /// Runs the call until either side ends it.
-    pub(crate) async fn run(self, services: &Services, buffered: &BufferedBytes) {
+    pub(crate) async fn run(self, services: &Services, client: &Client, buffered: &BufferedBytes) {
         let Ok(upgraded) = self.upgrade.await else { return };
         // Allow for base64's one-third overhead.
         let limit = message_bytes_max(services.ctx.config.max_request_bytes).saturating_mul(3) / 2;
@@ -120,7 +121,7 @@ impl WebSocketCall {
 
         let (client_io, server_io) = duplex(PIPE_BYTES);
         let service = service_fn(|request| async {
-            Ok::<_, Infallible>(response(boxed(request), services, &self.streams, Deadline::NONE).await)
+            Ok::<_, Infallible>(response(boxed(request), services, &self.streams, client, Deadline::NONE).await)
         });
         let server = server::Builder::new().serve_connection(TokioIo::new(server_io), service);
         let Ok((mut sender, connection)) = client::handshake(TokioIo::new(client_io)).await else { return };
