@@ -15,6 +15,11 @@ fn follower_reports_on_the_whole_ensemble() {
     let (follower, victim) = (ensemble.servers[(leader + 1) % 3].address(), (leader + 2) % 3);
     wait_for_verdict(&follower, |_, verdict| verdict["tolerates"] == 1 && verdict["unknown"][0].is_null());
 
+    wait("quorate status to recognize ZooKeeper", || {
+        let output = Command::new(quorate_binary()).args(["status", "--endpoints", &follower]).output().unwrap();
+        String::from_utf8_lossy(&output.stdout).contains("Tolerates 1 more failure")
+    });
+
     let mut client = Client::new(&ensemble.servers[leader]);
     set_quota(&mut client);
     wait_for_verdict(&follower, |code, verdict| {

@@ -83,7 +83,9 @@ fn command(command: Command) -> ExitCode {
         Command::Dev(options) => dev::run(&options),
         Command::Lab(options) => lab::run(&options),
         Command::Check(options) => check::run(&options),
-        Command::EtcdClient(command) => command.run(),
+        Command::EtcdClient(command) => command.run(|status| {
+            zookeeper_client::status_if_zookeeper(&status.endpoints, status.tls_files, status.timeout, status.json, status.check)
+        }),
         Command::Zk { reach, action } => zookeeper_client::run(&reach, &action),
         Command::Completion { shell } => {
             // Ignore write errors: the reader may close the pipe early.

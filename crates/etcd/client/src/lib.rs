@@ -25,6 +25,7 @@ mod password;
 
 pub use args::options::TlsArgs;
 pub use blocking::{add_member, remove_member, write_key};
+pub use commands::status::{StatusFallback, StatusOptions};
 pub use connection::endpoint::{Endpoint, http_connector};
 pub use frontend::etcdctl::etcdctl;
 pub use frontend::etcdutl::etcdutl;

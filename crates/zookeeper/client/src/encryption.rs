@@ -31,6 +31,12 @@ impl ZkTlsArgs {
         ZkTlsArgs { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
     }
 
+    /// Uses TLS, with an optional CA bundle, certificate and key.
+    pub(super) fn from_files(files: [Option<String>; 3]) -> ZkTlsArgs {
+        let [cacert, cert, key] = files.map(|file| file.map(PathBuf::from));
+        ZkTlsArgs { tls: true, cacert, cert, key }
+    }
+
     /// Loads the TLS files.
     pub(super) fn transport(&self) -> Result<Transport, String> {
         let identity = match (self.cert.clone(), self.key.clone()) {

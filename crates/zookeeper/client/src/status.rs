@@ -3,10 +3,10 @@
 mod probe;
 mod survey;
 
-use super::encryption::Transport;
-use super::options::ConnectionArgs;
+use super::encryption::{Transport, ZkTlsArgs};
+use super::options::{ConnectionArgs, ZkSubcommand};
 use cli::table::Table;
-use health::Verdict;
+use health::{Contact, Verdict};
 use probe::{exchange, probe_all};
 use serde_json::{Value, json};
 use std::io;
@@ -27,6 +27,27 @@ pub struct SrvrOutput {
     nodes: String,
     /// min/avg/max, in milliseconds.
     latency: String,
+}
+
+/// Runs `quorate zk status` for `quorate status`. Prints nothing and returns `None` if no endpoint is a ZooKeeper server.
+pub fn status_if_zookeeper(
+    endpoints: &[String],
+    tls_files: [Option<String>; 3],
+    timeout: Duration,
+    json: bool,
+    check: bool,
+) -> Option<ExitCode> {
+    let first = endpoints.first()?;
+    let uses_tls = first.starts_with("https://") || !first.starts_with("http://") && tls_files.iter().any(Option::is_some);
+    let encryption = if uses_tls { ZkTlsArgs::from_files(tls_files) } else { ZkTlsArgs::default() };
+    let address = |url: &String| url.trim_start_matches("http://").trim_start_matches("https://").to_owned();
+    let servers = endpoints.iter().filter(|url| !url.starts_with("unix")).map(address).collect();
+    let mut args = ConnectionArgs { servers, json, timeout, encryption, ..ConnectionArgs::default() };
+    args.security.transport = args.encryption.transport().ok()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
+    let probes = runtime.block_on(probe_all(&args.servers, &args));
+    runtime.shutdown_background();
+    probes.iter().any(|probe| probe.contact == Contact::Responded).then(|| super::run(&args, &ZkSubcommand::Status { check }))
 }
 
 /// Queries each server separately, so that one being down does not hide the others' status.

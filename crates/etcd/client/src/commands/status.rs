@@ -14,6 +14,7 @@ use etcd_wire::pb::etcdserverpb::{self as pb, MemberListRequest};
 use futures_util::future::join_all;
 use health::{ClusterFacts, Contact, EXIT_UNKNOWN, Member, MemberState, Product, judge};
 use probe::Probe;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 /// Timeout for each step on a given endpoint.
@@ -25,10 +26,35 @@ const FACTS_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Maximum time between two reports whose progress is compared.
 const SKEW_MAX: Duration = Duration::from_secs(1);
 
-pub(crate) async fn run(ctx: &Context, check: bool) -> Result {
-    let (code, outcome) = report(ctx, check).await.unwrap_or_else(|error| (EXIT_UNKNOWN, Err(error)));
+/// The options of a `quorate status` whose endpoints did not respond as etcd.
+pub struct StatusOptions {
+    pub endpoints: Vec<String>,
+    /// The CA bundle, the client certificate and its key.
+    pub tls_files: [Option<String>; 3],
+    pub timeout: Duration,
+    pub json: bool,
+    pub check: bool,
+}
+
+/// Prints the status of another product and returns the exit code, or returns `None` if the endpoints do not run it either.
+pub type StatusFallback = fn(StatusOptions) -> Option<ExitCode>;
+
+pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Result<ExitCode> {
+    let mut code = EXIT_UNKNOWN;
+    let outcome = super::block_on(async {
+        let outcome;
+        (code, outcome) = report(ctx, check).await?;
+        outcome
+    });
+    if code == EXIT_UNKNOWN && matches!(ctx.printer.format, Format::Columns | Format::Json) {
+        let (endpoints, tls) = (ctx.connection.endpoints.clone(), ctx.connection.tls.clone());
+        let (tls_files, json) = ([tls.cacert, tls.cert, tls.key], matches!(ctx.printer.format, Format::Json));
+        if let Some(code) = fallback(StatusOptions { endpoints, tls_files, timeout: ctx.policy.timeout, json, check }) {
+            return Ok(code);
+        }
+    }
     if !check || (code == 0 && outcome.is_ok()) {
-        return outcome;
+        return outcome.map(|()| ExitCode::SUCCESS);
     }
     Err(Error { kind: ErrorKind::Verdict(code), ..outcome.err().unwrap_or_else(Error::reported) })
 }

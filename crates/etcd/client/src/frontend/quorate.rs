@@ -18,7 +18,7 @@ pub struct Command {
 
 impl Command {
     /// Runs the command, and reports any error on standard error.
-    pub fn run(self) -> ExitCode {
+    pub fn run(self, status_fallback: status::StatusFallback) -> ExitCode {
         let QuorateOptions { write_out, timeout, connection } = self.options;
         let format = write_out.unwrap_or(match *self.command {
             QuorateCommand::Status { .. } | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => {
@@ -29,7 +29,9 @@ impl Command {
         let ctx = Context::new(connection, Policy { timeout, ..Policy::QUORATE }, format, false);
         let result = match *self.command {
             QuorateCommand::Shared(command) => commands::run(&ctx, command),
-            QuorateCommand::Status { check } => block_on(status::run(&ctx, check)),
+            QuorateCommand::Status { check } => {
+                return status::run(&ctx, check, status_fallback).unwrap_or_else(|error| error.report(Dialect::Quorate));
+            }
             QuorateCommand::Alarm(command) => block_on(maintenance::alarm(&ctx, command)),
             QuorateCommand::ClusterVersion(command) => block_on(commands::version::run(&ctx, command)),
             QuorateCommand::Restore(args) => restore::run(&args, Dialect::Quorate),
