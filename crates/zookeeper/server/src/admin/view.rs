@@ -4,6 +4,7 @@
 use super::body::{ResponseBody, text_response};
 use super::page;
 use crate::clients::Clients;
+use crate::health_facts::cluster_facts;
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
@@ -15,7 +16,7 @@ pub(super) async fn response<B>(clients: &Rc<Clients>, request: &Request<B>) -> 
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return None;
     }
-    let resource = route(request.uri().path(), async || view(clients)).await?;
+    let resource = route(request.uri().path(), async || view(clients).await).await?;
     let mut response = text_response(clients, StatusCode::OK, resource.content_type, resource.text.into_owned());
     for (name, value) in HEADERS {
         response.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from_static(value));
@@ -24,7 +25,8 @@ pub(super) async fn response<B>(clients: &Rc<Clients>, request: &Request<B>) -> 
 }
 
 /// Builds this server's view of the ensemble. Servers are named by their ids.
-fn view(clients: &Clients) -> ClusterView {
+async fn view(clients: &Clients) -> ClusterView {
+    let facts = cluster_facts(clients).await;
     let (core, now) = (clients.core(), wall_ms());
     let (status, protocol, me) = (core.status(), core.protocol(), core.config().me());
     let zxid = |position: Position| format!("0x{:x}", position.zxid());
@@ -75,7 +77,8 @@ fn view(clients: &Clients) -> ClusterView {
         votes: votes.filter(|vote| vote.is_fresh(now) && vote.from != vote.to).collect(),
         story: events.collect(),
         reigns: core.leader_history.borrow().all(),
-        ..ClusterView::default()
+        verdict: Some(health::judge(&facts)),
+        requests: core.shared.recorders.requests(),
     }
 }
 

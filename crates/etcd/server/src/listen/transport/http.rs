@@ -78,7 +78,7 @@ pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, 
         return response;
     }
     if matches!(*request.method(), Method::GET | Method::HEAD)
-        && let Some(response) = page::response(path, async || page::view(ctx)).await
+        && let Some(response) = page::response(path, async || page::view(ctx).await).await
     {
         return response;
     }

@@ -37,7 +37,8 @@ pub(super) fn startup_view(reason: &str) -> ClusterView {
 }
 
 /// Builds this member's view of the cluster.
-pub(super) fn view(ctx: &ClientServiceContext) -> ClusterView {
+pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
+    let facts = ctx.diagnosis.recent_facts().await;
     let now = wall_ms();
     let (status, logs, own_name) = (ctx.status.status(), ctx.status.poll_last_indexes(), ctx.config.name.clone());
     let log = |id| logs.get(&id).map(u64::to_string).unwrap_or_default();
@@ -104,7 +105,8 @@ pub(super) fn view(ctx: &ClientServiceContext) -> ClusterView {
         votes,
         story: events.collect(),
         reigns: periods,
-        ..ClusterView::default()
+        verdict: Some(health::judge(&facts)),
+        requests: ctx.metrics.recorders.requests(),
     }
 }
 
