@@ -11,4 +11,5 @@ pub mod incidents;
 pub mod lab;
 pub mod originals;
 pub mod salvage;
+pub mod top;
 pub mod why;

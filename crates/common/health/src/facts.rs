@@ -95,7 +95,7 @@ pub struct MemberFacts {
     pub hard_quotas_reached: u64,
     /// Number of ZooKeeper subtrees above a quota that is not enforced.
     pub soft_quotas_exceeded: u64,
-    /// Set only if one client dominates the load. In requests per second.
+    /// Set only if one client dominates the load. In requests or bytes per second.
     pub busiest_client: Option<Share>,
     /// Set only if one prefix dominates the space. In bytes.
     pub largest_prefix: Option<Share>,
@@ -165,6 +165,8 @@ pub struct Certificate {
 pub struct Share {
     pub amount: u64,
     pub total: u64,
+    /// Whether the unit is bytes rather than requests.
+    pub is_bytes: bool,
     /// Never serialized, because facts are public. An administrator's command fills it in before it calls `judge`.
     #[serde(skip)]
     pub name: Option<String>,

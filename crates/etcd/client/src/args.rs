@@ -69,6 +69,8 @@ pub(crate) enum QuorateCommand {
     /// List and disarm alarms
     #[command(subcommand)]
     Alarm(cluster::AlarmCommand),
+    /// Show which prefixes take the space, and which clients and prefixes make the load
+    Top(usage::TopArgs),
     /// Show, upgrade or downgrade the etcd cluster version
     #[command(subcommand)]
     ClusterVersion(version::ClusterVersionCommand),

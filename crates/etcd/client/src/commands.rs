@@ -15,6 +15,7 @@ pub(crate) mod recover;
 pub(crate) mod restore;
 mod snapshot;
 pub(crate) mod status;
+pub(crate) mod top;
 mod txn;
 pub(crate) mod version;
 pub(crate) mod watch;

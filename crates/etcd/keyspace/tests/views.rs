@@ -137,3 +137,25 @@ fn values_read_for_lease_ids_count_toward_chunk_budget() {
     };
     assert_eq!((first.kvs.len(), first.kvs.iter().map(|kv| kv.value.len()).sum()), (22, 0));
 }
+
+#[test]
+fn space_scan_matches_the_stored_rows_despite_concurrent_writes() {
+    use keyspace::{ReadValues, Revision, SpaceCursor, row};
+    let mut machine = Machine::default();
+    for number in 0..200 {
+        machine.put(put(["a", "k/1", "k/2", "z"][number % 4], &"v".repeat(number))).unwrap();
+    }
+    machine.delete(delete("k/2", ""));
+    let mut expected = 0;
+    for (_, change) in machine.keyspace.values().scan(Revision::default()).filter(|(_, change)| change.key().starts_with(b"k/")) {
+        let mut encoded = Vec::new();
+        row::encode_change(&change, &mut encoded);
+        expected += row::change_frame_bytes(&encoded);
+    }
+    let (mut cursor, mut changes) = (SpaceCursor::new("k/".into(), machine.keyspace.revision()), Vec::new());
+    while machine.keyspace.read_view().space_step(&mut cursor, 1, &mut |_, bytes, is_current| changes.push((bytes, is_current))) {
+        machine.put(put("k/1", "later")).unwrap();
+    }
+    assert_eq!(changes.iter().map(|(bytes, _)| bytes).sum::<u64>(), expected);
+    assert_eq!((changes.len(), changes.iter().filter(|(_, is_current)| *is_current).count()), (101, 1));
+}

@@ -20,6 +20,7 @@ mod script;
 mod security;
 mod show;
 mod status;
+mod top;
 mod tree;
 mod watch;
 mod writes;
@@ -74,6 +75,9 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
     }
     let security = connection_args.security_args.load(&connection_args.encryption)?;
     let connection_args = &ConnectionArgs { security, ..connection_args.clone() };
+    if let ZkSubcommand::Top(options) = action {
+        return top::run(connection_args, options).await;
+    }
     if let ZkSubcommand::Watch { path, recursive } = action {
         return watch::watch(connection_args, path, *recursive).await.map_err(actions::Failure::message);
     }

@@ -132,6 +132,8 @@ pub enum ZkSubcommand {
         #[arg(long, help = health::CHECK_HELP)]
         check: bool,
     },
+    /// Show which subtrees take the space, and which clients and paths make the load
+    Top(usage::TopArgs),
 }
 
 #[derive(Args, Clone, Debug)]

@@ -3,16 +3,18 @@
 mod probe;
 mod survey;
 
+pub(crate) use probe::probe_all;
+pub(crate) use survey::Survey;
+
 use super::encryption::{Transport, ZkTlsArgs};
 use super::options::{ConnectionArgs, ZkSubcommand};
 use cli::table::Table;
 use health::{Contact, Verdict};
-use probe::{exchange, probe_all};
+use probe::exchange;
 use serde_json::{Value, json};
 use std::io;
 use std::process::ExitCode;
 use std::time::Duration;
-use survey::Survey;
 
 /// The parsed output of `srvr`.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -56,7 +58,11 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
     let connection_args = &ConnectionArgs { security, ..connection_args.clone() };
     let servers = super::servers(connection_args);
     let probes = probe_all(&servers, connection_args).await;
-    let verdict = Survey::run(&probes, connection_args).await.map(Survey::verdict);
+    let mut survey = Survey::run(&probes, connection_args).await;
+    if let Some(survey) = &mut survey {
+        crate::top::name_dominants(survey, connection_args).await;
+    }
+    let verdict = survey.map(Survey::verdict);
     let responses: Vec<_> = probes.iter().map(|probe| (&probe.address, probe.srvr.clone())).collect();
     if connection_args.json {
         print!("{}", format_json(&responses, verdict.as_ref()));

@@ -5,6 +5,7 @@ use crate::connection::{Connection, ConnectionStage};
 use crate::hold::ElectionHold;
 use crate::iteration::IterationOutput;
 use crate::lease::Confirmations;
+use crate::load::LoadObserver;
 use crate::publish::Publisher;
 use crate::trace::{Trace, Tracer};
 use crate::window::RequestWindow;
@@ -14,6 +15,7 @@ use crate::{
 };
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
@@ -113,6 +115,7 @@ pub struct Connections {
     pub(crate) buffered_bytes: usize,
     /// `None`: connections have no relays.
     pub(crate) publisher: Option<Publisher>,
+    pub(crate) load_observer: Option<Arc<dyn LoadObserver>>,
     pub(crate) counters: MntrCounters,
     pub(crate) totals: SrvrTrafficStats,
     #[cfg(feature = "mutants")]
@@ -182,6 +185,7 @@ impl Connections {
             was_read_only: false,
             buffered_bytes: 0,
             publisher: None,
+            load_observer: None,
             counters: MntrCounters::default(),
             totals: SrvrTrafficStats::default(),
             settings,

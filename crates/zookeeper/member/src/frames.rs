@@ -1,7 +1,7 @@
 //! Splits a client's bytes into frames.
 
 use crate::connection::ConnectionStage;
-use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView, TrafficKind};
 use zookeeper_wire::words::{FACTS_REQUEST, FourLetterWord};
 
 /// The maximum frame size for a client without a session. Java applies the same limit as to any other client.
@@ -96,9 +96,13 @@ impl Connections {
             self.tracer.frame_arrived_at = connection.traces.arrivals.of(frame_end);
             let decoded =
                 self.get_mut(id).and_then(|connection| connection.decoded.take(connection.received_bytes - rest.len() as u64));
+            let response_bytes = self.counters.response_bytes;
             if is_handshake {
                 self.on_connect_request(view, id, frame);
-            } else if !self.request(view, id, frame, decoded) {
+            } else if self.request(view, id, frame, decoded) {
+                let reply_bytes = (self.counters.response_bytes - response_bytes) as usize;
+                self.observe_load(view.now, id, TrafficKind::Request(frame), frame_len + reply_bytes);
+            } else {
                 if let Some(connection) = self.get_mut(id) {
                     connection.is_blocked = true;
                 }

@@ -42,7 +42,7 @@ impl Connections {
     /// must keep current.
     pub fn begin_publishing(&mut self) -> PublishedNodes {
         self.publisher = Some(Publisher::default());
-        PublishedNodes::new(&self.settings)
+        PublishedNodes::new(&self.settings, self.load_observer.clone())
     }
 
     /// Counts the reads served by a connection's relay. Call this before the connection [receives](Connections::receive) more
@@ -126,7 +126,13 @@ impl Connections {
         if connection.shared_ids.len() != connection.ids.len() {
             connection.shared_ids = connection.ids.as_slice().into();
         }
-        Some(ReadPermit { received_bytes: connection.received_bytes, zxid, ids: connection.shared_ids.clone(), valid_until })
+        Some(ReadPermit {
+            client: connection.address,
+            received_bytes: connection.received_bytes,
+            zxid,
+            ids: connection.shared_ids.clone(),
+            valid_until,
+        })
     }
 
     /// Step 3: publishes nodes. A publication is valid for one tick, and is renewed well before it expires.

@@ -8,7 +8,7 @@
 //! would double the memory, and a persistent one (im) would copy on each write. A lock-free map (papaya) has no point at which a
 //! node, the zxid and a connection's output are consistent. A single-threaded server publishes nothing.
 
-use crate::Settings;
+use crate::{LoadObserver, Settings};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,6 +32,7 @@ pub struct PublishedNodes {
     pub(crate) valid_until: Instant,
     pub(crate) frame_bytes_max: usize,
     tree: znodes::Settings,
+    pub(crate) load_observer: Option<Arc<dyn LoadObserver>>,
 }
 
 #[derive(Debug)]
@@ -53,7 +54,7 @@ pub(crate) enum UpdateKind {
 }
 
 impl PublishedNodes {
-    pub(crate) fn new(settings: &Settings) -> PublishedNodes {
+    pub(crate) fn new(settings: &Settings, load_observer: Option<Arc<dyn LoadObserver>>) -> PublishedNodes {
         PublishedNodes {
             nodes: HashMap::with_hasher(FixedState::with_seed(settings.tree.hash_seed)),
             name_bytes: 0,
@@ -61,6 +62,7 @@ impl PublishedNodes {
             valid_until: Instant::ZERO,
             frame_bytes_max: settings.frame_bytes_max,
             tree: settings.tree.clone(),
+            load_observer,
         }
     }
 

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::BytesMut;
 use consensus::Instant;
-use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response};
+use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response, Stat};
 use zookeeper_wire::client::{encode_children, encode_data, encode_header, encode_reply, xid as reserved};
 use zookeeper_wire::opcode;
 
@@ -87,7 +87,7 @@ impl Connections {
 
     /// Serves a read that may set a watch.
     #[expect(clippy::too_many_arguments, reason = "request header, arguments and arrival time")]
-    fn read_node(
+    pub(crate) fn read_node(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
@@ -119,6 +119,12 @@ impl Connections {
         let Some(connection) = self.get(id) else { return };
         let (data, stat) = match view.tree.data(path, &connection.ids) {
             Ok(found) => found,
+            Err(ErrorCode::NoNode) => {
+                let observer = self.load_observer.as_ref().ok_or(ErrorCode::NoNode);
+                let report = observer.and_then(|observer| observer.read_report(view.tree, view.now, path, &connection.ids));
+                let response = report.map(|json| OpResponse::Data { data: Some(json.into()), stat: Stat::default() });
+                return self.send_response(view, id, xid, op, &response, received_at);
+            }
             Err(error) => return self.send_response(view, id, xid, op, &Err(error), received_at),
         };
         if watch {

@@ -13,11 +13,12 @@
 //! with all input after it. Forwarded writes may also be [decoded](crate::WriteDecoder) in advance.
 
 use crate::read::SimpleRead;
-use crate::{DecodedWrites, PacketSizes, PublishedNodes, SendResult};
+use crate::{DecodedWrites, PacketSizes, PublishedNodes, SendResult, Traffic, TrafficKind};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::{Buf, BytesMut};
 use consensus::Instant;
+use core::net::SocketAddr;
 use znodes::{Id, OpResponse};
 use zookeeper_wire::client::{encode_children, encode_data, encode_reply};
 use zookeeper_wire::opcode;
@@ -46,6 +47,7 @@ pub struct ReadPermit {
     /// The client has been sent no later zxid, and has all its watch events up to this one.
     pub(crate) zxid: i64,
     pub(crate) ids: Arc<[Id]>,
+    pub(crate) client: SocketAddr,
     /// The end of the session's [lease](crate::lease).
     pub(crate) valid_until: Instant,
 }
@@ -112,6 +114,10 @@ impl ConnectionRelay {
             _ => encode_children(xid, zxid, op, found.children.as_ref()?.split_terminator('/'), &node.stat, &mut self.output),
         }
         let reply_bytes = self.output.len() - before - 4;
+        if let Some(observer) = &published.load_observer {
+            let kind = TrafficKind::Request(&rest[..length]);
+            observer.observe(now, &Traffic { client: permit.client, ids: &permit.ids, bytes: length + reply_bytes, kind });
+        }
         let reads = self.reads.get_or_insert_default();
         reads.count += 1;
         reads.request_bytes += 4 + length as u64;

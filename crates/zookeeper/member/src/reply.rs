@@ -73,7 +73,7 @@ impl Connections {
                     self.handle_outcome(id, xid, op, received_at, now, outcome)
                 }
                 (WaitingRequest::Local { request, received_at, .. }, Some(view)) => {
-                    self.serve_locally(view, id, *request, received_at)
+                    self.serve_delayed(view, id, *request, received_at)
                 }
                 (WaitingRequest::Encoded { reply, then_close }, _) => self.send_encoded(id, &reply, then_close),
                 _ => unreachable!("the request was just checked to be ready"),

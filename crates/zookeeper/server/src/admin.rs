@@ -10,9 +10,10 @@
 //!   GET  /quorate/status      server state and recent decisions
 //!   GET  /quorate/facts       health measurements of all servers
 //!   GET  /quorate/journal     all decisions in the journal
+//!   POST /quorate/top         space by path and load by client (`top`)
 //! ```
 //!
-//! Java's AdminServer listens on all addresses by default. Ours listens on 127.0.0.1, because only `snapshot` and `restore`
+//! Java's AdminServer listens on all addresses by default. Ours listens on 127.0.0.1, because only `snapshot`, `restore` and `top`
 //! require authentication. The other commands expose every session, watch and client address, or reset the statistics.
 
 mod backup;
@@ -22,6 +23,7 @@ mod json;
 mod outcome;
 mod page;
 mod restore;
+mod top;
 mod view;
 
 use crate::clients::Clients;
@@ -129,6 +131,9 @@ async fn respond(
         && let Some(command) = BackupCommand::from_request(clients, &request)
     {
         return command.run(clients, request, caller.clone(), last_runs).await;
+    }
+    if kind == HttpServiceKind::Commands && request.uri().path() == usage::ROUTE {
+        return top::response(clients, &request, caller);
     }
     if kind == HttpServiceKind::Metrics && !clients.core().config().status_page_on_metrics_port {
         return route(clients, &request, caller, kind).await;

@@ -29,6 +29,7 @@ use crate::metrics::MemberCounters;
 use crate::net::encryption::is_port_probe;
 use crate::replica_state::{Mode, ReplicaThreadState};
 use crate::status::lock;
+use crate::top::ServerUsage;
 use consensus::{Instant, Position};
 use replica::RequestToken;
 use request_log::{SlowRequestLog, log_admin_write};
@@ -89,6 +90,7 @@ pub(crate) struct Clients {
     /// Whether the replica loop has stopped.
     is_aborted: Cell<bool>,
     audit: OnceCell<Rc<AuditLog>>,
+    pub(crate) usage: Arc<ServerUsage>,
     pub(crate) slow_requests: SlowRequestLog,
     /// The connections that wait for [`Clients::send_facts`].
     facts_waiters: RefCell<Vec<ConnectionId>>,
@@ -119,6 +121,8 @@ impl Clients {
         let frame_bytes_max = settings.frame_bytes_max;
         let mut connections = Connections::new(settings, zookeeper_wire::session::first_id(config.id, millis), RequestToken(1));
         connections.enable_tracing(config.slow_request_threshold.unwrap_or(Duration::MAX));
+        let usage = Arc::new(ServerUsage::new());
+        connections.set_load_observer(usage.clone());
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
         let clients = Clients {
             connections: RefCell::new(connections),
@@ -137,6 +141,7 @@ impl Clients {
             stopping: watch::Sender::new(false),
             is_aborted: Cell::new(false),
             audit: OnceCell::new(),
+            usage,
             slow_requests: SlowRequestLog::default(),
             facts_waiters: RefCell::default(),
             facts_requested: Notify::new(),

@@ -12,6 +12,7 @@
 //!   health_facts                 the facts of all members, for the verdict
 //!   four_letter_words            srvr, mntr and the other text commands
 //!   clients                      client connections
+//!   top                          space by path and load by client
 //!   replica_state                state shared by the replica loop and the client connections
 //!   messages, status             messages and state shared by the two loops
 //!   disk                         the transaction log and snapshot threads
@@ -53,6 +54,7 @@ mod replica_loop;
 mod replica_state;
 mod server;
 mod status;
+mod top;
 
 pub use audit::{AuditLayout, AuditSettings};
 pub use config::{ClientKerberosSettings, Config, ReconfigSettings};

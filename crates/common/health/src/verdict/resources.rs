@@ -131,8 +131,15 @@ impl Judgement<'_> {
         }
         for (member, share) in reports(cluster).filter_map(|(member, facts)| Some((member, facts.busiest_client.as_ref()?))) {
             let (client, percent) = (subject("client", share), percent(share.amount, share.total));
-            let text =
-                format!("{client} sends {percent}% of the requests to {} ({} per second)", self.name(member), share.amount);
+            let text = if share.is_bytes {
+                format!(
+                    "{client} causes {percent}% of the client traffic of {} ({} per second)",
+                    self.name(member),
+                    size(share.amount)
+                )
+            } else {
+                format!("{client} sends {percent}% of the requests to {} ({} per second)", self.name(member), share.amount)
+            };
             self.report(Kind::NoisyClient, Notice, &[member], text);
         }
     }

@@ -85,7 +85,10 @@ async fn report(ctx: &Context, check: bool) -> Result<(u8, Result)> {
     if needs_verdict {
         let reporters = |cluster: &ClusterFacts| cluster.members.iter().filter(|member| member.facts.is_some()).count();
         let view = views.into_iter().flatten().max_by_key(reporters);
-        let cluster = complete(ctx, &client, view, &probes, started).await;
+        let mut cluster = complete(ctx, &client, view, &probes, started).await;
+        let seeds =
+            probes.iter().filter_map(|probe| Some((&probe.endpoint, probe.session.as_ref()?, probe.status.as_ref().ok()?)));
+        super::top::name_dominants(ctx, &seeds.collect::<Vec<_>>(), &mut cluster).await;
         verdict = Some(judge(&cluster));
     }
     ctx.printer.overview(&probes.iter().map(Probe::row).collect::<Vec<_>>(), verdict.as_ref())?;

@@ -1,17 +1,22 @@
 //! An authenticated connection to one member.
 
+use super::endpoint::Endpoint;
 use super::policy::Policy;
 use super::transport::Transport;
 use crate::args::options::ConnectionArgs;
 use crate::error::Result;
 use crate::password;
 use etcd_wire::pb::etcdserverpb::{self as pb, AuthenticateRequest, StatusRequest, StatusResponse};
+use http_body_util::{BodyExt, Limited};
 use std::error::Error;
 use std::io;
 use std::time::Duration;
+use tonic::body::Body;
+use tonic::codegen::http::{self, StatusCode};
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
+use tower::ServiceExt;
 
 const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 pub(super) const CONNECTION_REFUSED: &str = "connection refused";
@@ -94,6 +99,29 @@ impl Session {
         self.transport.token =
             Some(token.parse().map_err(|_| Status::invalid_argument("the auth token has invalid characters"))?);
         Ok(())
+    }
+
+    /// Connects to another member with the same token. A learner accepts tokens, but issues none.
+    pub(crate) async fn redial(&self, endpoint: &Endpoint, timeout: Duration) -> Result<(Session, StatusResponse), String> {
+        let mut session = self.clone();
+        session.transport.channel = endpoint.connect(timeout).await?;
+        session.status(timeout).await.map(|status| (session, status))
+    }
+
+    /// Requests the member's space or load, as JSON.
+    pub(crate) async fn usage(&self, query: &usage::Query) -> Result<Vec<u8>, String> {
+        const BODY_BYTES_MAX: usize = 16 << 20;
+        const UNSUPPORTED: &str = "it runs Go etcd or an earlier Quorate, which record no usage";
+        let request = http::Request::post(format!("{}?{query}", usage::ROUTE)).body(Body::empty());
+        let response = self.transport.clone().oneshot(request.map_err(|error| error.to_string())?).await;
+        let response = response.map_err(|error| format!("{}; perhaps {UNSUPPORTED}", root_cause(&*error)))?;
+        let status = response.status();
+        if matches!(status, StatusCode::NOT_FOUND | StatusCode::UNSUPPORTED_MEDIA_TYPE) {
+            return Err(UNSUPPORTED.to_owned());
+        }
+        let body = Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await;
+        let body = body.map_err(|error| root_cause(&*error))?.to_bytes();
+        if status.is_success() { Ok(body.into()) } else { Err(format!("{:.512}", String::from_utf8_lossy(&body).trim())) }
     }
 
     pub(super) async fn status(&self, timeout: Duration) -> Result<StatusResponse, String> {

@@ -33,6 +33,7 @@ impl Command {
                 return status::run(&ctx, check, status_fallback).unwrap_or_else(|error| error.report(Dialect::Quorate));
             }
             QuorateCommand::Alarm(command) => block_on(maintenance::alarm(&ctx, command)),
+            QuorateCommand::Top(args) => block_on(commands::top::run(&ctx, &args)),
             QuorateCommand::ClusterVersion(command) => block_on(commands::version::run(&ctx, command)),
             QuorateCommand::Restore(args) => restore::run(&args, Dialect::Quorate),
             QuorateCommand::Watch(args) => block_on(watch::quorate(&ctx, &args)),

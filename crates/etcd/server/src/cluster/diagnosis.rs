@@ -8,6 +8,7 @@ use crate::peer::link_report::PeerLinkReport;
 use crate::peer::{Transport, facts};
 use crate::shared::handle::ReplicaHandle;
 use crate::shared::status::{SharedStatus, Status};
+use crate::shared::top::MemberUsage;
 use consensus::{NodeId, Role};
 use etcd_member::StartupState;
 use futures_util::future::join_all;
@@ -40,6 +41,7 @@ pub(crate) struct Diagnosis {
     handle: ReplicaHandle,
     status: SharedStatus,
     transport: Arc<Transport>,
+    usage: Arc<MemberUsage>,
     known: Mutex<LastKnown>,
     /// The time of the last read of the file system. Locked during a read, so that a hung disk blocks only one thread.
     files_read_at: Arc<tokio::sync::Mutex<Option<Instant>>>,
@@ -64,6 +66,7 @@ impl Diagnosis {
         handle: &ReplicaHandle,
         status: &SharedStatus,
         transport: &Arc<Transport>,
+        usage: &Arc<MemberUsage>,
         members: Vec<keyspace::Member>,
     ) -> Arc<Diagnosis> {
         let diagnosis = Arc::new(Diagnosis {
@@ -71,6 +74,7 @@ impl Diagnosis {
             handle: handle.clone(),
             status: status.clone(),
             transport: transport.clone(),
+            usage: usage.clone(),
             known: Mutex::new(LastKnown { members, ..LastKnown::default() }),
             files_read_at: Arc::default(),
             requested: Notify::new(),
@@ -141,6 +145,8 @@ impl Diagnosis {
             is_repairing: storage.repairing || !has_data,
             recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
             is_scrub_failing: storage.scrub.error.is_some(),
+            busiest_client: self.usage.noisy_client(),
+            largest_prefix: self.status.is_serving().then(|| self.usage.huge_prefix()).flatten(),
             ..MemberFacts::default()
         }
     }

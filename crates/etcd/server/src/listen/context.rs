@@ -13,6 +13,7 @@ use crate::peer::rejected::RejectedPeers;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::quota::{self, Quota};
 use crate::shared::status::SharedStatus;
+use crate::shared::top::MemberUsage;
 use crate::shared::unsent::{ResponseReservation, UnsentResponses};
 use crate::shared::views::PublishedView;
 use crate::shared::watch::{MessageToWatchStream, WatchHandle};
@@ -42,6 +43,7 @@ pub(crate) struct ClientServiceContext {
     pub(super) handle: ReplicaHandle,
     pub(super) views: Arc<PublishedView>,
     pub(super) workers: Arc<Workers>,
+    pub(super) usage: Arc<MemberUsage>,
     pub(super) membership: MembershipChangeHandle,
     pub(super) version: ClusterVersionHandle,
     pub(super) watches: WatchHandle,
@@ -64,6 +66,7 @@ pub(crate) struct ClientServiceDependencies {
     pub(crate) handle: ReplicaHandle,
     pub(crate) views: Arc<PublishedView>,
     pub(crate) workers: Arc<Workers>,
+    pub(crate) usage: Arc<MemberUsage>,
     pub(crate) membership: MembershipChangeHandle,
     pub(crate) version: ClusterVersionHandle,
     pub(crate) watches: WatchHandle,
@@ -98,6 +101,7 @@ impl ClientServiceContext {
             handle,
             views,
             workers,
+            usage,
             membership,
             version,
             watches,
@@ -120,6 +124,7 @@ impl ClientServiceContext {
             handle,
             views,
             workers,
+            usage,
             membership,
             version,
             watches,

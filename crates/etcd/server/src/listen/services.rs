@@ -45,7 +45,7 @@ use lease::LeaseService;
 use lock::LockService;
 use maintenance::MaintenanceService;
 use methods::{Method, MethodTable, unknown_method};
-use observer::{CallObserver, Client, logs_every_request};
+use observer::{CallObserver, Client};
 use response_stream::{Reservations, ResponseStream};
 use runtime::clock::wall;
 use std::pin::pin;
@@ -148,13 +148,19 @@ impl Services {
     ) -> Result<ResponseStream, Status> {
         let is_finite = !method.name.is_stream() && !method.is_subscription();
         let mut observer = is_finite.then(|| CallObserver::owning(&self.ctx, method, client));
-        let request = if !is_finite && logs_every_request() {
+        let stream_observer = (!is_finite).then(|| {
             let mut observer = CallObserver::owning(&self.ctx, method, client);
             observer.set_credentials(request.metadata());
-            request.map(|messages| messages.inspect_ok(move |message| observer.log_stream_request(message)).boxed())
-        } else {
-            request
+            observer.resolve_user();
+            Arc::<CallObserver<'static>>::from(observer)
+        });
+        let request = match stream_observer.clone() {
+            Some(observer) => {
+                request.map(|messages| messages.inspect_ok(move |message| observer.observe_stream_request(message)).boxed())
+            }
+            None => request,
         };
+        let subscriber = stream_observer.filter(|_| method.is_subscription());
         let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
         let (messages, reservations) =
             self.open_stream(method, request, streams, observer.as_deref_mut()).await.inspect_err(|status| {
@@ -170,6 +176,7 @@ impl Services {
             call,
             budgets,
             observer,
+            subscriber,
             sent_bytes: 0,
             _reservations: reservations,
         })

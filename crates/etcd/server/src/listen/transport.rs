@@ -18,6 +18,7 @@ mod metered_reader;
 mod page;
 mod router;
 mod startup;
+mod top;
 
 use http_body_util::BodyExt;
 use hyper::Request;

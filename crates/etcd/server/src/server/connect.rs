@@ -23,6 +23,7 @@ use crate::peer_port::PeerPortState;
 use crate::shared::handle::ReplicaHandle;
 use crate::shared::quota::Quota;
 use crate::shared::status::SharedStatus;
+use crate::shared::top::MemberUsage;
 use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
 use crate::shared::watch::WatchHandle;
@@ -43,6 +44,7 @@ use std::time::Duration;
 use storage::scrub::Mirror;
 use storage::{Disk, Lock, Log};
 use tokio::sync::{mpsc, oneshot};
+use usage::{KeySyntax, Usage};
 
 /// Go etcd's commit interval. A copy of an idle member's `member/snap/db` is as recent as with Go etcd.
 const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
@@ -120,7 +122,19 @@ pub(super) fn connect(
     let policy = VersionPolicy { target: config.target_cluster_version, is_new, is_joining };
     let version =
         ClusterVersionHandle { handle: handle.clone(), status: status.clone(), shared: transport.shared.clone(), policy };
-    let diagnosis = Diagnosis::start(config, &handle, &status, &transport, cluster.members());
+    let quota = Arc::new(Quota::new(config.quota_backend_bytes));
+    let views = Arc::<PublishedView>::default();
+    let workers = Arc::new(Workers::new(&config.name).map_err(StartError::Thread)?);
+    let usage = Arc::new(MemberUsage {
+        usage: Usage::new(KeySyntax::Bytes, config.quota_backend_bytes),
+        started: std::time::Instant::now(),
+        handle: handle.clone(),
+        views: views.clone(),
+        workers: workers.clone(),
+        status: status.clone(),
+        quota: quota.clone(),
+    });
+    let diagnosis = Diagnosis::start(config, &handle, &status, &transport, &usage, cluster.members());
     let peer_port = PeerPortState::new(
         transport.clone(),
         membership.clone(),
@@ -130,15 +144,13 @@ pub(super) fn connect(
         lessor.clone(),
         diagnosis.clone(),
     );
-    let quota = Arc::new(Quota::new(config.quota_backend_bytes));
     if let Some(bytes) = config.quota_backend_bytes {
         metrics.quota(bytes);
     }
     let unsent = UnsentResponses::new(config.unsent_bytes_max);
     let authenticator = Arc::new(Authenticator::new(config.auth_token.clone(), config.auth_token_ttl, replica.machine().auth()));
-    let views = Arc::<PublishedView>::default();
-    let workers = Arc::new(Workers::new(&config.name).map_err(StartError::Thread)?);
     let dependencies = ClientServiceDependencies {
+        usage,
         views: views.clone(),
         workers: workers.clone(),
         handle: handle.clone(),

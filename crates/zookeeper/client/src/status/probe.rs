@@ -18,7 +18,7 @@ const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 /// The response to `srvr` from a server without a leader, and from a leader with `leaderServes=no`.
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
-pub(super) struct Probe {
+pub(crate) struct Probe {
     pub(super) address: String,
     pub(super) contact: Contact,
     pub(super) srvr: Result<SrvrOutput, String>,
@@ -27,7 +27,7 @@ pub(super) struct Probe {
 }
 
 /// Queries the servers concurrently, so that their zxids are comparable.
-pub(super) async fn probe_all(addresses: &[String], args: &ConnectionArgs) -> Vec<Probe> {
+pub(crate) async fn probe_all(addresses: &[String], args: &ConnectionArgs) -> Vec<Probe> {
     let start = |address: &String| tokio::spawn(Probe::run(address.clone(), args.security.transport.clone(), time_limit(args)));
     let mut probes = Vec::new();
     for task in addresses.iter().map(start).collect::<Vec<_>>() {

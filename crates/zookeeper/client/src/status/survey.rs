@@ -23,7 +23,7 @@ pub(crate) struct Survey {
 
 impl Survey {
     /// Returns `None` if no server has responded.
-    pub(super) async fn run(given: &[Probe], args: &ConnectionArgs) -> Option<Survey> {
+    pub(crate) async fn run(given: &[Probe], args: &ConnectionArgs) -> Option<Survey> {
         given.iter().find(|probe| probe.contact == Contact::Responded)?;
         let mut reports = Vec::new();
         for probe in given {

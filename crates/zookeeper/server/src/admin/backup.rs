@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::warn;
-use znodes::{Id, OpResponse as Found, Permissions, QueryOp};
+use znodes::Id;
 
 /// Maximum time spent draining the body of a rejected upload.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -136,7 +136,7 @@ impl BackupCommand {
         if ids.is_empty() {
             return reject(StatusCode::UNAUTHORIZED, "Not authenticated");
         }
-        if !has_all_root_permissions(clients, &ids) {
+        if !clients.core().tree().is_administrator(&ids) {
             return reject(StatusCode::FORBIDDEN, "Not authorized");
         }
         let config = clients.core().config();
@@ -168,7 +168,7 @@ impl BackupCommand {
 
 /// The caller's identities, from `Authorization: SCHEME CREDENTIALS`. The schemes are those of ZooKeeper's clients
 /// (`Commands.handleAuthentication`).
-fn identify(clients: &Clients, caller: &Caller, credentials: &HeaderValue) -> Vec<Id> {
+pub(super) fn identify(clients: &Clients, caller: &Caller, credentials: &HeaderValue) -> Vec<Id> {
     let Ok(credentials) = std::str::from_utf8(credentials.as_bytes()) else { return Vec::new() };
     let mut parts = credentials.split(' ');
     let (scheme, credentials) = (parts.next().unwrap_or_default(), parts.next());
@@ -186,16 +186,6 @@ fn identify(clients: &Clients, caller: &Caller, credentials: &HeaderValue) -> Ve
         }
         _ => clients.connections().identify(caller.address, scheme, credentials.map(str::as_bytes)),
     }
-}
-
-/// Requires every permission on the root node. Java also checks for `ALL`, but accepts any one permission
-/// (`Commands.handleAuthorization`).
-fn has_all_root_permissions(clients: &Clients, ids: &[Id]) -> bool {
-    let tree = clients.core().tree();
-    let superuser = [Id { scheme: "super".to_owned(), id: String::new() }];
-    let Ok(Found::Acl { acl, .. }) = tree.query(0, &superuser, &QueryOp::GetAcl { path: "/".to_owned() }) else { return false };
-    let bits = (0..i32::BITS).map(|bit| 1 << bit).filter(|bit| Permissions::ALL.0 & bit != 0);
-    bits.into_iter().all(|bit| tree.settings().allows(&acl, Permissions(bit), ids))
 }
 
 /// Takes a snapshot and streams the file, unless the query disables `streaming`.

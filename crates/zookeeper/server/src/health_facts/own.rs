@@ -44,6 +44,8 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         has_digest_mismatch: core.tree().digest_mismatches().0 > 0,
         hard_quotas_reached,
         soft_quotas_exceeded,
+        busiest_client: clients.usage.noisy_client(core.clock().now()),
+        largest_prefix: clients.usage.huge_prefix(&core.tree(), core.clock().now()),
         ..MemberFacts::default()
     }
 }

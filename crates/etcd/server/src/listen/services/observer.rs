@@ -1,7 +1,8 @@
 //! Observes a call from its request message until its response is sent or the call is canceled, on every transport.
 //!
-//! A fast call costs two clock reads. The key, the user and the phases are worked out only for a call that is logged.
+//! A fast call costs two clock reads. The key, the user and the phases are worked out only for a call that is logged or sampled.
 
+mod load;
 mod slow;
 
 use super::methods::{Method, MethodClass};
@@ -59,6 +60,7 @@ pub(crate) struct CallObserver<'a> {
 
 struct RequestSummary {
     text: String,
+    key: Vec<u8>,
     attempted: Vec<Change>,
 }
 
@@ -128,8 +130,9 @@ impl<'a> CallObserver<'a> {
         self.result = Some(result.map_err(Status::clone));
     }
 
-    /// Logs one request of a watch, keep-alive or election stream at debug level.
-    pub(super) fn log_stream_request(&self, message: &[u8]) {
+    /// Counts one request of a watch, keep-alive or election stream, and logs it at debug level.
+    pub(super) fn observe_stream_request(&self, message: &[u8]) {
+        self.count_stream_request(message);
         debug!(
             remote = %self.client.address,
             user = self.user_text(),
@@ -194,10 +197,11 @@ impl<'a> CallObserver<'a> {
     fn summarize(&mut self, may_decode: bool) {
         if self.summary.is_none() {
             let text = self.request_text();
+            let key = load::request_key(self.method.path, &self.message).to_vec();
             let message = Some(std::mem::take(&mut self.message)).filter(|_| may_decode).unwrap_or_default();
             let is_needed = !self.is_recorded && self.may_be_recorded();
             let attempted = if is_needed { attempts::attempted(self.name(), &message) } else { Vec::new() };
-            self.summary = Some(Box::new(RequestSummary { text, attempted }));
+            self.summary = Some(Box::new(RequestSummary { text, key, attempted }));
         }
     }
 
@@ -233,6 +237,7 @@ impl Drop for CallObserver<'_> {
         }
         let (Some(progress), Some(result)) = (&self.progress, &self.result) else { return };
         let took = progress.received.elapsed();
+        self.count_call(progress.received + took, result.as_ref().map_or(0, |bytes| *bytes));
         if took > self.ctx.metrics.request_log.threshold_min || logs_every_request() {
             slow::log(self, progress, result, took);
         }

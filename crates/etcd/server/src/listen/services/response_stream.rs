@@ -32,6 +32,8 @@ pub(crate) struct ResponseStream {
     pub(super) budgets: Option<Arc<ClientBudgets>>,
     /// Present for a snapshot or a range.
     pub(super) observer: Option<Box<CallObserver<'static>>>,
+    /// Present for a subscription.
+    pub(super) subscriber: Option<Arc<CallObserver<'static>>>,
     pub(super) sent_bytes: usize,
     pub(super) _reservations: Reservations,
 }
@@ -66,6 +68,9 @@ impl ResponseStream {
         if !batch.is_empty() {
             self.call.sent(message_sizes(&batch).count(), batch.len());
             self.sent_bytes += batch.len();
+            if let Some(subscriber) = &self.subscriber {
+                subscriber.count_stream_responses(&batch);
+            }
             let Some(budgets) = &self.budgets else { return Poll::Ready(Ok(Some(batch.into()))) };
             match budgets.stream_chunk(batch) {
                 Ok(batch) => return Poll::Ready(Ok(Some(batch))),

@@ -45,6 +45,7 @@ pub(super) enum Route {
     Preflight,
     Http,
     Metrics,
+    Top,
     /// Rejected with an error that an allowed web page may read.
     GatewayError(Status),
     Rejected(Response<Body>),
@@ -60,6 +61,7 @@ impl Guards {
     pub(super) async fn admit(&self, request: &Request<()>, services: &Services, streams: &StreamBudget) -> Route {
         let (config, path) = (&services.ctx.config, request.uri().path());
         match self.apis {
+            ClientPortApis::GrpcOnly if path == usage::ROUTE => {}
             ClientPortApis::GrpcOnly => return Route::Rejected(http::not_found()),
             ClientPortApis::MetricsOnly => return Route::Metrics,
             ClientPortApis::All | ClientPortApis::HttpOnly => {}
@@ -68,6 +70,9 @@ impl Guards {
             && let Some(rejection) = access::reject_unknown_host(request, config)
         {
             return Route::Rejected(rejection);
+        }
+        if path == usage::ROUTE {
+            return Route::Top;
         }
         if access::is_preflight(request) {
             return Route::Preflight;

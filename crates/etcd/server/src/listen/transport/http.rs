@@ -26,8 +26,8 @@ use tonic::body::Body;
 /// The not-ready reason while the member waits for its peers at startup.
 const WAITING: &str = "member is starting and waiting for peers: a majority of the cluster must be running";
 const LIVEZ: &str = "livez";
-const TEXT: &str = "text/plain; charset=utf-8";
-const JSON: &str = "application/json";
+pub(super) const TEXT: &str = "text/plain; charset=utf-8";
+pub(super) const JSON: &str = "application/json";
 /// The content type that Prometheus requests, and the metrics library's native format.
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// The classic Prometheus text format, for all other clients.
@@ -282,7 +282,7 @@ fn health_response(response: health::HealthHttpResponse) -> Response<Body> {
     text(StatusCode::from_u16(response.status).expect("valid status code"), TEXT, response.body)
 }
 
-fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<Body> {
+pub(super) fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<Body> {
     let mut response = Response::new(Body::new(Full::new(Bytes::from(body))));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));

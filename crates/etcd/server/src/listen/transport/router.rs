@@ -4,7 +4,7 @@ use super::deadline::{self, Deadline, TIMEOUT};
 use super::gateway::websocket::{self, WebSocketCall};
 use super::grpc::{self, GrpcCall};
 use super::guards::{Guards, Route, is_grpc};
-use super::{access, gateway, http};
+use super::{access, gateway, http, top};
 use crate::listen::context::ClientServiceContext;
 use crate::listen::limits::requests::CALL_BYTES;
 use crate::listen::limits::responses::CHARGED_RESPONSE_BYTES_MIN;
@@ -131,6 +131,7 @@ impl PerConnectionRouter {
             let mut response = match self.guards.admit(&request, services, &self.streams).await {
                 Route::Rejected(rejection) => return rejection,
                 Route::Metrics => return http::response(&request, &services.ctx, false).await,
+                Route::Top => return Box::pin(top::response(request, &services.ctx, &self.guards, &self.client)).await,
                 Route::Preflight => Response::default(),
                 Route::GatewayError(status) => gateway::reject(&status),
                 Route::Gateway(deadline) => {

@@ -1,0 +1,62 @@
+//! The noisy client and the huge prefix in the verdict.
+
+use crate::query::{Query, Subject, poll};
+use health::{MemberFacts, Share};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Minimum size of a huge prefix, unless a quarter of the quota is less.
+const HUGE_BYTES_MIN: u64 = 16_000_000;
+
+/// A noisy client or a huge prefix.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Dominant {
+    /// For administrators only.
+    pub name: String,
+    /// For a client, per second.
+    pub amount: u64,
+    pub total: u64,
+    /// Whether the unit is bytes rather than requests.
+    pub is_bytes: bool,
+}
+
+impl Dominant {
+    /// The form for public facts.
+    pub fn anonymous(&self) -> Share {
+        Share { amount: self.amount, total: self.total, is_bytes: self.is_bytes, name: None }
+    }
+}
+
+pub(crate) fn huge_bytes_min(quota_bytes: Option<u64>) -> u64 {
+    quota_bytes.map_or(HUGE_BYTES_MIN, |quota| HUGE_BYTES_MIN.min(quota / 4))
+}
+
+/// Whether [`name_dominants`] is worth a connection to this member.
+pub fn needs_names(facts: &MemberFacts, needs_prefix: bool) -> bool {
+    facts.busiest_client.is_some() || needs_prefix && facts.size_bytes >= Some(huge_bytes_min(facts.quota_bytes))
+}
+
+/// Adds the names to a member's facts, if the member accepts the caller as an administrator. `needs_prefix` is cleared once a member
+/// has responded about the space, which is the same on all.
+pub async fn name_dominants(
+    facts: &mut MemberFacts,
+    needs_prefix: &mut bool,
+    timeout: Duration,
+    mut send: impl AsyncFnMut(&Query) -> Result<Vec<u8>, String>,
+) {
+    let named = |result: Result<(Vec<Dominant>, u64), String>| {
+        result.ok()?.0.pop().map(|dominant| Share { name: Some(dominant.name.clone()), ..dominant.anonymous() })
+    };
+    if facts.busiest_client.is_some()
+        && let Some(client) = named(poll(&Query::new(Subject::NoisyClient), timeout, &mut send).await)
+    {
+        facts.busiest_client = Some(client);
+    }
+    // The facts lack the prefix until the first scan has finished, so ask in any case.
+    if *needs_prefix {
+        let mut send = async |query: &Query| send(query).await.inspect(|_| *needs_prefix = false);
+        if let Some(prefix) = named(poll(&Query::new(Subject::HugePrefix), timeout, &mut send).await) {
+            facts.largest_prefix = Some(prefix);
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! `quorate zk top`, and the names of a noisy client and a huge subtree for `quorate zk status`.
+//!
+//! Both open a session on each server, so that every authentication scheme works.
+
+use crate::connection::ConnectError;
+use crate::status::{Survey, probe_all};
+use crate::{ClientError, Connection, ConnectionArgs, SESSION_TIMEOUT, Session, show};
+use std::time::Duration;
+use tokio::time::timeout;
+use usage::{ClusterReport, KeySyntax, NOT_AUTHORIZED, Query, TopArgs, VIRTUAL_NODE};
+use znodes::ErrorCode;
+
+/// Timeout for opening or closing a session, and for a name in the verdict.
+const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<(), String> {
+    let (mut report, given) = (ClusterReport::new(top_args, KeySyntax::Paths)?, crate::servers(args));
+    let mut addresses = given.clone();
+    if let Some(survey) = Survey::run(&probe_all(&given, args).await, args).await {
+        for member in survey.cluster.members.iter().filter(|member| !survey.addresses.contains_key(&member.id)) {
+            report.add_failure(format!("server {}", member.id), "no reachable client address; add it to --servers".to_owned());
+        }
+        addresses = survey.addresses.into_values().collect();
+        addresses.sort_by_key(|address| !given.contains(address));
+    }
+    for address in addresses {
+        match open(&address, args).await {
+            Ok(mut connection) => {
+                report.add(address, args.timeout, async |query: &Query| send(&mut connection, query).await).await;
+                let _ = timeout(STEP_TIMEOUT, connection.close()).await;
+            }
+            Err(reason) => report.add_failure(address, reason),
+        }
+    }
+    report.print(args.json)
+}
+
+/// Adds the names that the caller may see. On any failure, the facts stay anonymous.
+pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
+    let (limit, mut needs_prefix) = (args.timeout.min(STEP_TIMEOUT), true);
+    for member in &mut survey.cluster.members {
+        if let Some(facts) =
+            member.facts.as_mut().filter(|facts| facts.leader.is_some() && usage::needs_names(facts, needs_prefix))
+            && let Some(address) = survey.addresses.get(&member.id)
+            && let Ok(mut connection) = open(address, args).await
+        {
+            usage::name_dominants(facts, &mut needs_prefix, limit, async |query: &Query| send(&mut connection, query).await)
+                .await;
+            let _ = timeout(limit, connection.close()).await;
+        }
+    }
+}
+
+async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection, String> {
+    let limit = args.timeout.min(STEP_TIMEOUT);
+    let opened = timeout(limit, crate::open(address, args, SESSION_TIMEOUT, &Session::default(), 0)).await;
+    let reason = |error: ConnectError| error.message().trim_start_matches(&format!("{address}: ")).to_owned();
+    opened.map_err(|_| format!("no session within {} ms", limit.as_millis()))?.map_err(reason)
+}
+
+async fn send(connection: &mut Connection, query: &Query) -> Result<Vec<u8>, String> {
+    let (data, _) = connection.data(&format!("{VIRTUAL_NODE}{query}"), false).await.map_err(|error| match error {
+        ClientError::Rejected(code) if code == ErrorCode::NoAuth.number() => NOT_AUTHORIZED.to_owned(),
+        ClientError::Rejected(code) if code == ErrorCode::NoNode.number() => {
+            "it runs Java ZooKeeper or an earlier Quorate, which record no usage".to_owned()
+        }
+        ClientError::Rejected(code) => show::error(code),
+        ClientError::Connection(reason) => reason,
+    })?;
+    Ok(data.unwrap_or_default().into())
+}

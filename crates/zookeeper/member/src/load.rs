@@ -1,0 +1,93 @@
+//! Reports requests to the driver, which samples them to attribute the load to clients and paths.
+
+use crate::{ConnectionId, Connections, ServerView};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use consensus::Instant;
+use core::net::SocketAddr;
+use znodes::{ErrorCode, Id, QueryOp, Tree};
+use zookeeper_wire::client::{RequestBody, RequestWithHeader};
+use zookeeper_wire::opcode;
+
+/// The driver's side of load accounting.
+pub trait LoadObserver: Send + Sync {
+    /// Called for every request, also on the clients' threads, so it must be cheap.
+    fn observe(&self, now: Instant, traffic: &Traffic<'_>);
+
+    /// Serves getData for a path that is not in the tree. Fails with `NoNode` unless the path names a report.
+    fn read_report(&self, tree: &Tree, now: Instant, path: &str, ids: &[Id]) -> Result<Vec<u8>, ErrorCode>;
+}
+
+/// Bytes that a client has exchanged with the server.
+pub struct Traffic<'a> {
+    pub client: SocketAddr,
+    pub ids: &'a [Id],
+    pub bytes: usize,
+    pub kind: TrafficKind<'a>,
+}
+
+#[derive(Clone, Copy)]
+pub enum TrafficKind<'a> {
+    /// A request's frame. The bytes include the reply if that was immediate.
+    Request(&'a [u8]),
+    /// The reply to a read that waited for the session's writes.
+    DelayedReply { op: i32, path: &'a str },
+}
+
+impl<'a> TrafficKind<'a> {
+    /// The opcode and the first path, which is empty if there is none.
+    pub fn op_and_path(self) -> (i32, &'a [u8]) {
+        use opcode::*;
+        let frame = match self {
+            TrafficKind::Request(frame) => frame,
+            TrafficKind::DelayedReply { op, path } => return (op, path.as_bytes()),
+        };
+        let int = |at: usize| frame.get(at..)?.first_chunk().map(|bytes| i32::from_be_bytes(*bytes));
+        let string = |at: usize| frame.get(at + 4..)?.get(..usize::try_from(int(at)?).ok()?);
+        // │ xid: int │ op: int │ in a multi: type: int, done: boolean, error: int │ path │
+        let op = int(4).unwrap_or(ERROR);
+        let path = match op {
+            MULTI | MULTI_READ => string(17),
+            CREATE..=SYNC
+            | GET_CHILDREN2
+            | CREATE2
+            | CHECK_WATCHES..=CREATE_TTL
+            | GET_EPHEMERALS
+            | GET_ALL_CHILDREN_NUMBER
+            | ADD_WATCH => string(8),
+            _ => None,
+        };
+        (op, path.unwrap_or_default())
+    }
+}
+
+impl Connections {
+    /// Sets the observer. Must precede [`Connections::begin_publishing`].
+    pub fn set_load_observer(&mut self, observer: Arc<dyn LoadObserver>) {
+        self.load_observer = Some(observer);
+    }
+
+    pub(crate) fn observe_load(&self, now: Instant, id: ConnectionId, kind: TrafficKind<'_>, bytes: usize) {
+        if let Some((observer, connection)) = self.load_observer.as_ref().zip(self.get(id)) {
+            observer.observe(now, &Traffic { client: connection.address, ids: &connection.ids, bytes, kind });
+        }
+    }
+
+    /// Serves a request from the connection's queue, and reports the size of a read's reply.
+    pub(crate) fn serve_delayed(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        call: RequestWithHeader,
+        received_at: Instant,
+    ) {
+        let (op, before) = (call.op, self.counters.response_bytes);
+        let RequestBody::Read { op: QueryOp::GetData { path } | QueryOp::GetChildren { path }, watch } = &call.request else {
+            return self.serve_locally(view, id, call, received_at);
+        };
+        let (trace, reply_start) = (self.trace_local(id, &call, received_at), self.output_len(id));
+        self.read_node(view, id, call.xid, op, path, *watch, received_at);
+        self.trace_local_reply(trace, reply_start);
+        self.observe_load(view.now, id, TrafficKind::DelayedReply { op, path }, (self.counters.response_bytes - before) as usize);
+    }
+}

@@ -1,0 +1,104 @@
+//! This server's space by path and load by client, for `quorate zk top` and the verdict.
+//!
+//! Results are computed for all nodes on other threads, and limited to what the caller may see when they are sent.
+
+use consensus::{Instant, StateMachine};
+use health::Share;
+use usage::{DataVersion, KeySyntax, Query, Sampled, SampledRequest, Space, SpaceScan, Usage, VIRTUAL_NODE};
+use znodes::{ErrorCode, Id, Tree};
+use zookeeper_member::{LoadObserver, Traffic, TrafficKind, operation_name};
+use zookeeper_wire::opcode;
+
+/// Number of nodes that a scan measures between pauses.
+const STEP_NODES: usize = 4096;
+
+pub(crate) struct ServerUsage(Usage);
+
+impl ServerUsage {
+    pub(crate) fn new() -> ServerUsage {
+        ServerUsage(Usage::new(KeySyntax::Paths, None))
+    }
+
+    /// Responds with JSON. Fails with `NoAuth` unless the caller is an administrator who may list the path and its ancestors, and
+    /// with `BadArguments` for an invalid path.
+    pub(crate) fn respond(&self, tree: &Tree, now: Instant, query: &Query, ids: &[Id]) -> Result<String, ErrorCode> {
+        let path = str::from_utf8(&query.prefix).ok().filter(|path| path.is_empty() || path.starts_with('/'));
+        let path = path
+            .map(|path| path.strip_suffix('/').unwrap_or(path))
+            .filter(|path| !path.ends_with('/'))
+            .ok_or(ErrorCode::BadArguments)?;
+        let (visible, child) = (|prefix: &[u8]| tree.visible_length(prefix, ids), format!("{path}/*"));
+        if !tree.is_administrator(ids) || visible(child.as_bytes()) < child.len() {
+            return Err(ErrorCode::NoAuth);
+        }
+        let (response, scan) = self.0.respond(now, query, version(tree), &visible);
+        start(scan, tree, path);
+        Ok(response)
+    }
+
+    pub(crate) fn noisy_client(&self, now: Instant) -> Option<Share> {
+        self.0.noisy_client(now).map(|client| client.anonymous())
+    }
+
+    pub(crate) fn huge_prefix(&self, tree: &Tree, now: Instant) -> Option<Share> {
+        let (prefix, scan) = self.0.huge_prefix(now, version(tree));
+        start(scan, tree, "/");
+        prefix.map(|prefix| prefix.anonymous())
+    }
+
+    #[cold]
+    fn record(&self, sampled: Sampled, traffic: &Traffic<'_>) {
+        let (op, key) = traffic.kind.op_and_path();
+        if op == opcode::PING || key.starts_with(VIRTUAL_NODE.as_bytes()) {
+            return;
+        }
+        let user = traffic.ids.iter().find_map(|id| match id.scheme.as_str() {
+            // The rest is the password's hash.
+            "digest" => id.id.split(':').next(),
+            "sasl" | "x509" => Some(&id.id),
+            _ => None,
+        });
+        let request = SampledRequest {
+            client: Some(traffic.client),
+            user: user.unwrap_or_default().as_bytes(),
+            operation: operation_name(op),
+            key,
+            is_continuation: matches!(traffic.kind, TrafficKind::DelayedReply { .. }),
+        };
+        self.0.record(sampled, &request);
+    }
+}
+
+impl LoadObserver for ServerUsage {
+    fn observe(&self, now: Instant, traffic: &Traffic<'_>) {
+        if let Some(sampled) = usage::sample(now, traffic.bytes) {
+            self.record(sampled, traffic);
+        }
+    }
+
+    fn read_report(&self, tree: &Tree, now: Instant, path: &str, ids: &[Id]) -> Result<Vec<u8>, ErrorCode> {
+        let query =
+            Query::parse(path.strip_prefix(VIRTUAL_NODE).ok_or(ErrorCode::NoNode)?).map_err(|_| ErrorCode::BadArguments)?;
+        self.respond(tree, now, &query, ids).map(String::into_bytes)
+    }
+}
+
+fn version(tree: &Tree) -> DataVersion {
+    DataVersion { position: tree.applied().zxid(), bytes: tree.approximate_data_size() }
+}
+
+fn start(scan: Option<SpaceScan>, tree: &Tree, path: &str) {
+    let Some(mut scan) = scan else { return };
+    let mut cursor = tree.space_cursor(path);
+    let mut step = move |add: &mut dyn FnMut(&[u8], Space)| {
+        cursor.step(STEP_NODES, &mut |path, bytes| add(path.as_bytes(), Space { bytes, history_bytes: 0, keys: 1, revisions: 1 }))
+    };
+    // If no thread is available, the scan is dropped, and the next query tries again.
+    let _ = std::thread::Builder::new().name("top-space".to_owned()).spawn(move || {
+        while let Some((rest, pause)) = scan.step(&mut step) {
+            scan = rest;
+            std::thread::yield_now();
+            std::thread::sleep(pause);
+        }
+    });
+}
