@@ -112,6 +112,7 @@ impl Judgement<'_> {
         };
         let tolerance = match (tolerates, self.has_unknown_voters()) {
             _ if self.problems.iter().any(|problem| problem.kind == Kind::NoQuorum) => "No quorum".to_owned(),
+            _ if self.leader.is_none() => "No leader".to_owned(),
             (None, _) | (Some(0), true) => "Fault tolerance unknown".to_owned(),
             (Some(0), false) => "Tolerates no more failures".to_owned(),
             (Some(count), true) => format!("Tolerates at least {}", plural(count as u64, "more failure")),

@@ -1,7 +1,7 @@
 //! The leader, the quorum, and the members that are down or behind.
 
 use super::quorum::failures_to_lose;
-use super::{Judgement, MemberState, group_by, links_to, reports};
+use super::{Judgement, MemberState, links_to, reports};
 use crate::{ClusterFacts, Contact, Kind, Member, Product, Severity};
 
 /// Age of a pending sync from which its member no longer counts toward the quorum.
@@ -33,8 +33,9 @@ fn is_running(cluster: &ClusterFacts, member: &Member) -> Option<bool> {
 impl Judgement<'_> {
     pub(super) fn check_availability(&mut self) {
         let cluster = self.cluster;
-        let down = cluster.members.iter().filter(|member| self.state(member) == MemberState::Down);
-        for (timed_out, members) in group_by(down.map(|member| (member.contact == Contact::TimedOut, member))) {
+        let members: Vec<_> = cluster.members.iter().filter(|member| self.state(member) == MemberState::Down).collect();
+        if !members.is_empty() {
+            let timed_out = members.iter().any(|member| member.contact == Contact::TimedOut);
             let verb = if members.len() == 1 { "is" } else { "are" };
             let detail = if timed_out { ", frozen or unreachable" } else { "" };
             self.report(Kind::MemberDown, Severity::Warning, &members, format!("{} {verb} down{detail}", self.names(&members)));

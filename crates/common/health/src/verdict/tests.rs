@@ -61,19 +61,26 @@ fn followers_of_a_dead_leader_have_no_leader() {
     let mut cluster = cluster(3);
     kill(&mut cluster, 0);
     assert_eq!(outcome(&cluster), (vec![Kind::MemberDown, Kind::NoLeader], None, 2));
+    assert_eq!(judge(&cluster).headline, "Critical: m0 is down. No leader.");
+}
+
+#[test]
+fn leader_reports_the_path_quotas() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 0).hard_quotas_reached = 1;
+    assert_eq!(outcome(&cluster), (vec![Kind::QuotaFull], Some(1), 1));
 }
 
 #[test]
 fn each_fact_raises_only_its_own_problem() {
     type Change = fn(&mut MemberFacts);
-    let cases: [(Kind, usize, u8, Change); 19] = [
+    let cases: [(Kind, usize, u8, Change); 18] = [
         (Kind::SlowDisk, 1, 1, |facts| facts.sync = Some(SyncFacts { count: 3, median_us: 150_000, ..SyncFacts::default() })),
         (Kind::DiskStalled, 0, 1, |facts| facts.sync = Some(SyncFacts { pending_us: 5_000_000, ..SyncFacts::default() })),
         (Kind::DiskLow, 1, 1, |facts| facts.disk = Some(DiskSpace { free_bytes: 1 << 30, total_bytes: 1 << 40 })),
         (Kind::DiskFull, 1, 2, |facts| facts.disk = Some(DiskSpace { free_bytes: 1 << 20, total_bytes: 1 << 40 })),
         (Kind::QuotaLow, 1, 1, |facts| facts.size_bytes = Some(80)),
         (Kind::QuotaFull, 1, 2, |facts| facts.alarms = vec![Alarm { alarm: "NOSPACE".into(), member: "removed".into() }]),
-        (Kind::QuotaFull, 1, 1, |facts| facts.hard_quotas_reached = 1),
         (Kind::Corruption, 1, 2, |facts| facts.alarms = vec![Alarm { alarm: "CORRUPT".into(), member: "1".into() }]),
         (Kind::MemberLagging, 1, 1, |facts| facts.applied = Some(89)),
         (Kind::MemberIsolated, 0, 1, |facts| facts.leader = None),
