@@ -59,7 +59,7 @@ impl Transport {
         let PeerTable { peers, removed } = &mut *table;
         let departed: Vec<Arc<Peer>> = removed.iter().filter_map(|id| peers.remove(id)).collect();
         for departed in departed {
-            info!(removed_remote_peer_id = %departed.id, "removed member");
+            info!(removed_remote_peer_id = %departed.id, "removed remote peer");
             departed.is_removed.store(true, Ordering::Relaxed);
             let grace_period = self.shared.removal_grace_period();
             spawn(async move {
