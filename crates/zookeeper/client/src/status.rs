@@ -22,7 +22,7 @@ pub struct SrvrOutput {
     /// "leader", "follower", "observer", "standalone".
     pub mode: String,
     version: String,
-    quorate_version: Option<String>,
+    is_quorate: bool,
     zxid: String,
     connections: String,
     outstanding: String,
@@ -113,7 +113,7 @@ fn parse(response: &str) -> Option<SrvrOutput> {
         mode: value("Mode"),
         // "3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on …"
         version: version.split([',', '-']).next().unwrap_or_default().to_owned(),
-        quorate_version: version.split_once("-quorate-").and_then(|(_, rest)| rest.split(',').next()).map(str::to_owned),
+        is_quorate: version.contains("-quorate-"),
         zxid: value("Zxid"),
         connections: value("Connections"),
         outstanding: value("Outstanding"),

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use zookeeper_wire::config::Ensemble;
 
+/// The version shown for a Quorate server that sends no report.
+pub const WITHOUT_REPORTS: &str = "Quorate without health reports";
+
 /// A server's report on itself.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -99,6 +99,11 @@ async fn collect(clients: &Clients) -> EnsembleReport {
             (member.version, member.facts) = (Some(report.version), Some(report.facts));
         } else if core.shared.peer_infos.is_quorate(NodeId(id)) == Some(false) {
             member.version = Some("ZooKeeper".to_owned());
+        } else if !responses.contains_key(&id)
+            && core.shared.reports.is_connected(id)
+            && core.shared.peer_infos.is_quorate(NodeId(id)).is_some()
+        {
+            member.version = Some(zookeeper_health::WITHOUT_REPORTS.to_owned());
         }
     }
     EnsembleReport { id: me, membership: ensemble.to_string(), ports, cluster: ClusterFacts::new(Product::ZooKeeper, members) }

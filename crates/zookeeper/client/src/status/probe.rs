@@ -41,7 +41,7 @@ impl Probe {
         let response = exchange(&address, &transport, b"srvr", limit).await;
         let failure = response.as_ref().err().map_or(Contact::Unknown, failed_contact);
         let srvr = parse_response(response);
-        let may_report = srvr.as_ref().map_or_else(|reason| reason == NOT_SERVING, |srvr| srvr.quorate_version.is_some());
+        let may_report = srvr.as_ref().map_or_else(|reason| reason == NOT_SERVING, |srvr| srvr.is_quorate);
         let text = if may_report { exchange(&address, &transport, FACTS_REQUEST, limit).await.ok() } else { None };
         let contact = if may_report || srvr.is_ok() { Contact::Responded } else { failure };
         Probe { address, contact, srvr, report: text.and_then(|text| serde_json::from_str(&text).ok()) }
@@ -80,9 +80,10 @@ impl Probe {
             "read-only" => None,
             _ => Some(String::new()),
         };
-        member.version = Some(match &srvr.quorate_version {
-            Some(version) => format!("Quorate {version} without reports"),
-            None => format!("ZooKeeper {}", srvr.version),
+        member.version = Some(if srvr.is_quorate {
+            zookeeper_health::WITHOUT_REPORTS.to_owned()
+        } else {
+            format!("ZooKeeper {}", srvr.version)
         });
         let (term, is_read_only) = (zxid.unwrap_or(0) >> 32, leader.is_none());
         member.facts = Some(MemberFacts { leader, term, applied: zxid, is_read_only, ..MemberFacts::default() });

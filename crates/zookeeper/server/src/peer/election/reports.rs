@@ -52,6 +52,10 @@ impl ReportExchange {
         Some(channel.responses.subscribe())
     }
 
+    pub(crate) fn is_connected(&self, peer: u64) -> bool {
+        lock(&self.channels).get(&peer).is_some_and(|channel| channel.strong_count() > 0)
+    }
+
     /// Waits until a peer requests this server's report.
     pub(crate) async fn requested(&self) {
         self.requested.notified().await;
