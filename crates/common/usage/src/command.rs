@@ -148,8 +148,9 @@ impl ClusterReport {
         let prefix_lines = |row: &Row<Load>| lines(row).map(|(label, load)| (label, load, Vec::new())).collect();
         let details = ["connections", "user", "mostly"];
         let prefix_heading = if self.request.2 == KeySyntax::Bytes { "prefix" } else { "path" };
-        let has_shared_host =
-            self.loads().any(|(_, report)| report.hosts.len() > 1 && report.hosts.iter().any(|host| host.connections > 1));
+        let has_shared_host = self.loads().any(|(_, report)| {
+            report.hosts.len() > 1 && report.hosts.iter().any(|host| host.connections > 1 && !report.clients.contains(host))
+        });
         let tables = [
             self.load_table("client", &details, &total, &|report| report.clients.iter().map(client_lines).collect()),
             self.load_table("host", &details, &total, &|report| report.hosts.iter().map(client_lines).collect())

@@ -148,14 +148,16 @@ pub(crate) fn noisy_client(samples: &[WeightedSample]) -> Option<Dominant> {
             return None;
         }
         let seconds = Some(distinct(group, Sample::second)).filter(|&seconds| seconds >= NOISY_SECONDS_MIN)? as f64;
-        let ClientLoad { client, user, connections, operation, .. } = describe(group, true);
+        let ClientLoad { client, user, connections, .. } = describe(group, true);
+        let amount = |estimate: Estimate| if by_requests { estimate.requests } else { estimate.bytes };
+        let operations = group_by(group, |sample| sample.operation);
+        let operation = operations.iter().max_by_key(|calls| amount(sum(calls)) as u64)?[0].0.operation;
         let user = user.map(|user| format!("user {user}, ")).unwrap_or_default();
         let connections = if connections > 1 { format!("{connections} connections, ") } else { String::new() };
-        let (amount, total) = if by_requests { (own.requests, total.requests) } else { (own.bytes, total.bytes) };
         Some(Dominant {
             name: format!("{client} ({user}{connections}mostly {operation})"),
-            amount: (amount / seconds) as u64,
-            total: (total / seconds) as u64,
+            amount: (amount(own) / seconds) as u64,
+            total: (amount(total) / seconds) as u64,
             is_bytes: !by_requests,
         })
     })

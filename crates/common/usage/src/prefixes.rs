@@ -18,6 +18,8 @@ const SEPARATORS: &[u8] = b":._-|#,;@= ";
 /// Minimum share of the total, and minimum ratio to the next sibling, of a prefix that is named instead of its parent.
 const DOMINANT_SHARE_MIN: f64 = 1.0 / 3.0;
 const DOMINANT_LEAD_MIN: f64 = 1.25;
+/// Minimum share of a row for its largest child to replace it.
+const REPLACING_SHARE_MIN: f64 = 0.9;
 /// Minimum share of its parent for a child to be listed below it.
 const LISTED_SHARE_MIN: f64 = 0.05;
 
@@ -182,7 +184,17 @@ impl<M: Measure> PrefixTree<M> {
         while let Some(node) = next {
             next = node.dominant_child(&self.total).filter(|child| child.dominant_child(&self.total).is_some());
             let (mut children, mut rest) = (node.children.iter().skip(usize::from(next.is_some())), node.rest);
-            parts.extend(children.by_ref().take(limit).map(|child| (child, false, child.total)));
+            for mut child in children.by_ref().take(limit) {
+                while let Some((largest, others)) = child.children.split_first()
+                    && largest.total.weight() >= REPLACING_SHARE_MIN * child.total.weight()
+                {
+                    let mut remainder = child.rest;
+                    others.iter().for_each(|other| remainder.add(&other.total));
+                    parts.push((child, true, remainder));
+                    child = largest;
+                }
+                parts.push((child, false, child.total));
+            }
             children.for_each(|child| rest.add(&child.total));
             if rest.weight() > 0.0 {
                 parts.push((node, !node.children.is_empty(), rest));

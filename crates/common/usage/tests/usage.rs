@@ -58,6 +58,7 @@ fn the_depth_of_a_prefix_adapts_to_the_data() {
         largest(&[(b"/registry/events/a/e", 300, 9), (b"/registry/events/b/e", 300, 9), (b"/registry/pods/a/p", 300, 9)]),
         "/registry/events/"
     );
+    assert_eq!(largest(&[(b"/a/big/", 100, 9), (b"/a/small/", 2, 9), (b"/b/", 95, 9)]), "/a/big/");
     assert_eq!(largest(&[(b"/servers/", 10, 10), (b"/services/", 10, 11)]), "/services/");
     assert_eq!(largest(&[(b"app:session:", 500, 9), (b"app:user:", 50, 9)]), "app:session:");
     assert_eq!(largest(&[(b"job", 500, 9), (b"lock", 50, 9)]), "job");
@@ -129,6 +130,17 @@ fn only_a_sustained_and_dominant_client_is_noisy() {
     assert_eq!(noisy(200, 10_000, 9, |_| (1, 7)), None);
     assert_eq!(noisy(9_000, 10_000, 9, |number| (number as u32 % 2, 7)), None);
     assert_eq!(noisy(9_000, 1_000, 9, |_| (1, 7)), None);
+}
+
+#[test]
+fn a_client_that_is_noisy_by_requests_is_described_by_its_most_frequent_operation() {
+    let usage = Usage::new(KeySyntax::Bytes, None);
+    for number in 0..1_000 {
+        let (operation, bytes) = if number % 10 == 0 { ("Put", 9_000) } else { ("Range", 9) };
+        let request = SampledRequest { client: None, user: b"app", operation, key: b"/key", is_continuation: false };
+        usage.record(usage::sample(at(number * 10), bytes).expect("a light load is counted exactly"), &request);
+    }
+    assert_eq!(usage.noisy_client(at(10_000)).unwrap().name, "unix (user app, mostly Range)");
 }
 
 #[test]
