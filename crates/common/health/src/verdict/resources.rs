@@ -65,7 +65,10 @@ impl Judgement<'_> {
                 format!("{} uses {} of its quota of {} ({percent}%)", self.name(member), size(used), size(quota)),
             ))
         });
-        match (alarmed("NOSPACE"), sizes.max_by_key(|(percent, ..)| *percent)) {
+        let full = alarmed("NOSPACE");
+        let fullest =
+            sizes.max_by_key(|(percent, member, _)| (full.iter().flatten().any(|other| other.id == member.id), *percent));
+        match (full, fullest) {
             (Some(members), fullest) => {
                 let usage = fullest.map_or_else(|| "the quota was exceeded".to_owned(), |(.., text)| text);
                 self.report(Kind::QuotaFull, Critical, &members, format!("the NOSPACE alarm rejects writes; {usage}"));

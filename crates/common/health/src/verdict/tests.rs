@@ -65,6 +65,13 @@ fn followers_of_a_dead_leader_have_no_leader() {
 }
 
 #[test]
+fn nospace_names_the_member_that_raised_it() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 0).alarms = vec![Alarm { alarm: "NOSPACE".into(), member: "1".into() }];
+    assert!(judge(&cluster).headline.contains("m1 uses"));
+}
+
+#[test]
 fn leader_reports_the_path_quotas() {
     let mut cluster = cluster(3);
     facts(&mut cluster, 0).hard_quotas_reached = 1;
