@@ -96,6 +96,8 @@ fn with_process_state(mut entry: health::Member, member: &Member) -> health::Mem
     entry.facts = entry.facts.filter(|_| member.responsive());
     if let (Some(facts), Some(report)) = (&mut entry.facts, &member.report) {
         (facts.leader, facts.term) = (report.leader.clone(), report.term);
+        // Only ZooKeeper reports a zxid.
+        facts.applied = Some(u64::from_str_radix(report.zxid.trim_start_matches("0x"), 16).unwrap_or(report.applied));
     }
     entry
 }

@@ -63,7 +63,8 @@ function createRow(act) {
     setText(badge, health && ![role, "up", "down", "unknown"].includes(health.state) ? `${role}, ${health.state}` : role);
     const positions = member.numbers.map((number, index) => number && `${view.numbers[index]} ${number}`);
     const era = member.era !== null && `${view.era} ${member.era}`;
-    setText(process, [!view.writes && health?.version, connection(member)].filter(Boolean).join(", "));
+    const isFrozen = !view.writes && role === "down" && view.links.some(({ between, state }) => state === "up" && between.includes(member.name));
+    setText(process, [!view.writes && health?.version, connection(member), isFrozen && "but not responding"].filter(Boolean).join(", "));
     setText(progress, [era, ...positions].filter(Boolean).join(", "));
     FIGURES.forEach(([, format], index) => setText(values[index], (health && format(health)) || "–"));
     updateControls?.(member, view);
