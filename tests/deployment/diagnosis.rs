@@ -127,7 +127,8 @@ fn lossy_link<P: Product>(scene: &mut Scene<P>) {
 
 fn noisy_client<P: Product>(scene: &mut Scene<P>) {
     scene.with_load(&[0, 1, 2], LIGHT_LOAD, || {
-        scene.with_load(&[scene.victim], Load { interval: Duration::from_millis(1), ..LIGHT_LOAD }, || {
+        // On a slow machine, a single connection would not reach a noisy rate.
+        scene.with_load(&[scene.victim; 32], Load { interval: Duration::from_millis(50), ..LIGHT_LOAD }, || {
             scene.wait_for_cause("noisy_client", &network::client_ip(), 0, &[]);
         });
         scene.wait_until_healthy();

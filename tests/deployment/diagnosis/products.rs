@@ -119,6 +119,6 @@ impl Product for Ensemble {
     }
 
     fn free_space(&self) {
-        succeeded("rm", &Self::command(self.leader(), &["rm", "--recursive", PREFIX]));
+        succeeded("rm", &Self::command(self.leader(), &["rm", "--recursive", "--timeout=120", PREFIX]));
     }
 }
