@@ -3,9 +3,9 @@
 //! After each large write, the task yields so that the runtime can poll other sockets.
 
 use crate::calls::{OpenCalls, SharedConnectionState};
-use crate::frame::{ConnectionError, Frame};
+use crate::frame::{self, ACK, ConnectionError, Frame, PING};
 use crate::state::{ConnectionPhase, ConnectionState, Event};
-use crate::{CallFuture, ConnectionSettings, Head, MemoryReservation, RequestBody, Responder};
+use crate::{CallFuture, ConnectionSettings, Head, MemoryReservation, RequestBody, Responder, bandwidth_probe};
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io::{Error, ErrorKind, Result};
@@ -228,10 +228,18 @@ impl Connection {
     /// Writes the pending output. Returns `Ready` once all of it is flushed.
     fn write(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
         let mut state = self.shared.state();
+        let queued_bytes = state.out.len();
+        if self.close_result.is_none() && state.bandwidth_probe.poll_acknowledge(cx, queued_bytes) {
+            frame::write(&mut state.out, PING, ACK, 0, &bandwidth_probe::PAYLOAD);
+        }
         while !state.out.is_empty() {
             match ready!(Pin::new(&mut self.socket).poll_write(cx, &state.out))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
-                written => self.written_bytes += state.out.drain(..written).len(),
+                written => {
+                    state.out.drain(..written);
+                    self.written_bytes += written;
+                    state.bandwidth_probe.written_bytes += written;
+                }
             }
             self.unflushed = true;
         }

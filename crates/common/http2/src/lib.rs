@@ -13,6 +13,7 @@
 
 #![forbid(unsafe_code)]
 
+mod bandwidth_probe;
 mod body;
 mod calls;
 mod connection;

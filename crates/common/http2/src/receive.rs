@@ -207,7 +207,9 @@ impl ConnectionState {
     fn on_ping(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         let payload = frame.fixed_payload::<8>()?;
         if !frame.has_flag(ACK) {
-            frame::write(&mut self.out, PING, ACK, 0, &payload);
+            if !self.bandwidth_probe.defer(payload) {
+                frame::write(&mut self.out, PING, ACK, 0, &payload);
+            }
         } else if self.phase == ConnectionPhase::GoAwaySent && payload == SHUTDOWN_PING {
             self.drain();
         }

@@ -1,6 +1,7 @@
 //! The state of a connection and its streams. `receive` and `send` change it.
 
 use crate::ConnectionSettings;
+use crate::bandwidth_probe::BandwidthProbe;
 use crate::frame::{self, ErrorCode, RST_STREAM, WINDOW_UPDATE};
 use crate::head::Head;
 use crate::hpack::DynamicTable;
@@ -36,6 +37,7 @@ pub(crate) struct ConnectionState {
     pub(crate) window: ReceiveWindow,
     /// Encoded frames not yet written to the socket.
     pub(crate) out: Vec<u8>,
+    pub(crate) bandwidth_probe: BandwidthProbe,
     /// The connection-level send window, in bytes.
     pub(crate) send_window: i64,
     /// The client's SETTINGS_INITIAL_WINDOW_SIZE, which is added to each stream's `send_window`.
@@ -172,6 +174,7 @@ impl ConnectionState {
             events: Vec::new(),
             window: ReceiveWindow::new(settings.connection_window),
             out: Vec::new(),
+            bandwidth_probe: BandwidthProbe::default(),
             send_window: DEFAULT_WINDOW.into(),
             initial_send_window: DEFAULT_WINDOW.into(),
             blocked: VecDeque::new(),

@@ -323,3 +323,15 @@ async fn headers_and_unread_data_are_charged_until_their_stream_closes() {
     client.send(&[frame(HEADERS, 0, 9999, &[]), frame(CONTINUATION, 0, 9999, &[0; 16_384]).repeat(capacity + 2)].concat()).await;
     assert_eq!(client.read_until(|frame| frame.kind == GOAWAY).await.payload[7], ENHANCE_YOUR_CALM);
 }
+
+#[tokio::test]
+async fn every_bandwidth_probe_is_acknowledged_without_further_traffic() {
+    let payload = [2, 4, 16, 16, 9, 14, 7, 7];
+    let (mut client, _server) = Client::connect(DEFAULT_SETTINGS).await;
+    for count in [1, 1, 3] {
+        client.send(&frame(PING, 0, 0, &payload).repeat(count)).await;
+        for _ in 0..count {
+            assert_eq!(client.read_until(|frame| (frame.kind, frame.flags) == (PING, ACK)).await.payload, payload);
+        }
+    }
+}
