@@ -28,6 +28,7 @@ mod lossy;
 mod overwrite;
 mod read_buffer;
 mod real;
+mod reclaim;
 
 pub use access::make_private;
 pub use overwrite::{rewrite_range, write_zeros};
@@ -124,6 +125,12 @@ pub trait FileSystem: Send + Sync + 'static {
 
     /// Removes a file. Open handles remain readable.
     fn remove(&self, path: &str) -> io::Result<()>;
+
+    /// Like [`FileSystem::remove`], but may return before the space is free. Freeing the blocks and cached pages of a log segment
+    /// takes as long as hundreds of syncs.
+    fn remove_large(&self, path: &str) -> io::Result<()> {
+        self.remove(path)
+    }
 
     /// Creates a directory and any missing parents; `""` creates the root. Succeeds if the directory exists.
     fn create_dir(&self, path: &str) -> io::Result<()>;

@@ -215,6 +215,10 @@ impl FileSystem for EtcdNames {
         self.root.rename(&self.layout.on_disk(from)?, &self.layout.on_disk(to)?)
     }
 
+    fn remove_large(&self, path: &str) -> io::Result<()> {
+        self.root.remove_large(&self.layout.on_disk(path)?)
+    }
+
     fn remove(&self, path: &str) -> io::Result<()> {
         self.root.remove(&self.layout.on_disk(path)?)
     }

@@ -109,6 +109,10 @@ impl FileSystem for RealFiles {
         fs::remove_file(self.path(path))
     }
 
+    fn remove_large(&self, path: &str) -> io::Result<()> {
+        super::reclaim::remove(&self.path(path))
+    }
+
     fn create_dir(&self, path: &str) -> io::Result<()> {
         let path = self.path(path);
         let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();

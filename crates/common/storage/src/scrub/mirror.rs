@@ -170,6 +170,11 @@ impl FileSystem for Mirror {
         self.disk.create(path)
     }
 
+    fn remove_large(&self, path: &str) -> io::Result<()> {
+        self.forget(path);
+        self.disk.remove_large(path)
+    }
+
     fn remove(&self, path: &str) -> io::Result<()> {
         self.forget(path);
         self.disk.remove(path)

@@ -64,7 +64,7 @@ impl Log {
         self.unless_failed(|log| {
             let Some(number) = log.pending_removal.pop_front() else { return Ok(()) };
             let path = segment::path(number);
-            log.disk.remove(&path).map_err(disk_error(&log.disk, DiskOperation::Remove, &path))?;
+            log.disk.remove_large(&path).map_err(disk_error(&log.disk, DiskOperation::Remove, &path))?;
             log.disk.sync_dir(DIR).map_err(disk_error(&log.disk, DiskOperation::Sync, DIR))
         })
     }

@@ -8,7 +8,7 @@ use super::{Log, LogFile, file_zxids};
 use crate::directory::{log_path, remove_if_present, sync_version_dir};
 use crate::snapshot::{SnapshotError, Snapshots};
 use consensus::Position;
-use storage::{Disk, DiskError};
+use storage::{Disk, DiskError, DiskOperation, disk_error};
 
 /// Purges the directories of a server that may be running, and calls `on_remove` with each path before removing the file.
 ///
@@ -82,7 +82,10 @@ impl Log {
     }
 
     fn remove_old(&mut self, disk: &Disk, path: &str) -> Result<String, DiskError> {
-        remove_if_present(disk, path)?;
+        match disk.remove_large(path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            removed => removed.map_err(disk_error(disk, DiskOperation::Remove, path))?,
+        }
         self.unless_failed(|_| sync_version_dir(disk))?;
         Ok(disk.describe(path))
     }
