@@ -92,7 +92,8 @@ impl Node {
 /// All nodes.
 pub(crate) struct Nodes {
     slots: Slots<Node>,
-    index: HashTable<IndexEntry>,
+    index: Vec<HashTable<IndexEntry>>,
+    len: usize,
     hasher: FixedState,
     free: Vec<NodeSlot>,
     /// Placeholder path for free slots.
@@ -107,6 +108,13 @@ struct IndexEntry {
     slot: NodeSlot,
 }
 
+/// The index is sharded, because a table stops all requests while it grows, and does so on every server at the same time.
+const SHARD_BITS: u32 = 6;
+
+fn shard(hash: u32) -> usize {
+    (hash >> (u32::BITS - SHARD_BITS)) as usize
+}
+
 fn spread(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
@@ -116,7 +124,8 @@ impl Nodes {
     pub(crate) fn new(seed: u64, root: Node) -> Nodes {
         let mut nodes = Nodes {
             slots: Slots::new(),
-            index: HashTable::new(),
+            index: (0..1 << SHARD_BITS).map(|_| HashTable::new()).collect(),
+            len: 0,
             hasher: FixedState::with_seed(seed),
             free: Vec::new(),
             vacant: "".into(),
@@ -129,7 +138,7 @@ impl Nodes {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.index.len()
+        self.len
     }
 
     /// Looks up a node. The empty path is also the root (Java: `DataTree`, "rather than fight it, let root have an alias").
@@ -138,7 +147,9 @@ impl Nodes {
             return Some(ROOT);
         }
         let hash = self.hash(path);
-        self.index.find(spread(hash), |entry| entry.hash == hash && *self.get(entry.slot).path == *path).map(|entry| entry.slot)
+        self.index[shard(hash)]
+            .find(spread(hash), |entry| entry.hash == hash && *self.get(entry.slot).path == *path)
+            .map(|entry| entry.slot)
     }
 
     pub(crate) fn get(&self, slot: NodeSlot) -> &Node {
@@ -191,7 +202,8 @@ impl Nodes {
             node.children += 1;
             self.update_ancestors(parent, |descendants| *descendants += 1);
         }
-        self.index.insert_unique(spread(hash), IndexEntry { hash, slot }, |entry| spread(entry.hash));
+        self.len += 1;
+        self.index[shard(hash)].insert_unique(spread(hash), IndexEntry { hash, slot }, |entry| spread(entry.hash));
         slot
     }
 
@@ -214,7 +226,8 @@ impl Nodes {
         self.get_mut(parent).children -= 1;
         self.update_ancestors(parent, |descendants| *descendants -= 1);
         let hash = self.hash(&path);
-        match self.index.find_entry(spread(hash), |entry| entry.slot == slot) {
+        self.len -= 1;
+        match self.index[shard(hash)].find_entry(spread(hash), |entry| entry.slot == slot) {
             Ok(entry) => drop(entry.remove()),
             Err(_) => unreachable!("{path} is not in the index"),
         }
