@@ -28,6 +28,7 @@ const UPLINK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// One connection to a peer.
 pub(crate) struct QuorumConnection {
     pub(crate) id: PeerConnectionId,
+    address: Option<SocketAddr>,
     stream: PartitionableSocket,
     outbox: RefCell<Outbox>,
     /// The writer task is waiting for the socket or a snapshot chunk, and will send anything pushed meanwhile.
@@ -43,6 +44,7 @@ impl QuorumConnection {
     pub(crate) fn new(id: PeerConnectionId, stream: PartitionableSocket) -> QuorumConnection {
         QuorumConnection {
             id,
+            address: stream.peer_addr().ok(),
             stream,
             outbox: RefCell::default(),
             writing: Cell::new(false),
@@ -58,7 +60,7 @@ impl QuorumConnection {
 
     /// The peer's address.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
-        self.stream.peer_addr().ok()
+        self.address
     }
 
     pub(crate) fn push(&self, bytes: Bytes) {
