@@ -14,8 +14,8 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Consensus, DetectorAction, DropReason, Dropped, Entry, FailureDetector, HostProbe, Input, Instant, LinkKind, LinkLoss,
-    NodeId, Output, Persist, Position, ProbeOutcome, Role, SideMessage, SmallSet,
+    Consensus, DetectorAction, DropReason, Dropped, Entry, EntryKind, FailureDetector, HostProbe, Input, Instant, LinkKind,
+    LinkLoss, NodeId, Output, Persist, Position, ProbeOutcome, Role, SideMessage, SmallSet,
 };
 
 /// A replica command that is waiting for log capacity, for the previous [round](crate::batching), or behind another queued
@@ -56,6 +56,10 @@ pub struct ProtocolRunner<C: Consensus> {
 
     /// The last entry delivered to the replica, until it has been applied.
     applying: Option<Position>,
+    /// Whether the delivered entries include a membership change or the start of an epoch.
+    applies_control_entry: bool,
+    /// Reads that the protocol has neither confirmed nor dropped.
+    pending_reads: usize,
     /// Bytes that were logged while the replica was busy, and not yet sent to it.
     undelivered_bytes: usize,
     /// Total [`ProtocolReport::backlog_bytes`] of the reports that the replica has not consumed yet.
@@ -89,6 +93,8 @@ impl<C: Consensus> ProtocolRunner<C> {
             drop_reason: None,
             installing: false,
             applying: None,
+            applies_control_entry: false,
+            pending_reads: 0,
             undelivered_bytes: 0,
             unconsumed_bytes: 0,
         }
@@ -145,7 +151,10 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.handle(now, Input::Disconnected { peer, link: LinkKind::Quorum, how: LinkLoss::Lost }, effects);
             }
             ProtocolCommand::SendSessionMessage { .. } | ProtocolCommand::CloseLink { .. } => {}
-            ProtocolCommand::Read(id) => self.step(now, Input::Read { id }, effects),
+            ProtocolCommand::Read(id) => {
+                self.pending_reads += 1;
+                self.step(now, Input::Read { id }, effects);
+            }
             ProtocolCommand::TransferLeadership(to) => {
                 self.propose_without_delay(now, effects);
                 self.resign(now, to, effects);
@@ -201,6 +210,15 @@ impl<C: Consensus> ProtocolRunner<C> {
         let unapplied = if self.applying.is_some() { self.undelivered_bytes } else { 0 };
         let deferred = self.deferred.len() * BOOKKEEPING_BYTES;
         unapplied + self.unconsumed_bytes + deferred > self.options.backlog_bytes_max
+    }
+
+    /// Whether any work may be waiting for [`ProtocolCommand::Applied`]. If not, the driver may defer that command until just
+    /// before the next input.
+    pub fn awaits_applied(&self) -> bool {
+        let ProtocolState { accepts_from, committed, serving, .. } = self.reported;
+        let is_established = if self.role == Role::Leader { accepts_from.is_some() } else { self.role.leader(self.me).is_some() };
+        let blocks_entries = self.applying.is_some_and(|last| last != committed || self.applies_control_entry);
+        !serving || !is_established || blocks_entries || self.pending_reads > 0 || self.is_full()
     }
 
     /// This member's role.
@@ -412,12 +430,20 @@ impl<C: Consensus> ProtocolRunner<C> {
                 Output::Send { to, message } => ProtocolEffect::Send { to, message },
                 Output::Apply { entries } => {
                     self.applying = entries.last().map(|entry| entry.position);
+                    self.applies_control_entry =
+                        entries.iter().any(|entry| entry.kind != EntryKind::Command || entry.data.is_empty());
                     self.undelivered_bytes = self.undelivered_bytes.saturating_sub(total_weight(&entries));
                     report(ProtocolReport::Apply(entries))
                 }
-                Output::ReadReady { id } => report(ProtocolReport::ReadReady(id)),
+                Output::ReadReady { id } => {
+                    self.pending_reads = self.pending_reads.saturating_sub(1);
+                    report(ProtocolReport::ReadReady(id))
+                }
                 Output::Drop { what, reason } => match what {
-                    Dropped::Read(id) => report(ProtocolReport::ReadDropped(id, reason)),
+                    Dropped::Read(id) => {
+                        self.pending_reads = self.pending_reads.saturating_sub(1);
+                        report(ProtocolReport::ReadDropped(id, reason))
+                    }
                     Dropped::Transfer => {
                         self.priority.readiness.resigned_at = None;
                         report(ProtocolReport::TransferDropped(reason))

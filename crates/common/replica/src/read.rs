@@ -113,6 +113,11 @@ impl<Q> PendingReads<Q> {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    /// Whether linearizable reads are waiting for the protocol.
+    pub fn has_unconfirmed_reads(&self) -> bool {
+        !self.reads.batches.is_empty()
+    }
+
     pub(crate) fn on_queries(&mut self, queries: Vec<(RequestToken, M::Query)>, effects: &mut Effects<M>) {
         let reads: Vec<PendingRead<M::Query>> =
             queries.into_iter().filter_map(|(token, query)| self.admit_read(token, query, effects)).collect();

@@ -1,6 +1,6 @@
 //! The protocol and the replica run on separate threads, so one makes progress while the other is busy.
 
-use crate::harness::{Cluster, ids, is_applied};
+use crate::harness::{Cluster, ListQuery, ids, is_applied};
 use consensus::{Input, Instant, LinkKind, Role};
 use replica::{Event, Options, ProtocolCommand, ProtocolReport, ProtocolState, RequestToken};
 use std::collections::VecDeque;
@@ -231,4 +231,29 @@ fn barrier_stays_ordered_while_log_is_full() {
         other => format!("{other:?}"),
     };
     assert_eq!(member.commands.iter().map(describe).collect::<Vec<_>>(), ["2 proposals", "BarrierPassed", "1 proposals"]);
+}
+
+#[test]
+fn applied_report_is_awaited_only_if_a_write_or_read_waits_for_it() {
+    for reads in [false, true] {
+        let mut cluster = Cluster::new(&Options::default());
+        let (leader, follower) = (cluster.leader(), cluster.follower());
+        cluster.advance(Duration::from_millis(500));
+        cluster.member(follower).is_busy = true;
+        cluster.write(leader, "first");
+        cluster.deliver();
+        assert!(!cluster.members[&follower].protocol.awaits_applied());
+        if reads {
+            let now = cluster.now;
+            cluster.member(follower).run_replica(now, Event::Queries(vec![(RequestToken(9000), ListQuery::Items)]));
+            cluster.run(follower, VecDeque::new());
+        } else {
+            cluster.write(leader, "second");
+        }
+        cluster.deliver();
+        assert!(cluster.members[&follower].protocol.awaits_applied());
+        cluster.member(follower).is_busy = false;
+        cluster.run(follower, VecDeque::new());
+        assert!(!cluster.members[&follower].protocol.awaits_applied());
+    }
 }

@@ -15,6 +15,7 @@ pub mod panic_watch;
 pub mod peer_socket;
 pub mod process_usage;
 pub mod protocol_queues;
+pub mod replica_queue;
 pub mod runtime_thread;
 pub mod scrub;
 pub mod second_loop;

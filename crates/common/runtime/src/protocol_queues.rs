@@ -2,11 +2,13 @@
 //!
 //! The protocol stops reading from its peers while more than 256 MiB of entries and peer messages wait for the state machine.
 
+use crate::replica_queue;
 use crate::task::poll_batch;
 use crate::timer::LoopTimer;
 use std::future::poll_fn;
-use std::task::Poll;
+use std::task::{Poll, ready};
 use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::coop::poll_proceed;
 
 /// The input queues of the protocol loop.
 pub struct ProtocolInputQueues<Peer, Disk, Replica> {
@@ -15,12 +17,14 @@ pub struct ProtocolInputQueues<Peer, Disk, Replica> {
     /// Messages from the disk threads.
     pub disk: UnboundedReceiver<Disk>,
     /// Messages from the replica loop.
-    pub replica: UnboundedReceiver<Replica>,
+    pub replica: replica_queue::Receiver<Replica>,
 }
 
-/// The inputs of one iteration, in processing order. Disk completions come first, because they release output that the protocol
+/// The inputs of one iteration, in processing order. Disk completions come early, because they release output that the protocol
 /// has withheld. Peer messages precede the replica's, because they may determine where its requests are routed.
 pub struct ProtocolInputBatch<Peer, Disk, Replica> {
+    /// A message from the replica that [waited](crate::replica_queue) for the other inputs.
+    pub deferred: Option<Replica>,
     /// See [`ProtocolInputQueues::disk`].
     pub disk: Vec<Disk>,
     /// See [`ProtocolInputQueues::peers`].
@@ -33,20 +37,35 @@ pub struct ProtocolInputBatch<Peer, Disk, Replica> {
 
 impl<Peer, Disk, Replica> Default for ProtocolInputBatch<Peer, Disk, Replica> {
     fn default() -> Self {
-        ProtocolInputBatch { disk: Vec::new(), peers: Vec::new(), replica: Vec::new(), timeout: false }
+        ProtocolInputBatch { deferred: None, disk: Vec::new(), peers: Vec::new(), replica: Vec::new(), timeout: false }
     }
 }
 
 impl<Peer, Disk, Replica> ProtocolInputQueues<Peer, Disk, Replica> {
     /// Waits for any input, then adds everything that is ready to `batch`. Peer messages stay queued unless `reads_peers` is set.
-    pub async fn fill(&mut self, batch: &mut ProtocolInputBatch<Peer, Disk, Replica>, timer: &mut LoopTimer, reads_peers: bool) {
+    /// A deferrable message counts as input only if the protocol `awaits_applied`.
+    pub async fn fill(
+        &mut self,
+        batch: &mut ProtocolInputBatch<Peer, Disk, Replica>,
+        timer: &mut LoopTimer,
+        reads_peers: bool,
+        awaits_applied: bool,
+    ) {
         poll_fn(|cx| {
+            // Yield to the peer connections even if the replica never stops sending.
+            let budget = ready!(poll_proceed(cx));
             let peers = reads_peers && poll_batch(&mut self.peers, cx, &mut batch.peers);
             let disk = poll_batch(&mut self.disk, cx, &mut batch.disk);
-            let replica = poll_batch(&mut self.replica, cx, &mut batch.replica);
+            let replica = self.replica.poll_ready(cx, !awaits_applied);
             batch.timeout = timer.has_fired(cx);
-            if peers || disk || replica || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
+            if peers || disk || replica || batch.timeout {
+                budget.made_progress();
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
         })
         .await;
+        batch.deferred = self.replica.take(&mut batch.replica);
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod codec;
 mod messages;
 mod pending;
 pub(crate) mod protocol;
+mod read_batching;
 pub(crate) mod replica;
 mod step_budget;
 pub(crate) mod types;

@@ -31,6 +31,7 @@ use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::contacts::ContactTracker;
 use runtime::panic_watch::PanicWatch;
 use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
+use runtime::replica_queue;
 use runtime::timer::LoopTimer;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -54,7 +55,7 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) election_ports: Vec<std::net::TcpListener>,
     pub(crate) quorum_ports: Vec<std::net::TcpListener>,
     pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
-    pub(crate) from_replica: mpsc::UnboundedReceiver<MessageFromReplica>,
+    pub(crate) from_replica: replica_queue::Receiver<MessageFromReplica>,
     pub(crate) to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
     pub(crate) log: Sender<LogCommand>,
     pub(crate) data: Sender<SnapshotAndFetchCommand>,
@@ -173,7 +174,7 @@ impl ProtocolLoop {
             // Stop reading from peers while the replica lags too far behind, to bound memory use.
             let read_peers = !self.protocol.is_full();
             self.protocol.consensus_mut().set_backpressure(!read_peers);
-            queues.fill(&mut batch, &mut timer, read_peers).await;
+            queues.fill(&mut batch, &mut timer, read_peers, self.protocol.awaits_applied()).await;
             // The whole batch shares one timestamp.
             self.now = self.clock.now();
             if let Some((event, text)) = clock_jumps.check(self.now, wall()) {
@@ -196,6 +197,9 @@ impl ProtocolLoop {
         &mut self,
         batch: &mut ProtocolInputBatch<PeerEvent, DiskEvent, MessageFromReplica>,
     ) -> Result<(), FatalError> {
+        if let Some(MessageFromReplica::Command(command)) = batch.deferred.take().filter(|_| !self.drops_old_commands) {
+            self.protocol.on_command(self.now, command, &mut self.effects);
+        }
         for event in batch.disk.drain(..) {
             self.on_disk(event)?;
         }

@@ -19,6 +19,7 @@ use consensus::{Instant, NodeId, Position, SmallMap, Snapshot, StateMachine, Wal
 use replica::{ProtocolCommand, RequestToken};
 use runtime::clock::wall;
 use runtime::page::wall_ms;
+use runtime::replica_queue;
 use runtime::task::poll_batch;
 use runtime::timer::LoopTimer;
 use std::future::poll_fn;
@@ -39,7 +40,7 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct ReplicaLoop {
     core: Rc<ReplicaThreadState>,
     clients: Rc<Clients>,
-    protocol: mpsc::UnboundedSender<MessageFromReplica>,
+    protocol: replica_queue::Sender<MessageFromReplica>,
     journal: DecisionLog,
     pending_transfers: SmallMap<RequestToken, oneshot::Sender<Outcome>>,
     admin_requests: AdminRequests,
@@ -68,7 +69,7 @@ impl ReplicaLoop {
     pub(crate) fn new(
         core: Rc<ReplicaThreadState>,
         clients: Rc<Clients>,
-        protocol: mpsc::UnboundedSender<MessageFromReplica>,
+        protocol: replica_queue::Sender<MessageFromReplica>,
         journal: DecisionLog,
         ready: watch::Sender<bool>,
     ) -> ReplicaLoop {
@@ -322,8 +323,8 @@ impl ReplicaLoop {
         }
     }
 
-    // If the protocol loop has exited, it reports the error itself.
     fn send_to_protocol(&self, message: MessageFromReplica) {
-        let _ = self.protocol.send(message);
+        let is_deferrable = matches!(message, MessageFromReplica::Command(ProtocolCommand::Applied(_)));
+        self.protocol.send(message, is_deferrable);
     }
 }

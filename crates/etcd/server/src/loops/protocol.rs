@@ -96,7 +96,7 @@ impl ProtocolLoop {
             timer.set(self.protocol.deadline().min(self.contacts.deadline()));
             // Stop reading peer messages while the state machine or the data file lags too far, or they would pile up in memory.
             let reads_peers = !self.data_file_lags && !self.protocol.is_full();
-            inputs.fill(&mut batch, &mut timer, reads_peers).await;
+            inputs.fill(&mut batch, &mut timer, reads_peers, self.protocol.awaits_applied()).await;
             // The whole batch shares one timestamp.
             self.now = self.clock.now();
             if let Some((event, text)) = jump_detector.check(self.now, wall()) {
@@ -114,6 +114,9 @@ impl ProtocolLoop {
         &mut self,
         batch: &mut ProtocolInputBatch<PeerEvent, DiskThreadsEvent, MessageFromReplica>,
     ) -> Result<(), FatalError> {
+        if let Some(message) = batch.deferred.take() {
+            self.on_replica(message);
+        }
         for event in batch.disk.drain(..) {
             self.on_disk(event)?;
         }

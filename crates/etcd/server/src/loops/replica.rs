@@ -8,6 +8,7 @@
 use super::apply_observer::CommandObserver;
 use super::messages::{MessageFromProtocol, MessageFromReplica};
 use super::pending::{PendingRequests, RequestKindForMetrics};
+use super::read_batching::ReadBatching;
 use super::step_budget::BackgroundWorkBudget;
 use super::types::{Effect, Event, Replica};
 use super::watch_streams::Streams;
@@ -28,9 +29,10 @@ use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKi
 use etcd_storage::{DataValues, Machine, MembershipFile};
 use keyspace::{KeyspaceResponse, MembersResult, Query};
 use logfile::Stage;
-use replica::{ProtocolReport, Rejection, RequestToken};
+use replica::{ProtocolCommand, ProtocolReport, Rejection, RequestToken};
 use runtime::clock::{Clock, wall};
 use runtime::panic_watch::PanicWatch;
+use runtime::replica_queue;
 use runtime::task::{poll_batch, spawn};
 use runtime::timer::LoopTimer;
 use std::future::poll_fn;
@@ -54,7 +56,7 @@ pub(crate) struct ReplicaOutputs {
     pub(crate) me: NodeId,
     /// The LeaseCheckpoint feature gate, if it is set.
     pub(crate) lease_checkpoints: Option<bool>,
-    pub(crate) protocol: mpsc::UnboundedSender<MessageFromReplica>,
+    pub(crate) protocol: replica_queue::Sender<MessageFromReplica>,
     pub(crate) data: Sender<DataCommand>,
     /// The member's directory.
     pub(crate) root: Disk,
@@ -86,6 +88,7 @@ pub(crate) struct ReplicaLoop {
     peer_kinds: PeerKinds,
     streams: Streams,
     pending: PendingRequests,
+    read_batching: ReadBatching<ReplicaRequest>,
     step_budget: BackgroundWorkBudget,
     /// The value last sent to the protocol loop.
     data_file_lags: bool,
@@ -127,6 +130,7 @@ impl ReplicaLoop {
             streams,
             pending: PendingRequests::new(outputs.unsent.clone(), outputs.metrics.clone()),
             outputs,
+            read_batching: ReadBatching::new(),
             step_budget: BackgroundWorkBudget::new(),
             data_file_lags: false,
             effects: Vec::new(),
@@ -158,7 +162,8 @@ impl ReplicaLoop {
                     self.outputs.status.integrity().report(damage);
                 }
             }
-            let deadline = self.replica.deadline().min(self.housekeeping.deadline()).min(idle_wakeup);
+            let deadline =
+                self.replica.deadline().min(self.housekeeping.deadline()).min(self.read_batching.deadline()).min(idle_wakeup);
             if deadline == Instant::ZERO {
                 // More work is due now, but first let this thread's other tasks consume responses and deliver peer messages.
                 tokio::task::yield_now().await;
@@ -197,6 +202,8 @@ impl ReplicaLoop {
         for message in batch.protocol.drain(..) {
             self.on_protocol(message)?;
         }
+        self.read_batching.hold(batch.requests.extract_if(.., |request| matches!(request.operation, Operation::ReadIndex(_))));
+        self.read_batching.release(self.now, self.replica.has_unconfirmed_reads(), &mut batch.requests);
         self.on_requests(&mut batch.requests);
         if batch.timeout && self.replica.deadline() <= self.now {
             self.handle(Event::Timeout);
@@ -300,7 +307,7 @@ impl ReplicaLoop {
                     // A new Go member would exit at the entry that set the higher version. The transport takes a snapshot's
                     // membership from the data file, so this one may be newer than the position.
                     let snapshot = consensus::Snapshot { position: durable.position(), ..self.replica.snapshot_metadata() };
-                    self.send_to_protocol(MessageFromReplica::Command(replica::ProtocolCommand::RequireSnapshot(snapshot)));
+                    self.send_to_protocol(MessageFromReplica::Command(ProtocolCommand::RequireSnapshot(snapshot)));
                 }
             }
             DataEvent::Page(file, page) => self.housekeeping.on_page(file, page),
@@ -457,9 +464,9 @@ impl ReplicaLoop {
         }
     }
 
-    // Send errors are ignored: a loop that exits reports its own failure.
     fn send_to_protocol(&self, message: MessageFromReplica) {
-        let _ = self.outputs.protocol.send(message);
+        let is_deferrable = matches!(message, MessageFromReplica::Command(ProtocolCommand::Applied(_)));
+        self.outputs.protocol.send(message, is_deferrable);
     }
 }
 

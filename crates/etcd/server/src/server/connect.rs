@@ -35,6 +35,7 @@ use etcd_storage::{AwaitedSnapshot, MembershipFile};
 use journal::Journal;
 use keyspace::{WatchDispatcher, WatchServerSettings};
 use runtime::clock::{Clock, random_u64};
+use runtime::replica_queue;
 use runtime::scrub::ScrubHandle;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn;
@@ -192,7 +193,7 @@ pub(super) fn connect(
     let publisher = Publisher::new(&options);
     let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
     let streams = Streams::new(watch_commands, metrics.clone());
-    let ((to_protocol, from_replica), (to_replica, from_protocol)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+    let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
     let outputs = ProtocolOutputs {
         me,
         replica: to_replica,

@@ -29,6 +29,7 @@ use journal::{Event, Source};
 use runtime::busy::log_if_slow;
 use runtime::clock::{Clock, format_timestamp, wall};
 use runtime::integrity;
+use runtime::replica_queue;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn_local;
 use std::future::Future;
@@ -263,7 +264,7 @@ fn assemble(
     spawn_local(core.panic_watch.task(serve_activity_reports(clients.clone(), reports)));
 
     spawn_local(core.panic_watch.task(health_facts::run(clients.clone())));
-    let ((to_protocol, from_replica), (to_replica, from_protocol)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+    let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
     let journal = DecisionLog::start(config, status.clone(), data.commands.clone());
     let parts = ProtocolLoopParts {
         config: Config::clone(config),
