@@ -55,13 +55,19 @@ fn zookeeper_covers_all_servers_and_respects_acls() {
     let load = &report["members"][1]["load"];
     assert!(report["space"]["prefixes"][0]["prefix"] == "/app/secret" && load["clients"][0]["user"] == "owner", "{report}");
     assert!(load["prefixes"][0]["prefix"] == "/app/secret" && load["prefixes"][0]["requests"] == 21, "{report}");
-    let redacted = json(run("top --json"));
+    for line in ["top", "top --digest admin:a"] {
+        assert!(stderr_text(&run(line)).contains("not authorized"), "an open root is not sufficient for {line}");
+    }
+    stdout(run("top --digest super:super"));
+
+    owner.authenticate("digest", "admin:a");
+    owner.write(restrict("/"));
+    let redacted = json(run("top --json --digest admin:a"));
     assert!(redacted["space"]["prefixes"][0]["prefix"] == "/app" && !redacted.to_string().contains("secret"), "{redacted}");
     for path in ["/app", "/app/secret", "/app/missing"] {
-        assert!(stderr_text(&run(&format!("top {path}"))).contains("not authorized"), "{path}");
+        assert!(stderr_text(&run(&format!("top {path} --digest admin:a"))).contains("not authorized"), "{path}");
     }
 
-    owner.write(restrict("/"));
     assert!(stderr_text(&run("top")).contains("not authorized"));
     let headers = ["", "Authorization: digest other:o\r\n", "Authorization: digest owner:o\r\n"];
     assert_eq!(headers.map(|header| post(ensemble.servers[1].admin, header)), [401, 403, 200]);

@@ -13,7 +13,7 @@ pub const ROUTE: &str = "/quorate/top";
 /// A ZooKeeper session reads this path, followed by the query.
 pub const VIRTUAL_NODE: &str = "/zookeeper/quorate/top?";
 /// The explanation of ZooKeeper's `NoAuth`.
-pub const NOT_AUTHORIZED: &str = "not authorized: authenticate as the super user, or with all permissions on /; a path must exist and be readable, like its ancestors";
+pub const NOT_AUTHORIZED: &str = "not authorized: authenticate as the super user, or with all permissions on / (if / is open to everyone, also read and admin on every protected node); a path must exist and be readable, like its ancestors";
 
 pub(crate) const DEFAULT_LIMIT: usize = 10;
 /// Maximum length of a requested prefix.

@@ -28,7 +28,7 @@ impl ServerUsage {
             .filter(|path| !path.ends_with('/'))
             .ok_or(ErrorCode::BadArguments)?;
         let (visible, child) = (|prefix: &[u8]| tree.visible_length(prefix, ids), format!("{path}/*"));
-        if !tree.is_administrator(ids) || visible(child.as_bytes()) < child.len() {
+        if !tree.may_see_usage(ids) || visible(child.as_bytes()) < child.len() {
             return Err(ErrorCode::NoAuth);
         }
         let (response, scan) = self.0.respond(now, query, version(tree), &visible);

@@ -121,6 +121,10 @@ impl Acls {
         self.by_key.len()
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &[Acl]> {
+        self.by_key.values().map(|shared| &*shared.acl)
+    }
+
     /// All ACLs, sorted by key.
     pub(crate) fn to_vec(&self) -> Vec<(AclKey, Arc<[Acl]>)> {
         self.by_key.iter().map(|(&key, shared)| (key, shared.acl.clone())).collect()

@@ -2,7 +2,10 @@
 
 use crate::nodes::{Node, NodeSlot, ROOT};
 use crate::slots::Slots;
-use crate::{Id, Permissions, Tree};
+use crate::{Acl, Id, Permissions, Tree};
+
+/// Maximum number of distinct ACLs that are checked for one request.
+const CHECKED_ACLS_MAX: usize = 1024;
 
 /// A point-in-time view of a subtree, and the progress of measuring it on any thread.
 pub struct SpaceCursor {
@@ -38,13 +41,31 @@ impl Tree {
         bits.all(|bit| self.settings.allows(self.acls.get(self.nodes.get(ROOT).acl), Permissions(bit), ids))
     }
 
+    /// Whether a client may see the users, addresses and load of other clients. Many deployments protect their subtrees and leave
+    /// the root open. The root's ACL then identifies no administrator, so the client must satisfy all other ACLs too.
+    pub fn may_see_usage(&self, ids: &[Id]) -> bool {
+        if self.bypasses_acls(ids) || !self.is_administrator(&[]) {
+            return self.is_administrator(ids);
+        }
+        let is_satisfied = |acl: &[Acl]| {
+            let has_owner = acl.iter().any(|entry| entry.id.scheme != "world");
+            self.settings.allows(acl, Permissions::READ, ids)
+                && (!has_owner || self.settings.allows(acl, Permissions::ADMIN, ids))
+        };
+        self.acls.len() <= CHECKED_ACLS_MAX && self.acls.iter().all(is_satisfied)
+    }
+
     /// The length of the part of `path` that a client could discover by listing children from the root. The ACL of a missing node is
     /// unknown, so only a super user sees the names below it.
     pub fn visible_length(&self, path: &[u8], ids: &[Id]) -> usize {
-        if self.settings.skip_acl || ids.iter().any(|id| id.scheme == "super") {
+        if self.bypasses_acls(ids) {
             return path.len();
         }
         let may_list = |parent: &[u8]| str::from_utf8(parent).is_ok_and(|parent| self.data(parent, ids).is_ok());
         (0..path.len()).find(|&at| path[at] == b'/' && !may_list(&path[..at])).map_or(path.len(), |at| at + 1)
+    }
+
+    fn bypasses_acls(&self, ids: &[Id]) -> bool {
+        self.settings.skip_acl || ids.iter().any(|id| id.scheme == "super")
     }
 }

@@ -1,4 +1,4 @@
-//! `POST /quorate/top`, with the same authorization as `snapshot`. Web pages are rejected: browsers send `Origin` with every POST.
+//! `POST /quorate/top`, with the same authentication as `snapshot`. Web pages are rejected: browsers send `Origin` with every POST.
 
 use super::backup::{Caller, identify};
 use super::body::{ResponseBody, text_response};
