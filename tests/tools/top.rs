@@ -71,6 +71,15 @@ fn zookeeper_covers_all_servers_and_respects_acls() {
     assert!(stderr_text(&run("top")).contains("not authorized"));
     let headers = ["", "Authorization: digest other:o\r\n", "Authorization: digest owner:o\r\n"];
     assert_eq!(headers.map(|header| post(ensemble.servers[1].admin, header)), [401, 403, 200]);
+
+    for path in ["/app/secret", "/app"] {
+        owner.write(WriteOp::Delete { path: path.to_owned(), version: -1 });
+    }
+    owner.write(create("/app", 0, PERSISTENT));
+    for line in ["top --json --digest admin:a", "top /app --json --digest admin:a"] {
+        let report = stdout(run(line));
+        assert!(!report.contains("secret"), "a recreated node exposes its former child: {report}");
+    }
 }
 
 fn post(port: u16, header: &str) -> u16 {

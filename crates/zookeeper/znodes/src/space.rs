@@ -2,7 +2,7 @@
 
 use crate::nodes::{Node, NodeSlot, ROOT};
 use crate::slots::Slots;
-use crate::{Acl, Id, Permissions, Tree};
+use crate::{Acl, ErrorCode, Id, Permissions, Tree};
 
 /// Maximum number of distinct ACLs that are checked for one request.
 const CHECKED_ACLS_MAX: usize = 1024;
@@ -55,14 +55,23 @@ impl Tree {
         self.acls.len() <= CHECKED_ACLS_MAX && self.acls.iter().all(is_satisfied)
     }
 
-    /// The length of the part of `path` that a client could discover by listing children from the root. The ACL of a missing node is
-    /// unknown, so only a super user sees the names below it.
-    pub fn visible_length(&self, path: &[u8], ids: &[Id]) -> usize {
+    /// The length of the part of `path` that a client could discover by listing children from the root. Only names that end with a
+    /// slash after the first `checked` bytes are looked up.
+    ///
+    /// A missing node is hidden, because its parent may have been recreated with another ACL. The root cannot be recreated.
+    pub fn visible_length(&self, path: &[u8], checked: usize, ids: &[Id]) -> usize {
         if self.bypasses_acls(ids) {
             return path.len();
         }
-        let may_list = |parent: &[u8]| str::from_utf8(parent).is_ok_and(|parent| self.data(parent, ids).is_ok());
-        (0..path.len()).find(|&at| path[at] == b'/' && !may_list(&path[..at])).map_or(path.len(), |at| at + 1)
+        let mut visible = checked;
+        for at in (checked..path.len()).filter(|&at| path[at] == b'/') {
+            match str::from_utf8(&path[..at]).map_err(|_| ErrorCode::NoNode).and_then(|node| self.data(node, ids)) {
+                Ok(_) => visible = at + 1,
+                Err(ErrorCode::NoNode) if visible > "/".len() => return visible,
+                Err(_) => return at + 1,
+            }
+        }
+        path.len()
     }
 
     fn bypasses_acls(&self, ids: &[Id]) -> bool {
