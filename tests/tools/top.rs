@@ -82,6 +82,17 @@ fn zookeeper_covers_all_servers_and_respects_acls() {
     }
 }
 
+#[test]
+fn stored_node_is_not_taken_for_a_report() {
+    let ensemble = Ensemble::start(&[zookeeper::Kind::Quorate]);
+    let mut client = Client::new(&ensemble.servers[0]);
+    for path in ["/zookeeper/quorate", "/zookeeper/quorate/top?show=space&prefix=&limit=10&window=60"] {
+        client.write(create(path, 0, PERSISTENT));
+    }
+    let error = stderr_text(&quorate(&format!("zk top --space --servers {}", ensemble.hosts())));
+    assert!(error.contains("hides the server's report"), "{error}");
+}
+
 fn post(port: u16, header: &str) -> u16 {
     admin::request(port, "POST /quorate/top", header, 0, &[]).status
 }

@@ -59,7 +59,8 @@ async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection, String
 }
 
 async fn send(connection: &mut Connection, query: &Query) -> Result<Vec<u8>, String> {
-    let (data, _) = connection.data(&format!("{VIRTUAL_NODE}{query}"), false).await.map_err(|error| match error {
+    let path = format!("{VIRTUAL_NODE}{query}");
+    let (data, stat) = connection.data(&path, false).await.map_err(|error| match error {
         ClientError::Rejected(code) if code == ErrorCode::NoAuth.number() => NOT_AUTHORIZED.to_owned(),
         ClientError::Rejected(code) if code == ErrorCode::NoNode.number() => {
             "it runs Java ZooKeeper or an earlier Quorate, which record no usage".to_owned()
@@ -67,5 +68,9 @@ async fn send(connection: &mut Connection, query: &Query) -> Result<Vec<u8>, Str
         ClientError::Rejected(code) => show::error(code),
         ClientError::Connection(reason) => reason,
     })?;
+    // By default, any client can create nodes below /zookeeper.
+    if stat.czxid != 0 {
+        return Err(format!("the node {path} hides the server's report: delete it, and restrict the ACL of /zookeeper"));
+    }
     Ok(data.unwrap_or_default().into())
 }
