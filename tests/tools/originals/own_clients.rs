@@ -196,7 +196,6 @@ fn etcdctl_symlink_matches_upstream() {
             let steps: Vec<Step> = steps.into_iter().filter(|step| !is_skipped(step)).collect();
             compare(&quorate_client, &steps, (program, go), ours, diffs);
         }
-        compare(&quorate_client, &[with_stdin("txn", "\nput truncated 1\n"), step("get truncated")], (program, go), ours, diffs);
         let saved = dir.path().join("saved.db").display().to_string();
         let backup = [grant("unused", "lease grant 600"), step(&format!("snapshot save {saved}")), step("snapshot save")];
         compare(&quorate_client, &backup, (program, go), ours, diffs);

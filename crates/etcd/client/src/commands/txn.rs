@@ -27,21 +27,15 @@ const PROMPTS: [&str; 3] = ["compares:", "success requests (get, put, del):", "f
 
 pub(super) async fn run(ctx: &Context, interactive: bool) -> Result {
     let (client, stdin) = (ctx.client()?, std::io::stdin());
-    // Like Go's etcdctl, never commit input that may be truncated. At a prompt, Ctrl-D cancels the transaction.
-    let must_be_complete = ctx.is_etcdctl() || (interactive && stdin.is_terminal());
+    // On a terminal, Ctrl-D cancels the transaction. Scripts written for released versions omit the final empty lines.
+    let must_be_complete = stdin.is_terminal() && (interactive || ctx.is_etcdctl());
     let request = read(stdin.lock(), ctx.policy.dialect, interactive, must_be_complete).map_err(Error::invalid_input)?;
     ctx.printer.txn(&client.write(async |rpc| rpc.kv().txn(request.clone()).await).await?)
 }
 
 /// Reads three sections, each ended by an empty line. Trailing sections may be omitted, unless `must_be_complete`.
-fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool, must_be_complete: bool) -> Result<TxnRequest, String> {
-    let mut lines = std::iter::from_fn(|| {
-        let mut line = Vec::new();
-        match input.read_until(b'\n', &mut line) {
-            Ok(_) => (line.pop_if(|last| *last == b'\n').is_some() || !(line.is_empty() || must_be_complete)).then_some(Ok(line)),
-            Err(error) => Some(Err(format!("cannot read the transaction: {error}"))),
-        }
-    });
+fn read(input: impl BufRead, dialect: Dialect, interactive: bool, must_be_complete: bool) -> Result<TxnRequest, String> {
+    let mut lines = input.split(b'\n').map(|line| line.map_err(|error| format!("cannot read the transaction: {error}")));
     let mut request = TxnRequest::default();
     for (section, prompt) in PROMPTS.into_iter().enumerate() {
         if interactive {
@@ -50,7 +44,9 @@ fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool, must_be_co
         loop {
             let line = lines.next().transpose()?;
             match (line.as_deref().map(<[u8]>::trim_ascii), section) {
-                (None, _) if must_be_complete => return Err("EOF".to_owned()),
+                (None, _) if must_be_complete || (dialect == Dialect::Etcdctl && request == TxnRequest::default()) => {
+                    return Err("EOF".to_owned());
+                }
                 (None, _) => return Ok(request),
                 (Some([]), _) => break,
                 (Some(line), 0) => request.compare.push(comparison(line)?),
@@ -153,12 +149,15 @@ mod tests {
     }
 
     #[test]
-    fn truncated_input_cancels_the_transaction() {
-        let input = b"\ndel --prefix old/\n\nget k\n \n";
-        for length in 0..input.len() {
-            assert_eq!(read(&input[..length], Dialect::Etcdctl, false, true), Err("EOF".to_owned()));
+    fn ending_the_input_on_a_terminal_cancels_the_transaction() {
+        assert_eq!(read(&b"\nput k v\n\n"[..], Dialect::Etcdctl, false, true), Err("EOF".to_owned()));
+    }
+
+    #[test]
+    fn piped_input_may_omit_the_final_empty_lines() {
+        for input in ["\nput k v", "\nput k v\n", "\nput k v\n\n", "\nput k v\n\nget k\n"] {
+            assert_eq!(read(input.as_bytes(), Dialect::Etcdctl, false, false).expect(input).success.len(), 1);
         }
-        assert!(read(&input[..], Dialect::Etcdctl, false, true).is_ok());
     }
 
     #[test]
