@@ -107,6 +107,17 @@ fn audit_log_names_every_change_and_attempt() {
 }
 
 #[test]
+fn administrative_requests_are_logged_at_every_level() {
+    let cluster = Cluster::start_with(&[Kind::Quorate], &["--log-level=error"], &[]);
+    let member = &cluster.members[0];
+    for message in ["administrative request", "administrative request failed"] {
+        post(member, "auth/role/add", "", &json!({"name": "twice"}));
+        wait(message, || !matching(&member.log_text(), &json!({"msg": message, "method": "RoleAdd"})).is_empty());
+    }
+    assert!(!member.log_text().contains("created a role"));
+}
+
+#[test]
 fn abandoned_write_is_logged_as_slow_and_audited_when_applied() {
     let flags = ["--audit-log-path=stdout", "--warning-unary-request-duration=1ns"];
     let cluster = Cluster::start_with(&[Kind::Quorate; 2], &flags, &[]);

@@ -20,14 +20,17 @@ use std::sync::Mutex;
 use storage::{escape_controls, needs_escape};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Metadata, Subscriber};
-use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
+use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 
 /// The target of an error event that is logged with etcd's level `fatal`.
 pub const FATAL: &str = "fatal";
+/// The target of an event that reports an administrative action. No log level hides it.
+pub const ADMINISTRATIVE: &str = "administrative";
 
 /// Logging settings.
 pub struct Settings {
@@ -74,10 +77,11 @@ pub fn start_with(settings: &Settings, open: &dyn Fn(&str) -> std::io::Result<Lo
     };
     let outputs = settings.outputs.iter().map(|output| Output::open(output, open)).collect::<Result<Vec<_>, _>>()?;
     let subscriber = tracing_subscriber::fmt()
-        .with_max_level(level)
+        .with_max_level(level.max(LevelFilter::INFO))
         .with_writer(Outputs(Mutex::new(outputs)))
         .event_format(LineFormatter(settings.format.clone()))
-        .finish();
+        .finish()
+        .with(Targets::new().with_default(level).with_target(ADMINISTRATIVE, LevelFilter::INFO));
     tracing::subscriber::set_global_default(subscriber).map_err(|error| error.to_string())
 }
 

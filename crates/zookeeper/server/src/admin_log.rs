@@ -1,5 +1,6 @@
-//! The log line for administrative actions, which is not rate-limited.
+//! The log line for administrative actions, which no rate limit or log level hides.
 
+use cli::logging::ADMINISTRATIVE;
 use std::net::SocketAddr;
 use tracing::field::display;
 use tracing::info;
@@ -17,6 +18,6 @@ impl Actor<'_> {
     pub(crate) fn log(self, action: &str, result: &str) {
         let (client, session) = (self.address.map(display), self.session.map(|session| format!("0x{session:x}")));
         let user = Some(self.users).filter(|users| !users.is_empty());
-        info!(action, client, session, user, result, "administrative action");
+        info!(target: ADMINISTRATIVE, action, client, session, user, result, "administrative action");
     }
 }

@@ -15,6 +15,7 @@ use crate::request_log::changes::Change;
 use crate::request_log::progress::{self, Progress};
 use crate::request_log::{admin, attempts};
 use bytes::Bytes;
+use cli::logging::ADMINISTRATIVE;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -184,12 +185,12 @@ impl<'a> CallObserver<'a> {
         let (method, request, remote, user) = (self.name(), self.request_text(), self.client.address, self.user_text());
         let (result, error) = (outcome.name(), error.map(|error| admin::text(error.message().as_bytes())));
         if error.is_none() {
-            return info!(method, request, %remote, user, result, "administrative request");
+            return info!(target: ADMINISTRATIVE, method, request, %remote, user, result, "administrative request");
         }
         let is_anonymous = user.is_none() && self.ctx.authenticator.is_enabled();
         let admitted = if is_anonymous { self.ctx.metrics.request_log.anonymous.admit(Instant::now()) } else { Some(0) };
         if let Some(suppressed) = admitted {
-            warn!(method, request, %remote, user, result, error, suppressed, "administrative request failed");
+            warn!(target: ADMINISTRATIVE, method, request, %remote, user, result, error, suppressed, "administrative request failed");
         }
     }
 
