@@ -3,6 +3,7 @@
 use super::changes::{Change, requested};
 use bytes::Bytes;
 use etcd_wire::pb::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
+use etcd_wire::version::UPGRADE_ACTION;
 use keyspace::{
     AlarmAction, AlarmKind, AlarmRequest, AuthRequest, Command, DowngradeState, LeaseGrantRequest, Member, MemberChange,
 };
@@ -67,7 +68,10 @@ fn command(method: &str, message: &Bytes) -> Option<Command> {
         }
         "Downgrade" => {
             let pb::DowngradeRequest { action, version } = decode(message);
-            // The actions are validate, enable and cancel.
+            if action == UPGRADE_ACTION {
+                return Some(Command::ClusterVersion(version));
+            }
+            // etcd's actions are validate, enable and cancel.
             Command::Downgrade(DowngradeState { enabled: variant([None, Some(true), Some(false)], action)??, version })
         }
         _ => Command::Auth(auth_request(method, message)?),
@@ -116,4 +120,17 @@ fn variant<T>(variants: [T; 3], number: i32) -> Option<T> {
 
 fn decode<M: prost::Message + Default>(message: &Bytes) -> M {
     M::decode(message.clone()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use prost::Message;
+
+    #[test]
+    fn cluster_version_upgrade_is_an_action() {
+        let request = pb::DowngradeRequest { action: UPGRADE_ACTION, version: "3.6".to_owned() };
+        let changes = attempted("Downgrade", &Bytes::from(request.encode_to_vec()));
+        assert_eq!(changes.iter().map(|change| change.operation).collect::<Vec<_>>(), ["cluster_version"]);
+    }
 }
