@@ -53,6 +53,7 @@ fn audit_log_names_every_change_and_attempt() {
     root("kv/compaction", json!({"revision": 2, "physical": true}));
     eve("kv/put", put(b"forbidden"));
     eve("kv/range", json!({"key": encode_block(b"private")}));
+    eve("kv/range", json!({"key": encode_block(b"large"), "range_end": encode_block(&[b'z'; 20_000])}));
     eve("cluster/member/remove", json!({"ID": 255}));
     grpc(&["snapshot", "save", dir.path().join("snapshot").to_str().unwrap()]);
     wait("the lease to expire", || audit().contains("lease_expire"));
@@ -82,6 +83,7 @@ fn audit_log_names_every_change_and_attempt() {
         json!({"operation": "lease_expire", "lease": "0000000000000001", "user": null}),
         json!({"key": "forbidden", "user": "eve\n\u{2028}", "result": "denied"}),
         json!({"operation": "read", "key": "private", "result": "denied"}),
+        json!({"operation": "read", "key": "large", "result": "denied"}),
         json!({"operation": "member_remove", "target_member": "ff", "user": "eve\n\u{2028}", "result": "denied"}),
         json!({"operation": "snapshot", "user": "root", "result": "success"}),
         json!({"operation": "auth_disable", "user": "root"}),

@@ -63,6 +63,8 @@ struct RequestSummary {
     text: String,
     key: Vec<u8>,
     attempted: Vec<Change>,
+    /// The audit record if the call is denied and `attempted` is empty.
+    read: Option<Change>,
 }
 
 impl<'a> CallObserver<'a> {
@@ -165,7 +167,8 @@ impl<'a> CallObserver<'a> {
             self.log_administrative(outcome, error);
         }
         if changes.is_empty() && outcome == Outcome::Denied {
-            changes.push(attempts::read(self.name(), &self.message));
+            let summarized = self.summary.as_mut().and_then(|summary| summary.read.take());
+            changes.push(summarized.unwrap_or_else(|| attempts::read(self.name(), &self.message)));
         }
         if let Some(audit) = self.ctx.metrics.request_log.audit.as_ref().filter(|_| !is_audited && !changes.is_empty()) {
             let origin = origin.unwrap_or_else(|| audit.origin(self.name(), self.client.address, None));
@@ -202,7 +205,8 @@ impl<'a> CallObserver<'a> {
             let message = Some(std::mem::take(&mut self.message)).filter(|_| may_decode).unwrap_or_default();
             let is_needed = !self.is_recorded && self.may_be_recorded();
             let attempted = if is_needed { attempts::attempted(self.name(), &message) } else { Vec::new() };
-            self.summary = Some(Box::new(RequestSummary { text, key, attempted }));
+            let read = is_needed.then(|| attempts::read(self.name(), &message));
+            self.summary = Some(Box::new(RequestSummary { text, key, attempted, read }));
         }
     }
 
