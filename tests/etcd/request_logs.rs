@@ -95,6 +95,8 @@ fn audit_log_names_every_change_and_attempt() {
     assert!(!audit.contains("untaken"));
     for expected in [
         json!({"msg": "added a user", "user-name": "root"}),
+        json!({"msg": "invalid password", "user-name": "root"}),
+        json!({"msg": "invalid authentication was requested", "level": "warn", "user": "root"}),
         json!({"msg": "finished scheduled compaction", "compact-revision": 2}),
         json!({"msg": "administrative request", "method": "AuthDisable", "user": "root"}),
         json!({"msg": "administrative request failed", "request": "ID:ff", "result": "denied"}),

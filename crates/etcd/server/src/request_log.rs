@@ -31,6 +31,8 @@ pub(crate) struct RequestLog {
     pub(crate) read_index: SlowLine,
     /// Limits the lines about administrative requests of unauthenticated clients.
     pub(crate) anonymous: RateLimit,
+    /// Limits the lines about failed authentications.
+    pub(crate) authentication: RateLimit,
     /// The revision and start of the compaction in progress. Only the replica's thread uses it.
     compaction: Mutex<Option<(i64, Instant)>>,
 }
@@ -57,6 +59,7 @@ impl RequestLog {
             apply: line(apply_threshold),
             read_index: line(READ_INDEX_THRESHOLD),
             anonymous: RateLimit::default(),
+            authentication: RateLimit::default(),
             compaction: Mutex::default(),
         }
     }
@@ -92,6 +95,7 @@ impl RequestLog {
             ("apply", &self.apply.limit),
             ("read index", &self.read_index.limit),
             ("administrative", &self.anonymous),
+            ("authentication", &self.authentication),
         ] {
             if let Some(suppressed) = limit.take_suppressed(now) {
                 warn!(kind, suppressed, "suppressed log lines about requests");

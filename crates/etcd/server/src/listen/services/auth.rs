@@ -7,6 +7,7 @@ use crate::listen::caller::CallerContext;
 use crate::listen::context::{
     ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
 };
+use crate::request_log::admin;
 use crate::shared::handle::{NoResponse, Operation};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -21,7 +22,7 @@ use replica::Rejection;
 use std::sync::Arc;
 use std::time::Instant;
 use tonic::{Request, Response, Status};
-use tracing::warn;
+use tracing::info;
 
 /// The Auth service: users and roles.
 #[derive(Clone)]
@@ -121,7 +122,7 @@ impl Auth for AuthService {
             };
             if verified_hash.as_ref() != Some(&hash) {
                 if !ctx.passwords.matches(password.clone(), hash.clone()).await.map_err(hashing_error_status)? {
-                    warn!(user_name = name, "authentication failed: invalid password");
+                    info!(user_name = admin::text(&user), "invalid password");
                     return Err(known_error(KnownError::AuthFailed));
                 }
                 verified_hash = Some(hash);

@@ -16,6 +16,7 @@ use crate::request_log::progress::{self, Progress};
 use crate::request_log::{admin, attempts};
 use bytes::Bytes;
 use cli::logging::ADMINISTRATIVE;
+use etcd_wire::pb::etcdserverpb::AuthenticateRequest;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -130,6 +131,12 @@ impl<'a> CallObserver<'a> {
 
     pub(crate) fn finish(&mut self, result: Result<usize, &Status>) {
         self.record(result.err());
+        if let Err(error) = result
+            && self.name() == "Authenticate"
+            && Outcome::of(Some(error)) == Outcome::Denied
+        {
+            self.log_failed_authentication(error);
+        }
         self.result = Some(result.map_err(Status::clone));
     }
 
@@ -195,6 +202,13 @@ impl<'a> CallObserver<'a> {
         if let Some(suppressed) = admitted {
             warn!(target: ADMINISTRATIVE, method, request, %remote, user, result, error, suppressed, "administrative request failed");
         }
+    }
+
+    fn log_failed_authentication(&self, error: &Status) {
+        let Some(suppressed) = self.ctx.metrics.request_log.authentication.admit(Instant::now()) else { return };
+        let request: AuthenticateRequest = prost::Message::decode(self.message.clone()).unwrap_or_default();
+        let (user, remote) = (admin::text(request.name.as_bytes()), self.client.address);
+        warn!(user, %remote, error = error.message(), suppressed, "invalid authentication was requested");
     }
 
     /// Releases the request message.
