@@ -35,6 +35,21 @@ async fn first_serializable_read_after_crash_or_join_sees_all_acked_writes() {
 }
 
 #[tokio::test]
+async fn new_member_reports_no_status_before_it_has_applied_its_addition() {
+    let mut cluster = Cluster::start(1, |_| {}).await;
+    let new = configure_joiner(&mut cluster);
+    let before = cluster.client(0).status().await.unwrap().raft_applied_index;
+    add(&cluster.client(0), &url(&cluster, new), true).await.unwrap();
+    cluster.run(new).await;
+    // The leader may or may not have sent its log by now.
+    cluster.kill(0).await;
+    match cluster.client(new).status().await {
+        Ok(status) => assert!(status.raft_applied_index > before),
+        Err(error) => assert_eq!(error.code(), Code::Unavailable),
+    }
+}
+
+#[tokio::test]
 async fn member_restarted_without_quorum_is_live_but_not_ready() {
     let mut cluster = Cluster::start(2, |_| {}).await;
     cluster.kill(0).await;

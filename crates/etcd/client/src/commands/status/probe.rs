@@ -31,7 +31,7 @@ impl Probe {
         let report = report.unwrap_or_default();
         let (session, status) = match result {
             Ok((session, status)) => (Some(session), Ok(status)),
-            Err(reason) => (None, public_status(&report).filter(|_| report["startup"] == "repairing").ok_or(reason)),
+            Err(reason) => (None, public_status(&report).filter(|_| report["not_ready"].is_string()).ok_or(reason)),
         };
         let mut metrics = String::new();
         if status.is_ok()

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
 
-/// Maximum delay for a Status request. It is then served, with the startup state in its `errors`.
+/// Maximum wait of a Status request for startup to complete. It is then served, with the startup state in its `errors`.
 const STATUS_WAIT: Duration = Duration::from_millis(500);
 
 /// Waits until the gRPC or gateway request for `path` may proceed.
@@ -20,8 +20,7 @@ pub(super) async fn admit(services: &Services, path: &str, streams: &StreamBudge
     let _permit = services.request_budget.call(is_watch, streams)?;
     if path == "/etcdserverpb.Maintenance/Status" || path.ends_with("/maintenance/status") {
         let _ = timeout(STATUS_WAIT, ctx.status.serving()).await;
-        // Without its data file, a member cannot tell whether the cluster requires authentication.
-        if ctx.status.startup() != StartupState::Repairing || ctx.config.anonymous_cluster_info {
+        if ctx.config.anonymous_cluster_info || has_auth_state(services).await {
             return Ok(());
         }
     } else {
@@ -29,4 +28,19 @@ pub(super) async fn admit(services: &Services, path: &str, streams: &StreamBudge
         let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.status.serving()).await;
     }
     ctx.status.startup().not_ready_reason().map_or(Ok(()), |reason| Err(Status::unavailable(format!("quorate: {reason}"))))
+}
+
+/// Whether the keyspace shows if the cluster requires authentication. In an empty or partly replayed one, it appears disabled.
+async fn has_auth_state(services: &Services) -> bool {
+    let ctx = &services.ctx;
+    if ctx.status.startup() == StartupState::Repairing {
+        return false;
+    }
+    let members = async {
+        ctx.status.replayed().await;
+        ctx.handle.members().await
+    };
+    // A new member has the earlier auth changes once it has applied its own addition.
+    let members = timeout(ctx.config.request_timeout(), Box::pin(members)).await.ok().flatten();
+    members.is_some_and(|result| result.members.iter().any(|member| member.id == ctx.member_id.0))
 }
