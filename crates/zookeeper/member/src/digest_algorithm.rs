@@ -43,6 +43,11 @@ impl DigestAlgorithm {
         digest.split_once(':').is_some_and(|(_, hash)| hash.len() == (self.hash)("").len())
     }
 
+    /// Whether the credentials behind `digest` had no colon. Its user name is then the entire secret.
+    pub fn reveals_credentials(self, digest: &str) -> bool {
+        digest.split_once(':').is_some_and(|(user, hash)| (self.hash)(user) == hash)
+    }
+
     /// `user:base64(hash(user:password))`.
     pub(crate) fn digest(self, user_and_password: &str) -> String {
         let user = user_and_password.split(':').next().unwrap_or_default();

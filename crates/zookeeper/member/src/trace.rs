@@ -91,6 +91,9 @@ pub(crate) struct ConnectionTraces {
     /// Total bytes that the socket has accepted.
     sent_bytes: u64,
     unsent: Vec<Trace>,
+    /// The user names of the connection's first `named_ids` identities. Cached, because under overload every request is slow.
+    users: String,
+    named_ids: usize,
 }
 
 impl Connections {
@@ -302,19 +305,28 @@ impl Connections {
         self.tracer.slow_threshold.is_some_and(|threshold| now.since(arrived_at) >= threshold)
     }
 
-    fn name_users(&self, trace: &mut RequestTrace) {
+    fn name_users(&mut self, trace: &mut RequestTrace) {
         if let Some(users) = self.users_of(trace.connection) {
             trace.users = users;
         }
     }
 
-    fn users_of(&self, id: ConnectionId) -> Option<String> {
-        Some(self.authenticated_users(&self.get(id)?.ids))
+    fn users_of(&mut self, id: ConnectionId) -> Option<String> {
+        let connection = self.get(id)?;
+        // A connection never loses an identity.
+        if connection.traces.named_ids != connection.ids.len() {
+            let (users, named_ids) = (self.authenticated_users(&connection.ids), connection.ids.len());
+            let traces = &mut self.get_mut(id)?.traces;
+            (traces.users, traces.named_ids) = (users, named_ids);
+        }
+        Some(self.get(id)?.traces.users.clone())
     }
 
-    /// The comma-separated user names of these identities, without password hashes and addresses.
+    /// The comma-separated user names of these identities, without credentials, password hashes and addresses.
     pub fn authenticated_users(&self, ids: &[znodes::Id]) -> String {
-        self.user_names(ids.iter().filter(|id| id.scheme != "ip").collect())
+        let algorithm = self.settings.logins.digest_algorithm;
+        let is_secret = |id: &znodes::Id| id.scheme == "digest" && algorithm.reveals_credentials(&id.id);
+        self.user_names(ids.iter().filter(|id| id.scheme != "ip" && !is_secret(id)).collect())
     }
 }
 

@@ -92,3 +92,16 @@ fn quota_change_in_a_multi_is_reported_without_tracing() {
     let (action, trace) = harness.connections.take_admin_writes().remove(0);
     assert_eq!((action.as_str(), trace.code), ("set quota /a count=5,bytes=-1,countHardLimit=-1,byteHardLimit=-1", Some(-101)));
 }
+
+#[test]
+fn credentials_without_a_colon_are_not_a_user_name() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    for (xid, credentials, users) in [(1, "secret", ""), (2, "bob:secret", "bob")] {
+        let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from(credentials)) };
+        harness.call(id, &RequestWithHeader { xid: -4, op: zookeeper_wire::opcode::AUTH, request });
+        harness.call(id, &RequestWithHeader::write(xid, set(&znodes::limits_of("/a"), "count=5")));
+        harness.run_iteration();
+        assert_eq!(harness.connections.take_admin_writes()[0].1.users, users);
+    }
+}
