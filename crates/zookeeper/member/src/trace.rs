@@ -200,6 +200,8 @@ impl Connections {
             trace.reply_end = connection.traces.sent_bytes + connection.output.len() as u64;
         }
         if let Some(action) = trace.admin_action.take() {
+            // A client without any permission can send a multi with thousands of actions.
+            let action = if trace.code.is_some_and(|code| code != 0) { describe::truncated(&action) } else { action };
             self.name_users(&mut trace);
             self.tracer.admin_writes.push((action, (*trace).clone()));
         }

@@ -105,3 +105,14 @@ fn credentials_without_a_colon_are_not_a_user_name() {
         assert_eq!(harness.connections.take_admin_writes()[0].1.users, users);
     }
 }
+
+#[test]
+fn rejected_action_is_truncated() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    let writes = (0..50).map(|_| set(&znodes::limits_of("/a"), "count=5")).collect();
+    harness.call(id, &RequestWithHeader::write(1, WriteOp::Multi(writes)));
+    harness.run_iteration();
+    let (action, _) = harness.connections.take_admin_writes().remove(0);
+    assert!(action.starts_with("set quota /a") && action.len() < 600, "{action}");
+}

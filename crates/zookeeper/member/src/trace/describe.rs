@@ -7,7 +7,7 @@ use znodes::{QueryOp, QuotaValues, WriteOp, limits_target};
 use zookeeper_wire::client::RequestBody;
 use zookeeper_wire::opcode;
 
-/// Maximum length of a logged path or server list.
+/// Maximum length of a logged path, server list or rejected action.
 const TEXT_BYTES_MAX: usize = 512;
 
 /// The name of an operation (Java: `Request.op2String`).
@@ -120,7 +120,7 @@ pub(super) fn push_truncated(out: &mut String, text: &str) {
     }
 }
 
-fn truncated(text: &str) -> String {
+pub(super) fn truncated(text: &str) -> String {
     let mut out = String::new();
     push_truncated(&mut out, text);
     out
