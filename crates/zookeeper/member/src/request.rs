@@ -175,7 +175,7 @@ impl Connections {
         call: RequestWithHeader,
         received_at: consensus::Instant,
     ) {
-        let (trace, reply_start) = (self.trace_local(id, &call, received_at), self.output_len(id));
+        let (mut trace, reply_start) = (self.trace_local(id, &call, received_at), self.output_len(id));
         let RequestWithHeader { xid, op, request } = call;
         let encode_error = |error: ErrorCode, out: &mut BytesMut| encode_header(xid, view.zxid, error.number(), out);
         match request {
@@ -183,7 +183,10 @@ impl Connections {
                 self.reply(id, op, xid, view.zxid, received_at, view.now, |out| encode_header(xid, view.zxid, 0, out));
             }
             RequestBody::Read { op: read, watch } => self.read(view, id, xid, op, read, watch, received_at),
-            RequestBody::SetWatches(renewal) => self.restore_watches(view, id, xid, op, renewal, received_at),
+            RequestBody::SetWatches(renewal) => {
+                let is_complete = self.restore_watches(view, id, xid, op, renewal, received_at);
+                trace = trace.filter(|_| is_complete);
+            }
             RequestBody::AddWatch { path, mode } => self.add_watch(view, id, xid, &path, mode, received_at),
             RequestBody::RemoveWatches { path, watcher_type: which } => {
                 self.remove_watches(view, id, xid, &path, which, received_at)

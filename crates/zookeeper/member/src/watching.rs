@@ -145,6 +145,7 @@ impl Connections {
 
     /// Handles setWatches and setWatches2: restores a reconnected client's watches, and immediately sends the events that it
     /// missed. Large requests are processed in batches, yielding to other clients.
+    /// Returns whether the request is complete.
     pub(crate) fn restore_watches(
         &mut self,
         view: &ServerView<'_>,
@@ -153,7 +154,7 @@ impl Connections {
         op: i32,
         mut renewal: SetWatches,
         received_at: Instant,
-    ) {
+    ) -> bool {
         #[cfg(feature = "mutants")]
         match self.mutant {
             Some(crate::Mutant::ForgetsPersistentWatches) => renewal.persistent.clear(),
@@ -166,9 +167,11 @@ impl Connections {
             view.work.add(STEP_BUDGET_BYTES + 1);
             let bytes = renewal.bytes();
             let request = Box::new(RequestWithHeader { xid, op, request: RequestBody::SetWatches(renewal) });
-            return self.enqueue_front(id, WaitingRequest::Local { request, bytes, received_at });
+            self.enqueue_front(id, WaitingRequest::Local { request, bytes, received_at });
+            return false;
         }
         self.reply(id, op, xid, view.zxid, received_at, view.now, |out| encode_header(xid, view.zxid, 0, out));
+        true
     }
 
     pub(crate) fn add_watch(

@@ -116,3 +116,17 @@ fn rejected_action_is_truncated() {
     let (action, _) = harness.connections.take_admin_writes().remove(0);
     assert!(action.starts_with("set quota /a") && action.len() < 600, "{action}");
 }
+
+#[test]
+fn set_watches_in_several_steps_is_one_request() {
+    let (mut harness, id) = traced_client();
+    let exist = (0..2_500).map(|number| format!("/{number:04}")).collect();
+    let renewal = znodes::SetWatches { relative_zxid: 1, exist, data: vec!["/gone".to_owned()], ..Default::default() };
+    let request = RequestBody::SetWatches(renewal);
+    harness.call(id, &RequestWithHeader { xid: -8, op: zookeeper_wire::opcode::SET_WATCHES, request });
+    while harness.connections.has_more(id) {
+        harness.with_view(|connections, view| connections.resume(view, id));
+    }
+    harness.now = harness.now + THRESHOLD;
+    assert_eq!(slow_requests(&mut harness, id).len(), 1);
+}
