@@ -43,6 +43,7 @@ fn zookeeper_covers_all_servers_and_respects_acls() {
     let ensemble = Ensemble::start(&[zookeeper::Kind::Quorate; 2]);
     let run = |line: &str| quorate(&format!("zk {line} --servers {}", ensemble.hosts()));
     let mut owner = Client::new(&ensemble.servers[1]);
+    owner.authenticate("digest", "secret-without-user");
     owner.authenticate("digest", "owner:o");
     for (path, bytes) in [("/app", 0), ("/app/secret", 9_000)] {
         owner.write(create(path, bytes, PERSISTENT));

@@ -6,17 +6,20 @@ use consensus::{Instant, StateMachine};
 use health::Share;
 use usage::{DataVersion, KeySyntax, Query, Sampled, SampledRequest, Space, SpaceScan, Usage, VIRTUAL_NODE};
 use znodes::{ErrorCode, Id, Tree};
-use zookeeper_member::{LoadObserver, Traffic, TrafficKind, operation_name};
+use zookeeper_member::{DigestAlgorithm, LoadObserver, Traffic, TrafficKind, operation_name};
 use zookeeper_wire::opcode;
 
 /// Number of nodes that a scan measures between pauses.
 const STEP_NODES: usize = 4096;
 
-pub(crate) struct ServerUsage(Usage);
+pub(crate) struct ServerUsage {
+    usage: Usage,
+    digest_algorithm: DigestAlgorithm,
+}
 
 impl ServerUsage {
-    pub(crate) fn new() -> ServerUsage {
-        ServerUsage(Usage::new(KeySyntax::Paths, None))
+    pub(crate) fn new(digest_algorithm: DigestAlgorithm) -> ServerUsage {
+        ServerUsage { usage: Usage::new(KeySyntax::Paths, None), digest_algorithm }
     }
 
     /// Responds with JSON. Fails with `NoAuth` unless the caller is an administrator who may list the path and its ancestors, and
@@ -33,17 +36,17 @@ impl ServerUsage {
         }
         // Every prefix starts with `path` and a slash. Checking a deep path again for each would stall the replica.
         let visible = |prefix: &[u8]| tree.visible_length(prefix, path.len() + 1, ids);
-        let (response, scan) = self.0.respond(now, query, version(tree), &visible);
+        let (response, scan) = self.usage.respond(now, query, version(tree), &visible);
         start(scan, tree, path);
         Ok(response)
     }
 
     pub(crate) fn noisy_client(&self, now: Instant) -> Option<Share> {
-        self.0.noisy_client(now).map(|client| client.anonymous())
+        self.usage.noisy_client(now).map(|client| client.anonymous())
     }
 
     pub(crate) fn huge_prefix(&self, tree: &Tree, now: Instant) -> Option<Share> {
-        let (prefix, scan) = self.0.huge_prefix(now, version(tree));
+        let (prefix, scan) = self.usage.huge_prefix(now, version(tree));
         start(scan, tree, "/");
         prefix.map(|prefix| prefix.anonymous())
     }
@@ -56,7 +59,7 @@ impl ServerUsage {
         }
         let user = traffic.ids.iter().find_map(|id| match id.scheme.as_str() {
             // The rest is the password's hash.
-            "digest" => id.id.split(':').next(),
+            "digest" if !self.digest_algorithm.reveals_credentials(&id.id) => id.id.split(':').next(),
             "sasl" | "x509" => Some(&id.id),
             _ => None,
         });
@@ -67,7 +70,7 @@ impl ServerUsage {
             key,
             is_continuation: matches!(traffic.kind, TrafficKind::DelayedReply { .. }),
         };
-        self.0.record(sampled, &request);
+        self.usage.record(sampled, &request);
     }
 }
 
