@@ -23,6 +23,7 @@ fn etcd_names_keys_and_clients_only_to_root() {
     assert!(load["prefixes"][0]["prefix"] == "/registry/events/" && load["prefixes"][0]["requests"] == 6, "{report}");
     assert_eq!(load["hosts"][0]["client"], "127.0.0.1");
     assert_eq!(json(run("top /registry/pods/ --space -w json"))["space"]["total"]["keys"], 1);
+    assert!(stderr_text(&run(&format!("top {}", "k".repeat(300)))).contains("shorten the prefix"));
 
     let port = endpoint.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port");
     assert_eq!([post(port, ""), post(port, "Origin: http://localhost\r\n"), post(metrics_port, "")], [200, 403, 404]);

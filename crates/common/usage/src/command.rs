@@ -2,7 +2,7 @@
 
 use crate::load::{ClientLoad, Load, LoadReport};
 use crate::names::unescape;
-use crate::prefixes::{KeySyntax, ROWS_MAX, Row};
+use crate::prefixes::{KEY_BYTES_MAX, KeySyntax, ROWS_MAX, Row};
 use crate::query::{DEFAULT_LIMIT, Query, Subject, check_prefix, poll};
 use crate::sampling::WINDOW_SECONDS_MAX;
 use crate::space::{Space, SpaceReport};
@@ -63,6 +63,11 @@ impl ClusterReport {
             return Err(format!("path must start with /; did you mean /{path}?"));
         }
         let prefix = check_prefix(unescape(args.prefix.as_deref().unwrap_or_default())?)?;
+        if prefix.len() >= KEY_BYTES_MAX && !args.space {
+            return Err(format!(
+                "load is recorded only for prefixes under {KEY_BYTES_MAX} bytes: shorten the prefix, or add --space"
+            ));
+        }
         let query = Query { subject: Subject::Load, prefix, limit: args.limit as usize, window_seconds: args.window };
         Ok(ClusterReport { request: (args.clone(), query, syntax), space: None, members: Vec::new(), has_requested_space: false })
     }
