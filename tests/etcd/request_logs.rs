@@ -55,6 +55,7 @@ fn audit_log_names_every_change_and_attempt() {
     eve("kv/range", json!({"key": encode_block(b"private")}));
     eve("kv/range", json!({"key": encode_block(b"large"), "range_end": encode_block(&[b'z'; 20_000])}));
     eve("cluster/member/remove", json!({"ID": 255}));
+    root("cluster/member/add", json!({"peerURLs": [format!("http://u:{SECRET}@127.0.0.1")]}));
     grpc(&["snapshot", "save", dir.path().join("snapshot").to_str().unwrap()]);
     wait("the lease to expire", || audit().contains("lease_expire"));
     root("auth/disable", json!({}));

@@ -18,7 +18,7 @@ pub use from_json::from_json;
 pub use list_items::count_list_items;
 pub use schema::{MessageType, MethodDescriptor};
 pub use to_json::{JsonForm, to_json};
-pub use to_text::to_redacted_text;
+pub use to_text::{redact_url, to_redacted_text};
 
 /// Maximum depth of nested messages, the same as in the protobuf decoder.
 const DEPTH_MAX: usize = 100;

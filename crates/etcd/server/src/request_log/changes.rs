@@ -1,6 +1,7 @@
 //! Describes what a command changes, for the audit log.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use etcd_wire::transcode::redact_url;
 use keyspace::{
     AlarmAction, AuthRequest, Command, DeleteRangeRequest, KeyspaceResponse, MemberChange, Op, OpResult, PutRequest, TxnRequest,
     TxnResult,
@@ -123,9 +124,9 @@ fn delete(request: &DeleteRangeRequest) -> Change {
 fn member(change: &MemberChange) -> Change {
     let described = match change {
         MemberChange::Add(member) | MemberChange::AddLearner { member, .. } => Change::new("member_add")
-            .text("peer_urls", member.peer_urls.join(","))
+            .text("peer_urls", join_urls(&member.peer_urls))
             .field("learner", member.is_learner && !member.becomes_voter),
-        MemberChange::Update { peer_urls, .. } => Change::new("member_update").text("peer_urls", peer_urls.join(",")),
+        MemberChange::Update { peer_urls, .. } => Change::new("member_update").text("peer_urls", join_urls(peer_urls)),
         MemberChange::Promote { .. } => Change::new("member_promote"),
         MemberChange::Remove { .. } => Change::new("member_remove"),
     };
@@ -160,6 +161,10 @@ fn auth(request: &AuthRequest) -> Option<Change> {
         | AuthRequest::RoleGet { .. }
         | AuthRequest::RoleList => return None,
     })
+}
+
+fn join_urls(urls: &[String]) -> Vec<u8> {
+    urls.iter().map(|url| redact_url(url.as_bytes())).collect::<Vec<_>>().join(&b',')
 }
 
 impl Change {

@@ -21,6 +21,11 @@ pub fn to_redacted_text(kind: &MessageType, message: &[u8]) -> String {
     text
 }
 
+/// Removes everything up to the host if a URL, which may be invalid, contains credentials.
+pub fn redact_url(url: &[u8]) -> &[u8] {
+    &url[url.iter().rposition(|&byte| byte == b'@').unwrap_or(0)..]
+}
+
 fn write_fields(text: &mut String, kind: &MessageType, mut rest: &[u8], depth: usize) -> Option<()> {
     while !rest.is_empty() {
         let (number, value) = wire::next(&mut rest).filter(|_| text.len() < TEXT_BYTES_MAX && depth < DEPTH_MAX)?;
@@ -34,6 +39,7 @@ fn write_fields(text: &mut String, kind: &MessageType, mut rest: &[u8], depth: u
             }
             (_, Value::Bytes(bytes)) if name == "value" => write!(text, "{space}value_size:{}", bytes.len()),
             (_, Value::Bytes(bytes)) if SHOWN.contains(&name) => {
+                let bytes = if name == "peerURLs" { redact_url(bytes) } else { bytes };
                 let (shown, omitted) = bytes.split_at(bytes.len().min(FIELD_BYTES_MAX));
                 write!(text, "{space}{name}:\"{}\"{}", shown.escape_ascii(), if omitted.is_empty() { "" } else { "..." })
             }
@@ -68,6 +74,7 @@ mod tests {
             r#"compare:<target:VALUE value_size:1> success:<request_put:<key:"\"\n\xff" value_size:2>>"#
         );
         assert_eq!(text("AuthUserAddRequest", b"\x0a\x01u\x12\x01p\x22\x01h"), r#"name:"u""#);
+        assert_eq!(text("MemberAddRequest", b"\x0a\x0chttp://u:p@h"), r#"peerURLs:"@h""#);
     }
 
     #[test]
