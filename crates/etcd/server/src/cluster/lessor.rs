@@ -171,8 +171,8 @@ impl LeaseQueryForwarder {
             if leader == self.local_id() {
                 return self.renew_batch_local(ids).await.ok();
             }
-            let (_, url) = self.transport.peer(leader)?.urls.pick()?;
-            let result = lease::renew_batch(&self.transport.shared, leader, &url, &ids).await;
+            let peer = self.transport.peer(leader)?;
+            let result = lease::renew_batch(&self.transport.shared, &peer, &ids).await;
             if result == Err(BatchError::Unsupported) {
                 self.term_without_batches.fetch_max(current.term, Ordering::Relaxed);
             }

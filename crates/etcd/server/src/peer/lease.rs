@@ -6,8 +6,8 @@
 //! `/leases/batch` is Quorate's addition. Both bodies are arrays of big-endian `i64`: the request has lease ids, and the response has
 //! a TTL for each, 0 for an unknown lease, or [`RENEW_SEPARATELY`].
 
-use super::TransportState;
 use super::http::{HttpError, full, read_response_limited, request};
+use super::{Peer, TransportState};
 use bytes::Bytes;
 use consensus::NodeId;
 use etcd_wire::pb::etcdserverpb as pb;
@@ -47,8 +47,13 @@ pub(crate) async fn query_leader(shared: &TransportState, leader: NodeId, url: &
 }
 
 /// Renews `ids` at `leader`, and returns their TTLs.
-pub(crate) async fn renew_batch(shared: &TransportState, leader: NodeId, url: &Url, ids: &[i64]) -> Result<Vec<i64>, BatchError> {
-    match exchange(shared, (leader, url), LEASES_BATCH, encode_batch(ids)).await {
+pub(crate) async fn renew_batch(shared: &TransportState, leader: &Peer, ids: &[i64]) -> Result<Vec<i64>, BatchError> {
+    let (attempt, url) = leader.urls.begin_attempt().ok_or(BatchError::Failed)?;
+    let response = exchange(shared, (leader.id, &url), LEASES_BATCH, encode_batch(ids)).await;
+    if response.is_some() {
+        attempt.succeed();
+    }
+    match response {
         Some((StatusCode::OK, body)) => decode_batch(&body).filter(|ttls| ttls.len() == ids.len()).ok_or(BatchError::Unsupported),
         Some((StatusCode::NOT_FOUND, _)) => Err(BatchError::Unsupported),
         _ => Err(BatchError::Failed),

@@ -19,6 +19,13 @@ struct CurrentAndPreviousUrls {
     previous: Vec<Url>,
 }
 
+/// Marks a URL as failed when dropped, which includes a request that a timeout cancels.
+pub(super) struct UrlAttempt<'a> {
+    urls: &'a UrlPicker,
+    /// `None` once the peer has responded.
+    picked: Option<usize>,
+}
+
 impl UrlPicker {
     pub(super) fn new(current: PeerUrlsAtIndex) -> UrlPicker {
         UrlPicker { state: RwLock::new(CurrentAndPreviousUrls { current, previous: Vec::new() }), picked: AtomicUsize::new(0) }
@@ -57,6 +64,12 @@ impl UrlPicker {
         Some((picked, self.nth(picked)?))
     }
 
+    /// Like [`UrlPicker::pick`], for a request that may be cancelled.
+    pub(super) fn begin_attempt(&self) -> Option<(UrlAttempt<'_>, Url)> {
+        let (picked, url) = self.pick()?;
+        Some((UrlAttempt { urls: self, picked: Some(picked) }, url))
+    }
+
     /// The index wraps around.
     pub(super) fn nth(&self, nth: usize) -> Option<Url> {
         let state = self.state();
@@ -73,9 +86,33 @@ impl UrlPicker {
     }
 }
 
+impl UrlAttempt<'_> {
+    pub(super) fn succeed(mut self) {
+        self.picked = None;
+    }
+}
+
+impl Drop for UrlAttempt<'_> {
+    fn drop(&mut self) {
+        if let Some(picked) = self.picked {
+            self.urls.mark_failed(picked);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn concurrent_attempts_without_a_response_move_to_the_next_url_once() {
+        let both = ["http://a:1", "http://b:1"].map(|url| Url::parse(url).unwrap());
+        let urls = UrlPicker::new(PeerUrlsAtIndex { urls: both.to_vec(), as_of: 1 });
+        urls.begin_attempt().unwrap().0.succeed();
+        assert_eq!(urls.pick().unwrap().1, both[0]);
+        drop([urls.begin_attempt(), urls.begin_attempt()]);
+        assert_eq!(urls.pick().unwrap().1, both[1]);
+    }
 
     #[test]
     fn stale_url_update_is_ignored() {
