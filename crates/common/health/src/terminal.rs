@@ -8,13 +8,15 @@ use cli::units::size;
 /// Help text of the `--check` option. The codes are those of Nagios plugins.
 pub const CHECK_HELP: &str =
     "Exit with 0 if the cluster is healthy, 1 on a warning, 2 on a critical problem, 3 if its state is unknown";
-/// Exit code of `--check` if no member could be queried.
+/// Exit code of `--check` if no member could be queried, or if a voter may be down unnoticed.
 pub const EXIT_UNKNOWN: u8 = 3;
 
 impl Verdict {
     /// The exit code of `--check`.
     pub fn exit_code(&self) -> u8 {
+        let has_unknown_voter = self.members.iter().any(|member| member.is_voter && member.state == MemberState::Unknown);
         match self.severity {
+            Severity::Ok | Severity::Notice if has_unknown_voter || self.tolerates.is_none() => EXIT_UNKNOWN,
             Severity::Ok | Severity::Notice => 0,
             Severity::Warning => 1,
             Severity::Critical => 2,

@@ -142,6 +142,18 @@ fn member_without_facts_is_judged_by_the_leader() {
 }
 
 #[test]
+fn check_passes_only_if_all_voters_are_known() {
+    let mut cluster = cluster(3);
+    cluster.members.push(Member { id: "3".to_owned(), ..Member::default() });
+    assert_eq!(outcome(&cluster), (vec![], Some(1), 0));
+    assert_eq!(outcome(&ClusterFacts { is_partial: true, ..cluster.clone() }), (vec![], None, 3));
+    cluster.members[3].is_voter = true;
+    assert_eq!(outcome(&cluster), (vec![], Some(0), 3));
+    facts(&mut cluster, 0).is_scrub_failing = true;
+    assert_eq!(outcome(&cluster), (vec![Kind::ScrubFailing], Some(0), 1));
+}
+
+#[test]
 fn prefix_is_escaped_in_text_and_absent_from_serialized_facts() {
     let mut cluster = cluster(1);
     facts(&mut cluster, 0).largest_prefix =

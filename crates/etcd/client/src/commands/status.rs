@@ -40,27 +40,28 @@ pub struct StatusOptions {
 pub type StatusFallback = fn(StatusOptions) -> Option<ExitCode>;
 
 pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Result<ExitCode> {
-    let mut code = EXIT_UNKNOWN;
+    let mut code: Option<u8> = None;
     let outcome = super::block_on(async {
         let outcome;
         (code, outcome) = report(ctx, check).await?;
         outcome
     });
-    if code == EXIT_UNKNOWN && matches!(ctx.printer.format, Format::Columns | Format::Json) {
+    if code.is_none() && matches!(ctx.printer.format, Format::Columns | Format::Json) {
         let (endpoints, tls) = (ctx.connection.endpoints.clone(), ctx.connection.tls.clone());
         let (tls_files, json) = ([tls.cacert, tls.cert, tls.key], matches!(ctx.printer.format, Format::Json));
         if let Some(code) = fallback(StatusOptions { endpoints, tls_files, timeout: ctx.policy.timeout, json, check }) {
             return Ok(code);
         }
     }
+    let code = code.unwrap_or(EXIT_UNKNOWN);
     if !check || (code == 0 && outcome.is_ok()) {
         return outcome.map(|()| ExitCode::SUCCESS);
     }
     Err(Error { kind: ErrorKind::Verdict(code), ..outcome.err().unwrap_or_else(Error::reported) })
 }
 
-/// Prints the report. Returns the exit code for `--check`, and the failures of the endpoints.
-async fn report(ctx: &Context, check: bool) -> Result<(u8, Result)> {
+/// Prints the report. Returns the exit code for `--check` if an endpoint is an etcd member, and the failures of the endpoints.
+async fn report(ctx: &Context, check: bool) -> Result<(Option<u8>, Result)> {
     let client = ctx.client()?;
     let (timeout, started) = (ctx.policy.timeout.min(PROBE_TIMEOUT), Instant::now());
     let needs_verdict = check || matches!(ctx.printer.format, Format::Columns | Format::Json);
@@ -79,7 +80,7 @@ async fn report(ctx: &Context, check: bool) -> Result<(u8, Result)> {
         (down, total) => Err(Error::failed(format!("{down} of {total} members did not respond\n  {}", failures.join("\n  ")))),
     };
     if !probes.iter().any(Probe::is_usable) {
-        return Ok((EXIT_UNKNOWN, outcome));
+        return Ok((probes.iter().any(|probe| probe.member(&[]).is_some()).then_some(EXIT_UNKNOWN), outcome));
     }
     let mut verdict = None;
     if needs_verdict {
@@ -93,7 +94,7 @@ async fn report(ctx: &Context, check: bool) -> Result<(u8, Result)> {
     }
     ctx.printer.overview(&probes.iter().map(Probe::row).collect::<Vec<_>>(), verdict.as_ref())?;
     let has_failure = !probes.iter().all(Probe::is_usable);
-    Ok((verdict.map_or(0, |verdict| verdict.exit_code()).max(has_failure.into()), outcome))
+    Ok((Some(verdict.map_or(0, |verdict| verdict.exit_code()).max(has_failure.into())), outcome))
 }
 
 /// Adds the facts that a member's `view` lacks, from the given endpoints and then from the advertised client URLs.
