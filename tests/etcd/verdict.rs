@@ -68,3 +68,18 @@ fn go_members_are_judged_and_can_be_asked() {
     cluster.members[2].kill();
     assert_eq!(wait_for_verdict(&cluster.members[0], &[], Some(0), &["member_down"]), Some(1));
 }
+
+#[test]
+fn frozen_go_member_adds_no_tolerance() {
+    if peer("etcd-3.5.16/etcd").is_none() {
+        return;
+    }
+    let mut cluster = Cluster::start(&[Kind::Go; 3]);
+    let leader = cluster.leader();
+    let frozen = (leader + 1) % 3;
+    wait_for_verdict(&cluster.members[leader], &[], Some(1), &[]);
+    signal(cluster.members[frozen].pid(), Signal::STOP);
+    let output = quorate(&cluster.members[leader], &["status", "--check"]);
+    cluster.members[frozen].kill();
+    assert!(!output.status.success() && !String::from_utf8_lossy(&output.stdout).contains("Tolerates 1"), "{output:?}");
+}

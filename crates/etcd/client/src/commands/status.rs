@@ -134,8 +134,10 @@ async fn complete(
 /// The ids of the members without facts, except those that a leader knows to be down.
 fn gaps(cluster: &ClusterFacts) -> Vec<String> {
     let members = cluster.members.iter().zip(judge(cluster).members);
-    let has_leader = members.clone().any(|(member, verdict)| verdict.is_leader && member.facts.is_some());
-    let gaps = members.filter(|(member, verdict)| member.facts.is_none() && !(has_leader && verdict.state == MemberState::Down));
+    let leader = members.clone().find(|(_, verdict)| verdict.is_leader).and_then(|(member, _)| member.facts.as_ref());
+    let is_lost = |id: &str| leader.is_some_and(|facts| facts.links.iter().any(|link| link.peer == id && !link.is_up));
+    let gaps = members
+        .filter(|(member, verdict)| member.facts.is_none() && !(verdict.state == MemberState::Down && is_lost(&member.id)));
     gaps.map(|(_, verdict)| verdict.id).collect()
 }
 

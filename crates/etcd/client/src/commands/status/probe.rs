@@ -98,7 +98,12 @@ impl Probe {
         } else {
             // Only Go etcd has the first metric. It omits the second for a peer that never connected.
             self.metric("go_goroutines")?;
-            self.metric(&format!(r#"etcd_network_active_peers{{Local="{id}",Remote="{peer}"}}"#)).is_some_and(|count| count > 0.0)
+            let active = self.metric(&format!(r#"etcd_network_active_peers{{Local="{id}",Remote="{peer}"}}"#));
+            // A frozen peer still counts as active, so the metric can only prove that a link is down.
+            if active.is_some_and(|count| count > 0.0) {
+                return None;
+            }
+            false
         };
         Some(LinkFacts { peer: peer.to_owned(), is_up, ..LinkFacts::default() })
     }
