@@ -1,6 +1,7 @@
 //! Stages incidents on three hosts, and checks that the status command and the status page name their causes.
 //!
-//! Faults affect one follower, and only the other follower is queried. `cargo xtask prove diagnosis` runs these tests.
+//! Faults affect one follower or the leader, and only the other follower is queried.
+//! `cargo xtask prove diagnosis` runs these tests.
 
 mod products;
 mod scene;
@@ -43,6 +44,7 @@ for_both_products!(
     full_quota,
     lagging_member,
     dead_member,
+    failing_leader,
     expiring_certificate,
     lossy_link,
     noisy_client,
@@ -98,6 +100,12 @@ fn dead_member<P: Product>(scene: &mut Scene<P>) {
     scene.wait_for_cause("member_down", &P::name(scene.victim), 1, &[]);
     network::set_attached(scene.victim, true);
     scene.wait_until_healthy();
+}
+
+fn failing_leader<P: Product>(scene: &mut Scene<P>) {
+    scene.victim = scene.leader;
+    slow_disk(scene);
+    dead_member(scene);
 }
 
 fn expiring_certificate<P: Product>(scene: &mut Scene<P>) {

@@ -20,7 +20,7 @@ pub struct Scene<P> {
     pub cluster: P,
     pub injector: FaultInjector,
     pub leader: usize,
-    /// The follower that a fault affects.
+    /// The member that a fault affects.
     pub victim: usize,
     /// The follower that is queried.
     endpoint: usize,
