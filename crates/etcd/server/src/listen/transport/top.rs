@@ -29,7 +29,8 @@ pub(super) async fn response(
     if request.method() != Method::POST {
         return reject(StatusCode::METHOD_NOT_ALLOWED, "method not allowed: use POST");
     }
-    if !could_use_grpc && !(ctx.config.json_gateway && guards.apis != super::ClientPortApis::GrpcOnly) {
+    let could_use_gateway = ctx.config.json_gateway && guards.apis != super::ClientPortApis::GrpcOnly;
+    if !could_use_grpc && !could_use_gateway {
         return reject(StatusCode::FORBIDDEN, "this port has no JSON gateway; run `quorate top` on a port that serves gRPC");
     }
     // Whether auth is enabled is known only after startup completes.
