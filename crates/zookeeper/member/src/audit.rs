@@ -120,6 +120,7 @@ impl Connections {
         Some(PendingWrite { event: event(write)?, parts })
     }
 
+    /// The comma-separated user names of these identities, without credentials and password hashes.
     pub(crate) fn user_names(&self, mut ids: Vec<&Id>) -> String {
         ids.sort_by_cached_key(|id| java_bucket(id));
         let mut remaining_bytes = DIGEST_USERS_BYTES_MAX;
@@ -130,6 +131,9 @@ impl Connections {
                 match remaining_bytes.checked_sub(user.len()) {
                     Some(bytes) => remaining_bytes = bytes,
                     None => user = "...",
+                }
+                if !matches!(user, "" | "...") && self.settings.logins.digest_algorithm.reveals_credentials(&id.id) {
+                    continue;
                 }
             }
             if !user.trim().is_empty() {

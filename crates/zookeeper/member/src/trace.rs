@@ -326,9 +326,7 @@ impl Connections {
 
     /// The comma-separated user names of these identities, without credentials, password hashes and addresses.
     pub fn authenticated_users(&self, ids: &[znodes::Id]) -> String {
-        let algorithm = self.settings.logins.digest_algorithm;
-        let is_secret = |id: &znodes::Id| id.scheme == "digest" && algorithm.reveals_credentials(&id.id);
-        self.user_names(ids.iter().filter(|id| id.scheme != "ip" && !is_secret(id)).collect())
+        self.user_names(ids.iter().filter(|id| id.scheme != "ip").collect())
     }
 }
 

@@ -46,3 +46,19 @@ fn long_digest_user_name_is_omitted() {
     let users = &events[0].client.as_ref().unwrap().users;
     assert!(users.len() < 100 && users.contains("bob") && users.contains("..."), "{users}");
 }
+
+#[test]
+fn credentials_without_a_colon_are_omitted() {
+    let mut harness = Harness::new();
+    harness.connections.enable_audit(Position::ZERO);
+    let id = harness.client();
+    for credentials in ["secret", "bob:secret"] {
+        let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from(credentials)) };
+        harness.call(id, &RequestWithHeader { xid: -4, op: zookeeper_wire::opcode::AUTH, request });
+    }
+    harness.call(id, &RequestWithHeader::write(1, create("/a", "")));
+    harness.run_iteration();
+    let events = harness.connections.take_audit_events();
+    let users = &events[0].client.as_ref().unwrap().users;
+    assert!(users.contains("bob") && !users.contains("secret"), "{users}");
+}
