@@ -5,6 +5,7 @@ use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
 use crate::support::{http_get, quorate_binary, wait};
 use serde_json::Value;
 use std::process::Command;
+use std::time::Instant;
 use znodes::{WriteOp, limits_of, stats_of};
 
 #[test]
@@ -74,6 +75,31 @@ fn log_names_slow_requests_and_administrators() {
         assert!(line(server, "action", action)["client"].as_str().unwrap().starts_with("127.0.0.1:"));
     }
     assert!(!server.log().contains("hidden"), "{}", server.log());
+}
+
+#[test]
+fn only_rejected_actions_are_rate_limited() {
+    const ATTEMPTS: u64 = 300;
+    let setup = Setup { settings: &["quorate.slowRequestThresholdMs=-1", "quorate.log.format=json"], ..Setup::default() };
+    let ensemble = Ensemble::start_with(&[Kind::Quorate], &setup);
+    let server = &ensemble.servers[0];
+    let mut client = Client::new(server);
+    set_quota(&mut client);
+    let set = |path| WriteOp::SetData { path: limits_of(path), data: Some("count=7".into()), version: -1 };
+    let started = Instant::now();
+    for _ in 0..ATTEMPTS / 2 {
+        assert_ne!(client.try_write(set("/missing")), 0);
+        http_get(&format!("http://127.0.0.1:{}", server.admin), "/commands/snapshot");
+        client.write(set("/app"));
+    }
+    let count = |text: &str| server.log().matches(text).count() as u64;
+    let rejected = || count("set quota /missing") + count(r#""action":"snapshot""#);
+    assert!(rejected() <= 10 * (started.elapsed().as_secs() + 1), "{}", server.log());
+    wait("every attempt to be logged or counted", || {
+        let log = server.log();
+        let suppressed = log.lines().flat_map(serde_json::from_str::<Value>).filter_map(|line| line["suppressed"].as_u64());
+        suppressed.sum::<u64>() + rejected() == ATTEMPTS && count("set quota /app count=7") == ATTEMPTS / 2
+    });
 }
 
 fn set_quota(client: &mut Client) {

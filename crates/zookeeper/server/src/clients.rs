@@ -24,6 +24,7 @@ mod threads;
 
 pub(crate) use listen::serve;
 
+use crate::admin_log::RejectedActionLog;
 use crate::audit::AuditLog;
 use crate::metrics::MemberCounters;
 use crate::net::encryption::is_port_probe;
@@ -92,6 +93,7 @@ pub(crate) struct Clients {
     audit: OnceCell<Rc<AuditLog>>,
     pub(crate) usage: Arc<ServerUsage>,
     pub(crate) slow_requests: SlowRequestLog,
+    pub(crate) rejected_actions: RejectedActionLog,
     /// The connections that wait for [`Clients::send_facts`].
     facts_waiters: RefCell<Vec<ConnectionId>>,
     pub(crate) facts_requested: Notify,
@@ -143,6 +145,7 @@ impl Clients {
             audit: OnceCell::new(),
             usage,
             slow_requests: SlowRequestLog::default(),
+            rejected_actions: RejectedActionLog::default(),
             facts_waiters: RefCell::default(),
             facts_requested: Notify::new(),
             core,
@@ -303,7 +306,7 @@ impl Clients {
         if let Some(audit) = self.audit() {
             audit.record(connections.take_audit_events());
         }
-        connections.take_admin_writes().iter().for_each(|(action, trace)| log_admin_write(action, trace));
+        connections.take_admin_writes().iter().for_each(|(action, trace)| log_admin_write(action, trace, &self.rejected_actions));
         let clock = self.core.clock();
         let flush_start = connections.has_traces().then(|| clock.now());
         connections.flush(&mut *self.sockets.borrow_mut());

@@ -53,6 +53,7 @@ async fn tick(clients: &Clients) {
         core.shared.recorders.tick(committed, RequestTotals { requests, timed: requests, latency });
         own::update_windows(core);
         clients.slow_requests.flush();
+        clients.rejected_actions.flush();
         sleep(TICK_INTERVAL).await;
     }
 }

@@ -99,12 +99,20 @@ impl BackupCommand {
             let users = task_clients.connections().authenticated_users(ids.as_deref().unwrap_or_default());
             let actor = caller.actor(&users);
             let admitted = self.check(&task_clients, ids).and_then(|()| self.check_rate_limit(&task_clients, &last_runs));
-            let result = match admitted.inspect(|()| actor.log(self.name(), "started")) {
-                Err(rejection) => Err(rejection),
-                Ok(()) if self == BackupCommand::Snapshot => snapshot(&task_clients, head.uri.query().unwrap_or("")).await,
-                Ok(()) => restore(&task_clients, &mut body, &last_runs).await,
+            let result = if let Err((status, reason)) = admitted {
+                task_clients.rejected_actions.record(actor, self.name(), &reason);
+                Err((status, reason))
+            } else {
+                actor.log(self.name(), "started");
+                let result = match self {
+                    BackupCommand::Snapshot => snapshot(&task_clients, head.uri.query().unwrap_or("")).await,
+                    BackupCommand::Restore => restore(&task_clients, &mut body, &last_runs).await,
+                };
+                actor.log(self.name(), result.as_ref().map_or_else(|(_, reason)| reason.as_str(), |_| "ok"));
+                result.inspect_err(|(status, reason)| {
+                    warn!(%from, status = status.as_u16(), "admin command {} failed: {reason}", self.name());
+                })
             };
-            actor.log(self.name(), result.as_ref().map_or_else(|(_, reason)| reason.as_str(), |_| "ok"));
             if result.is_err() && !head.headers.contains_key(EXPECT) {
                 // Many clients send the whole body before they read the response.
                 let _ = timeout(DRAIN_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await;
@@ -112,7 +120,6 @@ impl BackupCommand {
             let _ = sender.send(result);
         }));
         receiver.await.unwrap_or_else(|_| Err(internal_error("server is shutting down"))).unwrap_or_else(|(status, reason)| {
-            warn!(%from, status = status.as_u16(), "admin command {} failed: {reason}", self.name());
             // Until the caller is authorized, Java echoes the command name as it was sent.
             let is_authorized = ![StatusCode::OK, StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
             text_response(

@@ -1,6 +1,6 @@
 //! Logs slow requests and administrative writes.
 
-use crate::admin_log::Actor;
+use crate::admin_log::{Actor, RejectedActionLog};
 use consensus::{Instant, Position};
 use logfile::{Phases, RateLimit, Timeline};
 use runtime::clock::Clock;
@@ -46,8 +46,13 @@ impl SlowRequestLog {
     }
 }
 
-pub(super) fn log_admin_write(action: &str, trace: &RequestTrace) {
-    Actor { address: Some(trace.address), session: Some(trace.session), users: &trace.users }.log(action, &result(trace));
+pub(super) fn log_admin_write(action: &str, trace: &RequestTrace, rejected: &RejectedActionLog) {
+    let actor = Actor { address: Some(trace.address), session: Some(trace.session), users: &trace.users };
+    match trace.code {
+        // A write without a known result may still take effect.
+        None | Some(0) => actor.log(action, &result(trace)),
+        Some(_) => rejected.record(actor, action, &result(trace)),
+    }
 }
 
 fn phases(trace: &RequestTrace, timeline: &Timeline, clock: Clock, now: Instant) -> Phases {
