@@ -132,6 +132,7 @@ impl Connections {
                     Some(bytes) => remaining_bytes = bytes,
                     None => user = "...",
                 }
+                // The check hashes the name, so it runs only on names that count against the length limit.
                 if !matches!(user, "" | "...") && self.settings.logins.digest_algorithm.reveals_credentials(&id.id) {
                     continue;
                 }
