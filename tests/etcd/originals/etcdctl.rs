@@ -207,7 +207,8 @@ fn watches() -> Vec<Watch> {
         plain("watch w1 --prev-kv", changes("w1")),
         json("watch w1 -w json", changes("w1")),
         json("watch w1 --prev-kv -w json", changes("w1")),
-        plain("watch w1 -w fields", changes("w1")),
+        // This format prints the lease after the value.
+        Watch::new(step("watch w1 -w fields"), changes("w1"), "\"END\"\n\"Lease\""),
         plain("watch w --prefix", changes("w2")),
         plain("watch w1 w3", [changes("w3"), changes("w2")].concat()),
         plain("watch w1 w3 --prev-kv", changes("w2")),
@@ -228,7 +229,7 @@ fn watches() -> Vec<Watch> {
         // Interactive mode: multiple watches per stream, and progress requests.
         Watch::new(with_stdin("watch -i", "watch w1\n"), changes("w1"), "END"),
         // The output of two watchers interleaves in any order.
-        Watch::new(with_stdin("watch -i", "watch --prefix w\nwatch w5\n"), changes("w5"), "END").twice().only(""),
+        Watch::new(with_stdin("watch -i", "watch --prefix w\nwatch w5\n"), changes("w5"), "END").two_watchers().only(""),
         Watch::new(with_stdin("watch -i", "watch w1\nprogress\n"), Vec::new(), "progress notify"),
         Watch::new(with_stdin("watch -i", "nonsense\nwatch w1\n"), changes("w1"), "END"),
         Watch::new(with_stdin("watch -i", "watch --rev=x w\nwatch w1\n"), changes("w1"), "END"),
@@ -301,12 +302,14 @@ fn keep_alive(program: &Path, side: &Side) -> CommandOutput {
 
 /// A watcher receives the deletions when a lease expires.
 fn expiry(program: &Path, side: &Side) -> CommandOutput {
-    side.run(program, &grant("short", "lease grant 2"));
+    // The lease must outlive both puts on a busy machine.
+    side.run(program, &grant("short", "lease grant 5"));
     let puts = [step("put short/1 x --lease={short}"), step("put short/2 y --lease={short}")];
     let mut stream = Stream::start(program, side, &step("watch short/ --prefix --rev=1"));
     puts.iter().for_each(|put| drop(side.run(program, put)));
-    stream.wait_for("DELETE", 2);
-    stream.stop(side)
+    let last_event = "DELETE\nshort/2\n\n";
+    assert!(stream.wait_for(last_event, 1), "keys were not deleted: {}", stream.stop(side));
+    stream.stop_at(last_event, side)
 }
 
 /// Two clients contend for a lock.
@@ -332,9 +335,10 @@ fn locks(program: &Path, side: &Side) -> CommandOutput {
 /// Two candidates campaign while a third client observes.
 fn elections(program: &Path, side: &Side) -> CommandOutput {
     let mut first = Stream::start(program, side, &step("elect throne one"));
-    first.wait_for("one", 1);
+    // Match the whole line, because the key also contains "one".
+    first.wait_for("\none\n", 1);
     let mut observer = Stream::start(program, side, &step("--endpoints={3} elect throne -l"));
-    observer.wait_for("one", 1);
+    observer.wait_for("\none\n", 1);
     let mut second = Stream::start(program, side, &step("--endpoints={2} elect throne two"));
     crate::support::wait("the second candidate to queue", || {
         side.run(program, &step("get throne/ --prefix --keys-only")).stdout.matches("throne/").count() == 2

@@ -67,6 +67,15 @@ impl Stream {
         self.finish(exit_status.is_some(), side)
     }
 
+    /// Stops a process whose last line completes `marker`. etcdctl writes each line separately, so the signal could cut off
+    /// any line after the marker.
+    pub fn stop_at(self, marker: &str, side: &Side) -> CommandOutput {
+        let output = self.stop(side);
+        let rest = output.stdout.rsplit_once(marker).map_or("", |(_, rest)| rest);
+        assert!(rest.lines().count() <= 1, "output continues after the end marker {marker:?}: {rest:?}");
+        output
+    }
+
     /// Waits for the process to exit.
     pub fn join(self, side: &Side) -> CommandOutput {
         self.finish(true, side)
@@ -108,16 +117,23 @@ pub struct Watch {
     pub times: usize,
     /// If set, compare only lines with this prefix, ignoring order.
     pub only: Option<&'static str>,
+    /// Number of watchers that must exist before the first write.
+    watchers: u64,
 }
 
 impl Watch {
     pub fn new(step: Step, writes: Vec<Step>, until: &'static str) -> Watch {
-        Watch { step, writes, until, times: 1, only: None }
+        Watch { step, writes, until, times: 1, only: None, watchers: 1 }
     }
 
     /// Expects `until` twice.
     pub fn twice(self) -> Watch {
         Watch { times: 2, ..self }
+    }
+
+    /// Expects two watchers, which each print `until`.
+    pub fn two_watchers(self) -> Watch {
+        Watch { watchers: 2, ..self.twice() }
     }
 
     /// Expects no output for one second.
@@ -130,16 +146,16 @@ impl Watch {
     }
 
     pub fn run(&self, program: &Path, side: &Side) -> CommandOutput {
-        let before = watcher_count(side);
+        let before = watcher_count(side).expect("members export etcd_debugging_mvcc_watcher_total");
         let mut stream = Stream::start(program, side, &self.step);
         if !self.writes.is_empty() {
-            wait_for_watcher(side, before, &mut stream);
+            wait_for_watchers(side, before + self.watchers, &mut stream);
         }
         for step in &self.writes {
             side.run(program, step);
         }
         let complete = if self.times == 0 { stream.is_silent() } else { stream.wait_for(self.until, self.times) };
-        let mut output = stream.stop(side);
+        let mut output = stream.stop_at(self.until, side);
         if let Some(prefix) = self.only {
             let mut lines: Vec<&str> = output.stdout.lines().filter(|line| line.starts_with(prefix)).collect();
             lines.sort_unstable();
@@ -162,11 +178,10 @@ fn watcher_count(side: &Side) -> Option<u64> {
     (0..3).map(count).sum()
 }
 
-/// Waits until the watch is registered, or until etcdctl exits because it was rejected.
-fn wait_for_watcher(side: &Side, before: Option<u64>, stream: &mut Stream) {
-    let before = before.expect("members export etcd_debugging_mvcc_watcher_total");
+/// Waits until `count` watchers are registered, or until etcdctl exits because it was rejected.
+fn wait_for_watchers(side: &Side, count: u64, stream: &mut Stream) {
     let started = Instant::now();
-    while watcher_count(side).is_none_or(|now| now <= before) && stream.child.try_wait().expect("poll etcdctl").is_none() {
+    while watcher_count(side).is_none_or(|now| now < count) && stream.child.try_wait().expect("poll etcdctl").is_none() {
         assert!(started.elapsed() < Duration::from_secs(30), "watch was not created");
         std::thread::sleep(Duration::from_millis(10));
     }
