@@ -15,7 +15,7 @@ pub(crate) struct TestResults {
 }
 
 /// Number of lines of each panic to repeat in the final summary, where they survive log truncation.
-const PANIC_LINES: usize = 6;
+const PANIC_LINES: usize = 12;
 
 impl TestResults {
     /// Parses one line of a test binary's output.

@@ -2,6 +2,7 @@
 
 use crate::support::compare::{CommandOutput, etcdctl, mask};
 use crate::support::{Cluster, Kind, etcdctls, peer};
+use similar::TextDiff;
 use std::cell::RefCell;
 use std::fmt::{self, Write};
 use std::path::Path;
@@ -152,7 +153,10 @@ impl Differences {
     pub fn compare<T: PartialEq + fmt::Display>(&mut self, label: &str, expected: &T, got: &T) {
         self.compared += 1;
         if expected != got {
-            writeln!(self.report, "=== etcdctl {} {label}\n=== Go etcd: {expected}\n=== Quorate: {got}\n", self.version)
+            // Start with the differing lines: the summary of a test run repeats only the start of a panic.
+            let (expected, got) = (expected.to_string(), got.to_string());
+            let diff = TextDiff::from_lines(&expected, &got).unified_diff().context_radius(1).to_string();
+            writeln!(self.report, "=== etcdctl {} {label} (- Go etcd, + Quorate)\n{diff}", self.version)
                 .expect("write to String");
         }
     }
