@@ -336,16 +336,16 @@ fn locks(program: &Path, side: &Side) -> CommandOutput {
 fn elections(program: &Path, side: &Side) -> CommandOutput {
     let mut first = Stream::start(program, side, &step("elect throne one"));
     // Match the whole line, because the key also contains "one".
-    first.wait_for("\none\n", 1);
+    assert!(first.wait_for("\none\n", 1), "first candidate was not elected");
     let mut observer = Stream::start(program, side, &step("--endpoints={3} elect throne -l"));
-    observer.wait_for("\none\n", 1);
+    assert!(observer.wait_for("\none\n", 1), "observer missed the first leader");
     let mut second = Stream::start(program, side, &step("--endpoints={2} elect throne two"));
     crate::support::wait("the second candidate to queue", || {
         side.run(program, &step("get throne/ --prefix --keys-only")).stdout.matches("throne/").count() == 2
     });
     let first = first.stop(side);
-    second.wait_for("two", 1);
-    observer.wait_for("two", 1);
+    assert!(second.wait_for("two", 1), "second candidate was not elected");
+    assert!(observer.wait_for("two", 1), "observer missed the second leader");
     let (second, observer) = (second.stop(side), observer.stop(side));
     CommandOutput { code: None, stdout: format!("{first}\n{second}\n{observer}"), stderr: String::new() }
 }

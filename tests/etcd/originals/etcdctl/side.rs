@@ -153,9 +153,9 @@ impl Differences {
     pub fn compare<T: PartialEq + fmt::Display>(&mut self, label: &str, expected: &T, got: &T) {
         self.compared += 1;
         if expected != got {
-            // Start with the differing lines: the summary of a test run repeats only the start of a panic.
+            // Omit context: the summary of a test run repeats only the start of a panic, and stops at a blank line.
             let (expected, got) = (expected.to_string(), got.to_string());
-            let diff = TextDiff::from_lines(&expected, &got).unified_diff().context_radius(1).to_string();
+            let diff = TextDiff::from_lines(&expected, &got).unified_diff().context_radius(0).to_string();
             writeln!(self.report, "=== etcdctl {} {label} (- Go etcd, + Quorate)\n{diff}", self.version)
                 .expect("write to String");
         }
