@@ -14,7 +14,6 @@
 use jiff::Zoned;
 use serde_json::{Map, Value};
 use std::fmt::{self, Write as _};
-use std::fs::OpenOptions;
 use std::io::Write;
 use std::sync::Mutex;
 use storage::{escape_controls, needs_escape};
@@ -86,7 +85,7 @@ pub fn start_with(settings: &Settings, open: &dyn Fn(&str) -> std::io::Result<Lo
 }
 
 fn append(path: &str) -> std::io::Result<LogFile> {
-    Ok(Box::new(OpenOptions::new().create(true).append(true).open(path)?))
+    Ok(Box::new(logfile::FollowedFile::open(path.as_ref(), 0o666)?))
 }
 
 enum Output {

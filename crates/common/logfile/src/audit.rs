@@ -9,9 +9,9 @@
 //!
 //! A slow or full disk never blocks or stops the server. Lost records are counted, and reported in the server's log.
 
-use crate::{RotatingFile, Rotation};
+use crate::{FollowedFile, RotatingFile, Rotation};
 use std::fmt;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -62,7 +62,7 @@ impl AuditOutput {
         Ok(match self {
             AuditOutput::Stdout => Box::new(io::stdout()),
             AuditOutput::Stderr => Box::new(io::stderr()),
-            AuditOutput::SharedFile(path) => Box::new(OpenOptions::new().create(true).append(true).open(path)?),
+            AuditOutput::SharedFile(path) => Box::new(FollowedFile::open(path, 0o666)?),
             AuditOutput::RotatedFile(path, rotation) => Box::new(RotatingFile::open(path, rotation)?),
         })
     }

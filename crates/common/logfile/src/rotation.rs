@@ -4,12 +4,10 @@
 //!   etcd.log ──▶ etcd-2026-11-21T21-13-06.875.log ──▶ etcd-2026-11-21T21-13-06.875.log.gz ──▶ deleted
 //! ```
 //!
-//! A thread that logs only renames the file. The other steps run in the background: `file-rotate` would run them inline, and
-//! compressing 100 MiB takes longer than an election timeout.
+//! A thread that logs only renames the file. The other steps run in the background, because compressing 100 MiB takes longer than
+//! an election timeout. A file that cannot be renamed, such as a mount point, keeps growing, as with Java's Logback.
 
-use file_rotate::compression::Compression;
-use file_rotate::suffix::{Representation, SuffixScheme};
-use file_rotate::{ContentLimit, FileRotate};
+use crate::followed::{FollowedFile, directory};
 use flate2::write::GzEncoder;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -20,9 +18,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{Sender, channel};
 
 const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 
@@ -70,51 +66,67 @@ impl Rotation {
 
 /// A log file that is rotated between writes.
 pub struct RotatingFile {
-    file: FileRotate<BackupNames>,
-    path: PathBuf,
-    needs_cleanup: Arc<AtomicBool>,
-    cleaner: SyncSender<()>,
+    file: FollowedFile,
+    rotation: Rotation,
+    last_backup: Option<Backup>,
+    /// Whether the last rotation failed.
+    is_overdue: bool,
+    /// Takes the result of each rotation. The logger itself must not log.
+    cleaner: Sender<io::Result<()>>,
 }
 
 impl RotatingFile {
     /// Opens `path` for appending, and creates it and its directory if necessary.
     pub fn open(path: &Path, rotation: &Rotation) -> io::Result<RotatingFile> {
-        let path = std::path::absolute(path)?;
-        let mut options = options_like(&path);
-        // The library ignores these errors, or panics on them.
-        fs::create_dir_all(directory(&path))?;
-        fs::read_dir(directory(&path))?;
-        if !options.append(true).open(&path)?.metadata()?.is_file() {
+        let log = std::path::absolute(path)?;
+        fs::create_dir_all(directory(&log))?;
+        let mut file = FollowedFile::open(&log, 0o600)?;
+        if !file.follow()?.is_file() {
             return Err(io::Error::other("log rotation requires a regular file"));
         }
-        let needs_cleanup = Arc::new(AtomicBool::new(true));
-        let names = BackupNames { zone: rotation.zone.clone(), last: None, needs_cleanup: needs_cleanup.clone() };
-        let file =
-            FileRotate::new(&path, names, ContentLimit::BytesSurpassed(rotation.bytes_max), Compression::None, Some(options));
-        let ((cleaner, requests), rotation, log) = (sync_channel(1), rotation.clone(), path.clone());
+        let ((cleaner, results), settings) = (channel(), rotation.clone());
         std::thread::Builder::new().name("log rotation".to_owned()).spawn(move || {
-            for error in requests.iter().filter_map(|()| rotation.clean_up(&log).err()) {
-                tracing::warn!(%error, "cannot compress or delete the backups of {}", log.display());
+            for result in [Ok(())].into_iter().chain(results) {
+                match result.map(|()| settings.clean_up(&log)) {
+                    Ok(Ok(())) => {}
+                    Ok(Err(error)) => tracing::warn!(%error, "cannot compress or delete the backups of {}", log.display()),
+                    Err::<_, io::Error>(error) => tracing::warn!(
+                        %error,
+                        "cannot rotate {}, so it keeps growing; mount its directory instead of the file, and make that writable",
+                        log.display()
+                    ),
+                }
             }
         })?;
-        Ok(RotatingFile { file, path, needs_cleanup, cleaner })
+        Ok(RotatingFile { file, rotation: rotation.clone(), last_backup: None, is_overdue: false, cleaner })
+    }
+
+    fn rotate(&mut self) -> io::Result<()> {
+        let (log, now) = (self.file.path(), Backup(self.rotation.zone.to_datetime(Timestamp::now())));
+        let mut backup = now.max(self.last_backup.unwrap_or(now));
+        while self.last_backup == Some(backup) || backup.paths(log).iter().any(|path| path.exists()) {
+            backup.0 += SignedDuration::from_millis(1);
+        }
+        let [plain, _] = backup.paths(log);
+        fs::rename(log, plain)?;
+        self.last_backup = Some(backup);
+        Ok(())
     }
 }
 
 impl Write for RotatingFile {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        // The library panics if the directory was deleted and cannot be created.
-        fs::create_dir_all(directory(&self.path))?;
-        let written = self.file.write(line);
-        if self.needs_cleanup.swap(false, Ordering::Relaxed) {
-            let _ = self.cleaner.try_send(());
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        if self.file.follow()?.len() > self.rotation.bytes_max as u64 {
+            let result = self.rotate();
+            let was_overdue = std::mem::replace(&mut self.is_overdue, result.is_err());
+            if result.is_ok() || !was_overdue {
+                let _ = self.cleaner.send(result);
+            }
         }
-        written
+        self.file.write(lines)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        // The library discards lines without an error while it cannot open the file.
-        OpenOptions::new().append(true).open(&self.path)?;
         self.file.flush()
     }
 }
@@ -124,10 +136,6 @@ fn options_like(path: &Path) -> OpenOptions {
     let mut options = OpenOptions::new();
     options.create(true).mode(fs::metadata(path).map_or(0o600, |metadata| metadata.permissions().mode()));
     options
-}
-
-fn directory(log: &Path) -> &Path {
-    log.parent().unwrap_or(log)
 }
 
 /// A rotated file, identified by the time in its name.
@@ -163,45 +171,6 @@ impl fmt::Display for Backup {
     }
 }
 
-impl Representation for Backup {
-    fn to_path(&self, log: &Path) -> PathBuf {
-        let [plain, _] = self.paths(log);
-        plain
-    }
-}
-
-/// Names new backups. Existing ones are left to [`Rotation::clean_up`].
-struct BackupNames {
-    zone: TimeZone,
-    last: Option<Backup>,
-    needs_cleanup: Arc<AtomicBool>,
-}
-
-impl SuffixScheme for BackupNames {
-    type Repr = Backup;
-
-    fn rotate_file(&mut self, log: &Path, _: Option<&Backup>, _: &Option<Backup>) -> io::Result<Backup> {
-        // The library asserts that the log exists and that the name is unused.
-        fs::metadata(log)?;
-        let now = Backup(self.zone.to_datetime(Timestamp::now()));
-        let mut backup = now.max(self.last.unwrap_or(now));
-        while self.last == Some(backup) || backup.paths(log).iter().any(|path| path.exists()) {
-            backup.0 += SignedDuration::from_millis(1);
-        }
-        self.last = Some(backup);
-        self.needs_cleanup.store(true, Ordering::Relaxed);
-        Ok(backup)
-    }
-
-    fn parse(&self, _: &str) -> Option<Backup> {
-        None
-    }
-
-    fn too_old(&self, _: &Backup, _: usize) -> bool {
-        false
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -214,7 +183,7 @@ mod tests {
         for number in 1..=7 {
             file.write_all(format!("{number}\n").as_bytes()).unwrap();
         }
-        let paths = Backup::list(&log).unwrap().into_iter().map(|backup| backup.to_path(&log)).chain([log.clone()]);
+        let paths = Backup::list(&log).unwrap().into_iter().map(|backup| backup.paths(&log)[0].clone()).chain([log.clone()]);
         assert_eq!(
             paths.map(|path| fs::read_to_string(path).unwrap()).collect::<Vec<_>>(),
             ["1\n2\n", "3\n4\n", "5\n6\n", "7\n"]
@@ -238,5 +207,15 @@ mod tests {
         );
         assert_eq!(io::read_to_string(flate2::read::GzDecoder::new(File::open(&files[4]).unwrap())).unwrap(), "line");
         assert_eq!(remaining_after(Rotation { days_max: Some(7), ..Rotation::default() }), [false, false, true, true, false]);
+    }
+
+    #[test]
+    fn file_that_cannot_be_renamed_keeps_every_line() {
+        let dir = tempfile::tempdir().unwrap();
+        // The name of a backup would exceed the file system's limit.
+        let log = dir.path().join("n".repeat(250));
+        let mut file = RotatingFile::open(&log, &Rotation { bytes_max: 1, ..Rotation::default() }).unwrap();
+        ["1\n", "2\n", "3\n"].iter().for_each(|line| file.write_all(line.as_bytes()).unwrap());
+        assert_eq!(fs::read_to_string(log).unwrap(), "1\n2\n3\n");
     }
 }
