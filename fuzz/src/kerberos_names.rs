@@ -10,7 +10,11 @@ static RULES: LazyLock<NameRules> =
     LazyLock::new(|| NameRules::parse("RULE:[2:$1@$0](.*@OTHER)s/@.*// DEFAULT", "R".to_owned()).expect("valid rules"));
 
 pub(crate) fn run(data: &[u8]) {
-    let _ = keytab::principals(data);
+    let summarize =
+        |keytab: &[u8]| Some(Vec::from_iter(keytab::parse(keytab)?.into_iter().map(|key| (key.principal, key.key_type))));
+    if let Some(entries) = keytab::parse(data) {
+        assert_eq!(summarize(&keytab::encode(entries.into_iter())), summarize(data));
+    }
     if let Some(principal) = Principal::parse(&String::from_utf8_lossy(data)) {
         let _ = RULES.short_name(principal);
     }

@@ -10,6 +10,7 @@
 pub mod error;
 pub mod flags;
 pub mod jaas;
+pub mod krb5_conf;
 pub mod krb5_module;
 pub mod process;
 pub mod properties;

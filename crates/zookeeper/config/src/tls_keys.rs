@@ -40,6 +40,13 @@ pub fn store(
     Ok(Some((path, StoreFormatAndPassword { kind, password })))
 }
 
+/// The trust store of the whole JVM, which applies where ZooKeeper has none of its own.
+pub fn jvm_trust_store(values: &impl KeyLookup) -> Option<(PathBuf, StoreFormatAndPassword)> {
+    let path = Some(values.text("javax.net.ssl.trustStore")).filter(|path| !path.is_empty())?;
+    let password = PasswordSource::Text(values.text("javax.net.ssl.trustStorePassword").to_owned());
+    Some((path.into(), StoreFormatAndPassword { kind: StoreKind::Binary, password }))
+}
+
 fn parse_store_kind(kind: &str) -> Option<StoreKind> {
     let kinds = [("pem", StoreKind::Pem), ("jks", StoreKind::Binary), ("pkcs12", StoreKind::Binary)];
     kinds.into_iter().find(|(name, _)| kind.eq_ignore_ascii_case(name)).map(|(_, kind)| kind)

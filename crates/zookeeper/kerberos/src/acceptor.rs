@@ -1,7 +1,9 @@
 //! The server side of a Kerberos login (RFC 4752 §3.2; Java: `GssKrb5Server`). It needs keys, but no KDC.
 
-use crate::library::{Context, CredentialUsage, Library};
-use crate::{KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, TOKEN_BYTES_MAX, strip_layer_header};
+use crate::library::{Context, Credential, CredentialUsage, Library, Name};
+use crate::{
+    Initiator, KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, TOKEN_BYTES_MAX, replay_cache, strip_layer_header,
+};
 
 /// Accepts tickets for one principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,6 +55,23 @@ impl Acceptor {
         }
     }
 
+    /// Fails if the library could accept no ticket. Does not contact the KDC.
+    pub fn check(&self) -> Result<(), KerberosError> {
+        self.credential(Library::get()?).map(drop)
+    }
+
+    /// Logs in to this service with its own keys, which shows that they are the KDC's. Blocks on the KDC.
+    pub fn check_with_kdc(&self) -> Result<(), KerberosError> {
+        let (_, ticket) = Initiator::with_keytab(self.0.clone()).start_handshake(self.0.principal())?;
+        self.on_ticket(&ticket).map(drop)
+    }
+
+    fn credential(&self, library: Library) -> Result<Credential, KerberosError> {
+        let principal = self.0.principal();
+        let credential = library.name(principal).and_then(|name| credential(library, Some(&name), &self.0.keytab()));
+        credential.map_err(KerberosError::gss(format!("this server has no key for {principal}, or no replay cache")))
+    }
+
     fn on_ticket(&self, token: &[u8]) -> Result<HandshakeStep, KerberosError> {
         if token.is_empty() {
             return Err(KerberosError::Protocol(
@@ -60,19 +79,30 @@ impl Acceptor {
             ));
         }
         let (library, principal) = (Library::get()?, self.0.principal());
-        let credential = library
-            .name(principal)
-            .and_then(|name| library.credential(Some(&name), CredentialUsage::Accept, &[(c"keytab", &self.0.keytab())]));
-        let (credential, _) = credential.map_err(KerberosError::gss(format!("this server has no key for {principal}")))?;
-        let mut context = library.context();
         let gss_error = || KerberosError::gss(format!("invalid ticket for {principal}"));
-        let (output_token, client) = context.accept(&credential, token).map_err(gss_error())?;
+        let accept = |credential: Credential| {
+            let mut context = library.context();
+            context.accept(&credential, token).map(|(output_token, client)| (context, output_token, client))
+        };
+        // Like Java, fall back to keys with another version number. The library tries them only for a credential without a name,
+        // which accepts every principal in its keytab.
+        let with_any_version = |error| {
+            let Some(keys) = self.0.own_keys() else { return Err(error) };
+            credential(library, None, &format!("FILE:{}", keys.path())).and_then(accept).map_err(|_| error)
+        };
+        let (context, output_token, client) = accept(self.credential(library)?).or_else(with_any_version).map_err(gss_error())?;
         // Kerberos needs only one token. The library requests another if the first is for a variant of the mechanism.
         let client =
             client.ok_or(KerberosError::Protocol("the first token is not a Kerberos ticket"))?.text().map_err(gss_error())?;
         let handshake = ServerHandshake { context, client, has_offered: false };
         if output_token.is_empty() { handshake.offer() } else { Ok(HandshakeStep::Challenge(handshake, output_token)) }
     }
+}
+
+fn credential(library: Library, name: Option<&Name>, keytab: &str) -> Result<Credential, String> {
+    let replay_cache = replay_cache::substitute();
+    let store: Vec<_> = [(c"keytab", keytab)].into_iter().chain(replay_cache.as_deref().map(|name| (c"rcache", name))).collect();
+    library.credential(name, CredentialUsage::Accept, &store).map(|(credential, _)| credential)
 }
 
 impl ServerHandshake {

@@ -19,12 +19,16 @@ mod initiator;
 mod keytab;
 #[allow(unsafe_code, reason = "FFI to a C library")]
 mod library;
+mod memory_file;
 mod names;
+mod pattern;
+mod replay_cache;
 
 pub use acceptor::{Acceptor, Authenticated, HandshakeStep, ServerHandshake};
 pub use error::KerberosError;
 pub use initiator::{ClientHandshake, Initiator};
 pub use keytab::KeytabPathAndPrincipal;
+pub use memory_file::{MEMORY_FILE_PREFIX, MemoryFile};
 pub use names::{NameRules, Principal, default_realm};
 
 /// Maximum token size. An Active Directory ticket lists all of the user's groups and can reach 64 KiB.

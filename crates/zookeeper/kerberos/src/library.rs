@@ -95,6 +95,19 @@ impl Library {
         Ok((credential, seconds))
     }
 
+    /// The encryption types that the library and krb5.conf permit. `None` if krb5.conf cannot be loaded.
+    pub(crate) fn permitted_key_types(self) -> Option<Vec<i32>> {
+        let (krb5, mut context, mut types) = (&self.0.krb5, null_mut(), null_mut());
+        // SAFETY: on success, `types` is a list that ends with 0, and that the caller frees. A null context may be freed.
+        unsafe {
+            let is_found = (krb5.init_context)(&mut context) == 0 && (krb5.get_permitted_enctypes)(context, &mut types) == 0;
+            let found = is_found.then(|| (0..).map(|index| *types.add(index)).take_while(|&number| number != 0).collect());
+            libc::free(types.cast());
+            (krb5.free_context)(context);
+            found
+        }
+    }
+
     /// Creates an empty security context.
     pub(crate) fn context(self) -> Context {
         Context(self, null_mut())

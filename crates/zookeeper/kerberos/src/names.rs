@@ -5,9 +5,9 @@
 //!   RULE:[2:$1@$0](.*@OTHER)s/@.*//g     format a 2-component principal as $1@$0 ($0 is the realm); substitute on a full match
 //! ```
 
-use crate::KerberosError;
 use crate::library::Library;
-use regex_lite::{Captures, Regex};
+use crate::{KerberosError, pattern};
+use fancy_regex::Regex;
 
 /// `service@REALM` or `service/host@REALM`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,7 +30,7 @@ pub struct NameRules {
 #[derive(Clone, Debug)]
 enum NameRule {
     Default,
-    Custom { parts: usize, template: String, filter: Option<Regex>, substitution: Option<Substitution> },
+    Custom { parts: usize, template: String, filter: Option<Regex>, substitution: Option<Box<Substitution>> },
 }
 
 /// `s/from/to/g`.
@@ -91,8 +91,6 @@ impl NameRule {
         }
         let invalid_rule =
             || format!("has an invalid rule at {text}: expected DEFAULT or a rule such as RULE:[1:$1@$0](.*@REALM)s/@.*//");
-        let pattern =
-            |pattern: &str| Regex::new(pattern).map_err(|error| format!("has an invalid regular expression {pattern}: {error}"));
         let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(invalid_rule)?;
         let (parts, template) = head.split_once(':').ok_or_else(invalid_rule)?;
         let parts: usize = parts.parse().map_err(|_| invalid_rule())?;
@@ -101,12 +99,12 @@ impl NameRule {
         }
         let (mut filter, mut substitution) = (None, None);
         if let Some((inner, tail)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
-            pattern(inner)?;
-            (filter, rest) = (Some(pattern(&format!("^(?:{inner})$"))?), tail);
+            (filter, rest) = (Some(pattern::compile_anchored(inner)?), tail);
         }
         if let Some((from, tail)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
             let (to, tail) = tail.split_once('/').ok_or_else(invalid_rule)?;
-            substitution = Some(Substitution { from: pattern(from)?, to: to.to_owned(), global: tail.starts_with('g') });
+            substitution =
+                Some(Box::new(Substitution { from: pattern::compile(from)?, to: to.to_owned(), global: tail.starts_with('g') }));
             rest = tail.strip_prefix('g').unwrap_or(tail);
         }
         Ok((NameRule::Custom { parts, template: template.to_owned(), filter, substitution }, rest))
@@ -118,11 +116,21 @@ impl NameRule {
         };
         let values: Vec<&str> = [principal.realm, principal.service].into_iter().chain(principal.host).collect();
         let name = expand_template(template, |number| values.get(number).copied()).filter(|_| values.len() - 1 == *parts)?;
-        if filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
+        if filter.as_ref().is_some_and(|filter| !filter.is_match(&name).unwrap_or(false)) {
             return None;
         }
-        let Some(Substitution { from, to, global }) = substitution else { return Some(name) };
-        Some(from.replacen(&name, if *global { 0 } else { 1 }, |captures: &Captures<'_>| replacement(to, captures)).into_owned())
+        let Some(Substitution { from, to, global }) = substitution.as_deref() else { return Some(name) };
+        let (mut output, mut copied) = (String::new(), 0);
+        for captures in from.captures_iter(&name).take(if *global { usize::MAX } else { 1 }) {
+            let captures = captures.ok()?;
+            let group =
+                |reference: &str| reference.parse().map_or_else(|_| captures.name(reference), |number| captures.get(number));
+            let matched = captures.get(0)?;
+            output += &name[copied..matched.start()];
+            output += &replacement(to, captures.len(), |reference| group(reference).map_or("", |group| group.as_str()));
+            copied = matched.end();
+        }
+        Some(output + &name[copied..])
     }
 }
 
@@ -138,16 +146,21 @@ fn expand_template<'a>(template: &str, value: impl Fn(usize) -> Option<&'a str>)
     Some(expanded)
 }
 
-/// Expands a replacement string: `$N` is a capture group even if letters follow, and `\` escapes the next character (Java:
-/// `Matcher.appendReplacement`).
-fn replacement(to: &str, captures: &Captures<'_>) -> String {
+/// Expands a replacement string: `${name}` and `$N` are capture groups, and `\` escapes the next character. `N` takes further
+/// digits while such a group exists (Java: `Matcher.appendReplacement`).
+fn replacement<'a>(to: &str, groups: usize, group: impl Fn(&str) -> &'a str) -> String {
     let (mut chars, mut output) = (to.chars().peekable(), String::new());
     while let Some(ch) = chars.next() {
-        match (ch, chars.peek().and_then(|next| next.to_digit(10))) {
+        match (ch, chars.peek()) {
             ('\\', _) => output.extend(chars.next()),
-            ('$', Some(group)) => {
-                chars.next();
-                output += captures.get(group as usize).map_or("", |group| group.as_str());
+            ('$', Some('{')) => output += group(&chars.by_ref().skip(1).take_while(|&ch| ch != '}').collect::<String>()),
+            ('$', Some('0'..='9')) => {
+                let mut number = String::from_iter(chars.next());
+                let exists = |number: String| number.parse().is_ok_and(|number: usize| number < groups);
+                while let Some(digit) = chars.next_if(|digit| exists(format!("{number}{digit}"))) {
+                    number.push(digit);
+                }
+                output += group(&number);
             }
             _ => output.push(ch),
         }
@@ -197,5 +210,16 @@ mod tests {
         for name in ["a/b/c@R", "a\\/host@R", "a\\@b@R", "bob"] {
             assert_eq!(Principal::parse(name), None, "{name}");
         }
+    }
+
+    #[test]
+    fn rules_of_the_hadoop_guides_and_named_groups_work() {
+        let rules = r"RULE:[2:$1@$0](.*@\QA.B\E$)s/@\QA.B\E$// RULE:[1:$1]s/(?<first>.)(?=o)/${first}$10/";
+        let rules = NameRules::parse(rules, String::new()).expect("valid rules");
+        let short = |name| rules.short_name(Principal::parse(name).expect("valid principal"));
+        assert_eq!(
+            ["hbase/h@A.B", "hbase/h@AxB", "bob@R"].map(short),
+            [Some("hbase".to_owned()), None, Some("bb0ob".to_owned())]
+        );
     }
 }

@@ -5,8 +5,8 @@ use super::warn;
 use crate::sasl::{Sasl, ServicePrincipal};
 use zookeeper_config::error::ConfigError;
 use zookeeper_config::jaas::{self, LoginModule};
-use zookeeper_config::krb5_module::{self, KRB5_CONF};
-use zookeeper_config::tls_keys::KeyLookup;
+use zookeeper_config::krb5_conf::{self, KRB5_CONF, Krb5Conf};
+use zookeeper_config::krb5_module;
 
 pub(super) const DEFAULT_SECTION: &str = "Client";
 
@@ -20,13 +20,16 @@ const PASSWORD_MODULES: [&str; 3] = [
 /// Re-executes the process if the Kerberos library needs other krb5.conf files, so it must precede all output. The library merges
 /// the files of both sides of a copy.
 pub(crate) fn use_krb5_conf(sides: &[&ClientProperties]) -> Result<(), ConfigError> {
-    let files = sides.iter().filter_map(|properties| properties.get(KRB5_CONF)).collect::<Vec<_>>().join(":");
-    let result = if !files.is_empty() && sides.iter().any(|properties| properties.is_from_pipe) {
-        Err("cannot be combined with a configuration from a pipe: set KRB5_CONFIG instead".to_owned())
-    } else {
-        krb5_module::use_krb5_conf(&files)
+    let is_configured =
+        |properties: &&ClientProperties| [KRB5_CONF, krb5_conf::KRB5_REALM].iter().any(|key| properties.get(key).is_some());
+    let problem = match Krb5Conf::find(sides).map_err(ConfigError::Validation)? {
+        Some(found) if !sides.iter().any(|properties| properties.is_from_pipe) => found.apply(),
+        Some(_) if sides.iter().any(is_configured) => {
+            format!("{KRB5_CONF} cannot be combined with a configuration from a pipe: set KRB5_CONFIG instead")
+        }
+        _ => return Ok(()),
     };
-    result.map_err(|problem| ConfigError::Validation(format!("{KRB5_CONF} {problem}")))
+    Err(ConfigError::Validation(problem))
 }
 
 /// Returns `None` if SASL is disabled or not configured.
@@ -71,11 +74,9 @@ fn from_modules(modules: &[LoginModule], properties: &ClientProperties) -> Resul
 }
 
 fn kerberos(module: &LoginModule, properties: &ClientProperties) -> Result<Sasl, ConfigError> {
-    properties.check_resolved(|key| key == KRB5_CONF || key.contains(".sasl.") || key.contains(".server."))?;
-    // The Kerberos library would silently ignore a missing file.
-    if let Some(Err(error)) = properties.get(KRB5_CONF).map(std::fs::File::open) {
-        return Err(properties.invalid(KRB5_CONF, &format!("is not readable: {error}")));
-    }
+    properties
+        .check_resolved(|key| key.starts_with("java.security.krb5.") || key.contains(".sasl.") || key.contains(".server."))?;
+    krb5_conf::check_file(properties)?;
     let service = ServicePrincipal {
         fixed: properties.get("zookeeper.server.principal").map(str::to_owned),
         user: properties.get("zookeeper.sasl.client.username").unwrap_or("zookeeper").to_owned(),

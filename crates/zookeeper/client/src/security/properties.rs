@@ -6,7 +6,7 @@ use std::path::Path;
 use zookeeper_config::error::{ConfigError, KeySource};
 use zookeeper_config::flags::{SystemPropertyFlag, SystemPropertyFlags};
 use zookeeper_config::jaas;
-use zookeeper_config::krb5_module::KRB5_CONF;
+use zookeeper_config::krb5_conf::{KRB5_CONF, KRB5_KDC, KRB5_REALM};
 use zookeeper_config::properties::{self, Property};
 use zookeeper_config::system_properties::SystemProperties;
 use zookeeper_config::tls_keys::KeyLookup;
@@ -23,6 +23,8 @@ const KEYS: &[&str] = &[
     SASL_SECTION,
     jaas::PROPERTY,
     KRB5_CONF,
+    KRB5_REALM,
+    KRB5_KDC,
     "zookeeper.sasl.client.username",
     "zookeeper.sasl.client.canonicalize.hostname",
     "zookeeper.sasl.client.allowReverseDnsLookup",

@@ -4,9 +4,9 @@ use super::properties::{ClientProperties, SECURE, TLS_PREFIX, is_tls_setting};
 use super::warn;
 use crate::encryption::{HostCheck, Transport};
 use std::path::PathBuf;
-use tls::{CertificateAndKeyPaths, Connector, PasswordSource, Policy, Settings, StoreFormatAndPassword, StoreKind};
+use tls::{CertificateAndKeyPaths, Connector, Policy, Settings};
 use zookeeper_config::error::ConfigError;
-use zookeeper_config::tls_keys::{KeyLookup, protocol, store};
+use zookeeper_config::tls_keys::{KeyLookup, jvm_trust_store, protocol, store};
 
 const CRL_FILE: &str = "zookeeper.quorate.ssl.crl.file";
 
@@ -59,10 +59,4 @@ fn check_support(properties: &ClientProperties) -> Result<(), ConfigError> {
         Some(_) => Err(properties.invalid(SUPPLIER, "is not supported: configure a key store and a trust store")),
         None => Ok(()),
     }
-}
-
-fn jvm_trust_store(properties: &ClientProperties) -> Option<(PathBuf, StoreFormatAndPassword)> {
-    let path = properties.get("javax.net.ssl.trustStore")?;
-    let password = PasswordSource::Text(properties.text("javax.net.ssl.trustStorePassword").to_owned());
-    Some((path.into(), StoreFormatAndPassword { kind: StoreKind::Binary, password }))
 }

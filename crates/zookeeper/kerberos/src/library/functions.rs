@@ -44,10 +44,18 @@ pub(super) struct CredentialStore {
     pub(super) elements: *const KeyValueElement,
 }
 
+/// Functions of the Kerberos library that the GSS-API library depends on.
+pub(super) struct Krb5Functions {
+    pub(super) init_context: unsafe extern "C" fn(context: *mut Handle) -> i32,
+    pub(super) get_permitted_enctypes: unsafe extern "C" fn(context: Handle, types: *mut *mut i32) -> i32,
+    pub(super) free_context: unsafe extern "C" fn(context: Handle),
+}
+
 /// Generates a struct field and a symbol lookup for each function.
 macro_rules! functions {
     ($($name:ident($($argument:ident: $kind:ty),*);)*) => {
         pub(super) struct Functions {
+            pub(super) krb5: Krb5Functions,
             $(pub(super) $name: unsafe extern "C" fn(MinorStatus, $($argument: $kind),*) -> u32,)*
         }
 
@@ -57,13 +65,13 @@ macro_rules! functions {
                 // SAFETY: `file` is NUL-terminated. The library's initializers may run at any time, on any thread.
                 let library = found(unsafe { libc::dlopen(file.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) })?;
                 Ok(Functions {
-                    $($name: {
-                        type Function = unsafe extern "C" fn(MinorStatus, $($kind),*) -> u32;
-                        // SAFETY: the library is open, and the name is NUL-terminated.
-                        let address = found(unsafe { libc::dlsym(library, concat!(stringify!($name), "\0").as_ptr().cast()) })?;
-                        // SAFETY: the symbol has this signature in every library with this soname.
-                        unsafe { std::mem::transmute::<*mut c_void, Function>(address) }
-                    },)*
+                    // SAFETY: each symbol has this signature in every library with this soname.
+                    $($name: unsafe { symbol(library, concat!(stringify!($name), "\0")) }?,)*
+                    krb5: Krb5Functions {
+                        init_context: unsafe { symbol(library, "krb5_init_context\0") }?,
+                        get_permitted_enctypes: unsafe { symbol(library, "krb5_get_permitted_enctypes\0") }?,
+                        free_context: unsafe { symbol(library, "krb5_free_context\0") }?,
+                    },
                 })
             }
         }
@@ -93,6 +101,16 @@ functions! {
     gss_unwrap(context: Handle, input: *const Buffer, output: *mut Buffer, encrypted: NullArgument, quality: NullArgument);
     gss_display_status(status: u32, kind: c_int, mechanism: NullArgument, more: *mut u32, text: *mut Buffer);
     gss_release_buffer(buffer: *mut Buffer);
+}
+
+/// Looks up a function.
+///
+/// # Safety
+///
+/// `library` is open, `name` ends with NUL, and `F` is the type of a pointer to that function.
+unsafe fn symbol<F: Copy>(library: *mut c_void, name: &str) -> Result<F, String> {
+    let address = found(unsafe { libc::dlsym(library, name.as_ptr().cast()) })?;
+    Ok(unsafe { std::mem::transmute_copy(&address) })
 }
 
 /// Checks the result of `dlopen` or `dlsym`. Returns the `dlerror` message if it is null.

@@ -40,7 +40,7 @@ pub(super) fn logins(
 ) -> Result<(LoginSettings, Option<ClientKerberosSettings>), ConfigError> {
     let (users, kerberos) = match client_mechanism(values, warnings)? {
         Some(SaslMechanism::Passwords(options)) => (Some(passwords(options)), None),
-        Some(SaslMechanism::Kerberos(module)) => (None, Some(kerberos_auth::client_settings(values, &module)?)),
+        Some(SaslMechanism::Kerberos(module)) => (None, Some(kerberos_auth::client_settings(values, &module, warnings)?)),
         None => (None, None),
     };
     let text = |key| Some(values.text(key).to_owned()).filter(|text| !text.is_empty());
@@ -114,18 +114,18 @@ pub(super) fn peer_logins(
         let hint = format!("requires -D{JAAS}=FILE in JVMFLAGS or java.env to define the peer credentials");
         return Err(values.invalid(ENABLED, &hint));
     };
-    let mut section = |key: &'static str| {
+    let section = |key: &'static str, warnings: &mut Vec<String>| {
         let name = values.text(key);
         section_mechanism(values, &jaas, name, warnings)?
             .ok_or_else(|| ConfigError::File { path: jaas.path.clone(), reason: format!("missing section {name}") })
     };
-    let accepted = match section("quorum.auth.server.saslLoginContext")? {
+    let accepted = match section("quorum.auth.server.saslLoginContext", warnings)? {
         SaslMechanism::Passwords(options) => AcceptedPeerCredentials::Passwords(passwords(options)),
         SaslMechanism::Kerberos(module) => {
-            AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_auth::acceptor(&module)?))
+            AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_auth::acceptor(&module, warnings)?))
         }
     };
-    let local = match section("quorum.auth.learner.saslLoginContext")? {
+    let local = match section("quorum.auth.learner.saslLoginContext", warnings)? {
         _ if !values.is_true(LEARNER_REQUIRED) => None,
         SaslMechanism::Passwords(options) => Some(learner_password(values, &jaas, &options)?),
         SaslMechanism::Kerberos(module) => {
@@ -174,7 +174,7 @@ fn section_mechanism(
     }
     // Kerberos takes precedence over passwords (Java: `SecurityUtils.createSaslServer`).
     Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_auth::MODULE) {
-        Some(module) => kerberos_auth::check_krb5_conf(values).map(|()| SaslMechanism::Kerberos(module.clone()))?,
+        Some(module) => zookeeper_config::krb5_conf::check_file(values).map(|()| SaslMechanism::Kerberos(module.clone()))?,
         None => SaslMechanism::Passwords(section.modules.iter().flat_map(|module| module.options.clone()).collect()),
     }))
 }

@@ -10,7 +10,7 @@ use super::sources::ConfiguredValues;
 use crate::{ClientTls, PeerTls, PeerTlsOptions};
 use std::path::PathBuf;
 use tls::{CertificateAndKeyPaths, Policy, Settings};
-use zookeeper_config::tls_keys::{KeyLookup, protocol, store};
+use zookeeper_config::tls_keys::{KeyLookup, jvm_trust_store, protocol, store};
 
 /// The prefix of the TLS keys, for clients or between servers.
 #[derive(Clone, Copy)]
@@ -89,9 +89,12 @@ fn settings(
         "none" => (false, true),
         _ => return Err(values.invalid(auth, "must be none, want or need")),
     };
-    let trusted = store(values, side.0, "trustStore")?;
+    let trusted = store(values, side.0, "trustStore")?.or_else(|| jvm_trust_store(values));
     if trusted.is_none() && (requests_certificate || side.0 == SERVERS.0) {
-        return Err(missing(side.key("trustStore.location"), "the trusted CA certificates"));
+        warnings.push(format!(
+            "{} is not set, so as in Java, a certificate from any of the system's CAs is accepted",
+            side.key("trustStore.location")
+        ));
     }
     let (trust_store_path, trust_store) = trusted.unzip();
     // Java fetches CRLs from the certificates' distribution points.

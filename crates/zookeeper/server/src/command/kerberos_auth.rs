@@ -5,28 +5,29 @@ use super::jaas::LoginModule;
 use super::sources::ConfiguredValues;
 use crate::{AcceptedPeerCredentials, ClientKerberosSettings, Config, LocalPeerCredentials, PeerInitiator};
 use kerberos::{Acceptor, NameRules};
+use std::sync::mpsc;
+use std::time::Duration;
+use zookeeper_config::krb5_conf::Krb5Conf;
 pub(super) use zookeeper_config::krb5_module::MODULE;
-use zookeeper_config::krb5_module::{self, KRB5_CONF, keys};
+use zookeeper_config::krb5_module::{self, keys};
 
 const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
+/// Maximum time for which a silent KDC delays the start.
+const KDC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Makes the library read the krb5.conf that is configured for Java.
+/// Gives the library the Kerberos configuration that Java would use. May re-execute the process.
 pub(super) fn use_krb5_conf(values: &ConfiguredValues) -> Result<(), ConfigError> {
-    krb5_module::use_krb5_conf(values.text(KRB5_CONF)).map_err(|problem| values.invalid(KRB5_CONF, &problem))
-}
-
-/// The Kerberos library would silently ignore a missing file.
-pub(super) fn check_krb5_conf(values: &ConfiguredValues) -> Result<(), ConfigError> {
-    match std::fs::File::open(values.text(KRB5_CONF)) {
-        Err(error) if values.is_set(KRB5_CONF) => Err(values.invalid(KRB5_CONF, &format!("is not readable: {error}"))),
-        _ => Ok(()),
-    }
+    Krb5Conf::find(&[values]).and_then(|found| found.map_or(Ok(()), |found| Err(found.apply()))).map_err(ConfigError::Validation)
 }
 
 /// The Kerberos settings for client logins, and the rules that map principals to user names.
-pub(super) fn client_settings(values: &ConfiguredValues, module: &LoginModule) -> Result<ClientKerberosSettings, ConfigError> {
+pub(super) fn client_settings(
+    values: &ConfiguredValues,
+    module: &LoginModule,
+    warnings: &mut Vec<String>,
+) -> Result<ClientKerberosSettings, ConfigError> {
     const RULES: &str = "security.auth_to_local";
-    let acceptor = acceptor(module)?;
+    let acceptor = acceptor(module, warnings)?;
     let realm = kerberos::default_realm().map_err(|error| module.error(error))?;
     Ok(ClientKerberosSettings {
         acceptor,
@@ -38,10 +39,24 @@ pub(super) fn client_settings(values: &ConfiguredValues, module: &LoginModule) -
 }
 
 /// Builds the acceptor for a section that authenticates incoming connections.
-pub(super) fn acceptor(module: &LoginModule) -> Result<Acceptor, ConfigError> {
+pub(super) fn acceptor(module: &LoginModule, warnings: &mut Vec<String>) -> Result<Acceptor, ConfigError> {
     let problem =
         "Krb5LoginModule requires useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are verified with the service key";
-    keys(module)?.map(Acceptor).ok_or_else(|| module.error(problem))
+    let acceptor = keys(module)?.map(Acceptor).ok_or_else(|| module.error(problem))?;
+    acceptor.check().map_err(|error| module.error(error))?;
+    // Java also logs in at startup, unless this option is off. Only warn: accepting a ticket needs no KDC.
+    if module.option("isInitiator").is_none() || module.is_enabled("isInitiator") {
+        let ((sender, result), acceptor) = (mpsc::channel(), acceptor.clone());
+        let _ = std::thread::Builder::new().name("kerberos".to_owned()).spawn(move || sender.send(acceptor.check_with_kdc()));
+        if let Ok(Err(error)) = result.recv_timeout(KDC_TIMEOUT) {
+            warnings.push(format!(
+                "{}: a test login failed: {error}. Unless the KDC is only unreachable, every login will fail; check the keytab \
+                 with kinit -kt",
+                module.location
+            ));
+        }
+    }
+    Ok(acceptor)
 }
 
 /// Builds the initiator with which this server authenticates to its peers.

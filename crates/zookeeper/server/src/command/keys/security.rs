@@ -4,7 +4,6 @@ use super::super::value::ValueKind;
 use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 const ON_DEMAND: &str = "the system Kerberos library obtains tickets on demand, without kinit";
-const IN_KRB5_CONF: &str = "the realm and its KDCs are read from krb5.conf";
 const PROVIDER: &str = "only the `digest`, `ensemble`, `ip`, `sasl` and `x509` providers are supported, so ACLs with other schemes would match no \
      client or be rejected";
 /// Enables the `sasl` scheme in ACLs.
@@ -47,9 +46,11 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("SASLAuthenticationProvider.superPassword", ValueKind::Text, ""),
     key("sasl.client", ValueKind::Text, "").ignored("applies only to Java clients"),
     key("sasl.client*", ValueKind::Text, "").ignored("applies only to Java clients"),
+    key("javax.net.ssl.trustStore", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
+    key("javax.net.ssl.trustStorePassword", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
     key("java.security.krb5.conf", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
-    key("java.security.krb5.realm", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags).ignored(IN_KRB5_CONF),
-    key("java.security.krb5.kdc", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags).ignored(IN_KRB5_CONF),
+    key("java.security.krb5.realm", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
+    key("java.security.krb5.kdc", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
     key("kerberos.removeHostFromPrincipal", ValueKind::Bool, "false"),
     key("kerberos.removeRealmFromPrincipal", ValueKind::Bool, "false"),
     key("kerberos.canonicalizeHostNames", ValueKind::Bool, "false")

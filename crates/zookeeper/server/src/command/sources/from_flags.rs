@@ -4,7 +4,7 @@ use super::{
     ConfigError, ConfiguredValues, JavaKeyLookup, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey, keys, unknown,
 };
 use std::collections::BTreeMap;
-use zookeeper_config::krb5_module::KRB5_CONF;
+use zookeeper_config::krb5_conf::KRB5_CONF;
 
 impl ConfiguredValues {
     /// Applies the flags that Java would honor. Warns about other flags that are meant for the server.
