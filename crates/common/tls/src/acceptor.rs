@@ -2,12 +2,12 @@
 
 use super::certificate::Certificate;
 use super::client_trust::ClientTrust;
-use super::context::TlsContext;
+use super::context::ServerContext;
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsSetupError;
 use super::expiry::ExpiryMonitor;
 use super::hosts::check_address;
-use super::material::LoadedTlsFiles;
+use super::material::TlsPaths;
 use super::reload::Reloading;
 use super::session::Session;
 use super::settings::Settings;
@@ -34,7 +34,7 @@ impl fmt::Debug for Acceptor {
 /// Accepts TLS connections.
 #[derive(Clone)]
 pub struct Acceptor {
-    context: Arc<Reloading<TlsContext>>,
+    context: Arc<Reloading<ServerContext>>,
     thread: HandshakeThread,
     expiry: ExpiryMonitor,
 }
@@ -49,10 +49,16 @@ pub struct ClientCertificateIdentity {
 impl Acceptor {
     /// Loads the configured files and starts monitoring certificate expiry.
     pub fn new(settings: Settings, thread: HandshakeThread) -> std::result::Result<Acceptor, TlsSetupError> {
-        let context = Arc::new(Reloading::new(settings.clone(), LoadedTlsFiles::for_server, TlsContext::for_server)?);
-        let (expiry, task) = ExpiryMonitor::new(settings)?;
+        let context = Arc::new(Reloading::new(settings, TlsPaths::for_server, ServerContext::new)?);
+        let (expiry, task) = ExpiryMonitor::new(context.clone())?;
         thread.spawn(task);
         Ok(Acceptor { context, thread, expiry })
+    }
+
+    /// Whether a client without a certificate is rejected.
+    pub fn requires_certificate(&self) -> bool {
+        let settings = self.context.settings();
+        settings.requests_client_certificate() && !settings.is_client_certificate_optional
     }
 
     /// The expiry monitor for the local certificates.
@@ -94,11 +100,11 @@ impl Acceptor {
 
 /// Runs on the handshake thread.
 async fn handshake(
-    context: Arc<Reloading<TlsContext>>,
+    context: Arc<Reloading<ServerContext>>,
     socket: StdStream,
     peer_ip: IpAddr,
 ) -> Result<(Session, StdStream, Option<Certificate>)> {
-    let (mut ssl, verification) = context.get().connection(None)?;
+    let (mut ssl, verification) = context.get().tls.connection(None)?;
     ssl.set_accept_state();
     let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification, TcpStream::from_std(socket)?)).await;
     let (session, socket, client) = result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;

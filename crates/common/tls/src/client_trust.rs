@@ -1,7 +1,7 @@
 //! A second trust store, for a port on which one set of CAs admits clients and another vouches for their identities.
 
 use super::error::TlsSetupError;
-use super::material::LoadedTlsFiles;
+use super::material::TlsPaths;
 use super::policy::Usage;
 use super::reload::Reloading;
 use super::settings::Settings;
@@ -19,9 +19,8 @@ pub struct ClientTrust(Arc<Reloading<Verifier>>);
 impl ClientTrust {
     /// Loads the trust store and the revocation list of `settings`.
     pub fn new(settings: Settings) -> Result<ClientTrust, TlsSetupError> {
-        let verifier = Reloading::new(settings, LoadedTlsFiles::for_server, |settings, files| {
-            Verifier::new(settings, files, Usage::Client)
-        })?;
+        let verifier =
+            Reloading::new(settings, TlsPaths::for_server, |settings, files| Verifier::new(settings, files, Usage::Client))?;
         Ok(ClientTrust(Arc::new(verifier)))
     }
 

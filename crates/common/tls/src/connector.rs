@@ -5,7 +5,7 @@ use super::context::TlsContext;
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsSetupError;
 use super::hosts::check_address;
-use super::material::LoadedTlsFiles;
+use super::material::TlsPaths;
 use super::policy::Policy;
 use super::reload::Reloading;
 use super::session::Session;
@@ -55,7 +55,7 @@ impl Connector {
         if let Some(loaded) = self.config.get() {
             return Ok(loaded.get());
         }
-        let initial = Reloading::new(Settings::clone(&self.settings), LoadedTlsFiles::for_client, TlsContext::for_client)?;
+        let initial = Reloading::new(Settings::clone(&self.settings), TlsPaths::for_client, TlsContext::for_client)?;
         Ok(self.config.get_or_init(|| initial).get())
     }
 

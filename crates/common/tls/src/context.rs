@@ -4,6 +4,7 @@ use super::error::TlsSetupError;
 use super::material::LoadedTlsFiles;
 use super::policy::Usage;
 use super::settings::Settings;
+use super::validity::ChainValidity;
 use super::verifier::{VerificationResult, Verifier};
 use openssl::error::ErrorStack;
 use openssl::ssl::{
@@ -17,22 +18,38 @@ const SECURITY_LEVEL: u32 = 2;
 /// Excludes finite field groups, which let an unauthenticated client trigger expensive computation.
 const GROUPS: &str = "*X25519MLKEM768:*X25519:P-256:P-384:P-521";
 
+/// Maximum size of the list of CA names that helps a client choose its certificate. A longer list is omitted, which lets it choose
+/// any: Java rejects a handshake message above 32 KiB.
+const CA_NAMES_BYTES_MAX: usize = 30 << 10;
+
 /// Configuration shared by all connections of an acceptor or connector.
 pub(crate) struct TlsContext {
     ssl: SslContext,
     verifier: Option<Arc<Verifier>>,
 }
 
+/// An acceptor's configuration, and the validity of the certificate that it presents.
+pub(crate) struct ServerContext {
+    pub(crate) tls: TlsContext,
+    pub(crate) validity: ChainValidity,
+}
+
+impl ServerContext {
+    pub(crate) fn new(settings: &Settings, files: &LoadedTlsFiles) -> Result<ServerContext, TlsSetupError> {
+        Ok(ServerContext { validity: ChainValidity::of(files)?, tls: TlsContext::for_server(settings, files)? })
+    }
+}
+
 impl TlsContext {
-    pub(crate) fn for_server(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
-        if files.identity.is_none() {
-            return Err(TlsSetupError::Settings("serving TLS requires a certificate and its private key".to_owned()));
-        }
+    fn for_server(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
         let mut builder = builder(SslMethod::tls_server(), settings, files)?;
         let verifier =
             settings.requests_client_certificate().then(|| Verifier::new(settings, files, Usage::Client)).transpose()?;
         if let Some(verifier) = &verifier {
-            verifier.trust.certificates().iter().try_for_each(|trusted| builder.add_client_ca(&trusted.x509))?;
+            let trusted = verifier.trust.certificates();
+            if trusted.iter().map(|ca| 2 + ca.fields().subject().as_raw().len()).sum::<usize>() <= CA_NAMES_BYTES_MAX {
+                trusted.iter().try_for_each(|ca| builder.add_client_ca(&ca.x509))?;
+            }
             // A resumed session would skip the verification, and a ticket does not hold the chain.
             builder.set_options(SslOptions::NO_TICKET);
             builder.set_num_tickets(0)?;

@@ -11,6 +11,12 @@ const ALERT_OFFSET: c_int = 1000;
 #[error("{0}")]
 pub(crate) struct ProtocolError(String);
 
+/// Whether a connection failed because either side rejected the other's certificate or settings, or the peer does not use TLS.
+/// A server may report the rejection only after the handshake.
+pub fn is_rejection(error: &Error) -> bool {
+    error.kind() == ErrorKind::PermissionDenied || error.get_ref().is_some_and(|cause| cause.is::<ProtocolError>())
+}
+
 pub(crate) fn explain(error: openssl::ssl::Error) -> Error {
     error.into_io_error().unwrap_or_else(|error| {
         let first = error.ssl_error().and_then(|stack| stack.errors().first());

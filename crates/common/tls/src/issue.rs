@@ -1,7 +1,7 @@
 //! Generates certificates for `--auto-tls` and `quorate dev --tls`. Keys are ECDSA with P-256.
 
 use super::error::TlsSetupError;
-use super::material::LoadedTlsFiles;
+use super::material::{LoadedTlsFiles, Part, TlsPaths};
 use super::settings::{CertificateAndKeyPaths as Files, Settings};
 use openssl::asn1::Asn1Time;
 use openssl::bn::{BigNum, MsbOption};
@@ -79,7 +79,8 @@ impl IssuedCertificate {
 pub fn ensure_self_signed(dir: &Path, params: CertificateParams<'_>) -> Result<Files, TlsSetupError> {
     let files = Files { certificate: dir.join("cert.pem"), key: dir.join("key.pem") };
     let settings = Settings { identity: Some(files.clone()), ..Settings::default() };
-    let existing = LoadedTlsFiles::for_server(&settings).and_then(|existing| existing.identity());
+    let existing =
+        LoadedTlsFiles::read(&settings, &TlsPaths::for_server(&settings), Part::KeyPair).and_then(|existing| existing.identity());
     if existing.is_ok_and(|existing| existing.is_some_and(|existing| existing.chain[0].fields().validity().is_valid())) {
         return Ok(files);
     }

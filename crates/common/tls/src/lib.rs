@@ -6,7 +6,7 @@
 //!
 //!   secure(socket) ──▶ EncryptedSocket    on either side, for callers that use non-blocking writes
 //!
-//!   files ──▶ material ──▶ reload: read at each handshake, used once they are valid
+//!   files ──▶ material ──▶ reload: read at each handshake, each part used once it is valid
 //!
 //!   verifier ──▶ trust: OpenSSL validates the path ──▶ policy, hosts: the rules of Go or Java
 //! ```
@@ -43,9 +43,11 @@ mod settings;
 mod store;
 mod stream;
 mod subject;
+mod system_trust;
 mod thread;
 mod trust;
 mod unix;
+mod validity;
 mod verifier;
 
 pub use acceptor::{Acceptor, ClientCertificateIdentity};
@@ -55,6 +57,7 @@ pub use connector::Connector;
 pub use encrypted_socket::EncryptedSocket;
 pub use error::TlsSetupError;
 pub use expiry::{ExpiryMonitor, expiry_warnings};
+pub use explain::is_rejection;
 pub use ffi::ignore_system_configuration;
 pub use http::HttpConnector;
 pub use issue::{CertificateParams, IssuedCertificate, Issuer, ensure_self_signed};

@@ -10,6 +10,7 @@ use super::store::{KeyStoreContents, StoreFormatAndPassword, StoreKind};
 use openssl::pkey::{PKey, Private};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// A private key and its certificate, followed by intermediates.
 pub(crate) struct LocalIdentity {
@@ -17,25 +18,70 @@ pub(crate) struct LocalIdentity {
     pub(crate) chain: Vec<Certificate>,
 }
 
-/// The bytes of all files that one side of a connection needs.
-#[derive(PartialEq, Eq)]
+/// The paths of the files that one side of a connection needs.
+pub(crate) struct TlsPaths<'a> {
+    pub(crate) identity: Option<&'a CertificateAndKeyPaths>,
+    pub(crate) ca_file: Option<&'a Path>,
+    pub(crate) crl_file: Option<&'a Path>,
+}
+
+/// A group of files that is replaced as a whole, and independently of the others.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Part {
+    KeyPair,
+    Authorities,
+    RevocationList,
+}
+
+/// The bytes of the files in [`TlsPaths`].
+#[derive(Clone, PartialEq, Eq, Default)]
 pub(crate) struct LoadedTlsFiles {
     pub(crate) identity: Option<(LoadedFile, LoadedFile)>,
     pub(crate) ca_file: Option<LoadedFile>,
     pub(crate) crl_file: Option<LoadedFile>,
 }
 
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct LoadedFile {
     pub(crate) path: PathBuf,
-    pub(crate) bytes: Vec<u8>,
+    pub(crate) bytes: Arc<[u8]>,
     store: StoreFormatAndPassword,
+}
+
+impl TlsPaths<'_> {
+    pub(crate) fn for_server(settings: &Settings) -> TlsPaths<'_> {
+        TlsPaths {
+            identity: settings.identity.as_ref(),
+            ca_file: settings.ca_file.as_deref(),
+            crl_file: settings.crl_file.as_deref(),
+        }
+    }
+
+    pub(crate) fn for_client(settings: &Settings) -> TlsPaths<'_> {
+        TlsPaths {
+            identity: settings.client_identity.as_ref().or(settings.identity.as_ref()),
+            ca_file: settings.ca_file.as_deref().filter(|_| !settings.insecure_skip_verify),
+            crl_file: settings.crl_file.as_deref().filter(|_| settings.check_server_revocation),
+        }
+    }
+}
+
+impl Part {
+    pub(crate) const ALL: [Part; 3] = [Part::KeyPair, Part::Authorities, Part::RevocationList];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Part::KeyPair => "certificate and key",
+            Part::Authorities => "trusted CAs",
+            Part::RevocationList => "certificate revocation list",
+        }
+    }
 }
 
 impl LoadedFile {
     fn read(path: &Path, store: &StoreFormatAndPassword) -> Result<LoadedFile, TlsSetupError> {
         let bytes = fs::read(path).map_err(|source| TlsSetupError::Read { path: path.to_owned(), source })?;
-        Ok(LoadedFile { path: path.to_owned(), bytes, store: store.clone() })
+        Ok(LoadedFile { path: path.to_owned(), bytes: bytes.into(), store: store.clone() })
     }
 
     /// Parses the file as a trust store or CA bundle.
@@ -67,36 +113,33 @@ impl LoadedFile {
 }
 
 impl LoadedTlsFiles {
-    /// Reads the files for the server side.
-    pub(crate) fn for_server(settings: &Settings) -> Result<LoadedTlsFiles, TlsSetupError> {
-        let ca_file = settings.requests_client_certificate().then(|| settings.ca_file()).flatten();
-        LoadedTlsFiles::read(settings, settings.identity.as_ref(), ca_file, settings.crl_file.as_deref())
+    /// Reads one part. The others stay empty.
+    pub(crate) fn read(settings: &Settings, paths: &TlsPaths<'_>, part: Part) -> Result<LoadedTlsFiles, TlsSetupError> {
+        let mut files = LoadedTlsFiles::default();
+        match (part, paths) {
+            (Part::KeyPair, TlsPaths { identity: Some(CertificateAndKeyPaths { certificate, key }), .. }) => {
+                let read = |path| LoadedFile::read(path, &settings.key_store);
+                files.identity = Some((read(certificate)?, read(key)?));
+            }
+            (Part::Authorities, TlsPaths { ca_file: Some(path), .. }) => {
+                files.ca_file = Some(LoadedFile::read(path, &settings.trust_store)?);
+            }
+            (Part::RevocationList, TlsPaths { crl_file: Some(path), .. }) => {
+                files.crl_file = Some(LoadedFile::read(path, &StoreFormatAndPassword::default())?);
+            }
+            _ => {}
+        }
+        Ok(files)
     }
 
-    /// Reads the files for the client side.
-    pub(crate) fn for_client(settings: &Settings) -> Result<LoadedTlsFiles, TlsSetupError> {
-        let ca_file = (!settings.insecure_skip_verify).then(|| settings.ca_file()).flatten();
-        let crl_file = settings.crl_file.as_deref().filter(|_| settings.check_server_revocation);
-        LoadedTlsFiles::read(settings, settings.client_identity.as_ref().or(settings.identity.as_ref()), ca_file, crl_file)
-    }
-
-    pub(crate) fn read(
-        settings: &Settings,
-        identity: Option<&CertificateAndKeyPaths>,
-        ca_file: Option<PathBuf>,
-        crl_file: Option<&Path>,
-    ) -> Result<LoadedTlsFiles, TlsSetupError> {
-        let read_identity_file = |path| LoadedFile::read(path, &settings.key_store);
-        let identity = identity
-            .map(|identity| {
-                Ok::<_, TlsSetupError>((read_identity_file(&identity.certificate)?, read_identity_file(&identity.key)?))
-            })
-            .transpose()?;
-        Ok(LoadedTlsFiles {
-            identity,
-            ca_file: ca_file.map(|path| LoadedFile::read(&path, &settings.trust_store)).transpose()?,
-            crl_file: crl_file.map(|path| LoadedFile::read(path, &StoreFormatAndPassword::default())).transpose()?,
-        })
+    /// These files, with the parts that `newer` has replaced.
+    pub(crate) fn with(&self, newer: LoadedTlsFiles) -> LoadedTlsFiles {
+        let LoadedTlsFiles { identity, ca_file, crl_file } = self.clone();
+        LoadedTlsFiles {
+            identity: newer.identity.or(identity),
+            ca_file: newer.ca_file.or(ca_file),
+            crl_file: newer.crl_file.or(crl_file),
+        }
     }
 
     /// Parses the local certificate chain and private key, and checks that they match.

@@ -35,6 +35,13 @@ pub(crate) fn certificates(file: &[u8]) -> Result<Vec<Certificate>, String> {
     (1..).zip(found).map(|(number, x509)| Certificate::new(x509).ok_or(format!("certificate {number} is corrupt"))).collect()
 }
 
+/// Returns each certificate as a PEM text of its own, without parsing it.
+pub(crate) fn certificate_blocks(file: &[u8]) -> Vec<String> {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    const END: &str = "-----END CERTIFICATE-----";
+    normalize(file).split(BEGIN).skip(1).filter_map(|rest| Some(format!("{BEGIN}{}{END}\n", rest.split_once(END)?.0))).collect()
+}
+
 pub(crate) fn revocation_lists(file: &[u8]) -> Result<Vec<X509Crl>, ErrorStack> {
     let text = normalize(file);
     text.match_indices("-----BEGIN X509 CRL-----").map(|(start, _)| X509Crl::from_pem(&text.as_bytes()[start..])).collect()

@@ -1,36 +1,40 @@
 //! Reloads changed TLS files at the next handshake, without a restart.
 
 use super::error::TlsSetupError;
-use super::material::LoadedTlsFiles;
+use super::material::{LoadedTlsFiles, Part, TlsPaths};
 use super::settings::Settings;
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
 use tracing::{info, warn};
 
-/// Functions that read the files and build a value from them.
-type ReadFilesFn = fn(&Settings) -> Result<LoadedTlsFiles, TlsSetupError>;
+/// Functions that select the files and build a value from them.
+type SelectFn = fn(&Settings) -> TlsPaths<'_>;
 type BuildFn<T> = fn(&Settings, &LoadedTlsFiles) -> Result<T, TlsSetupError>;
 
-/// A value built from files, and rebuilt when they change. Invalid files do not replace the current value.
+/// A value built from files, and rebuilt when they change. An unusable [`Part`] keeps its previous contents, and holds up no other.
 pub(crate) struct Reloading<T> {
     settings: Settings,
-    read: ReadFilesFn,
+    select: SelectFn,
     build: BuildFn<T>,
     state: Mutex<State<T>>,
 }
 
 struct State<T> {
+    /// The contents from which `value` was built.
     files: LoadedTlsFiles,
     value: Arc<T>,
-    /// The last logged reload error, used to suppress duplicates.
-    last_error: String,
+    /// The logged error of each part that is unusable.
+    errors: BTreeMap<Part, String>,
 }
 
 impl<T> Reloading<T> {
-    pub(crate) fn new(settings: Settings, read: ReadFilesFn, build: BuildFn<T>) -> Result<Reloading<T>, TlsSetupError> {
-        let files = read(&settings)?;
+    pub(crate) fn new(settings: Settings, select: SelectFn, build: BuildFn<T>) -> Result<Reloading<T>, TlsSetupError> {
+        let mut files = LoadedTlsFiles::default();
+        for part in Part::ALL {
+            files = files.with(LoadedTlsFiles::read(&settings, &select(&settings), part)?);
+        }
         let value = Arc::new(build(&settings, &files)?);
-        let state = Mutex::new(State { files, value, last_error: String::new() });
-        Ok(Reloading { settings, read, build, state })
+        Ok(Reloading { settings, select, build, state: Mutex::new(State { files, value, errors: BTreeMap::new() }) })
     }
 
     pub(crate) fn settings(&self) -> &Settings {
@@ -39,30 +43,42 @@ impl<T> Reloading<T> {
 
     /// Rereads the files, rebuilds the value if they changed, and returns it.
     pub(crate) fn get(&self) -> Arc<T> {
-        let read = (self.read)(&self.settings);
-        let mut state = self.state.lock().expect("lock is not poisoned");
-        let value = match read {
-            Ok(files) if files == state.files => {
-                state.last_error.clear();
-                return state.value.clone();
-            }
-            Ok(files) => (self.build)(&self.settings, &files).map(|value| (files, value)),
-            Err(error) => Err(error),
-        };
-        match value {
-            Ok((files, value)) => {
-                let path = files.identity.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
-                info!(path, "reloaded TLS certificates");
-                *state = State { files, value: Arc::new(value), last_error: String::new() };
-            }
-            Err(error) => {
-                let message = error.to_string();
-                if message != state.last_error {
-                    warn!(error = message, "failed to reload TLS certificates; keeping the previous ones");
-                    state.last_error = message;
+        for part in Part::ALL {
+            let read = LoadedTlsFiles::read(&self.settings, &(self.select)(&self.settings), part);
+            let mut state = self.state();
+            match read.and_then(|newer| self.replace(&mut state, part, newer)).map_err(|error| error.to_string()) {
+                Ok(()) => drop(state.errors.remove(&part)),
+                Err(error) if state.errors.get(&part) == Some(&error) => {}
+                Err(error) => {
+                    warn!(error, part = part.name(), "failed to reload TLS certificates; keeping the previous ones");
+                    state.errors.insert(part, error);
                 }
             }
         }
-        state.value.clone()
+        self.in_use()
+    }
+
+    /// Returns the value without reading any file.
+    pub(crate) fn in_use(&self) -> Arc<T> {
+        self.state().value.clone()
+    }
+
+    /// The parts that the last [`get`](Self::get) could not use.
+    pub(crate) fn unusable(&self) -> Vec<Part> {
+        self.state().errors.keys().copied().collect()
+    }
+
+    fn replace(&self, state: &mut State<T>, part: Part, newer: LoadedTlsFiles) -> Result<(), TlsSetupError> {
+        let files = state.files.with(newer);
+        if files != state.files {
+            (state.value, state.files) = (Arc::new((self.build)(&self.settings, &files)?), files);
+            let path = state.files.identity.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
+            info!(path, part = part.name(), "reloaded TLS certificates");
+        }
+        Ok(())
+    }
+
+    fn state(&self) -> MutexGuard<'_, State<T>> {
+        self.state.lock().expect("lock is not poisoned")
     }
 }

@@ -14,7 +14,7 @@ pub struct Settings {
     pub key_store: StoreFormatAndPassword,
     /// The certificate presented to servers instead of `identity`.
     pub client_identity: Option<CertificateAndKeyPaths>,
-    /// The trusted CA certificates. Defaults to the system CA bundle.
+    /// The trusted CA certificates. Defaults to the system's.
     pub ca_file: Option<PathBuf>,
     /// Format and password of `ca_file`.
     pub trust_store: StoreFormatAndPassword,
@@ -65,26 +65,7 @@ pub enum AllowedNames {
     Hosts(Vec<String>),
 }
 
-/// Locations of the system CA bundle, in Go's search order.
-const SYSTEM_CA_BUNDLES: [&str; 6] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/pki/tls/cacert.pem",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 impl Settings {
-    /// The configured CA file, or else the system bundle if one exists.
-    pub(crate) fn ca_file(&self) -> Option<PathBuf> {
-        let system = || {
-            let from_env = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
-            from_env.into_iter().chain(SYSTEM_CA_BUNDLES.map(PathBuf::from)).find(|path| path.is_file())
-        };
-        self.ca_file.clone().or_else(system)
-    }
-
     /// Whether the server requests a client certificate. As in etcd, configuring a CA file implies this.
     pub fn requests_client_certificate(&self) -> bool {
         self.require_client_certificate || self.ca_file.is_some()

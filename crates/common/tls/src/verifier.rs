@@ -7,6 +7,7 @@ use super::material::{LoadedFile, LoadedTlsFiles};
 use super::policy::{Policy, Usage};
 use super::revoked::RevocationList;
 use super::settings::{AllowedNames, Settings};
+use super::system_trust;
 use super::trust::TrustStore;
 use openssl::error::ErrorStack;
 use openssl::ssl::{Ssl, SslVerifyMode};
@@ -27,7 +28,8 @@ pub(crate) struct Verifier {
 
 impl Verifier {
     pub(crate) fn new(settings: &Settings, files: &LoadedTlsFiles, usage: Usage) -> Result<Verifier, TlsSetupError> {
-        let trusted = files.ca_file.as_ref().map(LoadedFile::trusted).transpose()?.unwrap_or_default();
+        let trusted = files.ca_file.as_ref().map(LoadedFile::trusted).transpose()?;
+        let trusted = trusted.unwrap_or_else(|| system_trust::certificates(settings.policy).to_vec());
         let mut mode = SslVerifyMode::PEER;
         mode.set(SslVerifyMode::FAIL_IF_NO_PEER_CERT, !settings.is_client_certificate_optional);
         Ok(Verifier {

@@ -159,9 +159,13 @@ async fn valid_files_reload_at_next_handshake() {
     // Neither a new certificate with the old key nor a truncated file is loaded.
     copy(&issued.certificate, &identity.certificate);
     assert!(handshake(&server, &before, "127.0.0.1").await.1.is_ok());
+    assert_eq!(server.expiry().unusable_files(), ["certificate and key"]);
     copy(&issued.key, &identity.key);
     fs::write(old.path("ca.pem"), "-----BEGIN CERTIFICATE-----\nMIIB").expect("write CA file");
-    assert!(handshake(&server, &before, "127.0.0.1").await.0.is_ok());
+    // The new key pair is served, while the previous CA still admits its clients.
+    let between = Connector::new(settings_with(old.issue("bob", &[]), new.ca_file()), None).expect("create connector");
+    assert!(handshake(&server, &between, "127.0.0.1").await.1.is_ok());
+    assert_eq!(server.expiry().unusable_files(), ["trusted CAs"]);
 
     copy(&new.path("ca.pem"), &old.path("ca.pem"));
     assert!(handshake(&server, &after, "127.0.0.1").await.1.is_ok());
@@ -318,4 +322,30 @@ async fn ca_expiry_is_that_of_the_issuer_or_else_of_the_longest_lived_ca() {
         let (own, ca) = acceptor.expiry().current();
         assert_eq!((ca.unwrap() - own.unwrap() + 1800) / 3600, hours);
     }
+}
+
+#[tokio::test]
+async fn unusable_key_pair_keeps_its_expiry_and_does_not_hold_up_the_cas() {
+    let (pki, other) = (Pki::new(), Pki::new());
+    let identity = pki.issue("server", &["127.0.0.1"]);
+    let client = Connector::new(settings_with(pki.issue("alice", &[]), other.ca_file()), None).unwrap();
+    fs::copy(pki.path("ca.pem"), pki.path("clients.pem")).unwrap();
+    let server = acceptor(settings_with(identity.clone(), Some(pki.path("clients.pem"))));
+    let expiry = server.expiry().expires_at();
+    let renewed = pki.issuer.issue(CertificateParams { common_name: "server", hosts: &[], validity: 99 * HOUR }).unwrap();
+    fs::write(identity.certificate, renewed.certificate).unwrap();
+    fs::copy(other.path("ca.pem"), pki.path("clients.pem")).unwrap();
+    fs::copy(pki.path("ca.pem"), other.path("ca.pem")).unwrap();
+    assert!(error_message(handshake(&server, &client, "127.0.0.1").await.0).contains("not signed by a trusted CA"));
+    assert_eq!(server.expiry().current().0, Some(expiry));
+}
+
+#[tokio::test]
+async fn trust_store_may_have_more_names_than_a_handshake_holds() {
+    let pki = Pki::new();
+    let other = Issuer::new(&"n".repeat(64), HOUR).unwrap().issued.certificate;
+    fs::write(pki.path("all.pem"), other.repeat(1000) + &pki.issuer.issued.certificate).unwrap();
+    let server = acceptor(settings_with(pki.issue("server", &["127.0.0.1"]), Some(pki.path("all.pem"))));
+    let client = Connector::new(settings_with(pki.issue("alice", &[]), pki.ca_file()), None).unwrap();
+    assert_eq!(handshake(&server, &client, "127.0.0.1").await.0.unwrap().common_name.as_deref(), Some("alice"));
 }
