@@ -1,17 +1,15 @@
 //! Client authentication.
 
 use crate::connection::host;
+use crate::event::WARNING_INTERVAL;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 use alloc::{vec, vec::Vec};
 use core::net::SocketAddr;
-use core::time::Duration;
 use znodes::{ErrorCode, Id};
 use zookeeper_wire::client::encode_header;
 
-/// Minimum interval between two warnings about a wrong ensemble name.
-const ENSEMBLE_WARNING_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum length of a wrong ensemble name in the log.
 const LOGGED_NAME_BYTES_MAX: usize = 256;
 
@@ -62,7 +60,7 @@ impl Connections {
         let failure = if ids.is_empty() {
             Some("unsupported scheme or missing credentials")
         } else if !connection.can_add_ids(&ids) {
-            Some("the connection's identities exceed the count or size limit")
+            Some("the connection's identities exceed the limit of 4096, or of 512 KiB")
         } else {
             None
         };
@@ -92,8 +90,8 @@ impl Connections {
             self.counters.ensemble_auth_success += 1;
         } else {
             self.counters.ensemble_auth_fail += 1;
-            if view.now >= self.next_ensemble_warning {
-                self.next_ensemble_warning = view.now + ENSEMBLE_WARNING_INTERVAL;
+            if view.now >= self.next_warning {
+                self.next_warning = view.now + WARNING_INTERVAL;
                 let name = String::from_utf8_lossy(&name[..name.len().min(LOGGED_NAME_BYTES_MAX)]).into_owned();
                 self.log_event(id, ConnectionEventKind::UnexpectedEnsemble { name });
             }

@@ -21,8 +21,8 @@ use znodes::Id;
 use zookeeper_wire::client::RequestWithHeader;
 
 /// Maximum number and total size of a connection's identities (unlimited in Java). Every write carries all of them to the leader.
-const IDS_MAX: usize = 64;
-const ID_BYTES_MAX: usize = 16 << 10;
+const IDS_MAX: usize = 4096;
+const ID_BYTES_MAX: usize = 512 << 10;
 
 /// The id of a connection. It is never reused within a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -109,6 +109,8 @@ pub(crate) struct Connection {
     pub(crate) reply_bytes: usize,
     /// Whether the socket was full at the last send.
     pub(crate) is_socket_full: bool,
+    /// The time at which the socket last accepted output, or became full.
+    pub(crate) drained_at: Instant,
     /// Whether the bytes that the socket has accepted, but not delivered, must be discarded when it is closed.
     pub(crate) needs_reset: bool,
     /// The highest zxid that the client has seen, or will once it has read its output.
@@ -161,6 +163,7 @@ impl Connection {
             output: BytesMut::new(),
             reply_bytes: 0,
             is_socket_full: false,
+            drained_at: now,
             needs_reset: false,
             zxid_seen: 0,
             has_more_chunks: false,
@@ -222,6 +225,11 @@ impl Connection {
     /// Whether more output may be queued before the client reads some.
     pub(crate) fn has_output_capacity(&self) -> bool {
         self.output.len() <= OUTPUT_BYTES_HIGH
+    }
+
+    /// Whether the client has left watch events unread for `duration`.
+    pub(crate) fn ignores_events(&self, now: Instant, duration: core::time::Duration) -> bool {
+        self.event_bytes > 0 && self.is_socket_full && now.since(self.drained_at) >= duration
     }
 
     /// Whether this client has a pending closeSession. It must not be disconnected before it gets the reply.

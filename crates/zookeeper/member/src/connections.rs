@@ -99,8 +99,8 @@ pub struct Connections {
     pub(crate) tokens: Vec<(ConnectionId, bytes::Bytes)>,
     pub(crate) requests: QueuedReplicaRequests,
     pub(crate) events: Vec<ConnectionEvent>,
-    /// Earliest time for the next warning about a wrong ensemble name.
-    pub(crate) next_ensemble_warning: Instant,
+    /// Earliest time for the next warning that a client can cause repeatedly.
+    pub(crate) next_warning: Instant,
     /// `None` without an audit log.
     pub(crate) audit: Option<AuditTrail>,
     pub(crate) tracer: Tracer,
@@ -175,7 +175,7 @@ impl Connections {
             tokens: Vec::new(),
             requests: QueuedReplicaRequests::default(),
             events: Vec::new(),
-            next_ensemble_warning: Instant::ZERO,
+            next_warning: Instant::ZERO,
             audit: None,
             tracer: Tracer::default(),
             is_draining: false,
@@ -207,7 +207,7 @@ impl Connections {
         let address = SocketAddr::new(host, address.port());
         let per_address = self.per_address.get(&host).copied().unwrap_or(0);
         let Settings { connections_max, connections_per_address_max, .. } = self.settings;
-        let rejection = if self.count >= connections_max {
+        let rejection = if self.is_full() {
             Some(ConnectionEventKind::TooManyConnections { limit: connections_max })
         } else if connections_per_address_max > 0 && per_address >= connections_per_address_max {
             Some(ConnectionEventKind::TooManyFromAddress { limit: connections_per_address_max })
@@ -215,9 +215,7 @@ impl Connections {
             None
         };
         if let Some(reason) = rejection {
-            self.counters.connection_rejected += 1;
-            // Log only the first of every 1000 rejections, because rejected clients retry immediately.
-            if self.counters.connection_rejected % 1000 == 1 {
+            if self.count_rejection() {
                 self.events.push(ConnectionEvent { address, session: 0, reason });
             }
             return None;
@@ -238,6 +236,17 @@ impl Connections {
         Some(ConnectionId { slot, generation: self.slots[slot as usize].generation })
     }
 
+    /// Whether the limit on all connections is reached.
+    pub fn is_full(&self) -> bool {
+        self.count >= self.settings.connections_max
+    }
+
+    /// Counts a connection that a limit rejects. Returns whether to log it: rejected clients retry immediately.
+    pub fn count_rejection(&mut self) -> bool {
+        self.counters.connection_rejected += 1;
+        self.counters.connection_rejected % 1000 == 1
+    }
+
     pub(crate) fn get(&self, id: ConnectionId) -> Option<&Connection> {
         self.slots.get(id.slot as usize).filter(|slot| slot.generation == id.generation)?.connection.as_ref()
     }
@@ -247,6 +256,10 @@ impl Connections {
     }
 
     /// Iterates over all connections in slot order.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Connection> {
+        self.slots.iter().filter_map(|slot| slot.connection.as_ref())
+    }
+
     pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
         self.slots.iter_mut().filter_map(|slot| slot.connection.as_mut())
     }
@@ -282,7 +295,7 @@ impl Connections {
 
     /// Summarizes every connection, for `cons`.
     pub fn describe(&self) -> impl Iterator<Item = ConnectionSummary<'_>> {
-        self.slots.iter().filter_map(|slot| slot.connection.as_ref()).map(|connection| ConnectionSummary {
+        self.all().map(|connection| ConnectionSummary {
             address: connection.address,
             session: connection.session,
             timeout: connection.timeout,

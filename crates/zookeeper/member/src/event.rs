@@ -4,7 +4,11 @@ use crate::{ConnectionId, Connections};
 use alloc::string::String;
 use core::fmt;
 use core::net::SocketAddr;
+use core::time::Duration;
 use replica::Rejection;
+
+/// Minimum interval between warnings that a client can cause repeatedly.
+pub(crate) const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An event on a client's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -91,6 +95,11 @@ pub enum ConnectionEventKind {
         /// Maximum reply size.
         limit: usize,
     },
+    /// The leader rejected a write that it cannot log.
+    WriteNotLogged {
+        /// Maximum transaction size.
+        limit: usize,
+    },
     /// The outcome of a request is unknown.
     OutcomeUnknown {
         /// The opcode.
@@ -140,6 +149,7 @@ impl ConnectionEventKind {
             | ConnectionEventKind::FrameLength { .. }
             | ConnectionEventKind::Malformed(_)
             | ConnectionEventKind::ReplyTooLong { .. }
+            | ConnectionEventKind::WriteNotLogged { .. }
             | ConnectionEventKind::EventsUnread { .. }
             | ConnectionEventKind::OutOfMemory { .. } => Severity::Warning,
             ConnectionEventKind::ClientAhead { .. }
@@ -198,8 +208,17 @@ impl fmt::Display for ConnectionEvent {
             ConnectionEventKind::Malformed(error) => write!(f, "closing connection: malformed request ({error})"),
             ConnectionEventKind::Unimplemented { op } => write!(f, "client requested unsupported operation {op}"),
             ConnectionEventKind::ReplyTooLong { bytes, limit } => {
-                write!(f, "reply of {bytes} bytes exceeds the limit of {limit} bytes; returning MarshallingError to the client")
+                write!(
+                    f,
+                    "reply of {bytes} bytes exceeds the limit of {limit} bytes; returning MarshallingError to the client. To lift the limit, raise jute.maxbuffer above that size"
+                )
             }
+            ConnectionEventKind::WriteNotLogged { limit } => write!(
+                f,
+                "a write failed with MarshallingError: it is malformed, or its transaction or the paths of its session's ephemeral \
+                 nodes exceed {limit} bytes. Raise jute.maxbuffer on all servers; for ephemeral nodes, closeSessionTxn.enabled=false \
+                 also lifts the limit"
+            ),
             ConnectionEventKind::OutcomeUnknown { op, rejection } => {
                 write!(f, "closing connection: the outcome of a request (operation {op}) is unknown ({rejection:?})")
             }
@@ -216,7 +235,7 @@ impl fmt::Display for ConnectionEvent {
             ConnectionEventKind::OutOfMemory { bytes } => write!(
                 f,
                 "closing connection: client buffers exceed the server-wide memory limit ({bytes} bytes buffered for this \
-                 client)"
+                 client). The limit is 512 MiB, or twice jute.maxbuffer"
             ),
             ConnectionEventKind::Closed => f.write_str("connection closed"),
         }

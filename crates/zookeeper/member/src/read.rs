@@ -10,8 +10,10 @@ use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response, Stat};
 use zookeeper_wire::client::{encode_children, encode_data, encode_header, encode_reply, xid as reserved};
 use zookeeper_wire::opcode;
 
-/// Maximum reply size. Java builds replies of up to 2 GB, but a client's own limit (`jute.maxbuffer`) defaults to 1 MB.
-const REPLY_BYTES_MAX: usize = 64 << 20;
+/// Maximum reply size, unless `jute.maxbuffer` is larger. Java builds replies of up to 2 GB.
+const REPLY_BYTES_MAX: usize = 256 << 20;
+/// The same for multiRead, with which a small request can repeat a large node.
+const MULTI_READ_BYTES_MAX: usize = 64 << 20;
 const STAT_BYTES: usize = 68;
 
 /// One of the most frequent reads: getData, exists, getChildren and getChildren2.
@@ -154,26 +156,26 @@ impl Connections {
         if watch {
             self.watches.watch_children(path, id);
         }
-        let mut bytes = 0;
+        let (mut bytes, limit) = (0, self.reply_limit(REPLY_BYTES_MAX));
         self.reply(id, op, xid, view.zxid, received_at, view.now, |out| {
             let start = out.len();
             encode_children(xid, view.zxid, op, names, &stat, out);
             bytes = out.len() - start;
-            if bytes > REPLY_BYTES_MAX {
+            if bytes > limit {
                 out.truncate(start);
                 encode_header(xid, view.zxid, ErrorCode::MarshallingError.number(), out);
             }
         });
         view.work.add(bytes);
-        if bytes > REPLY_BYTES_MAX {
-            self.log_oversized_reply(id, bytes);
+        if bytes > limit {
+            self.log_event(id, ConnectionEventKind::ReplyTooLong { bytes, limit });
         }
     }
 
     /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after each one.
     fn multi_read(&mut self, view: &ServerView<'_>, id: ConnectionId, ops: Vec<QueryOp>) -> Response {
         let mut results = Vec::with_capacity(ops.len());
-        let mut bytes = 0;
+        let (mut bytes, limit) = (0, self.reply_limit(MULTI_READ_BYTES_MAX));
         for read in ops {
             let kind = if matches!(read, QueryOp::GetData { .. }) { opcode::GET_DATA } else { opcode::GET_CHILDREN };
             let result = match self.query_tree(view, id, read) {
@@ -181,9 +183,9 @@ impl Connections {
                 Err(error) => MultiOpResult::Failed { code: error.number() },
             };
             bytes += result_size(&result);
-            if bytes > REPLY_BYTES_MAX {
+            if bytes > limit {
                 view.work.add(bytes);
-                self.log_oversized_reply(id, bytes);
+                self.log_event(id, ConnectionEventKind::ReplyTooLong { bytes, limit });
                 return Err(ErrorCode::MarshallingError);
             }
             results.push(result);
@@ -223,9 +225,10 @@ impl Connections {
     ) {
         let zxid = view.zxid;
         view.work.add(bytes);
-        let is_too_long = bytes > REPLY_BYTES_MAX;
+        let limit = self.reply_limit(REPLY_BYTES_MAX);
+        let is_too_long = bytes > limit;
         if is_too_long {
-            self.log_oversized_reply(id, bytes);
+            self.log_event(id, ConnectionEventKind::ReplyTooLong { bytes, limit });
         }
         let encode = |out: &mut BytesMut| match is_too_long {
             true => encode_header(xid, zxid, ErrorCode::MarshallingError.number(), out),
@@ -234,8 +237,8 @@ impl Connections {
         self.reply(id, op, xid, zxid, received_at, view.now, encode);
     }
 
-    fn log_oversized_reply(&mut self, id: ConnectionId, bytes: usize) {
-        self.log_event(id, ConnectionEventKind::ReplyTooLong { bytes, limit: REPLY_BYTES_MAX });
+    fn reply_limit(&self, default: usize) -> usize {
+        default.max(self.settings.frame_bytes_max)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Converts the replica's results into replies, in request order.
 
 use crate::connection::WaitingRequest;
+use crate::event::WARNING_INTERVAL;
 use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
 use bytes::BytesMut;
 use consensus::{Instant, Position};
@@ -150,6 +151,10 @@ impl Connections {
         }
         if op == opcode::CREATE_SESSION {
             return self.on_session_created(id, received_at, now, zxid, response);
+        }
+        if matches!(response, Err(ErrorCode::MarshallingError)) && now >= self.next_warning {
+            self.next_warning = now + WARNING_INTERVAL;
+            self.log_event(id, ConnectionEventKind::WriteNotLogged { limit: self.settings.tree.txn_bytes_max });
         }
         self.reply(id, op, xid, zxid, received_at, now, |out| encode_reply(xid, zxid, op, response, out));
         if op == opcode::CLOSE_SESSION {

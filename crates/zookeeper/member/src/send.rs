@@ -7,15 +7,19 @@ use crate::login::LoginStage;
 use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, PublishedUpdate, ReadPermit, ServerView};
 use bytes::BytesMut;
 use consensus::Instant;
+use core::net::SocketAddr;
+use core::time::Duration;
 
 /// High-water mark for a connection's output. Above it, no requests are served until the client reads.
 pub(crate) const OUTPUT_BYTES_HIGH: usize = 256 << 10;
-/// Maximum bytes of unread watch events. Events are not subject to backpressure, so the client is disconnected instead. It
-/// restores its watches when it reconnects.
+/// Maximum bytes of watch events for a client that has read nothing for `EVENT_STALL_MAX`. Events are not subject to backpressure,
+/// so the client is disconnected instead. It restores its watches when it reconnects.
 const EVENT_BYTES_MAX: usize = 64 << 20;
+const EVENT_STALL_MAX: Duration = Duration::from_secs(5);
 /// High-water mark for a connection's queued requests.
 const QUEUE_BYTES_HIGH: usize = 1 << 20;
-/// The limit on buffered input and output of all clients together. Above it, clients with more than a small buffer are disconnected.
+/// The limit on buffered input and output of all clients together, unless `jute.maxbuffer` is larger than half of it. Above it,
+/// clients with more than a small buffer are disconnected.
 const BUFFERED_BYTES_MAX: usize = 512 << 20;
 /// Input after which a connection with a full socket is no longer read. Below it, the client's pings arrive.
 const READ_AHEAD_BYTES_HIGH: usize = 4 << 20;
@@ -101,6 +105,7 @@ impl Connections {
         let sent_bytes = output_bytes - connection.output.len();
         self.trace_sent(id, sent_bytes);
         self.on_sent(id, sent_bytes);
+        let now = self.now;
         let Some(connection) = self.get_mut(id) else { return };
         match result {
             SendResult::All if connection.stage == ConnectionStage::Closing => return sockets.hang_up(id, self.reset_at(id)),
@@ -109,7 +114,9 @@ impl Connections {
                 return sockets.hang_up(id, Instant::NEVER);
             }
             SendResult::All => connection.event_bytes = 0,
-            SendResult::Partial if connection.event_bytes > EVENT_BYTES_MAX => {
+            SendResult::Partial
+                if connection.event_bytes > EVENT_BYTES_MAX && connection.ignores_events(now, EVENT_STALL_MAX) =>
+            {
                 let bytes = connection.output.len();
                 self.log_event(id, ConnectionEventKind::EventsUnread { bytes });
                 return self.on_connection_lost(id);
@@ -163,10 +170,15 @@ impl Connections {
         let bytes = input + connection.output.len() + connection.queue_bytes + connection.id_bytes();
         let before = core::mem::replace(&mut connection.buffered_bytes, bytes);
         self.buffered_bytes = self.buffered_bytes - before + bytes;
-        if self.buffered_bytes > BUFFERED_BYTES_MAX && bytes > SMALL_BUFFER_BYTES {
+        if self.buffered_bytes > BUFFERED_BYTES_MAX.max(2 * self.settings.frame_bytes_max) && bytes > SMALL_BUFFER_BYTES {
             self.log_event(id, ConnectionEventKind::OutOfMemory { bytes });
             self.on_connection_lost(id);
         }
+    }
+
+    /// The addresses of the clients that have left watch events unread for `duration`.
+    pub fn stalled_watchers(&self, now: Instant, duration: Duration) -> impl Iterator<Item = SocketAddr> {
+        self.all().filter(move |connection| connection.ignores_events(now, duration)).map(|connection| connection.address)
     }
 
     /// Resumes a connection whose socket is writable again, or that yielded to other connections.

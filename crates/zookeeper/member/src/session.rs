@@ -87,6 +87,9 @@ impl Connections {
             connection.touch(now);
         }
         connection.reply_bytes = connection.reply_bytes.saturating_sub(bytes);
+        if bytes > 0 || !connection.is_socket_full {
+            connection.drained_at = now;
+        }
         connection.is_socket_full = !connection.output.is_empty();
     }
 

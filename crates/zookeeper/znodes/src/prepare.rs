@@ -19,10 +19,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{NodeId, Position};
 
-/// The limit on the total path bytes of a session's ephemeral nodes, unless [`crate::Settings::txn_bytes_max`] is lower. It is far more
-/// than real sessions use, and small enough for one packet.
-const EPHEMERAL_BYTES_MAX: usize = 32 << 20;
-
 /// The sender of a request, and the position and time that its transaction will have.
 struct RequestContext {
     session: i64,
@@ -331,11 +327,13 @@ impl Tree {
     /// closeSession lists all of a session's ephemeral nodes and cannot be rejected, so their total size must be limited up front
     /// (ZOOKEEPER-4306; Java has no such limit). Existing nodes with pending changes are counted twice, which is conservative.
     fn check_ephemerals(&self, session: i64, path: &str) -> Result<(), ErrorCode> {
+        if !self.settings.close_session_txn {
+            return Ok(());
+        }
         let overhead = TXN_OVERHEAD_BYTES + Change::CloseSession { paths: Vec::new() }.encoded_size();
         let applied = self.ephemerals.get(&session).map_or(0, PathSet::bytes);
         let bytes = applied + self.pending.owned_bytes(session) + paths::encoded_size(path);
-        let limit = EPHEMERAL_BYTES_MAX.min(self.settings.txn_bytes_max);
-        if overhead + bytes > limit { Err(ErrorCode::MarshallingError) } else { Ok(()) }
+        if overhead + bytes > self.settings.txn_bytes_max { Err(ErrorCode::MarshallingError) } else { Ok(()) }
     }
 
     fn parent_to_delete_from(&self, path: &str) -> Result<PendingNode, ErrorCode> {

@@ -38,6 +38,8 @@ pub struct Settings {
     /// Maximum transaction size that all servers, including Java ones, can read: `jute.maxbuffer` plus its extra size, applied to
     /// a PROPOSAL's data and to a log record. Larger requests are rejected.
     pub txn_bytes_max: usize,
+    /// closeSessionTxn.enabled: the logged transaction that closes a session lists its ephemeral nodes, which limits their size.
+    pub close_session_txn: bool,
     /// znode.container.checkIntervalMs: interval at which the leader scans for empty containers and expired TTL nodes.
     pub container_check_interval: Duration,
     /// znode.container.maxPerMinute: maximum number of such nodes deleted per minute. Must be nonzero.
@@ -81,6 +83,7 @@ impl Default for Settings {
             upgrade_local_sessions: false,
             digest: true,
             txn_bytes_max: 2 * 0xf_ffff,
+            close_session_txn: true,
             container_check_interval: Duration::from_secs(60),
             containers_per_minute: 10_000,
             container_never_used: Duration::ZERO,

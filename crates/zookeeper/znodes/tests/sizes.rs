@@ -118,3 +118,11 @@ fn maximum_size_request_is_accepted() {
     leader.execute(set("/a", &data, -1)).unwrap();
     assert!(length(leader.log.last().unwrap()) < LIMIT);
 }
+
+#[test]
+fn ephemerals_are_unlimited_if_closing_a_session_does_not_list_them() {
+    let mut leader = Leader::new(Settings { txn_bytes_max: 2_000, close_session_txn: false, ..Settings::default() });
+    (0..100).for_each(|number| drop(leader.execute(ephemeral(&format!("/e{number:098}"))).unwrap()));
+    leader.execute(WriteOp::CloseSession).unwrap();
+    assert_consistent(&leader, 5);
+}

@@ -291,17 +291,17 @@ fn identity_count_and_size_are_limited() {
     };
     let mut harness = Harness::new();
     let many = harness.client();
-    for number in 1..64 {
+    for number in 1..4096 {
         harness.call(many, &auth(format!("user{number}:password")));
         assert_eq!(harness.received(many), ["-4 ok"]);
     }
     harness.call(many, &auth("user1:password".to_owned()));
     assert_eq!(harness.received(many), ["-4 ok"], "a duplicate identity does not count toward the limit");
-    harness.call(many, &auth("user64:password".to_owned()));
+    harness.call(many, &auth("user4096:password".to_owned()));
     assert_eq!(harness.received(many), ["-4 error -115"]);
     assert!(harness.is_closed(many));
     let long = harness.client();
-    harness.call(long, &auth("u".repeat(16_000)));
+    harness.call(long, &auth("u".repeat(524_000)));
     assert_eq!(harness.received(long), ["-4 ok"]);
     harness.call(long, &auth("v".repeat(1_000)));
     assert_eq!(harness.received(long), ["-4 error -115"]);
