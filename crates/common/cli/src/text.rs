@@ -43,6 +43,16 @@ pub fn printable(bytes: &[u8]) -> String {
     text
 }
 
+/// Quotes one argument of a command that is printed for copying into a shell.
+pub fn shell_word(word: impl fmt::Display) -> String {
+    let word = word.to_string().replace('\0', "");
+    // The library would also quote the `=` and `,` of every member list.
+    if !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_./:=,@+".contains(&byte)) {
+        return word;
+    }
+    shlex::try_quote(&word).expect("only NUL cannot be quoted").into_owned()
+}
+
 fn utf8(bytes: &[u8]) -> Vec<u8> {
     match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => rest.to_vec(),
@@ -86,5 +96,13 @@ mod tests {
     #[test]
     fn escapes_controls_except_newline_and_tab() {
         assert_eq!(printable(b"\xc3\xa9\t\n\x1b]0;x\x07\r\xc2\x9b\x9b"), "é\t\n\\u001b]0;x\\u0007\\r\\u009b\\x9b");
+    }
+
+    #[test]
+    fn shell_reads_a_quoted_word_unchanged() {
+        for word in ["m1=http://a:1,m2=http://[::1]:2", "", "a b", "$(echo x)`echo y`;'\"\\*", "~", "é\n#"] {
+            let output = std::process::Command::new("sh").arg("-c").arg(format!("printf '<%s>' {}", shell_word(word))).output();
+            assert_eq!(String::from_utf8(output.unwrap().stdout).unwrap(), format!("<{word}>"));
+        }
     }
 }

@@ -64,7 +64,7 @@ impl Database {
         // `member/snap/db` may be only an excerpt of the member's data file.
         let data_dir = path.ancestors().nth(3).filter(|_| path.ends_with("member/snap/db"));
         let path = data_dir.map_or_else(|| path.to_owned(), |data_dir| Layout::current(data_dir).data_file());
-        Database::lock(&path, File::try_lock_shared)
+        Database::lock(&path, |path| File::open(path), File::try_lock_shared)
     }
 
     /// Opens the database of a data directory exclusively.
@@ -73,21 +73,25 @@ impl Database {
             Contents::Legacy => Layout::of(data_dir).data_file(),
             _ => Layout::current(data_dir).data_file(),
         };
-        Database::lock(&path, File::try_lock)
+        Database::lock(&path, storage::FileLock::open_for_exclusive, File::try_lock)
     }
 
     pub fn is_quorate(&self) -> bool {
         is_data_file(&self.path)
     }
 
-    fn lock(path: &Path, try_lock: fn(&File) -> Result<(), TryLockError>) -> Result<Database, DatabaseError> {
+    fn lock(
+        path: &Path,
+        open: fn(&Path) -> io::Result<File>,
+        try_lock: fn(&File) -> Result<(), TryLockError>,
+    ) -> Result<Database, DatabaseError> {
         if matches!(path.try_exists(), Ok(false)) {
             return Err(DatabaseError::Missing(path.to_owned()));
         }
         // Go etcd locks the database itself, and Quorate a file in the directory above it.
         let member_lock = path.with_file_name("../lock");
         let lock_path = if is_data_file(path) && member_lock.is_file() { &member_lock } else { path };
-        let file = File::open(lock_path).map_err(io_error("open", lock_path))?;
+        let file = open(lock_path).map_err(io_error("open", lock_path))?;
         let inode = |metadata: io::Result<fs::Metadata>| metadata.map(|metadata| metadata.ino()).ok();
         match try_lock(&file) {
             // A defragmentation may have replaced the file since it was opened.

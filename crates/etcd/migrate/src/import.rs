@@ -30,7 +30,7 @@ use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, Version, check_supported, storage_version};
 use keyspace::Command;
-use std::fs::{File, TryLockError};
+use std::fs::TryLockError;
 use std::io;
 use std::path::Path;
 use storage::{Disk, DiskError, FileLock, Identity, LogOptions};
@@ -131,7 +131,7 @@ fn check_data_version(data_dir: &Path, version: &str) -> Result<(), UnsupportedV
 /// Locks the database file. This fails if Go etcd is running, and prevents it from starting during the import.
 fn lock(data_dir: &Path) -> Result<FileLock, ImportError> {
     let path = data_dir.join(MEMBER).join("snap/db");
-    match FileLock::exclusive(File::open(&path).map_err(io_error("open", &path))?) {
+    match FileLock::exclusive(FileLock::open_for_exclusive(&path).map_err(io_error("open", &path))?) {
         Ok(locked) => Ok(locked),
         Err(TryLockError::WouldBlock) => Err(ImportError::Running(data_dir.to_owned())),
         Err(TryLockError::Error(source)) => Err(io_error("lock", &path)(source)),

@@ -134,7 +134,7 @@ fn etcd(member: &MemberPlan, members: &[MemberPlan]) -> String {
          initial-cluster: {}\n\
          initial-cluster-token: quorate-dev\n\
          initial-cluster-state: {}\n{}",
-        member.config.display(),
+        storage::escape_controls(&cli::text::shell_word(member.config.display()), &[]),
         member.name,
         member.data_dir.display().to_string(),
         cluster.join(","),
@@ -154,7 +154,7 @@ fn zookeeper(member: &MemberPlan, members: &[MemberPlan]) -> String {
          syncLimit=5\n\
          admin.serverPort={}\n\
          4lw.commands.whitelist=*\n",
-        member.config.display(),
+        storage::escape_controls(&cli::text::shell_word(member.config.display()), &[]),
         // java.util.Properties treats a backslash as an escape character.
         member.data_dir.display().to_string().replace('\\', "\\\\"),
         member.client_port,

@@ -35,7 +35,10 @@ impl Terminal {
         let lines = lines(width.into(), height.into());
         for (row, line) in (0..height).zip(&lines).filter(|(row, line)| self.last_frame.0.get(usize::from(*row)) != Some(line)) {
             queue!(out, MoveTo(0, row))?;
-            line.iter().try_for_each(|span| queue!(out, PrintStyledContent(span.clone())))?;
+            line.iter().try_for_each(|span| {
+                let text = storage::escape_controls(span.content(), &[]);
+                queue!(out, PrintStyledContent(span.style().apply(text)))
+            })?;
         }
         self.last_frame = (lines, size);
         stdout().write_all(&out)?;

@@ -54,7 +54,7 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
     salvage.output = args.output.display().to_string();
     salvage.next_step = format!(
         "Start the member with --data-dir={}, and without the old --wal-dir. It is the only member of a new cluster.",
-        salvage.output
+        cli::text::shell_word(&salvage.output)
     );
     report.salvage = Some(salvage);
     Ok(report)

@@ -135,7 +135,7 @@ impl Display for Report {
                 f,
                 "If other members are intact, start this one: it repairs itself or reports what to do. Otherwise restore a backup, \
                  or run `quorate salvage {} --output NEW_DIR`.",
-                self.data_dir
+                cli::text::shell_word(&self.data_dir)
             ),
         }
     }

@@ -52,6 +52,11 @@ impl RealFiles {
 pub struct FileLock(File);
 
 impl FileLock {
+    /// Opens an existing file for [`FileLock::exclusive`], for writing if possible: NFS rejects the lock otherwise.
+    pub fn open_for_exclusive(path: &Path) -> io::Result<File> {
+        OpenOptions::new().read(true).write(true).open(path).or_else(|_| File::open(path))
+    }
+
     /// Tries to take an exclusive lock on a file or directory.
     pub fn exclusive(file: File) -> Result<FileLock, TryLockError> {
         file.try_lock()?;

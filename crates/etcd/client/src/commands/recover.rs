@@ -73,7 +73,10 @@ fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &Reco
             summary.member.name
         )
     } else {
-        format!("Nothing was changed. To remove all other members, run: quorate recover {directory} --yes")
+        format!(
+            "Nothing was changed. To remove all other members, run: quorate recover {} --yes",
+            cli::text::shell_word(directory)
+        )
     };
     Ok(format!("{}\n\n{next}", describe(&summary)))
 }

@@ -54,6 +54,7 @@ impl Printer {
         if self.dialect == Dialect::Etcdctl {
             let name_of = |member: &Member| if member.id == added.id { name } else { &member.name }.to_owned();
             let (cluster, urls) = (initial_cluster(members.iter(), name_of), request.peer_ur_ls.join(","));
+            let [name, cluster, urls] = [name, &cluster, &urls].map(escape_for_double_quotes);
             let text = format!(
                 "{summary}\n\nETCD_NAME=\"{name}\"\nETCD_INITIAL_CLUSTER=\"{cluster}\"\n\
                  ETCD_INITIAL_ADVERTISE_PEER_URLS=\"{urls}\"\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n"
@@ -126,12 +127,20 @@ pub(super) fn start_command(name: &str, added: &Member, members: &[Member]) -> S
     } else {
         ""
     };
+    let [name, cluster, peers, listen_peers, clients, listen_clients] =
+        [name, &cluster, &peers, &listen_peers, &clients, &listen_clients].map(cli::text::shell_word);
     format!(
         r"  quorate etcd --name {name} --data-dir {name} --initial-cluster-state existing \
     --initial-cluster {cluster} \
     --initial-advertise-peer-urls {peers} --listen-peer-urls {listen_peers} \
     --advertise-client-urls {clients} --listen-client-urls {listen_clients}{listen_hint}{tls_hint}"
     )
+}
+
+/// Scripts pass etcdctl's variables to `eval`, and systemd reads them from a file.
+fn escape_for_double_quotes(text: &str) -> String {
+    let escape = |character: char| matches!(character, '"' | '\\' | '$' | '`').then_some('\\').into_iter().chain([character]);
+    storage::escape_controls(text, &[]).chars().flat_map(escape).collect()
 }
 
 /// Returns the URLs to listen on. A member cannot bind a DNS name, and only its own host knows the right address.

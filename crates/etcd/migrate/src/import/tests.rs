@@ -6,6 +6,7 @@ use consensus::NodeId;
 use etcd_wire::backend::EncodedBucket;
 use etcd_wire::wal::{Record, WalSegmentWriter};
 use std::fs;
+use std::fs::File;
 
 const MEMBER: NodeId = NodeId(0x909a_9b12_f2c0_18a1);
 const CLUSTER: u64 = 0xc04d_c330_3957_9536;
