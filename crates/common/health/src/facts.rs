@@ -88,6 +88,11 @@ pub struct MemberFacts {
     /// Whether etcd takes no entries and serves no clients, because only its own disk is full.
     pub is_suspended: bool,
     pub certificates: Vec<Certificate>,
+    pub reload_failures: Vec<ReloadFailure>,
+    /// Whether a new client was recently rejected at the limit on all connections.
+    pub is_at_connection_limit: bool,
+    /// Number of connections whose clients have stopped reading their watch events.
+    pub stalled_watchers: u64,
     pub is_repairing: bool,
     /// Finished repairs of the last 24 hours.
     pub recent_repairs: u64,
@@ -135,6 +140,8 @@ pub struct LinkFacts {
     pub sent_packets: u64,
     pub lost_packets: u64,
     pub reconnects: u64,
+    /// Why TLS with the peer fails. Its process is then running.
+    pub tls_failure: Option<String>,
 }
 
 /// An active etcd alarm.
@@ -162,6 +169,15 @@ pub struct Certificate {
     pub port: String,
     pub is_ca: bool,
     pub expires_unix_seconds: i64,
+}
+
+/// TLS files that cannot be reloaded, so that their previous contents stay in use.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReloadFailure {
+    pub port: String,
+    /// Such as "trusted CAs".
+    pub files: String,
 }
 
 /// The largest contributor to a total.
@@ -205,5 +221,11 @@ impl Certificate {
         let certificate =
             |is_ca, expiry: Option<i64>| Some(Certificate { port: port.to_owned(), is_ca, expires_unix_seconds: expiry? });
         certificate(false, own).into_iter().chain(certificate(true, ca)).collect()
+    }
+}
+
+impl ReloadFailure {
+    pub fn of_port(port: &str, unusable: Vec<&str>) -> Vec<ReloadFailure> {
+        unusable.into_iter().map(|files| ReloadFailure { port: port.to_owned(), files: files.to_owned() }).collect()
     }
 }

@@ -16,9 +16,13 @@ mod terminal;
 mod verdict;
 
 pub use facts::{
-    Alarm, Certificate, ClusterFacts, Contact, DiskSpace, LinkFacts, Member, MemberFacts, Product, Share, SyncFacts,
+    Alarm, Certificate, ClusterFacts, Contact, DiskSpace, LinkFacts, Member, MemberFacts, Product, ReloadFailure, Share,
+    SyncFacts,
 };
 pub use problem::{Kind, Problem, Severity};
-pub use recorders::{LinkRecorder, PendingSync, Recorders, RequestPoint, RequestTotals, SyncRecorder, TICK_INTERVAL};
+pub use recorders::{
+    ClientRecorder, LinkRecorder, PendingSync, Recorders, RequestPoint, RequestTotals, SyncRecorder, TICK_INTERVAL, TlsFailures,
+    WATCHER_STALL_MIN,
+};
 pub use terminal::{CHECK_HELP, EXIT_UNKNOWN};
 pub use verdict::{MemberState, MemberVerdict, Verdict, judge, round_trip_limit};

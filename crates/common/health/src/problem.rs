@@ -61,6 +61,7 @@ macro_rules! kinds {
 
 kinds! {
     CertificateExpired "certificate_expired",
+    PeerRejected "peer_rejected",
     Corruption "corruption",
     DiskFull "disk_full",
     QuotaFull "quota_full",
@@ -75,12 +76,15 @@ kinds! {
     NoLeader "no_leader",
     MemberIsolated "member_isolated",
     MemberLagging "member_lagging",
+    ConnectionLimit "connection_limit",
+    TlsReloadFailed "tls_reload_failed",
     QuotaLow "quota_low",
     DiskLow "disk_low",
     CertificateExpiring "certificate_expiring",
     ScrubFailing "scrub_failing",
     HugePrefix "huge_prefix",
     NoisyClient "noisy_client",
+    StalledWatcher "stalled_watcher",
     StorageRepaired "storage_repaired",
     MixedVersions "mixed_versions",
 }

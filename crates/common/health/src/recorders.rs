@@ -1,11 +1,15 @@
 //! Measurements of the recent past. Nothing here runs per request.
 
+mod clients;
 mod link;
 mod sync;
 mod tcp;
+mod tls;
 
+pub use clients::{ClientRecorder, WATCHER_STALL_MIN};
 pub use link::LinkRecorder;
 pub use sync::{PendingSync, SyncRecorder};
+pub use tls::TlsFailures;
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -24,6 +28,8 @@ const TICKS_MAX: usize = 121;
 #[derive(Clone, Debug, Default)]
 pub struct Recorders {
     pub sync: SyncRecorder,
+    pub clients: ClientRecorder,
+    pub tls: TlsFailures,
     links: Arc<Mutex<BTreeMap<u64, LinkRecorder>>>,
     ticks: Arc<Mutex<VecDeque<Tick>>>,
 }

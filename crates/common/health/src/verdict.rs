@@ -112,6 +112,7 @@ impl Judgement<'_> {
         };
         let tolerance = match (tolerates, self.has_unknown_voters()) {
             _ if self.problems.iter().any(|problem| problem.kind == Kind::NoQuorum) => "No quorum".to_owned(),
+            _ if self.leader.is_none() && self.may_hide_leader() => "The other members may still have a quorum".to_owned(),
             _ if self.leader.is_none() => "No leader".to_owned(),
             (None, _) | (Some(0), true) => "Fault tolerance unknown".to_owned(),
             (Some(0), false) => "Tolerates no more failures".to_owned(),

@@ -137,6 +137,10 @@ pub enum Event {
 
     /// A peer's address refuses connections.
     PeerDown { peer: String },
+    /// A peer's process accepts connections, but TLS with it fails.
+    TlsFailed { peer: String, error: String },
+    /// After [`Event::TlsFailed`], TLS succeeded, or the peer stopped accepting connections.
+    TlsFailureEnded { peer: String },
     /// The round-trip time to a peer is too high for the election timeout.
     PeerSlow { peer: String, round_trip_ms: u64, timeout_ms: u64 },
     /// The failure detector suspects the leader, after this silence and these failed connection attempts. `disconnected` means

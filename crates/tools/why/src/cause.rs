@@ -18,6 +18,8 @@ pub(super) struct LeadershipLossCause {
     pub(super) outage_start: Option<Timestamp>,
     /// Time of the first symptom.
     pub(super) onset: Timestamp,
+    /// Whether the cause is a pause of the leader.
+    pub(super) is_pause: bool,
 }
 
 /// Tries each diagnosis in priority order: the leader's own records before its peers' observations, and specific causes before
@@ -27,7 +29,7 @@ fn find(evidence: &LeadershipEndEvidence<'_>) -> Option<LeadershipLossCause> {
         .was_removed()
         .or_else(|| evidence.all_were_down())
         .or_else(|| evidence.disk_stalled())
-        .or_else(|| evidence.was_paused());
+        .or_else(|| Some(LeadershipLossCause { is_pause: true, ..evidence.was_paused()? }));
     let self_reported = self_reported
         .or_else(|| evidence.was_stopped())
         .or_else(|| evidence.fatal_error())

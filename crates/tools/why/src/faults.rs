@@ -1,6 +1,7 @@
 //! Describes the faults that changed no leader.
 
 use super::direction::{self, Direction};
+use super::entry::Entry;
 use super::interruption::{self, Interruption, TOLERANCE};
 use super::journals::Journals;
 use super::leader_period::LeaderPeriod;
@@ -133,7 +134,16 @@ impl Fault<'_> {
         }
     }
 
+    /// Whether the cause that is named is a pause of the leader.
+    pub(super) fn is_pause_of_leader(&self) -> bool {
+        self.process_evidence().is_some_and(|(entry, _)| entry.member == self.period.leader && entry.pause().is_some())
+    }
+
     fn process_cause(&self) -> Option<String> {
+        self.process_evidence().map(|(_, cause)| cause)
+    }
+
+    fn process_evidence(&self) -> Option<(&Entry, String)> {
         let (since, until) = (self.since(), self.restored_at());
         let entries = self.journals.between(since - SILENCE_MIN * 2, until.map_or(Timestamp::MAX, |until| until + TOLERANCE));
         let followers = self.followers();
@@ -142,7 +152,7 @@ impl Fault<'_> {
                 let member = &entry.member;
                 // A follower that noticed the fault itself was still running then.
                 let noticed = self.links.iter().any(|link| link.follower == member && link.by_follower.is_some());
-                match &entry.event {
+                let cause = match &entry.event {
                     Event::StopRequested if !noticed => Some(format!("{member} was shut down")),
                     Event::Failed { error } if !noticed => Some(format!("{member} exited with a fatal error: {error}")),
                     _ if entry.at < since => None,
@@ -154,7 +164,8 @@ impl Fault<'_> {
                         (pause * 2 >= until?.duration_since(since))
                             .then(|| format!("{member} was paused for {}", format_duration(pause)))
                     }
-                }
+                };
+                Some((entry, cause?))
             },
         )
     }

@@ -8,6 +8,7 @@ extern crate cli;
 
 pub mod args;
 mod cause;
+mod certificates;
 mod clocks;
 mod direction;
 mod disks;
@@ -28,6 +29,7 @@ use journal::Event;
 use journals::Journals;
 use leader_period::{LeaderPeriod, LeadershipWitnessRole};
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -39,6 +41,8 @@ const LINES_MAX: usize = 40;
 const TIMELINE_MARGIN: SignedDuration = SignedDuration::from_millis(500);
 /// Time after an election in which the loss of the previous leader, such as its exit after a transfer, is no separate fault.
 const AFTERMATH: SignedDuration = SignedDuration::from_secs(2);
+/// Minimum duration of a pause that is reported beside another fault.
+const PAUSE_MIN: SignedDuration = SignedDuration::from_secs(1);
 const NO_LATER_FAULT: &str = "This explains nothing after that time: the journals record no later fault, and cannot tell \
                               whether the network has since been slow, lossy or briefly down.\n";
 
@@ -80,12 +84,14 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String, String> {
     let periods = leader_period::all(journals);
     let Some(last) = periods.last() else {
         let members: Vec<&str> = journals.members().collect();
-        return Err(format!("no elected leader found in the journals of {}", members.join(", ")));
+        let error = format!("no elected leader found in the journals of {}", members.join(", "));
+        return certificates::describe_failures(journals).map(|failures| format!("{failures}\n{error}\n")).ok_or(error);
     };
     // The last leader may have failed without a successor.
     let end = LeadershipLossCause::diagnose(journals, last, None);
     let mut sections: Vec<String> = journals.warnings.iter().map(|warning| format!("{warning}\n")).collect();
     sections.extend(disks::describe_full(journals));
+    sections.extend(certificates::describe_failures(journals));
     if all {
         sections.extend((0..periods.len()).map(|index| describe_change(journals, &periods, index, "").0));
     }
@@ -93,7 +99,11 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String, String> {
     if let [.., previous, _] = &periods[..] {
         faults.retain(|fault| fault.since() > last.at + AFTERMATH || fault.followers() != [previous.leader.as_str()].into());
     }
-    match (end, faults.last().zip(faults::describe_latest(&faults))) {
+    let latest = faults.last().zip(faults::describe_latest(&faults)).map(|(fault, description)| {
+        let pause = pause_note(journals, last, fault.since()..=Timestamp::MAX).filter(|_| !fault.is_pause_of_leader());
+        (fault, description + &pause.unwrap_or_default())
+    });
+    match (end, latest) {
         (Some(end), _) => sections.push(describe_no_leader(journals, last, &end)),
         (None, Some((_, description))) if all => sections.last_mut().expect("one section per period").push_str(&description),
         (None, None) if all => {}
@@ -136,7 +146,10 @@ fn describe_change(journals: &Journals, periods: &[LeaderPeriod], index: usize, 
     let reelected = if previous.leader == period.leader { " (re-elected)" } else { "" };
     report += &format!("{leader_summary} Previous leader: {}{reelected}.\n", previous.leader);
     let Some(cause) = cause else { return (report, String::new()) };
-    report += &(outage_line(journals, previous, period, &cause) + note + &loss_notes(journals, previous, &cause) + &clock_notes);
+    report += &(outage_line(journals, previous, period, &cause)
+        + note
+        + &loss_notes(journals, previous, &cause, period.at)
+        + &clock_notes);
     // The probes, and a partitioned leader's own entries, follow a fast election.
     let until = (period.at + TIMELINE_MARGIN).max(cause.onset + interruption::PROBE_DELAY_MAX);
     (report, timeline(journals, cause.outage_start.unwrap_or(cause.onset), until))
@@ -195,19 +208,22 @@ fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&Lead
 fn describe_no_leader(journals: &Journals, last: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
     let from = cause.outage_start.unwrap_or(cause.onset);
     let until = format!("The journals end without a leader. {} was leader until {}.\n", last.leader, format_time(from));
-    cause_line(cause) + &until + &loss_notes(journals, last, cause) + &timeline(journals, from, Timestamp::MAX)
+    cause_line(cause) + &until + &loss_notes(journals, last, cause, Timestamp::MAX) + &timeline(journals, from, Timestamp::MAX)
 }
 
 fn cause_line(cause: &LeadershipLossCause) -> String {
     format!("Why: {}.\n", cause.description.trim_end_matches('.'))
 }
 
-/// Formats the notes on a leadership loss: startup failures, advice and missing journals.
-fn loss_notes(journals: &Journals, previous: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
+/// Formats the notes on a leadership loss: startup failures, pauses, advice and missing journals.
+fn loss_notes(journals: &Journals, previous: &LeaderPeriod, cause: &LeadershipLossCause, until: Timestamp) -> String {
     let mut report = String::new();
     let mut leader_entries = journals.between(previous.at, Timestamp::MAX).rev().filter(|entry| entry.member == previous.leader);
     if let Some(Entry { at, event: Event::StartFailed { error }, .. }) = leader_entries.next() {
         report += &format!("Also: {} has been failing to start since {}: {error}.\n", previous.leader, format_time(*at));
+    }
+    if !cause.is_pause {
+        report += &pause_note(journals, previous, cause.outage_start.unwrap_or(cause.onset)..=until).unwrap_or_default();
     }
     if let Some(advice) = &cause.advice {
         report += &format!("What to do: {advice}.\n");
@@ -216,6 +232,14 @@ fn loss_notes(journals: &Journals, previous: &LeaderPeriod, cause: &LeadershipLo
         report += &format!("Unknown: events on {}, whose journal was not provided.\n", previous.leader);
     }
     report
+}
+
+/// Reports the leader's longest pause that overlaps with another fault, which lasted for `fault`.
+fn pause_note(journals: &Journals, period: &LeaderPeriod, fault: RangeInclusive<Timestamp>) -> Option<String> {
+    let entries = journals.between(*fault.start(), Timestamp::MAX).filter(|entry| entry.member == period.leader);
+    let pauses = entries.filter_map(|entry| Some((entry.pause()?, entry.at - entry.pause()?)));
+    let (length, start) = pauses.filter(|(length, start)| *length >= PAUSE_MIN && start <= fault.end()).max()?;
+    Some(format!("Also: {} was paused for {} from {}.\n", period.leader, format_duration(length), format_time(start)))
 }
 
 /// Reports clock jumps during this leader period. Operators may suspect them, but they cannot cause a leader change.

@@ -69,7 +69,7 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
     } else {
         print!(
             "{}{}",
-            format_table(&responses),
+            format_table(&responses, |index| probes[index].condition()),
             verdict.as_ref().map(|verdict| format!("\n{}", verdict.text())).unwrap_or_default()
         );
     }
@@ -80,6 +80,9 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
         responses.iter().filter_map(|(server, response)| Some(format!("{server}: {}", response.as_ref().err()?))).collect();
     match failures.len() {
         0 => Ok(ExitCode::SUCCESS),
+        count if probes.iter().any(|probe| probe.is_listening && probe.srvr.is_err()) => {
+            Err(format!("{count} of {} servers reported no mode\n  {}", servers.len(), failures.join("\n  ")))
+        }
         count if count == servers.len() => Err(format!(
             "no server responded\n  {}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set \
              --servers",
@@ -125,10 +128,10 @@ fn parse(response: &str) -> Option<SrvrOutput> {
 
 type SrvrOutputsByServer<'a> = [(&'a String, Result<SrvrOutput, String>)];
 
-fn format_table(responses: &SrvrOutputsByServer<'_>) -> String {
+fn format_table(responses: &SrvrOutputsByServer<'_>, condition: impl Fn(usize) -> &'static str) -> String {
     let mut table =
         Table::new(&["server", "mode", "zxid", "nodes", "connections", "outstanding", "latency min/avg/max ms", "version"]);
-    for (server, response) in responses {
+    for (index, (server, response)) in responses.iter().enumerate() {
         match response {
             Ok(srvr) => table.row([
                 (*server).clone(),
@@ -140,7 +143,7 @@ fn format_table(responses: &SrvrOutputsByServer<'_>) -> String {
                 srvr.latency.clone(),
                 srvr.version.clone(),
             ]),
-            Err(_) => table.row([(*server).clone(), "down".to_owned()]),
+            Err(_) => table.row([(*server).clone(), condition(index).to_owned()]),
         }
     }
     table.text()
@@ -185,7 +188,7 @@ mod tests {
         assert_eq!((srvr.mode.as_str(), srvr.version.as_str(), srvr.zxid.as_str()), ("follower", "3.9.3", "0x100000004"));
         let (server, down) = ("a:1".to_owned(), "b:1".to_owned());
         let responses = [(&server, Ok(srvr)), (&down, Err("connection refused".to_owned()))];
-        let table = format_table(&responses);
+        let table = format_table(&responses, |_| "down");
         assert!(table.contains("a:1     follower  0x100000004  6      2            0            0/0.5/12"), "{table}");
         assert!(table.contains("b:1     down"), "{table}");
         let object: Value = serde_json::from_str(&format_json(&responses, None)).expect("valid JSON");

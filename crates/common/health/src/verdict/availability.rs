@@ -1,7 +1,7 @@
 //! The leader, the quorum, and the members that are down or behind.
 
 use super::quorum::failures_to_lose;
-use super::{Judgement, MemberState, links_to, reports};
+use super::{Judgement, MemberState, group_by, links_to, reports};
 use crate::{ClusterFacts, Contact, Kind, Member, Product, Severity};
 
 /// Age of a pending sync from which its member no longer counts toward the quorum.
@@ -24,15 +24,23 @@ fn is_running(cluster: &ClusterFacts, member: &Member) -> Option<bool> {
     if member.facts.is_some() || member.contact == Contact::Responded {
         return Some(true);
     }
+    if has_tls_failure(cluster, member) {
+        return Some(true);
+    }
     // A leader exchanges heartbeats with every member, so it notices a frozen member first.
     let leads = |from: &Member| from.facts.as_ref().is_some_and(|facts| facts.leader.as_ref() == Some(&from.id));
     let best_view = links_to(cluster, member).map(|(from, link)| (leads(from), link.is_up)).max();
     best_view.map(|(_, is_up)| is_up).or((member.contact != Contact::Unknown).then_some(false))
 }
 
+fn has_tls_failure(cluster: &ClusterFacts, member: &Member) -> bool {
+    links_to(cluster, member).any(|(_, link)| link.tls_failure.is_some())
+}
+
 impl Judgement<'_> {
     pub(super) fn check_availability(&mut self) {
         let cluster = self.cluster;
+        self.check_peer_tls();
         let members: Vec<_> = cluster.members.iter().filter(|member| self.state(member) == MemberState::Down).collect();
         if !members.is_empty() {
             let timed_out = members.iter().any(|member| member.contact == Contact::TimedOut);
@@ -51,9 +59,30 @@ impl Judgement<'_> {
             let (available, all) = (voters.clone().filter(|voter| may_vote(voter)).count(), voters.count());
             let text = format!("no quorum with {available} of {all} voters, so writes fail{mode}");
             self.report(Kind::NoQuorum, Severity::Critical, &[], text);
-        } else if self.leader.is_none() {
+        } else if self.leader.is_none() && !self.may_hide_leader() {
             self.report(Kind::NoLeader, Severity::Critical, &[], format!("no leader is elected, so writes fail{mode}"));
         }
+    }
+
+    fn check_peer_tls(&mut self) {
+        let cluster = self.cluster;
+        let failures = cluster.members.iter().flat_map(|member| {
+            links_to(cluster, member).filter_map(move |(from, link)| Some((link.tls_failure.as_deref()?, from, member)))
+        });
+        let severity = if self.leader.is_some() { Severity::Warning } else { Severity::Critical };
+        let failures: Vec<_> = failures.collect();
+        for (reason, reporters) in group_by(failures.iter().map(|&(reason, from, _)| (reason, from))) {
+            let peers =
+                group_by(failures.iter().filter(|failure| failure.0 == reason).map(|failure| ((), failure.2))).remove(0).1;
+            let text = format!("{} cannot establish TLS with {}: {reason}", self.names(&reporters), self.names(&peers));
+            // The smaller side has the wrong files.
+            self.report(Kind::PeerRejected, severity, if peers.len() <= reporters.len() { &peers } else { &reporters }, text);
+        }
+    }
+
+    /// Whether the members that TLS failures keep from reporting could have a leader of their own.
+    pub(super) fn may_hide_leader(&self) -> bool {
+        failures_to_lose(&self.cluster.members, |member| member.facts.is_none() && has_tls_failure(self.cluster, member)) > 0
     }
 
     fn check_member(&mut self, member: &Member) {
@@ -81,6 +110,7 @@ impl Judgement<'_> {
         match (is_running(self.cluster, member), &member.facts) {
             (None, _) => MemberState::Unknown,
             (Some(false), _) => MemberState::Down,
+            (_, None) if self.leader.is_none() && has_tls_failure(self.cluster, member) => MemberState::Unknown,
             (_, Some(facts)) if facts.sync.is_some_and(|sync| sync.pending_us >= STALLED_SYNC_US) => MemberState::Stalled,
             (_, Some(facts)) if facts.is_repairing => MemberState::Repairing,
             (_, Some(facts)) if facts.leader.is_none() && self.leader.is_some() => MemberState::Isolated,

@@ -1,9 +1,9 @@
-//! Disks, quotas, alarms, certificates, versions and usage.
+//! Disks, quotas, alarms, certificates, clients, versions and usage.
 
 use super::availability::STALLED_SYNC_US;
 use super::{Judgement, group_by, latency, percent, period, plural, reports};
 use crate::Severity::{Critical, Notice, Warning};
-use crate::{DiskSpace, Kind, Member, MemberFacts, Product, Severity, Share, SyncFacts};
+use crate::{DiskSpace, Kind, Member, MemberFacts, Product, ReloadFailure, Severity, Share, SyncFacts};
 use cli::units::size;
 
 /// Median sync duration of a slow disk, and the number of syncs that make the median meaningful.
@@ -28,7 +28,8 @@ impl Judgement<'_> {
         for (member, facts) in reports(self.cluster) {
             let name = self.name(member);
             let disk = [facts.sync.and_then(|sync| sync_problem(&name, sync)), space_problem(&name, self.cluster.product, facts)];
-            for (kind, severity, text) in disk.into_iter().chain(integrity_problems(&name, facts)).flatten() {
+            let others = integrity_problems(&name, facts).into_iter().chain(client_problems(&name, facts));
+            for (kind, severity, text) in disk.into_iter().chain(others).flatten() {
                 self.report(kind, severity, &[member], text);
             }
         }
@@ -213,4 +214,16 @@ fn integrity_problems(name: &str, facts: &MemberFacts) -> [Finding; 4] {
         (facts.recent_repairs > 0)
             .then(|| (Kind::StorageRepaired, Notice, format!("{name} needed {repairs} in the last 24 hours"))),
     ]
+}
+
+fn client_problems(name: &str, facts: &MemberFacts) -> Vec<Finding> {
+    let at_limit = format!("{name} rejects new clients, because it is at its limit on connections or open files");
+    let stalled =
+        format!("{} of {name} stopped reading watch events; its log has the addresses", plural(facts.stalled_watchers, "client"));
+    let reloads = facts.reload_failures.iter().map(|ReloadFailure { port, files }| {
+        let text = format!("{name} cannot reload the {files} of its {port} port, and still uses the previous contents");
+        Some((Kind::TlsReloadFailed, Warning, text))
+    });
+    let at_limit = facts.is_at_connection_limit.then_some((Kind::ConnectionLimit, Warning, at_limit));
+    reloads.chain([at_limit, (facts.stalled_watchers > 0).then_some((Kind::StalledWatcher, Notice, stalled))]).collect()
 }

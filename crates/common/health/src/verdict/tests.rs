@@ -162,3 +162,32 @@ fn prefix_is_escaped_in_text_and_absent_from_serialized_facts() {
     let public = serde_json::from_str(&serde_json::to_string(&cluster).unwrap()).unwrap();
     assert!(judge(&public).text().contains("one prefix takes 90%"));
 }
+
+#[test]
+fn rejected_certificate_is_neither_a_dead_member_nor_quorum_loss() {
+    let reject = |link: &mut LinkFacts| (link.is_up, link.tls_failure) = (false, Some("untrusted".to_owned()));
+    let mut majority = cluster(3);
+    kill(&mut majority, 2);
+    change_links_to(&mut majority, 2, reject);
+    assert_eq!(outcome(&majority), (vec![Kind::PeerRejected, Kind::MemberIsolated], Some(0), 1));
+    assert!(judge(&majority).headline.contains("m0 and m1 cannot establish TLS with m2: untrusted"));
+
+    let mut minority = cluster(3);
+    for id in 0..2 {
+        kill(&mut minority, id);
+        change_links_to(&mut minority, id, reject);
+    }
+    facts(&mut minority, 2).leader = None;
+    assert_eq!(outcome(&minority), (vec![Kind::PeerRejected], None, 2));
+    assert_eq!(judge(&minority).problems[0].members, ["2"]);
+}
+
+#[test]
+fn trouble_with_clients_and_reloads_is_reported() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 1).stalled_watchers = 1;
+    assert_eq!(outcome(&cluster), (vec![Kind::StalledWatcher], Some(1), 0));
+    facts(&mut cluster, 1).is_at_connection_limit = true;
+    facts(&mut cluster, 2).reload_failures = crate::ReloadFailure::of_port("client", vec!["trusted CAs"]);
+    assert_eq!(outcome(&cluster), (vec![Kind::ConnectionLimit, Kind::TlsReloadFailed, Kind::StalledWatcher], Some(1), 1));
+}

@@ -84,7 +84,7 @@ impl<'a> LeadershipEndEvidence<'a> {
     }
 
     pub(super) fn cause(&self, description: String, advice: Option<String>) -> LeadershipLossCause {
-        LeadershipLossCause { description, advice, outage_start: self.outage_start, onset: self.onset }
+        LeadershipLossCause { description, advice, outage_start: self.outage_start, onset: self.onset, is_pause: false }
     }
 
     /// The leader's entries until the next leader took over.

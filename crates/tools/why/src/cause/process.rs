@@ -78,8 +78,10 @@ impl LeadershipEndEvidence<'_> {
         let network_failed = self.recent_links().any(|link| link.is_closed() || link.lost_packets(self.journals));
         let stalls = leader_entries.filter_map(|entry| Some((entry.at, entry.pause()?)));
         let mut stalls = stalls.filter(|&(_, elapsed)| !network_failed || elapsed >= PROBE_DURATION);
+        // Another fault may have shown the first symptom, and left the leader its quorum.
+        let latest_start = self.onset.max(self.outage_start.unwrap_or(self.onset)) + TOLERANCE;
         let stall = stalls.find(|&(at, elapsed)| {
-            elapsed * 2 >= silence && at - elapsed / 2 >= self.onset - silence && at - elapsed <= self.onset + TOLERANCE
+            elapsed * 2 >= silence && at - elapsed / 2 >= self.onset - silence && at - elapsed <= latest_start
         });
         let elapsed = stall.map(|(_, elapsed)| format_duration(elapsed)).or_else(|| self.infer_pause())?;
         let description = format!("{leader} was paused for {elapsed}: its process or host was suspended or starved of CPU");

@@ -270,3 +270,14 @@ fn leader_without_journal_is_inferred_from_votes() {
     let actual: Vec<_> = periods.iter().map(|period| (period.term, period.leader.as_str(), period.witness)).collect();
     assert_eq!(actual, [(2, "m1", LeadershipWitnessRole::Leader), (3, "m4", LeadershipWitnessRole::Voter)]);
 }
+
+#[test]
+fn pause_is_reported_beside_an_overlapping_fault() {
+    let stepped_down = (18, "stepped down in term 2: heard from 1 of 3 for 1.0 s");
+    for (pause, expected) in [("stood still for 21.5 s or more: waits", 1), ("stood still for 5.0 s or more: waits", 0)] {
+        let journals = journals(&[("m1", &[WON_TERM_2, stepped_down, (41, pause)]), ("m2", &[SILENT, WON_TERM_3])]);
+        let report = crate::cluster_report(&journals, false).unwrap();
+        assert!(report.starts_with("Why: m1 was partitioned"), "{report}");
+        assert_eq!(report.matches("Also: m1 was paused for").count(), expected, "{report}");
+    }
+}

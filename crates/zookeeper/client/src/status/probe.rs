@@ -17,11 +17,16 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(2);
 const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 /// The response to `srvr` from a server without a leader, and from a leader with `leaderServes=no`.
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
+const CLOSED: &str = "the server closed the connection: it may be at a connection limit";
+/// The first byte of an alert record (RFC 8446 §5.1).
+const TLS_ALERT: char = '\x15';
 
 pub(crate) struct Probe {
     pub(super) address: String,
     pub(super) contact: Contact,
     pub(super) srvr: Result<SrvrOutput, String>,
+    /// Whether a process accepted the connection, even if it then closed it or failed the TLS handshake.
+    pub(super) is_listening: bool,
     /// `None` from Java and earlier releases.
     pub(super) report: Option<EnsembleReport>,
 }
@@ -40,11 +45,28 @@ impl Probe {
     async fn run(address: String, transport: Transport, limit: Duration) -> Probe {
         let response = exchange(&address, &transport, b"srvr", limit).await;
         let failure = response.as_ref().err().map_or(Contact::Unknown, failed_contact);
-        let srvr = parse_response(response);
+        let is_listening = response.as_ref().err().is_none_or(|error| is_closed(error) || tls::is_rejection(error));
+        // A TLS server closes a plaintext connection, with or without an alert.
+        let srvr = match response.as_ref().map_or_else(is_closed, |text| text.is_empty() || text.starts_with(TLS_ALERT)) {
+            true if matches!(transport, Transport::Plaintext) => {
+                Err(format!("{CLOSED}, or require TLS (--tls, --cacert, --cert, --key)"))
+            }
+            true => Err(format!("{CLOSED}, or not use TLS on this port")),
+            false => parse_response(response),
+        };
         let may_report = srvr.as_ref().map_or_else(|reason| reason == NOT_SERVING, |srvr| srvr.is_quorate);
         let text = if may_report { exchange(&address, &transport, FACTS_REQUEST, limit).await.ok() } else { None };
         let contact = if may_report || srvr.is_ok() { Contact::Responded } else { failure };
-        Probe { address, contact, srvr, report: text.and_then(|text| serde_json::from_str(&text).ok()) }
+        Probe { address, contact, srvr, is_listening, report: text.and_then(|text| serde_json::from_str(&text).ok()) }
+    }
+
+    /// The table's text for a server that reports no mode.
+    pub(super) fn condition(&self) -> &'static str {
+        match self.contact {
+            Contact::Responded => "not serving",
+            _ if self.is_listening => "unknown",
+            _ => "down",
+        }
     }
 
     /// Finds the id and the membership of a server that sends no report. Without further four-letter words, only a session
@@ -97,6 +119,10 @@ pub(super) fn has_report(member: &Member) -> bool {
 
 pub(super) fn time_limit(args: &ConnectionArgs) -> Duration {
     args.timeout.min(TIMEOUT_MAX)
+}
+
+fn is_closed(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof)
 }
 
 /// A failed name lookup or TLS handshake says nothing about the server's health.

@@ -17,7 +17,7 @@ pub(crate) struct Survey {
     pub(crate) cluster: ClusterFacts,
     /// The client addresses by member id, as far as they are known.
     pub(crate) addresses: BTreeMap<String, String>,
-    /// The given addresses that belong to no known member, and whether each is serving.
+    /// The given addresses that belong to no known member, and whether a process listens at each.
     unmatched: Vec<(String, bool)>,
 }
 
@@ -47,7 +47,7 @@ impl Survey {
         survey.query_others(ensemble, base, seed, given, args).await;
         survey.mark_leaderless();
         let unmatched = given.iter().filter(|probe| !survey.addresses.values().any(|address| *address == probe.address));
-        survey.unmatched = unmatched.map(|probe| (probe.address.clone(), probe.srvr.is_ok())).collect();
+        survey.unmatched = unmatched.map(|probe| (probe.address.clone(), probe.is_listening)).collect();
         Some(survey)
     }
 
@@ -55,11 +55,11 @@ impl Survey {
         // An address that fails must not go unreported, but it may be that of a member that is reported already.
         let is_explained =
             judge(&self.cluster).members.iter().any(|it| !matches!(it.state, MemberState::Up | MemberState::Unknown));
-        for (address, _) in self.unmatched.iter().filter(|(_, is_serving)| !is_serving && !is_explained) {
+        for (address, _) in self.unmatched.iter().filter(|(_, is_listening)| !is_listening && !is_explained) {
             self.cluster.members.push(Member { id: address.clone(), contact: Contact::Failed, ..Member::default() });
         }
         let mut verdict = judge(&self.cluster);
-        for (address, _) in self.unmatched.iter().filter(|(_, is_serving)| *is_serving) {
+        for (address, _) in self.unmatched.iter().filter(|(_, is_listening)| *is_listening) {
             verdict.unknown.push(format!("whether {address} belongs to this ensemble"));
         }
         if verdict.members.iter().any(|member| member.state == MemberState::Unknown) {
@@ -71,7 +71,12 @@ impl Survey {
     fn without_membership(given: &[Probe]) -> Survey {
         let member = |probe: &Probe| {
             let is_voter = !probe.srvr.as_ref().is_ok_and(|srvr| srvr.mode == "observer");
-            Member { id: probe.address.clone(), is_voter, contact: Contact::Failed, ..Member::default() }
+            Member {
+                id: probe.address.clone(),
+                is_voter,
+                contact: if probe.is_listening { Contact::Unknown } else { Contact::Failed },
+                ..Member::default()
+            }
         };
         let cluster =
             ClusterFacts { is_partial: true, ..ClusterFacts::new(Product::ZooKeeper, given.iter().map(member).collect()) };
