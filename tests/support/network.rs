@@ -7,6 +7,8 @@
 //!
 //! [`run`] executes the calling test again, alone, in a process with new network and mount namespaces. So tests can run in parallel, and the
 //! machine's network and `/etc` stay untouched. The namespaces have no names, and disappear with their processes.
+//!
+//! With [`run_ipv6`], or if `QUORATE_TEST_IPV6` is set, the hosts have only IPv6 addresses.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -18,8 +20,9 @@ use std::{env, fs, thread};
 
 /// Set in the isolated process: a directory for its files.
 const DIRECTORY: &str = "QUORATE_TEST_NETWORK";
-/// Reserved for documentation (RFC 5737).
-const SUBNET: &str = "192.0.2";
+
+/// Whether the hosts have only IPv6 addresses.
+static IS_IPV6: OnceLock<bool> = OnceLock::new();
 
 /// The process that holds each host's namespace. It exits when its standard input closes, even if the test is killed.
 static HOSTS: OnceLock<BTreeMap<String, Child>> = OnceLock::new();
@@ -28,13 +31,28 @@ static HOSTS: OnceLock<BTreeMap<String, Child>> = OnceLock::new();
 ///
 /// Without root or iproute2 the test is skipped with a message, or fails if `CI` is set.
 pub fn run(hosts: &[&str], test: impl FnOnce()) {
+    run_on(env::var_os("QUORATE_TEST_IPV6").is_some(), hosts, test);
+}
+
+/// Like [`run`], on hosts without IPv4.
+pub fn run_ipv6(hosts: &[&str], test: impl FnOnce()) {
+    if Path::new("/proc/net/if_inet6").exists() {
+        run_on(true, hosts, test);
+    } else {
+        let _ = writeln!(std::io::stderr(), "skipped: {}: this kernel has no IPv6", test_name());
+    }
+}
+
+fn run_on(is_ipv6: bool, hosts: &[&str], test: impl FnOnce()) {
     let Some(directory) = env::var_os(DIRECTORY) else { return run_isolated() };
     let directory = Path::new(&directory);
+    IS_IPV6.set(is_ipv6).expect("one network per test");
     configure_names(directory, hosts);
     // Without a fixed MAC address, a bridge changes its address when a port is added.
     shell(&format!(
         "ip link set lo up; ip link add bridge0 address 02:00:00:00:00:fe type bridge; \
-         ip address add {SUBNET}.254/24 dev bridge0; ip link set bridge0 up"
+         {}; ip link set bridge0 up",
+        add_address(254, "bridge0")
     ));
     let hosts = hosts.iter().zip(1..).map(|(&name, number)| (name.to_owned(), add_host(number)));
     HOSTS.set(hosts.collect()).expect("one network per test");
@@ -60,18 +78,19 @@ pub fn set_attached(index: usize, is_attached: bool) {
 /// Drops this share of the packets between two hosts, and no others. Needs nftables, because many kernels lack netem.
 pub fn set_loss(indexes: [usize; 2], percent: u8) {
     assert!(is_isolated(), "only for use inside `run`");
-    let hosts = indexes.map(|index| format!("{SUBNET}.{}", index + 1)).join(", ");
+    let hosts = indexes.map(|index| ip(index as u8 + 1)).join(", ");
+    let family = if is_ipv6() { "ip6" } else { "ip" };
     shell(&format!(
         "nft 'add table bridge faults; add chain bridge faults loss {{ type filter hook forward priority 0; }}; \
          flush chain bridge faults loss; \
-         add rule bridge faults loss ip saddr {{ {hosts} }} ip daddr {{ {hosts} }} numgen random mod 100 < {percent} drop'"
+         add rule bridge faults loss {family} saddr {{ {hosts} }} {family} daddr {{ {hosts} }} numgen random mod 100 < {percent} drop'"
     ));
 }
 
 /// Makes a host drop all traffic of the connections that it accepted on `port`. Connections that it opened keep working.
 pub fn block_port(host: &str, port: u16) {
     assert!(is_isolated(), "only for use inside `run`");
-    let rule = format!("rule add ipproto tcp sport {port} blackhole");
+    let rule = format!("-{} rule add ipproto tcp sport {port} blackhole", if is_ipv6() { 6 } else { 4 });
     execute(command(host, "ip").args(rule.split(' '))).unwrap_or_else(|error| panic!("ip {rule}: {error}"));
 }
 
@@ -86,7 +105,23 @@ pub fn set_rate_limit(index: usize, rate: Option<&str>) {
 
 /// The address from which the test connects to the hosts.
 pub fn client_ip() -> String {
-    format!("{SUBNET}.254")
+    ip(254)
+}
+
+fn is_ipv6() -> bool {
+    IS_IPV6.get() == Some(&true)
+}
+
+/// Both ranges are reserved for documentation (RFC 5737, RFC 3849).
+fn ip(number: u8) -> String {
+    format!("{}{number}", if is_ipv6() { "2001:db8::" } else { "192.0.2." })
+}
+
+fn add_address(number: u8, device: &str) -> String {
+    let (length, options) = if is_ipv6() { (64, "nodad") } else { (24, "") };
+    // Without duplicate address detection, the link-local address is usable at once too.
+    let link_local = if is_ipv6() { format!("ip address add fe80::{number}/64 dev {device} nodad; ") } else { String::new() };
+    format!("{link_local}ip address add {}/{length} dev {device} {options}", ip(number))
 }
 
 /// The host at which the test reaches a member.
@@ -154,7 +189,7 @@ fn isolated() -> Command {
 
 fn configure_names(directory: &Path, hosts: &[&str]) {
     let machine = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let mut lines: Vec<String> = hosts.iter().zip(1..).map(|(name, number)| format!("{SUBNET}.{number} {name}\n")).collect();
+    let mut lines: Vec<String> = hosts.iter().zip(1..).map(|(name, number)| format!("{} {name}\n", ip(number))).collect();
     lines.push(format!("127.0.0.1 localhost {}\n", machine.trim()));
     for (name, text) in [("hosts", lines.concat().as_str()), ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n")] {
         let (source, target) = (directory.join(name), Path::new("/etc").join(name));
@@ -178,7 +213,8 @@ fn add_host(number: u8) -> Child {
     let pid = holder.id();
     shell(&format!(
         "ip link add veth{number} type veth peer name eth0 netns {pid}; ip link set veth{number} master bridge0 up; \
-         nsenter --net --target {pid} sh -ec 'ip link set lo up; ip address add {SUBNET}.{number}/24 dev eth0; ip link set eth0 up'"
+         nsenter --net --target {pid} sh -ec 'ip link set lo up; {}; ip link set eth0 up'",
+        add_address(number, "eth0")
     ));
     holder
 }

@@ -1,4 +1,4 @@
-//! Code shared by all commands: terminal output, logging, signals, exit codes and child processes.
+//! Code shared by all commands: terminal output, logging, signals, listening sockets, exit codes and child processes.
 //!
 //! Import it with `#[macro_use]`, so that its print macros replace the standard ones.
 
@@ -31,6 +31,7 @@ pub mod nearest;
 pub mod paths;
 pub mod processes;
 pub mod signals;
+pub mod socket;
 pub mod table;
 pub mod text;
 pub mod units;

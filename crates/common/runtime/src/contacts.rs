@@ -16,6 +16,7 @@ mod probe;
 pub use probe::PeerProbe;
 
 use consensus::{Instant, NodeId, Role};
+use health::TlsFailures;
 use journal::{Event, millis};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -96,6 +97,18 @@ impl ContactTracker {
             contact.state = ContactState::Suspected;
         } else if self.admit_probe(now) {
             self.probe(leader, true);
+        }
+    }
+
+    /// Queues a record for each start or end of a TLS failure.
+    pub fn note_tls_failures(&mut self, failures: &TlsFailures) {
+        for (peer, reason) in failures.take_changes() {
+            let peer = (self.name)(NodeId(peer));
+            let (text, event) = match reason {
+                Some(error) => (format!("cannot establish TLS with {peer}: {error}"), Event::TlsFailed { peer, error }),
+                None => (format!("TLS with {peer} no longer fails"), Event::TlsFailureEnded { peer }),
+            };
+            self.actions.push(ContactAction::Record(event, text));
         }
     }
 

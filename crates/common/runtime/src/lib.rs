@@ -6,6 +6,7 @@ pub mod busy;
 pub mod clock;
 pub mod contacts;
 pub mod cuts;
+pub mod descriptors;
 pub mod disk_thread;
 pub mod host_probe;
 pub mod integrity;

@@ -1,7 +1,7 @@
 //! The threads that serve client connections.
 //!
 //! A connection and all its calls are pinned to one thread, so no work moves between threads. A new connection goes to the thread
-//! with the fewest connections. Threads are started on demand.
+//! with the fewest connections. Threads are started on demand, while file descriptors are plentiful.
 //!
 //! | threads | clients are served by |
 //! |---|---|
@@ -9,6 +9,7 @@
 //! | 2 | the main thread and one more |
 //! | 3 or more | all but the main thread, which is reserved for an event loop (`second_loop`) |
 
+use crate::descriptors::ClientDescriptors;
 use crate::runtime_thread::RuntimeThread;
 use crate::task::Task;
 use std::num::NonZeroUsize;
@@ -20,10 +21,13 @@ use tracing::warn;
 /// Maximum blocking threads per client thread, for encoding large responses and reading files.
 const BLOCKING_MAX: usize = 4;
 
+/// Maximum default number of threads. One thread applies all writes, so more only cost memory and descriptors.
+const DEFAULT_COUNT_MAX: NonZeroUsize = NonZeroUsize::new(16).unwrap();
+
 /// The default number of server threads: one per available core. With two cores the default is one, because the disk threads and
 /// the kernel need the other core, and a second thread costs more CPU time per request.
 pub fn default_count() -> NonZeroUsize {
-    std::thread::available_parallelism().ok().filter(|cores| cores.get() > 2).unwrap_or(NonZeroUsize::MIN)
+    std::thread::available_parallelism().ok().filter(|cores| cores.get() > 2).unwrap_or(NonZeroUsize::MIN).min(DEFAULT_COUNT_MAX)
 }
 
 /// The client thread pool. Dropping it closes the connections on its threads.
@@ -32,6 +36,7 @@ pub struct ClientThreads {
     /// Maximum number of threads that serve clients, including the main thread if it does.
     threads_max: usize,
     started: Mutex<Vec<ClientThread>>,
+    descriptors: ClientDescriptors,
 }
 
 struct ClientThread {
@@ -50,12 +55,12 @@ impl ClientThreads {
             few @ ..=2 => (few, vec![main_thread]),
             many => (many - 1, Vec::new()),
         };
-        ClientThreads { name: name.to_owned(), threads_max, started: Mutex::new(started) }
+        ClientThreads { name: name.to_owned(), threads_max, started: Mutex::new(started), descriptors: ClientDescriptors::new(0) }
     }
 
     /// Moves a connection to a thread, and serves it there.
     pub fn serve(&self, socket: TcpStream, serve: impl FnOnce(TcpStream) -> Task + Send + 'static) {
-        let (runtime, connection_guard) = self.choose();
+        let (runtime, connection_guard) = self.choose(self.descriptors.are_plentiful(&socket));
         // A socket is registered with the runtime that created it, so re-register it on the target.
         let socket = socket.into_std();
         runtime.spawn(async move {
@@ -83,10 +88,10 @@ impl ClientThreads {
         }
     }
 
-    fn choose(&self) -> (Handle, Arc<()>) {
+    fn choose(&self, may_start: bool) -> (Handle, Arc<()>) {
         let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         let load = |thread: &ClientThread| Arc::strong_count(&thread.connections) - 1;
-        if started.len() < self.threads_max && started.iter().all(|thread| load(thread) > 0) {
+        if may_start && started.len() < self.threads_max && started.iter().all(|thread| load(thread) > 0) {
             match RuntimeThread::start(format!("{}-clients-{}", self.name, started.len() + 1), BLOCKING_MAX, None) {
                 Ok(thread) => started.push(ClientThread {
                     runtime: thread.runtime.clone(),

@@ -69,7 +69,9 @@ pub enum StartError {
     #[error(
         "member {id} has already been bootstrapped: {peer} knows it, but {dir} has no data for it. A member that lost \
          its data may have voted, so it cannot rejoin under its old id. Against another member, run `quorate member remove \
-         {id}`, then `quorate member add {name} --peer-urls={peer_urls}`, which prints how to start it"
+         {id}`, then `quorate member add {} --peer-urls={}`, which prints how to start it",
+        cli::text::shell_word(.name),
+        cli::text::shell_word(.peer_urls)
     )]
     AlreadyBootstrapped {
         /// This member's id.

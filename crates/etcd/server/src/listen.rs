@@ -23,11 +23,11 @@ use crate::config::Config;
 use crate::error::StartError;
 use crate::net::acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
 use crate::net::address::{Listener, listen};
-use crate::net::connection_slots::ConnectionSlots;
+use crate::net::connection_slots::ClientSlots;
 use crate::peer_port::{self, PeerPortState, StartGate};
 use etcd_migrate::data_dir::inspect_data_dir;
 use etcd_storage::layout::Contents;
-use etcd_wire::url::Url;
+use etcd_wire::url::{Address, Url};
 use limits::requests::RequestBudget;
 use limits::streams::StreamBudget;
 use runtime::panic_watch::PanicWatch;
@@ -105,8 +105,8 @@ impl Listeners {
             services: Arc::default(),
             closing: closing_rx,
             connected,
-            slots: ConnectionSlots::for_clients(),
-            request_budget: RequestBudget::new(),
+            slots: Arc::new(ClientSlots::new()),
+            request_budget: RequestBudget::new(config.max_request_bytes),
             stream_budget: StreamBudget::new(),
         };
         let threads = Arc::new(ClientThreads::new(&config.name, config.threads));
@@ -170,6 +170,9 @@ impl Listeners {
 
 /// Binds all `urls`. An address listed with both http:// and https:// accepts both.
 async fn listen_all(urls: &[Url], reuse_port: bool) -> Result<Vec<(Listener, Schemes)>, StartError> {
+    // Bind `0.0.0.0` last, so that it leaves an IPv6 address with the same port to that address's own URL.
+    let mut urls = urls.to_vec();
+    urls.sort_by_key(|url| matches!(url.address(), Address::Tcp { host, .. } if host == "0.0.0.0"));
     let mut listeners = Vec::new();
     for (index, url) in urls.iter().enumerate() {
         let same = |other: &&Url| other.address() == url.address();
@@ -195,7 +198,8 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
     loop {
         let accepting = async {
             let caller = listener.accept().await?;
-            Ok((caller, server.slots.acquire_or_spare().await))
+            let slot = server.slots.acquire(&caller.0).await;
+            Ok((caller, slot))
         };
         let accepted: io::Result<_> = tokio::select! {
             accepted = accepting => accepted,

@@ -25,12 +25,14 @@ mod request_type;
 mod rpcs;
 mod sharded;
 mod sharded_histogram;
+mod watch_senders;
 mod watches;
 
 pub(crate) use durations::RequestTimer;
 pub(crate) use request_type::RequestType;
 pub(crate) use rpcs::{RpcCounters, RpcMethodLabels};
 pub(crate) use sharded::ShardedCounter;
+pub(crate) use watch_senders::WatchSender;
 pub(crate) use watches::WatchSendKind;
 
 use crate::request_log::RequestLog;

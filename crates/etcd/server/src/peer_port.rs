@@ -14,7 +14,7 @@ use crate::cluster::version::ClusterVersionHandle;
 use crate::disk::SnapshotTransfers;
 use crate::net::acceptor::{PortAcceptor, Schemes};
 use crate::net::address::Listener;
-use crate::net::connection_slots::ConnectionSlots;
+use crate::net::connection_slots::PeerSlots;
 use crate::peer::chunks::Chunks;
 use crate::peer::facts::FACTS;
 use crate::peer::identity::{advertised_urls, incarnation};
@@ -133,7 +133,7 @@ impl StartGate {
 
 /// Runs the peer port's accept loop.
 pub(crate) async fn serve(listener: Listener, schemes: Schemes, acceptor: PortAcceptor, gate: Arc<StartGate>) {
-    let slots = ConnectionSlots::for_peers();
+    let slots = PeerSlots::new();
     loop {
         let slot = slots.acquire().await;
         match listener.accept().await {
@@ -160,7 +160,7 @@ async fn serve_connection(
     (schemes, acceptor): (Schemes, PortAcceptor),
     gate: Arc<StartGate>,
 ) {
-    let local = socket.local_addr().ok();
+    let local = socket.local_addr().ok().map(cli::socket::canonical);
     let mut timed_out = WriteTimedOutFlag::default();
     let add_watchdog = |socket| {
         let watched = WatchdogStream::new(socket);

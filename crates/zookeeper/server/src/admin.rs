@@ -104,7 +104,7 @@ async fn serve_connection(
         Err(error) if is_port_probe(&error) => return,
         Err(error) => return info!(%from, "rejected admin connection: {error}"),
     };
-    let caller = Caller { address: from, subject: certificate.map(|certificate| certificate.subject()) };
+    let caller = Caller { address: cli::socket::canonical(from), subject: certificate.map(|certificate| certificate.subject()) };
     let (clients, caller, is_secure) = (&clients, &caller, stream.is_secure());
     let response = service_fn(|request| async move {
         let mut response = respond(clients, request, caller, kind, last_runs).await;

@@ -39,6 +39,7 @@ pub(crate) fn tree_settings(config: &Config) -> Settings {
         upgrade_local_sessions: config.upgrade_local_sessions,
         digest: config.digest,
         txn_bytes_max: config.length_max(),
+        close_session_txn: config.close_session_txn,
         container_check_interval: config.container_check_interval,
         containers_per_minute: config.containers_per_minute,
         container_never_used: config.container_never_used,

@@ -35,6 +35,7 @@ use consensus::{Instant, Position};
 use replica::RequestToken;
 use request_log::{SlowRequestLog, log_admin_write};
 use runtime::clock::{random_u64, wall};
+use runtime::descriptors::ClientDescriptors;
 use socket_task::SocketWriter;
 use sockets::ClientSockets;
 use std::cell::{Cell, OnceCell, Ref, RefCell};
@@ -46,7 +47,7 @@ use std::time::Duration;
 use threads::SocketThreads;
 use tls::VerifiedPeerCertificate;
 use tokio::sync::{Notify, watch};
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 use zookeeper_member::{ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings};
 use zookeeper_wire::words::FourLetterWord;
 
@@ -110,7 +111,7 @@ impl Clients {
             window_bytes: WINDOW_BYTES,
             election_hold,
             session_leases: config.has_session_leases(),
-            connections_max: listen::connection_limit(config.max_connections as usize, config.threads),
+            connections_max: if config.max_connections == 0 { usize::MAX } else { config.max_connections as usize },
             connections_per_address_max: config.max_client_connections as usize,
             logins: LoginSettings {
                 secret: random_secret(),
@@ -370,6 +371,14 @@ impl Clients {
         self.connections.borrow_mut().count_auth_failure();
     }
 
+    /// Records a connection that is closed at once, because its descriptor belongs to the reserve.
+    fn on_descriptors_exhausted(&self, address: SocketAddr, descriptors: ClientDescriptors) {
+        self.core.shared.recorders.clients.record_rejection();
+        if self.connections.borrow_mut().count_rejection() {
+            warn!(%address, "Error accepting new connection: Too many connections: {descriptors}");
+        }
+    }
+
     fn connect(
         &self,
         address: SocketAddr,
@@ -378,6 +387,9 @@ impl Clients {
     ) -> Option<ConnectionId> {
         if *self.stopping.borrow() {
             return None;
+        }
+        if self.connections().is_full() {
+            self.core.shared.recorders.clients.record_rejection();
         }
         let id = self.connections.borrow_mut().connect(address, self.core.clock().now(), wall());
         if let Some(id) = id {

@@ -7,7 +7,7 @@ pub(crate) use own::facts;
 use crate::clients::Clients;
 use crate::replica_state::ReplicaThreadState;
 use consensus::NodeId;
-use health::{ClusterFacts, Contact, Product, RequestTotals, TICK_INTERVAL};
+use health::{ClusterFacts, Contact, Product, RequestTotals, TICK_INTERVAL, WATCHER_STALL_MIN};
 use runtime::page::LinkState;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -52,6 +52,8 @@ async fn tick(clients: &Clients) {
         let committed = if core.serving() { core.status().applied.zxid() } else { 0 };
         core.shared.recorders.tick(committed, RequestTotals { requests, timed: requests, latency });
         own::update_windows(core);
+        let stalled = clients.connections().stalled_watchers(core.clock().now(), WATCHER_STALL_MIN).collect();
+        core.shared.recorders.clients.set_stalled_watchers(stalled);
         clients.slow_requests.flush();
         clients.rejected_actions.flush();
         sleep(TICK_INTERVAL).await;

@@ -122,6 +122,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     let register = |ports: Vec<_>| ports.into_iter().map(TcpListener::from_std).collect::<Result<Vec<_>, _>>();
     let opened = register(parts.election_ports).and_then(|ports| {
         election.open(ports);
+        election.start_tls_check(parts.status.recorders.tls.clone());
         register(parts.quorum_ports).map(|ports| quorum.open(ports))
     });
     let mut event_loop = ProtocolLoop {

@@ -2,9 +2,8 @@
 
 use crate::processes::port_owner;
 use std::collections::BTreeSet;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::net::SocketAddr;
-use tokio::net::TcpSocket;
 
 /// Returns a warning for each address that cannot be bound. Never listens, so the check is invisible to clients.
 pub fn warnings(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<String> {
@@ -13,7 +12,7 @@ pub fn warnings(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<String> 
 }
 
 fn warning(address: SocketAddr) -> Option<String> {
-    match try_bind(address).err()?.kind() {
+    match crate::socket::bind(address, false).err()?.kind() {
         ErrorKind::AddrInUse => {
             Some(format!("{address} is in use by {}: stop that process before starting this server", port_owner(address.port())))
         }
@@ -22,14 +21,6 @@ fn warning(address: SocketAddr) -> Option<String> {
         // For example, a host without IPv6, where servers bind only the available addresses.
         _ => None,
     }
-}
-
-/// Binds the address and releases it immediately.
-fn try_bind(address: SocketAddr) -> io::Result<()> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // Match the servers: lingering connections of an exited process must not block the bind.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)
 }
 
 #[cfg(test)]

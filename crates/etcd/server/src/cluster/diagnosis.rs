@@ -146,6 +146,9 @@ impl Diagnosis {
             is_disk_full: storage.has_reached(SpaceLevel::Low),
             is_suspended: self.transport.shared.own_condition().is_suspended,
             certificates: known.certificates.clone(),
+            reload_failures: self.transport.shared.metrics.certificates.reload_failures(),
+            is_at_connection_limit: recorders.clients.is_at_limit(),
+            stalled_watchers: recorders.clients.stalled_watchers(),
             is_repairing: storage.repairing || !has_data,
             recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
             is_scrub_failing: storage.scrub.error.is_some(),
@@ -160,6 +163,7 @@ impl Diagnosis {
         loop {
             let status = self.status.status();
             metrics.recorders.tick(status.committed.index, metrics.request_totals());
+            metrics.recorders.clients.set_stalled_watchers(metrics.watches.senders.stalled());
             // Both of these return values that depend on the previous call.
             self.status.poll_last_indexes();
             for peer in self.transport.link_reports() {
@@ -248,6 +252,7 @@ impl Diagnosis {
             let acknowledged = last_indexes.get(&peer.id).copied().filter(|index| is_leader && *index > 0);
             LinkFacts {
                 acknowledged,
+                tls_failure: self.transport.shared.metrics.recorders.tls.reason(peer.id.0).filter(|_| !is_up),
                 ..self.transport.shared.metrics.recorders.link(peer.id.0).facts(peer.id.to_string(), is_up)
             }
         };

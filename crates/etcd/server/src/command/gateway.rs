@@ -11,6 +11,7 @@ use etcd_wire::url::{Address, Url};
 use proxy::{Proxy, connect};
 use runtime::process_usage::raise_open_files_max;
 use runtime::srv::{self, Record};
+use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -89,7 +90,7 @@ async fn serve(options: Options) -> Result<(), String> {
     let address = &options.listen_addr;
     let listen_error = |error| format!("cannot listen on --listen-addr={address}: {error}");
     let any_host = if address.starts_with(':') { "0.0.0.0" } else { "" };
-    let listener = TcpListener::bind(format!("{any_host}{address}")).await.map_err(listen_error)?;
+    let listener = listen(&format!("{any_host}{address}")).await.map_err(listen_error)?;
     let bound = listener.local_addr().map_err(listen_error)?;
     for Record { host, port, .. } in &endpoints {
         match lookup_host((host.as_str(), *port)).await.map(|mut targets| targets.any(|target| reaches(target, bound))) {
@@ -105,6 +106,16 @@ async fn serve(options: Options) -> Result<(), String> {
     systemd::notify_ready();
     Proxy::new(endpoints, options.retry_delay).serve(listener).await;
     Ok(())
+}
+
+/// Listens on the first usable address of `host_port`.
+async fn listen(host_port: &str) -> io::Result<TcpListener> {
+    const BACKLOG: u32 = 4096;
+    let mut result = Err(io::Error::new(io::ErrorKind::NotFound, "the host has no address"));
+    for address in lookup_host(host_port).await? {
+        result = result.or_else(|_| cli::socket::bind(address, false)?.listen(BACKLOG));
+    }
+    result
 }
 
 /// Whether a connection to `target` arrives at the listener on `bound`.

@@ -181,12 +181,13 @@ impl Services {
             observer.resolve_user();
             Arc::<CallObserver<'static>>::from(observer)
         });
-        let request = match stream_observer.clone() {
+        let mut request = match stream_observer.clone() {
             Some(observer) => {
                 request.map(|messages| messages.inspect_ok(move |message| observer.observe_stream_request(message)).boxed())
             }
             None => request,
         };
+        request.extensions_mut().insert(client.address);
         let subscriber = stream_observer.filter(|_| method.is_subscription());
         let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
         let (messages, reservations) =

@@ -364,6 +364,7 @@ impl ProtocolLoop {
     }
 
     fn record_contacts(&mut self, reads_peers: bool) {
+        self.contacts.note_tls_failures(&self.outputs.transport.shared.metrics.recorders.tls);
         for action in self.contacts.poll(self.now, self.protocol.role(), reads_peers) {
             match action {
                 ContactAction::Record(event, text) => self.outputs.journal.record(event, text),

@@ -1,6 +1,6 @@
 //! The expiry of the member's own certificates. A port without TLS has no metric.
 
-use health::Certificate;
+use health::{Certificate, ReloadFailure};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -21,6 +21,11 @@ impl CertificateExpiry {
     /// Rereads the certificates and CAs of both ports, which blocks.
     pub(crate) fn current(&self) -> Vec<Certificate> {
         self.monitors().flat_map(|(port, monitor)| Certificate::of_port(port, monitor.current())).collect()
+    }
+
+    /// The files that the last reload could not use.
+    pub(crate) fn reload_failures(&self) -> Vec<ReloadFailure> {
+        self.monitors().flat_map(|(port, monitor)| ReloadFailure::of_port(port, monitor.unusable_files())).collect()
     }
 
     fn monitors(&self) -> impl Iterator<Item = (&'static str, &ExpiryMonitor)> {

@@ -2,6 +2,7 @@
 
 use super::metric;
 use super::sharded_histogram::CoarseHistogram;
+use super::watch_senders::WatchSenders;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 #[derive(Debug)]
 pub(crate) struct WatchMetrics {
+    pub(crate) senders: WatchSenders,
     streams: Gauge<u64, AtomicU64>,
     watchers: Gauge<u64, AtomicU64>,
     slow_watchers: Gauge<u64, AtomicU64>,
@@ -37,6 +39,7 @@ impl WatchMetrics {
     pub(crate) fn new(registry: &mut Registry) -> WatchMetrics {
         let mut seconds = |name, help| metric(registry, &format!("etcd_debugging_server_watch_send_loop_{name}_seconds"), help);
         let metrics = WatchMetrics {
+            senders: WatchSenders::default(),
             streams: Gauge::default(),
             watchers: Gauge::default(),
             slow_watchers: Gauge::default(),

@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use tls::{connect_unix, from_unix};
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 /// Maximum length of the accept queue.
 const BACKLOG: u32 = 4096;
@@ -58,10 +58,13 @@ impl Drop for UnixSocketListener {
 }
 
 impl Listener {
-    /// The bound address; `None` for a Unix socket.
+    /// The bound address; `None` for a Unix socket. A wildcard is `0.0.0.0`, to which a client can connect without IPv6.
     pub(crate) fn local_address(&self) -> Option<SocketAddr> {
         match self {
-            Listener::Tcp(listener) => listener.local_addr().ok(),
+            Listener::Tcp(listener) => listener.local_addr().ok().map(|address| match address.ip().is_unspecified() {
+                true => (Ipv4Addr::UNSPECIFIED, address.port()).into(),
+                false => address,
+            }),
             Listener::Unix(_) => None,
         }
     }
@@ -73,7 +76,7 @@ impl Listener {
                 let (socket, from) = listener.accept().await?;
                 // Fails if the client has already disconnected, which later I/O detects.
                 let _ = socket.set_nodelay(true);
-                Ok((socket, from))
+                Ok((socket, cli::socket::canonical(from)))
             }
             Listener::Unix(file) => {
                 let (socket, _) = file.listener.accept().await?;
@@ -111,12 +114,7 @@ pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
 pub(crate) async fn listen(url: &Url, reuse_port: bool) -> std::result::Result<Vec<Listener>, StartError> {
     let listen_error = |source| StartError::Listen { url: url.to_string(), source };
     let addresses = match url.address() {
-        // Wildcard host: bind dual-stack if IPv6 is available, as Go does.
-        Address::Tcp { host, port } if host.is_empty() => match bind(SocketAddr::from(([0_u16; 8], *port)), reuse_port) {
-            Ok(listener) => return Ok(vec![Listener::Tcp(listener)]),
-            Err(error) if error.kind() == ErrorKind::AddrInUse => return Err(listen_error(error)),
-            Err(_) => vec![SocketAddr::from(([0; 4], *port))],
-        },
+        Address::Tcp { host, port } if host.is_empty() => vec![SocketAddr::from(([0; 4], *port))],
         Address::Unix(path) => return Ok(vec![Listener::Unix(bind_unix(Path::new(path)).await.map_err(listen_error)?)]),
         Address::Tcp { .. } => {
             let endpoints = resolve(url).await.map_err(listen_error)?.into_iter();
@@ -149,13 +147,9 @@ async fn bind_unix(path: &Path) -> Result<UnixSocketListener> {
 }
 
 fn bind(address: SocketAddr, reuse_port: bool) -> Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // Allow a restart while the previous process's connections are in TIME_WAIT.
-    socket.set_reuseaddr(true)?;
-    socket.set_reuseport(reuse_port)?;
+    let socket = cli::socket::bind(address, reuse_port)?;
     // Accepted connections inherit keepalive, which eventually detects dead peers.
     socket.set_keepalive(true)?;
-    socket.bind(address)?;
     socket.listen(BACKLOG)
 }
 

@@ -1,103 +1,104 @@
 //! Limits the number of connections, which compete for file descriptors with WAL segments and peer links.
 //!
-//! A member that cannot open its files must stop, so some descriptors are reserved. When clients use all the rest, new
-//! connections get one of a few spare slots. Those serve monitoring requests, and return an error that sends other clients to
-//! another member. (etcd reserves 150, does not count connections to its peer port, and lets excess connections wait silently.)
+//! When clients use all [descriptors outside the reserve](ClientDescriptors), new connections get one of a few spare slots. Those
+//! serve monitoring requests, and return an error that sends other clients to another member. (etcd reserves 150, does not count
+//! connections to its peer port, and lets excess connections wait silently.)
 
+use runtime::descriptors::ClientDescriptors;
 use runtime::process_usage::raise_open_files_max;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
 
-/// File descriptors reserved for the WAL, snapshots, peer links, the runtime and the spare slots.
-const RESERVED_FDS: u64 = 150;
-/// Minimum connection limit, even if the descriptor limit is below the reserve.
-const CLIENTS_MIN: u64 = 16;
-/// Maximum client connection limit, higher than any process's descriptor limit.
-const CLIENTS_MAX: u64 = 1 << 20;
-/// Maximum number of peer connections. A member of a large cluster has a few dozen, and a leader also has one per in-flight lease
-/// query.
+/// Bounds of the number of peer connections. A member of a large cluster has a few dozen, and a leader also has one per in-flight
+/// lease query.
+const PEERS_MIN: u64 = 16;
 const PEERS_MAX: u64 = 384;
 /// Under a low descriptor limit, peers get the limit divided by this value.
 const PEER_FD_DIVISOR: u64 = 8;
 /// Spare slots are held only briefly. Rejected clients keep retrying, and monitors wait in the same queue.
 const SPARE_SLOTS: usize = 32;
-/// Minimum interval between warnings that the limit is reached.
+/// Minimum interval between warnings that a limit is reached.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The connection slots of a port.
-pub(crate) struct ConnectionSlots {
-    free: Arc<Semaphore>,
+/// The connection slots of the client ports.
+pub(crate) struct ClientSlots {
+    descriptors: ClientDescriptors,
     spare: Arc<Semaphore>,
-    limit: u64,
-    fd_limit: u64,
-    last_warning: Mutex<Option<Instant>>,
+    warnings: WarningLimit,
 }
 
-/// A slot for one connection. It is freed when dropped.
-pub(crate) struct ConnectionSlot {
-    _permit: OwnedSemaphorePermit,
-    /// True for a spare slot. The connection must be closed soon.
-    pub(crate) is_over_limit: bool,
+/// A slot for one client connection. It is freed when dropped.
+pub(crate) struct ClientSlot {
+    spare: Option<OwnedSemaphorePermit>,
 }
 
-impl ConnectionSlots {
-    pub(crate) fn for_clients() -> Arc<ConnectionSlots> {
-        let fd_limit = raise_open_files_max().unwrap_or(u64::MAX);
-        let limit = fd_limit.saturating_sub(RESERVED_FDS + for_peers(fd_limit)).clamp(CLIENTS_MIN, CLIENTS_MAX);
-        ConnectionSlots::new(limit, fd_limit)
+/// The connection slots of a peer port.
+pub(crate) struct PeerSlots {
+    free: Arc<Semaphore>,
+    warnings: WarningLimit,
+}
+
+impl ClientSlots {
+    pub(crate) fn new() -> ClientSlots {
+        let (descriptors, spare) = (ClientDescriptors::new(peers_max()), Arc::new(Semaphore::new(SPARE_SLOTS)));
+        ClientSlots { descriptors, spare, warnings: WarningLimit::default() }
     }
 
-    pub(crate) fn for_peers() -> Arc<ConnectionSlots> {
-        let fd_limit = raise_open_files_max().unwrap_or(u64::MAX);
-        ConnectionSlots::new(for_peers(fd_limit), fd_limit)
-    }
-
-    fn new(limit: u64, fd_limit: u64) -> Arc<ConnectionSlots> {
-        let free = Semaphore::new(usize::try_from(limit).unwrap_or(usize::MAX));
-        Arc::new(ConnectionSlots {
-            free: Arc::new(free),
-            spare: Arc::new(Semaphore::new(SPARE_SLOTS)),
-            limit,
-            fd_limit,
-            last_warning: Mutex::default(),
-        })
-    }
-
-    /// Acquires a slot for a client connection, falling back to a spare one.
-    pub(crate) async fn acquire_or_spare(&self) -> ConnectionSlot {
-        if let Ok(permit) = self.free.clone().try_acquire_owned() {
-            return ConnectionSlot { _permit: permit, is_over_limit: false };
+    /// Acquires a slot for a connection that was just accepted, falling back to a spare one.
+    pub(crate) async fn acquire(&self, socket: &TcpStream) -> ClientSlot {
+        if self.descriptors.admit(socket) {
+            return ClientSlot { spare: None };
         }
-        self.warn_limit_reached("clients", "rejecting new ones, except for monitoring");
-        let permit = self.spare.clone().acquire_owned().await.expect("semaphore is never closed");
-        ConnectionSlot { _permit: permit, is_over_limit: true }
-    }
-
-    /// Waits for a slot for a peer connection. Peer connections are either short-lived or needed, so none is rejected.
-    pub(crate) async fn acquire(&self) -> ConnectionSlot {
-        if self.free.available_permits() == 0 {
-            self.warn_limit_reached("peers", "queueing new ones");
+        if self.warnings.admit() {
+            warn!("rejecting new connections from clients, except for monitoring: {}", self.descriptors);
         }
-        let permit = self.free.clone().acquire_owned().await.expect("semaphore is never closed");
-        ConnectionSlot { _permit: permit, is_over_limit: false }
+        ClientSlot { spare: Some(self.spare.clone().acquire_owned().await.expect("semaphore is never closed")) }
+    }
+}
+
+impl ClientSlot {
+    /// Whether this is a spare slot. The connection must be closed soon.
+    pub(crate) fn is_over_limit(&self) -> bool {
+        self.spare.is_some()
+    }
+}
+
+impl PeerSlots {
+    pub(crate) fn new() -> PeerSlots {
+        PeerSlots { free: Arc::new(Semaphore::new(peers_max() as usize)), warnings: WarningLimit::default() }
     }
 
-    fn warn_limit_reached(&self, source: &str, action: &str) {
-        let mut last_warning = self.last_warning.lock().expect("lock poisoned");
-        if last_warning.is_none_or(|last_warning| last_warning.elapsed() >= WARNING_INTERVAL) {
-            *last_warning = Some(Instant::now());
-            let ConnectionSlots { limit, fd_limit, .. } = self;
+    /// Waits for a slot. Peer connections are either short-lived or needed, so none is rejected.
+    pub(crate) async fn acquire(&self) -> OwnedSemaphorePermit {
+        if self.free.available_permits() == 0 && self.warnings.admit() {
             warn!(
-                "{limit} connections from {source} are open, the maximum with a limit of {fd_limit} open files; {action}. Raise \
-                 the limit (ulimit -n, or LimitNOFILE in the systemd unit)"
+                "{} connections from peers are open, the maximum; queueing new ones. Below {PEERS_MAX}, raise the limit on open \
+                 files (ulimit -n, or LimitNOFILE in the systemd unit)",
+                peers_max()
             );
         }
+        self.free.clone().acquire_owned().await.expect("semaphore is never closed")
     }
 }
 
-/// Returns the peer connection limit for a file descriptor limit.
-fn for_peers(fd_limit: u64) -> u64 {
-    (fd_limit / PEER_FD_DIVISOR).clamp(CLIENTS_MIN, PEERS_MAX)
+/// The time of the last warning.
+#[derive(Default)]
+struct WarningLimit(Mutex<Option<Instant>>);
+
+impl WarningLimit {
+    fn admit(&self) -> bool {
+        let mut last = self.0.lock().expect("lock poisoned");
+        let is_due = last.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);
+        if is_due {
+            *last = Some(Instant::now());
+        }
+        is_due
+    }
+}
+
+fn peers_max() -> u64 {
+    (raise_open_files_max().unwrap_or(u64::MAX) / PEER_FD_DIVISOR).clamp(PEERS_MIN, PEERS_MAX)
 }

@@ -78,14 +78,14 @@ impl DialError {
     /// Returns whether either side rejected the other's certificate or the peer does not use TLS. Both need operator action. A
     /// server may report the rejection only after the handshake.
     fn is_tls_failure(&self) -> bool {
-        matches!(self, DialError::Tls(error) | DialError::Http(error) if error.kind() == ErrorKind::InvalidData)
+        matches!(self, DialError::Tls(error) | DialError::Http(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::PermissionDenied))
     }
 }
 
 /// Reads one stream from `peer`, redialing until it is removed.
 pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind: StreamType) {
     let mut last_error = String::new();
-    let mut rejections = 0;
+    let (mut rejections, mut tls_failed_at) = (0, 0);
     for attempt in (0..).take_while(|_| !peer.is_removed.load(Ordering::Relaxed)) {
         let Some(url) = peer.urls.nth(attempt) else { return };
         let url = &url;
@@ -114,7 +114,17 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
                 }
                 // Log only when the error changes, so that a long outage does not flood the log.
                 let is_tls_failure = error.is_tls_failure();
+                // A peer that rejects a certificate may also just close the connection.
+                let is_inconclusive = matches!(error, DialError::Tls(_) | DialError::Http(_)) && !is_tls_failure;
                 let error = error.to_string();
+                if kind == StreamType::Message && !is_inconclusive {
+                    let reason = (is_tls_failure && url.is_secure()).then(|| error.clone());
+                    // A peer with several URLs may be unreachable at one, and reject TLS at another.
+                    if reason.is_some() || attempt >= tls_failed_at + peer.urls.all().len() {
+                        tls_failed_at = attempt;
+                        shared.metrics.recorders.tls.record(peer.id.0, reason);
+                    }
+                }
                 if error != last_error {
                     if is_tls_failure {
                         warn!(peer = %peer.id, %url, error, "cannot establish TLS with peer");
@@ -144,6 +154,7 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
     shared.log_response_mismatch(peer.id, url, response.headers());
     let response = check_response(shared, peer, response).await?;
     peer.link.set_address(address);
+    shared.metrics.recorders.tls.record(peer.id.0, None);
     read(shared, peer, kind, response).await;
     if kind == StreamType::Message {
         shared.metrics.recorders.link(peer.id.0).record_reconnect();

@@ -33,7 +33,7 @@ pub(crate) async fn apply(
     let ignore = |reason: &str| {
         warn!(
             "--force-new-cluster is ignored because {reason}. Remove the flag. To recover from quorum loss, stop all members and run `quorate recover {} --yes`",
-            config.data_dir.display()
+            cli::text::shell_word(config.data_dir.display())
         );
     };
     if has_marker(disk).map_err(marker_error(disk))? {

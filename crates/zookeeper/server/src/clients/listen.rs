@@ -5,15 +5,13 @@ use super::{Clients, socket_task};
 use crate::error::StartError;
 use crate::net::address::ReservedPort;
 use crate::net::encryption::{ClientStream, ClientTls};
-use runtime::process_usage::raise_open_files_max;
-use runtime::second_loop::loops_have_own_threads;
+use runtime::descriptors::ClientDescriptors;
 use runtime::task::spawn_local;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,14 +21,6 @@ use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tracing::{info, warn};
 
-/// File descriptors reserved for the transaction log, snapshots, peers and the runtime.
-const RESERVED_FDS: usize = 150;
-/// File descriptors reserved for the runtime of each additional thread.
-const RESERVED_FDS_PER_THREAD: usize = 4;
-/// Minimum connection limit, even if the descriptor limit is below the reserve.
-const CLIENTS_MIN: usize = 16;
-/// Upper bound of the connection limit, beyond any realistic descriptor limit.
-const CLIENTS_MAX: usize = 1 << 20;
 /// Maximum connections on a TLS-enabled port that have neither finished the handshake nor sent plaintext.
 const HANDSHAKES_MAX: usize = 1000;
 /// Maximum bytes that the kernel holds unsent for a client. By default it takes megabytes at once, which hides a slow client's
@@ -39,14 +29,6 @@ const HANDSHAKES_MAX: usize = 1000;
 const UNSENT_BYTES_MAX: u32 = 64 << 10;
 /// Delay after a failed `accept`.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
-
-/// The total client connection limit: `configured` (0 means unlimited), capped by the available file descriptors.
-pub(crate) fn connection_limit(configured: usize, threads: NonZeroUsize) -> usize {
-    let files = raise_open_files_max().and_then(|files| usize::try_from(files).ok()).unwrap_or(CLIENTS_MAX);
-    let reserved = RESERVED_FDS + RESERVED_FDS_PER_THREAD * (threads.get() - 1 + usize::from(loops_have_own_threads(threads)));
-    let available = files.saturating_sub(reserved).clamp(CLIENTS_MIN, CLIENTS_MAX);
-    if configured == 0 { available } else { available.min(configured) }
-}
 
 /// Accepts clients on the plaintext and TLS ports, and starts the tasks that maintain their connections.
 pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: Option<ReservedPort>) -> Result<(), StartError> {
@@ -114,7 +96,7 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
         }
     }
     let (encryption, handshake_permits) = (Rc::new(encryption), Arc::new(Semaphore::new(HANDSHAKES_MAX)));
-    let handshakes_per_ip = Rc::default();
+    let (handshakes_per_ip, descriptors) = (Rc::default(), ClientDescriptors::new(0));
     let mut stopping = clients.stopping.subscribe();
     loop {
         let accepted = tokio::select! {
@@ -122,6 +104,7 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
             accepted = listener.accept() => accepted,
         };
         match accepted {
+            Ok((stream, address)) if !descriptors.admit(&stream) => clients.on_descriptors_exhausted(address, descriptors),
             Ok((stream, address)) => {
                 let _ = stream.set_nodelay(true);
                 #[cfg(target_os = "linux")]

@@ -5,9 +5,10 @@ use crate::clients::Clients;
 use crate::config::Config;
 use crate::replica_state::ReplicaThreadState;
 use consensus::{NodeId, Role};
-use health::{Certificate, DiskSpace, LinkFacts, MemberFacts};
+use health::{Certificate, DiskSpace, LinkFacts, MemberFacts, ReloadFailure};
 use replica::SpaceLevel;
 use std::time::{Duration, Instant};
+use tls::ExpiryMonitor;
 use tokio::time::timeout;
 use znodes::QuotaResource;
 
@@ -40,6 +41,11 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         is_disk_low: storage.has_reached(SpaceLevel::Scarce),
         is_disk_full: storage.has_reached(SpaceLevel::Low),
         certificates,
+        reload_failures: monitors(core.config())
+            .flat_map(|(port, files)| ReloadFailure::of_port(port, files.unusable_files()))
+            .collect(),
+        is_at_connection_limit: recorders.clients.is_at_limit(),
+        stalled_watchers: recorders.clients.stalled_watchers(),
         is_repairing: storage.repairing,
         recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
         is_scrub_failing: storage.scrub.error.is_some(),
@@ -55,17 +61,22 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
 
 pub(super) async fn read_files(config: &Config) -> (Option<DiskSpace>, Vec<Certificate>) {
     let directories = [config.data_dir.clone(), config.data_log_dir.clone()];
+    let monitors = monitors(config);
+    let read = move || {
+        let certificates = monitors.flat_map(|(port, expiry)| Certificate::of_port(port, expiry.current()));
+        (DiskSpace::of(directories), certificates.collect())
+    };
+    BlockingPool::new(1).run(read).await.unwrap_or_default()
+}
+
+fn monitors(config: &Config) -> impl Iterator<Item = (&'static str, ExpiryMonitor)> + use<> {
     let monitors = [
         config.client_tls.as_ref().map(|tls| ("client", tls.expiry().clone())),
         config.peer_tls.as_ref().map(|tls| ("quorum", tls.expiry().clone())),
         // The admin server presents the same certificate as the peer ports.
         config.admin_tls.as_ref().filter(|_| config.peer_tls.is_none()).map(|tls| ("admin", tls.expiry().clone())),
     ];
-    let read = move || {
-        let certificates = monitors.into_iter().flatten().flat_map(|(port, expiry)| Certificate::of_port(port, expiry.current()));
-        (DiskSpace::of(directories), certificates.collect())
-    };
-    BlockingPool::new(1).run(read).await.unwrap_or_default()
+    monitors.into_iter().flatten()
 }
 
 /// Records which links have received data, and forgets old quota rejections.
@@ -83,9 +94,10 @@ pub(super) fn update_windows(core: &ReplicaThreadState) {
 fn links(core: &ReplicaThreadState) -> Vec<LinkFacts> {
     let (config, protocol, received) = (core.config(), core.protocol(), core.health.received_bytes.borrow());
     let is_leader = core.serving() && core.status().role == Role::Leader;
+    let tls = &core.shared.recorders.tls;
     let is_expected = |id: &&NodeId| {
         let connects_to_leader = protocol.voters.contains(id) || config.observer_master_port.is_none();
-        **id != config.me() && (received.contains_key(id) || is_leader && connects_to_leader)
+        **id != config.me() && (received.contains_key(id) || is_leader && connects_to_leader || tls.reason(id.0).is_some())
     };
     let link = |id: &NodeId| {
         let learner = protocol.learners.iter().find_map(|(other, learner)| (other == id).then_some(learner));
@@ -95,7 +107,8 @@ fn links(core: &ReplicaThreadState) -> Vec<LinkFacts> {
         // The ACK of NEWLEADER names no transaction, and observers send no further ones.
         let acking = learner.filter(|learner| !learner.observer && learner.acked.index > 0);
         let measured = core.shared.recorders.link(id.0).facts(id.0.to_string(), is_up);
-        LinkFacts { acknowledged: acking.map(|learner| learner.acked.zxid()), ..measured }
+        let tls_failure = tls.reason(id.0).filter(|_| !is_up);
+        LinkFacts { acknowledged: acking.map(|learner| learner.acked.zxid()), tls_failure, ..measured }
     };
     core.servers().servers.keys().filter(is_expected).map(link).collect()
 }

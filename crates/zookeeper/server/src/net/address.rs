@@ -4,7 +4,7 @@ use crate::error::StartError;
 use consensus::LinkLoss;
 use runtime::peer_socket;
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
@@ -84,11 +84,8 @@ impl ReservedPort {
     /// Binds a port. Fails if another socket already listens on it.
     pub(crate) fn new(address: SocketAddr) -> Result<ReservedPort, StartError> {
         let bind = || {
-            let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-            // Allow binding while connections of a previous process are in TIME_WAIT.
-            socket.set_reuseaddr(true)?;
-            socket.bind(address)?;
-            Ok(ReservedPort { address: socket.local_addr()?, socket })
+            let socket = cli::socket::bind(address, false)?;
+            Ok(ReservedPort { address: SocketAddr::new(address.ip(), socket.local_addr()?.port()), socket })
         };
         bind().map_err(|source| StartError::Listen { address, source })
     }
@@ -108,7 +105,7 @@ impl ReservedPort {
 pub(crate) async fn bind(endpoints: &[HostPort], all_ips: bool) -> Result<Vec<ReservedPort>, StartError> {
     let mut bound = Vec::new();
     for endpoint in endpoints {
-        let address = if all_ips { SocketAddr::new(wildcard(), endpoint.port) } else { resolve(endpoint).await? };
+        let address = if all_ips { (Ipv4Addr::UNSPECIFIED, endpoint.port).into() } else { resolve(endpoint).await? };
         bound.push(ReservedPort::new(address)?);
     }
     Ok(bound)
@@ -151,14 +148,6 @@ pub(crate) fn listen(bound: Vec<ReservedPort>) -> Result<Vec<TcpListener>, Start
     bound.into_iter().map(|port| port.listen(BACKLOG)).collect()
 }
 
-/// The IPv6 wildcard, which also accepts IPv4, or the IPv4 wildcard if IPv6 is unavailable.
-fn wildcard() -> IpAddr {
-    match std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)) {
-        Ok(_) => Ipv6Addr::UNSPECIFIED.into(),
-        Err(_) => std::net::Ipv4Addr::UNSPECIFIED.into(),
-    }
-}
-
 async fn resolve(endpoint: &HostPort) -> Result<SocketAddr, StartError> {
     let resolve_error = |source: io::Error| StartError::Resolve { name: endpoint.to_string(), source };
     let mut addresses = lookup_host((endpoint.host.as_str(), endpoint.port)).await.map_err(resolve_error)?;
@@ -171,7 +160,7 @@ pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
         match listener.accept().await {
             Ok((stream, address)) => {
                 peer_socket::configure(&stream);
-                return (stream, address);
+                return (stream, cli::socket::canonical(address));
             }
             Err(error) => {
                 warn!(%error, "cannot accept a connection");

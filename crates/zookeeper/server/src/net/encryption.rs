@@ -104,6 +104,10 @@ impl ClientTls {
         self.acceptor.expiry()
     }
 
+    pub(crate) fn requires_certificate(&self) -> bool {
+        self.acceptor.requires_certificate()
+    }
+
     /// Performs the TLS handshake, or accepts plaintext if `is_optional`. Also returns the client's certificate, if any.
     pub(crate) async fn accept(
         &self,

@@ -22,6 +22,7 @@ mod priority;
 mod reports;
 #[cfg(test)]
 mod tests;
+mod tls_check;
 
 pub(crate) use reports::ReportExchange;
 
@@ -78,6 +79,8 @@ pub(crate) struct ElectionTransport {
     connect_timeout: Duration,
     handshake_timeout: Duration,
     tls: Option<PeerTls>,
+    /// Whether TLS has failed on some connection since the last [check](tls_check).
+    has_tls_failed: Cell<bool>,
     logins: Option<Arc<PeerAuth>>,
     inbox: Inbox,
     panic_watch: PanicWatch,
@@ -150,6 +153,7 @@ impl ElectionTransport {
             connect_timeout: config.election_connect_timeout,
             handshake_timeout: config.sync_timeout(),
             tls: config.peer_tls.clone(),
+            has_tls_failed: Cell::new(false),
             logins: config.peer_logins.clone(),
             inbox,
             panic_watch,
@@ -188,6 +192,17 @@ impl ElectionTransport {
         for listener in listeners {
             spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener)));
         }
+    }
+
+    /// Starts recording the peers with which TLS fails.
+    pub(crate) fn start_tls_check(self: &Rc<ElectionTransport>, failures: health::TlsFailures) {
+        if let Some(tls) = self.tls.clone() {
+            spawn_local(self.panic_watch.task(tls_check::run(self.clone(), tls, failures)));
+        }
+    }
+
+    fn note_error(&self, error: &std::io::Error) {
+        self.has_tls_failed.set(self.has_tls_failed.get() || tls::is_rejection(error));
     }
 
     /// Queues a notification for a peer, replacing any pending one of its kind.
@@ -356,6 +371,7 @@ impl ElectionTransport {
     /// ongoing election need not wait for it.
     fn on_closed(self: &Rc<ElectionTransport>, sid: i64, connection: PeerConnectionId, error: &std::io::Error) {
         debug!(sid, %error, "election connection closed");
+        self.note_error(error);
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         let Some(ended) = peer.connection.take_if(|current| current.id == connection) else { return };

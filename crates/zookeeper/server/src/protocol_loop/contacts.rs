@@ -25,6 +25,7 @@ impl ProtocolLoop {
     }
 
     pub(super) fn record_contacts(&mut self, reads_peers: bool) {
+        self.contacts.note_tls_failures(&self.status.recorders.tls);
         for action in self.contacts.poll(self.now, self.protocol.role(), reads_peers) {
             let journal = self.journal.clone();
             let record = move |event, text: String| {

@@ -42,8 +42,10 @@ pub(crate) enum CallPermit {
 }
 
 impl RequestBudget {
-    pub(crate) fn new() -> RequestBudget {
-        RequestBudget { requests: ByteBudget::new(REQUEST_BYTES_MAX), kv: ByteBudget::new(KV_BYTES_MAX) }
+    /// The budgets grow with `--max-request-bytes`, so that the largest request fits, also as JSON and beside its decoded form.
+    pub(crate) fn new(max_request_bytes: usize) -> RequestBudget {
+        let budget = |bytes: usize| ByteBudget::new(bytes.max(max_request_bytes.min(i32::MAX as usize) * 4));
+        RequestBudget { requests: budget(REQUEST_BYTES_MAX), kv: budget(KV_BYTES_MAX) }
     }
 
     /// The permit for one open call.
@@ -145,7 +147,7 @@ mod tests {
 
     #[test]
     fn budgets_enforce_limits_independently() {
-        let budget = RequestBudget::new();
+        let budget = RequestBudget::new(0);
         let _full = [(512 << 20, true), (128 << 20, false)].map(|(limit, is_kv)| {
             assert!(budget.message(limit + 1, is_kv).is_err());
             budget.message(limit, is_kv).unwrap()

@@ -14,7 +14,7 @@ use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, known_error};
 use crate::listen::limits::retry::{Backoff, wait_for_capacity};
 use crate::listen::limits::streams::{StreamBudget, StreamReservation, WATCHER_BYTES};
-use crate::metrics::WatchSendKind;
+use crate::metrics::{WatchSendKind, WatchSender};
 use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle, count_events};
 use etcd_member::{TokenGrace, WatchStreamRequest};
 use etcd_wire::error::KnownError;
@@ -80,7 +80,9 @@ impl WatchService {
         }
         let reservation = StreamBudget::from_extensions(request.extensions()).reserve(0)?;
         let (id, responses) = ctx.open_watch().await?;
+        let client = *request.extensions().get().expect("the dispatcher attaches the client's address");
         let watch_stream = WatchStream {
+            sender: ctx.metrics.watches.senders.register(client),
             id,
             requests: Some(request.into_inner()),
             waiting: VecDeque::new(),
@@ -103,6 +105,7 @@ impl WatchService {
 /// A client's watch stream.
 struct WatchStream {
     id: StreamId,
+    sender: Arc<WatchSender>,
     /// Incoming requests. `None` once the client has half-closed the stream.
     requests: Option<Streaming<pb::WatchRequest>>,
     /// A create request whose watcher does not fit yet, and a request that must follow it.
@@ -268,36 +271,43 @@ impl Stream for WatchStream {
     type Item = Result<FramedMessages, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let this = &mut *self;
-        if this.ended {
+        let polled = self.poll_messages(cx);
+        self.sender.set_sending(polled.is_ready());
+        polled
+    }
+}
+
+impl WatchStream {
+    fn poll_messages(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<FramedMessages, Status>>> {
+        if self.ended {
             return Poll::Ready(None);
         }
-        if let Some(fragment) = this.fragments.as_mut().and_then(Iterator::next) {
+        if let Some(fragment) = self.fragments.as_mut().and_then(Iterator::next) {
             return Poll::Ready(Some(Ok(FramedMessages(fragment.framed()))));
         }
-        this.fragments = None;
-        if let Some((kind, started)) = this.sending.take() {
-            this.ctx.metrics.watches.record_send(kind, started.elapsed());
+        self.fragments = None;
+        if let Some((kind, started)) = self.sending.take() {
+            self.ctx.metrics.watches.record_send(kind, started.elapsed());
         }
         loop {
-            if let Err(status) = this.forward_requests(cx) {
-                return this.end(status);
+            if let Err(status) = self.forward_requests(cx) {
+                return self.end(status);
             }
-            if this.unsent.as_slice().first().is_some_and(|response| !this.ctx.budgets.may_stream(response.weight())) {
-                return this.park(cx, true);
+            if self.unsent.as_slice().first().is_some_and(|response| !self.ctx.budgets.may_stream(response.weight())) {
+                return self.park(cx, true);
             }
-            if let Some(messages) = this.encode_unsent() {
+            if let Some(messages) = self.encode_unsent() {
                 return Poll::Ready(Some(Ok(messages)));
             }
-            match this.responses.poll_recv(cx) {
-                Poll::Pending => return this.park(cx, false),
-                Poll::Ready(Some(MessageToWatchStream::Notifications(responses))) => this.unsent = responses.into_iter(),
+            match self.responses.poll_recv(cx) {
+                Poll::Pending => return self.park(cx, false),
+                Poll::Ready(Some(MessageToWatchStream::Notifications(responses))) => self.unsent = responses.into_iter(),
                 Poll::Ready(Some(MessageToWatchStream::Response(reply))) => {
-                    this.memory.complete(reply.as_ref());
-                    this.unsent = Vec::from_iter(reply).into_iter();
+                    self.memory.complete(reply.as_ref());
+                    self.unsent = Vec::from_iter(reply).into_iter();
                 }
-                Poll::Ready(Some(MessageToWatchStream::End(error))) => return this.end(known_error(error)),
-                Poll::Ready(None) => return this.end(known_error(KnownError::Stopped)),
+                Poll::Ready(Some(MessageToWatchStream::End(error))) => return self.end(known_error(error)),
+                Poll::Ready(None) => return self.end(known_error(KnownError::Stopped)),
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
 use crate::listen::services::observer::Client;
 use crate::net::acceptor::{PortAcceptor, Schemes};
-use crate::net::connection_slots::{ConnectionSlot, ConnectionSlots};
+use crate::net::connection_slots::{ClientSlot, ClientSlots};
 use http_body_util::BodyExt;
 use http2::{ConnectionSettings, KeepAlive, MemoryReservation, PREFACE};
 use hyper::server::conn::http1;
@@ -58,21 +58,20 @@ pub(crate) struct ConnectionServer {
     pub(crate) services: Arc<OnceLock<Services>>,
     pub(crate) closing: signal::Receiver<bool>,
     pub(crate) connected: mpsc::Sender<Infallible>,
-    pub(crate) slots: Arc<ConnectionSlots>,
+    pub(crate) slots: Arc<ClientSlots>,
     pub(crate) request_budget: RequestBudget,
     pub(crate) stream_budget: StreamBudget,
 }
 
 pub(crate) async fn serve(
     caller: (TcpStream, SocketAddr),
-    slot: ConnectionSlot,
+    slot: ClientSlot,
     (apis, schemes): (ClientPortApis, Schemes),
     server: ConnectionServer,
 ) {
     let ConnectionServer { acceptor, config, services, mut closing, connected, request_budget, stream_budget, .. } = server;
-    // A dual-stack socket reports IPv4 clients as `::ffff:a.b.c.d`.
-    let address = SocketAddr::new(caller.1.ip().to_canonical(), caller.1.port());
-    let handshake_timeout = if slot.is_over_limit { OVER_LIMIT_TIMEOUT } else { HANDSHAKE_TIMEOUT };
+    let address = caller.1;
+    let handshake_timeout = if slot.is_over_limit() { OVER_LIMIT_TIMEOUT } else { HANDSHAKE_TIMEOUT };
     // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of neither.
     let handshake = Box::pin(async {
         let (mut stream, user) = acceptor.accept(caller, schemes, handshake_timeout, |socket| socket).await?;
@@ -87,7 +86,7 @@ pub(crate) async fn serve(
     // The certificate name identifies a user only if client certificates are required (etcd: AuthInfoFromTLS).
     let user = user.filter(|_| config.client_tls.require_client_certificate);
     let guards =
-        Guards { apis, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: slot.is_over_limit };
+        Guards { apis, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: slot.is_over_limit() };
     let client = Client { address, certificate_user: user };
     let router = Arc::new(PerConnectionRouter::new(services, guards, client, stream_budget.for_new_connection()));
     let result = if first == PREFACE {

@@ -106,6 +106,7 @@ impl Guards {
     /// Admits a gRPC or gateway call.
     pub(super) async fn admit_rpc(&self, path: &str, services: &Services, streams: &StreamBudget) -> Result<(), Status> {
         if self.is_over_limit && path != HEALTH_CHECK_PATH {
+            services.ctx.metrics.recorders.clients.record_rejection();
             return Err(retry_elsewhere(CONNECTION_LIMIT_ERROR));
         }
         startup::admit(services, path, streams).await

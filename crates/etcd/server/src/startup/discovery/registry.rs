@@ -79,7 +79,10 @@ async fn cluster_size(client: &Client, key: &str) -> Result<usize, ServiceError>
         },
         None => "size key not found".to_owned(),
     };
-    Err(ServiceError::Rejected(format!("{problem}; store the number of members in the discovery service: `etcdctl put {key} 3`")))
+    Err(ServiceError::Rejected(format!(
+        "{problem}; store the number of members in the discovery service: `etcdctl put {} 3`",
+        cli::text::shell_word(key)
+    )))
 }
 
 fn parse_members(entries: &[(String, String)]) -> Result<Vec<MemberSpec>, String> {

@@ -61,7 +61,7 @@ async fn read(
     mut buffer: BytesMut,
     channel: &ReportChannel,
 ) -> io::Error {
-    let from = stream.peer_addr().ok().map(|address| address.ip());
+    let from = stream.peer_addr().ok().map(|address| address.ip().to_canonical());
     let mut last_membership = Bytes::new();
     let limit = UnreadLimit::new();
     loop {

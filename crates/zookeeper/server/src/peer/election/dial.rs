@@ -36,6 +36,7 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: V
     let socket = match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
         Ok(socket) => socket,
         Err(error) => {
+            election.note_error(&error);
             if election.tls.is_some() || election.logins.is_some() {
                 warn!(server = sid, "handshake with the peer's election port failed: {error}");
             }

@@ -33,6 +33,7 @@ pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListene
             match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+                    election.note_error(&error);
                     warn!(%from, "rejected peer on the election port: {error}");
                 }
                 Err(error) => debug!(%from, %error, "election connection failed before its initial message"),
