@@ -16,6 +16,7 @@ async fn excess_clients_are_rejected_but_monitoring_works() {
     let mut process = Command::new("sh")
         .args(["-c", "ulimit -n 300; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_quorate"), "etcd"])
         .args(member.flags())
+        .arg("--threads=96")
         .stdout(Stdio::null())
         .stderr(File::create(&log).expect("create log file"))
         .spawn()
@@ -28,7 +29,7 @@ async fn excess_clients_are_rejected_but_monitoring_works() {
         assert!(accepted.len() < 300, "accepted more clients than the file descriptor limit");
         accepted.push(clients::connect(url).await);
     }
-    assert!(accepted.len() > 90, "only {} clients were accepted", accepted.len());
+    assert!(accepted.len() > 60, "only {} clients were accepted", accepted.len());
     for path in ["/health", "/metrics", "/readyz"] {
         assert_eq!(raw::http_status(url, "GET", path, "", b""), "200", "{path}");
     }
@@ -36,6 +37,8 @@ async fn excess_clients_are_rejected_but_monitoring_works() {
     for headers in ["", "connection: upgrade\r\nupgrade: websocket\r\n"] {
         assert_eq!(raw::http_status(url, "POST", "/v3/kv/range", headers, b""), "503", "{headers}");
     }
+    assert!(std::fs::read_dir(format!("/proc/{}/fd", process.id())).unwrap().count() < 220, "the reserve is in use");
+    assert!(crate::support::http_get(url, "/quorate/facts").unwrap().contains("\"is_at_connection_limit\":true"));
     let output = std::fs::read_to_string(&log).expect("read log");
     assert_eq!(output.matches("300 open files").count(), 1, "{output}");
 

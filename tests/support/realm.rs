@@ -68,6 +68,16 @@ impl Realm {
         self.run("sbin/kadmin.local", &["ktadd", "-k", keytab, principal]);
     }
 
+    /// Changes the version number of a principal's key in the KDC alone.
+    pub fn set_key_version(&self, principal: &str, version: &str) {
+        self.run("sbin/kadmin.local", &["modprinc", "-kvno", version, principal]);
+    }
+
+    /// The KDC's address.
+    pub fn kdc(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
     /// Path of a principal's keytab.
     pub fn keytab(&self, principal: &str) -> String {
         self.file(&format!("{}.keytab", principal.replace('/', "_")))

@@ -129,3 +129,33 @@ fn wait_for_verdict(servers: &str, mut condition: impl FnMut(i32, &Value) -> boo
 fn has_problem(verdict: &Value, kind: &str) -> bool {
     verdict["problems"].as_array().is_some_and(|problems| problems.iter().any(|problem| problem["kind"] == kind))
 }
+
+#[test]
+fn running_server_is_not_called_down() {
+    let port = crate::support::free_ports(1)[0];
+    let (_pki, settings) = crate::support::certificates::secure_client_port(port);
+    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup { settings: &[&settings], ..Setup::default() });
+    ensemble.servers[0].spawn();
+    for (address, mode) in [(ensemble.servers[0].address(), "not serving"), (format!("127.0.0.1:{port}"), "unknown")] {
+        wait(mode, || {
+            let output = Command::new(quorate_binary()).args(["zk", "status", "--servers", &address]).output().unwrap();
+            String::from_utf8_lossy(&output.stdout).contains(&format!("{address}  {mode}"))
+        });
+    }
+}
+
+#[test]
+fn usage_route_demands_what_the_client_port_demands() {
+    for (scheme, status) in [("digest", 200), ("sasl", 403)] {
+        let schemes = format!("enforce.auth.schemes={scheme}");
+        let settings = &[
+            "enforce.auth.enabled=true",
+            &schemes,
+            "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+        ];
+        let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings, ..Setup::default() });
+        let header = "Authorization: digest nobody:nothing\r\n";
+        let reply = crate::support::zookeeper::admin::request(ensemble.servers[0].admin, "POST /quorate/top", header, 0, &[]);
+        assert_eq!(reply.status, status, "{scheme}");
+    }
+}

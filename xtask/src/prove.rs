@@ -26,6 +26,9 @@ const ON_HOSTS: [&str; 2] = ["--hosts", "--peer=quorate,quorate-zookeeper"];
 /// Conditions that must cause no election in ten minutes. CPU saturation runs alone, because it affects the whole machine.
 const IMPAIRMENTS: [&str; 2] = ["--scenario=loss,delay,snapshot", "--scenario=cpu"];
 
+/// The tests with a network namespace per member that do not depend on an installer's IPv4 addresses.
+const ON_IPV6: [&str; 4] = ["etcd::hosts::", "deployment::dead_host::", "zookeeper::reconfig::", "tools::full_disks::"];
+
 const APPLICATIONS: [Application; 3] = [
     Application { name: "kubernetes", fetch: peers::kubernetes::fetch, tests: "originals::kubernetes::" },
     Application { name: "clickhouse", fetch: peers::clickhouse::fetch, tests: "originals::applications::clickhouse_" },
@@ -78,6 +81,7 @@ fn release_checks() -> Stages {
     stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
     let elections = ["--ignored", "--test-threads=1", "zookeeper::originals::elections::"];
     stages.run("clients through elections", || cargo_test(&clients, &elections, &[]));
+    stages.run("IPv6-only hosts", || cargo_test(&clients, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")]));
     stages.run("incidents", || incidents(None));
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
     stages.run("randomized incidents", || incidents(Some(&seed)));

@@ -358,3 +358,45 @@ fn check_reports_kerberos_misconfiguration() {
     let output = check(&valid, None);
     assert!(output.0 == Some(2) && output.1.contains("krb5.conf is not readable"), "{output:?}");
 }
+
+#[test]
+fn login_works_with_another_key_version_no_replay_directory_and_no_krb5_conf() {
+    let Some(realm) = client_realm() else { return };
+    realm.set_key_version(SERVICE, "7");
+    let mut ensemble = Ensemble::prepare(&[Kind::Quorate], &Setup { settings: &[PROVIDER], ..Setup::default() });
+    let properties = format!(".missing -Djava.security.krb5.realm=HOME.TEST -Djava.security.krb5.kdc={}", realm.kdc());
+    let mut environment = realm.environment("server", &realm.section("Server", SERVICE));
+    for (name, value) in &mut environment {
+        *value += if name == "KRB5RCACHEDIR" {
+            "missing"
+        } else if name.contains("PATH") {
+            ""
+        } else {
+            &properties
+        };
+    }
+    ensemble.servers[0].environment = environment;
+    ensemble.respawn_all();
+    let output = transcript(&realm, &ensemble, "kerberos");
+    assert!(output.contains("bob@HOME.TEST"), "{output}");
+    let log = ensemble.servers[0].log();
+    assert!(!log.contains("test login failed") && log.contains("invalid ticket"), "{log}");
+    let reference = transcript(&realm, &standalone(&realm, Kind::Java393, &[]), "kerberos");
+    assert!(reference == output, "{}", differences(&reference, &output));
+}
+
+#[test]
+fn check_reports_a_keytab_that_can_accept_no_login() {
+    let Some(realm) = Realm::start(&[SERVICE], "1h") else { return };
+    let config = realm.write("zoo.cfg", &format!("dataDir={}\nclientPort=0\n{PROVIDER}", realm.file("")));
+    let check = || {
+        let environment = realm.environment("server", &realm.section("Server", SERVICE));
+        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["check", &config]).envs(environment).output().unwrap();
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    realm.rotate_key(SERVICE, &realm.file("elsewhere.keytab"));
+    wait("a warning about the outdated key", || check().contains("a test login failed"));
+    let settings = fs::read_to_string(realm.file("krb5.conf")).unwrap();
+    realm.write("krb5.conf", &settings.replace("[libdefaults]", "  [LibDefaults]\npermitted_enctypes = aes256-cts"));
+    assert!(check().contains("which the Kerberos library does not permit"), "{}", check());
+}

@@ -16,7 +16,7 @@ pub(super) const FLAGS: &[Flag] = &[
         "threads",
         FlagKind::Number(1024),
         "0",
-        "Threads for clients and Raft. Above 1, an extra thread applies the log. 0 means one per core, or 1 on a two-core \
+        "Threads for clients and Raft. Above 1, an extra thread applies the log. 0 means one per core up to 16, or 1 on a two-core \
          host.",
     )
     .quorate_only(),
