@@ -143,6 +143,14 @@ pub trait Consensus {
         false
     }
 
+    /// Whether the driver must stop reading from its peers until a write has completed, to bound memory use.
+    fn needs_backpressure(&self) -> bool {
+        false
+    }
+
+    /// Reports whether the driver has stopped reading from its peers, which explains their silence.
+    fn set_backpressure(&mut self, _has_backpressure: bool) {}
+
     /// Whether this member may serve clients. Always true for Raft, where a member consults the leader as needed. A ZooKeeper
     /// server serves only in Zab's broadcast phase; when that ends, it rejects pending requests and disconnects its clients.
     fn serving(&self) -> bool {

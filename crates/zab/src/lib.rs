@@ -454,6 +454,14 @@ impl Consensus for Zab {
         has_resumed && !self.awaits_lease_reports()
     }
 
+    fn needs_backpressure(&self) -> bool {
+        Zab::needs_backpressure(self)
+    }
+
+    fn set_backpressure(&mut self, has_backpressure: bool) {
+        Zab::set_backpressure(self, has_backpressure);
+    }
+
     fn keeps_sessions_alive(&self) -> bool {
         self.has_detached_servers()
     }

@@ -12,6 +12,7 @@
 //! ```
 //!
 //! - `messages` defines the queue messages, and `protocol` runs the protocol.
+//! - [`event_loop`] orders the protocol's inputs and effects for every driver, and `shutdown` the steps of a graceful shutdown.
 //! - `request` proposes or forwards a write, `apply` applies the committed entry, and `respond` routes the response to its
 //!   client.
 //! - `read` serves reads.
@@ -30,15 +31,18 @@ mod batching;
 mod change;
 mod codec;
 mod event;
+pub mod event_loop;
 mod keep_alive;
 mod messages;
 mod overload;
 mod priority;
 mod protocol;
 mod protocol_effect;
+mod protocol_io;
 mod read;
 mod request;
 mod respond;
+mod shutdown;
 mod snapshot;
 mod space;
 mod stall;
@@ -48,11 +52,14 @@ mod transfer;
 pub use apply::ApplyObserver;
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Effect, Event, Rejection, RequestResult, RequestToken};
+pub use event_loop::{InputBatch, ProtocolLoop};
 pub use messages::{EncodedRequest, ProtocolCommand, ProtocolReport, ProtocolState};
 pub use overload::OverloadPolicy;
 pub use priority::{LeaderPriority, PriorityAnnouncement, PriorityTransfer, PriorityView};
 pub use protocol::ProtocolRunner;
 pub use protocol_effect::{ProtocolEffect, ProtocolEffects};
+pub use protocol_io::{Diagnostic, NetworkOp, Notice, ProtocolIo, StorageOp};
+pub use shutdown::{Shutdown, ShutdownPlan, ShutdownStep, ShutdownView};
 pub use space::{SpaceLevel, SpaceLimits};
 
 use alloc::boxed::Box;

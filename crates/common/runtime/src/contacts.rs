@@ -17,7 +17,8 @@ pub use probe::PeerProbe;
 
 use consensus::{Instant, NodeId, Role};
 use health::TlsFailures;
-use journal::{Event, millis};
+use journal::{Event, Reason, millis};
+use replica::{Notice, PriorityTransfer};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -97,6 +98,21 @@ impl ContactTracker {
             contact.state = ContactState::Suspected;
         } else if self.admit_probe(now) {
             self.probe(leader, true);
+        }
+    }
+
+    /// Returns the journal's event for a notice, and notes a suspected leader.
+    pub fn on_notice(&mut self, now: Instant, notice: Notice) -> Event {
+        match notice {
+            Notice::LeaderSuspected(suspicion) => {
+                self.on_leader_silent(now, suspicion.leader);
+                Event::leader_suspected((self.name)(suspicion.leader), suspicion)
+            }
+            Notice::PriorityTransfer(PriorityTransfer { peer, peer_priority, priority }) => {
+                Event::TransferNeeded { reason: Reason::HigherPriority { peer: (self.name)(peer), peer_priority, priority } }
+            }
+            Notice::ReplicaUnresponsive(elapsed) => Event::StateMachineHung { elapsed_ms: millis(elapsed) },
+            Notice::ApplyStalled(elapsed) => Event::ApplyStalled { elapsed_ms: millis(elapsed) },
         }
     }
 

@@ -20,6 +20,7 @@ pub mod replica_queue;
 pub mod runtime_thread;
 pub mod scrub;
 pub mod second_loop;
+pub mod shutdown;
 pub mod space;
 pub mod srv;
 pub mod status_client;

@@ -1,10 +1,9 @@
 //! Collects the inputs for each iteration of the protocol loop.
-//!
-//! The protocol stops reading from its peers while more than 256 MiB of entries and peer messages wait for the state machine.
 
 use crate::replica_queue;
 use crate::task::poll_batch;
 use crate::timer::LoopTimer;
+use replica::InputBatch;
 use std::future::poll_fn;
 use std::task::{Poll, ready};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -20,33 +19,12 @@ pub struct ProtocolInputQueues<Peer, Disk, Replica> {
     pub replica: replica_queue::Receiver<Replica>,
 }
 
-/// The inputs of one iteration, in processing order. Disk completions come early, because they release output that the protocol
-/// has withheld. Peer messages precede the replica's, because they may determine where its requests are routed.
-pub struct ProtocolInputBatch<Peer, Disk, Replica> {
-    /// A message from the replica that [waited](crate::replica_queue) for the other inputs.
-    pub deferred: Option<Replica>,
-    /// See [`ProtocolInputQueues::disk`].
-    pub disk: Vec<Disk>,
-    /// See [`ProtocolInputQueues::peers`].
-    pub peers: Vec<Peer>,
-    /// See [`ProtocolInputQueues::replica`].
-    pub replica: Vec<Replica>,
-    /// Whether the timer has fired.
-    pub timeout: bool,
-}
-
-impl<Peer, Disk, Replica> Default for ProtocolInputBatch<Peer, Disk, Replica> {
-    fn default() -> Self {
-        ProtocolInputBatch { deferred: None, disk: Vec::new(), peers: Vec::new(), replica: Vec::new(), timeout: false }
-    }
-}
-
 impl<Peer, Disk, Replica> ProtocolInputQueues<Peer, Disk, Replica> {
     /// Waits for any input, then adds everything that is ready to `batch`. Peer messages stay queued unless `reads_peers` is set.
     /// A deferrable message counts as input only if the protocol `awaits_applied`.
     pub async fn fill(
         &mut self,
-        batch: &mut ProtocolInputBatch<Peer, Disk, Replica>,
+        batch: &mut InputBatch<Peer, Disk, Replica>,
         timer: &mut LoopTimer,
         reads_peers: bool,
         awaits_applied: bool,

@@ -1,4 +1,4 @@
-//! Housekeeping logic of an etcd member: the work that follows each iteration of the replica's loop, its order, and the filtering
+//! The logic of an etcd member: the order of each [`iteration`] of the replica's loop, the housekeeping in it, and the filtering
 //! of peer messages. This crate has no IO and no clock: a [`HousekeepingExecutor`] executes the [`HousekeepingEffect`]s.
 //!
 //! ```text
@@ -22,6 +22,7 @@
 extern crate alloc;
 
 mod flusher;
+pub mod iteration;
 mod learner_limit;
 mod link;
 mod membership;

@@ -17,7 +17,6 @@ mod keys;
 mod members;
 mod scripts;
 mod sources;
-mod stored_membership;
 mod value;
 
 use crate::{Config, FatalError, Server, StartError};

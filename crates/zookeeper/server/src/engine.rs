@@ -8,8 +8,6 @@ pub(crate) type Tree = znodes::Tree;
 pub(crate) type Codec = codec::ZooKeeperCodec;
 /// The protocol half of a member.
 pub(crate) type ProtocolRunner = replica::ProtocolRunner<Protocol>;
-/// An action that the protocol requests.
-pub(crate) type ProtocolEffect = replica::ProtocolEffect<zab::Message, zab::Decision>;
 /// The state machine half of a member.
 pub(crate) type Replica = replica::Replica<Tree, Codec>;
 /// An input to the replica.

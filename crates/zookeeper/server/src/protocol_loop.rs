@@ -1,7 +1,5 @@
-//! The protocol's event loop: the log, peer links, pings and votes. It never blocks on the [replica](crate::replica_loop), and
-//! runs on a dedicated thread if the server has more than one.
-//!
-//! Each iteration handles all ready inputs before executing any effects, which batches peer messages and log writes.
+//! The I/O of the protocol's [event loop](replica::event_loop): the log, peer links and the journal. It never blocks on the
+//! [replica](crate::replica_loop), and runs on a dedicated thread if the server has more than one.
 
 mod contacts;
 mod peers;
@@ -9,10 +7,11 @@ mod priority;
 mod restore;
 mod servers;
 
+use crate::admin_log::Actor;
 use crate::config::Config;
 use crate::disk::log::last_position;
 use crate::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand, SnapshotTransfers};
-use crate::engine::{ProtocolEffect, ProtocolRunner};
+use crate::engine::{Protocol, ProtocolRunner};
 use crate::error::FatalError;
 use crate::journal::DecisionLog;
 use crate::membership::Memberships;
@@ -24,13 +23,13 @@ use crate::peer::quorum::QuorumTransport;
 use crate::reconfig::DynamicConfigFiles;
 use crate::status::{SharedStatus, lock};
 use bytes::Bytes;
-use consensus::{FetchRecipient, Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Role, SmallMap, SmallSet};
-use journal::{Event, millis};
+use consensus::{FetchRecipient, Input, LinkKind, LinkLoss, NodeId, Position, Role, SmallMap, SmallSet};
 use logfile::Stage;
+use replica::{Diagnostic, InputBatch, NetworkOp, Notice, ProtocolIo, ProtocolReport, StorageOp, event_loop};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::contacts::ContactTracker;
 use runtime::panic_watch::PanicWatch;
-use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
+use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::replica_queue;
 use runtime::timer::LoopTimer;
 use std::rc::Rc;
@@ -68,9 +67,7 @@ pub(crate) struct ProtocolLoopParts {
 struct ProtocolLoop {
     config: Config,
     clock: Clock,
-    /// Start time of the current iteration.
-    now: Instant,
-    protocol: ProtocolRunner,
+    protocol: replica::ProtocolLoop<Protocol>,
     memberships: Memberships,
     election: Rc<ElectionTransport>,
     quorum: Rc<QuorumTransport>,
@@ -92,7 +89,6 @@ struct ProtocolLoop {
     contacts: ContactTracker,
     /// The learners of this server's latest leadership that have not looked for a leader since.
     recent_learners: SmallSet<NodeId>,
-    effects: Vec<ProtocolEffect>,
     metrics_tracker: MetricsTransitionTracker,
     /// Set if reconfig is enabled and the files are writable.
     files: Option<DynamicConfigFiles>,
@@ -104,8 +100,10 @@ struct ProtocolLoop {
     peer_memberships: SmallMap<NodeId, Vec<Ensemble>>,
     /// A restore to install after this iteration.
     restore: Option<PreparedRestore>,
-    /// Set after a restore, while queued commands still come from the old replica.
-    drops_old_commands: bool,
+    /// A restore that this iteration has received, with the membership version in its tree.
+    requested_restore: Option<(PreparedRestore, i64)>,
+    /// The notification of a membership change, which follows the reports of the current effects.
+    membership_change: Option<MessageFromProtocol>,
     /// The last transaction that the timeline has as committed.
     marked_commit: Position,
 }
@@ -131,8 +129,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         contacts: ContactTracker::new(config.tick * 3 / 4, |id| id.0.to_string()),
         config,
         clock,
-        now: clock.now(),
-        protocol: parts.protocol,
+        protocol: replica::ProtocolLoop::new(parts.protocol, clock.now()),
         memberships,
         election,
         quorum,
@@ -148,13 +145,13 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         closed_through: SmallMap::new(),
         deferred_fetches: SmallMap::new(),
         recent_learners: SmallSet::new(),
-        effects: Vec::new(),
         metrics_tracker: MetricsTransitionTracker::default(),
         stored_versions: Vec::new(),
         membership_text: Bytes::new(),
         peer_memberships: SmallMap::new(),
         restore: None,
-        drops_old_commands: false,
+        requested_restore: None,
+        membership_change: None,
         marked_commit: Position::ZERO,
     };
     let error = match opened {
@@ -169,22 +166,20 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
 impl ProtocolLoop {
     async fn run(&mut self, mut queues: ProtocolInputQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
         let (mut timer, mut clock_jumps) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
-        let mut batch = ProtocolInputBatch::default();
+        let mut batch = InputBatch::default();
         loop {
             timer.set(self.protocol.deadline().min(self.contacts.deadline()));
-            // Stop reading from peers while the replica or the disk lags too far behind, to bound memory use.
-            let read_peers = !self.protocol.is_full() && !self.protocol.consensus().needs_backpressure();
-            self.protocol.consensus_mut().set_backpressure(!read_peers);
+            let read_peers = self.protocol.reads_peers();
             queues.fill(&mut batch, &mut timer, read_peers, self.protocol.awaits_applied()).await;
-            // The whole batch shares one timestamp.
-            self.now = self.clock.now();
-            if let Some((event, text)) = clock_jumps.check(self.now, wall()) {
+            let now = self.clock.now();
+            if let Some((event, text)) = clock_jumps.check(now, wall()) {
                 info!("{text}");
                 self.journal.record(event, text);
             }
-            if let Err(error) = self.run_iteration(&mut batch) {
+            if let Err(error) = event_loop::run_iteration(self, now, &mut batch) {
                 return error;
             }
+            self.end_iteration();
             self.record_contacts(read_peers);
             if let Some(restore) = self.restore.take()
                 && let Err(error) = self.finish_restore(restore, &mut queues.disk).await
@@ -194,47 +189,8 @@ impl ProtocolLoop {
         }
     }
 
-    fn run_iteration(
-        &mut self,
-        batch: &mut ProtocolInputBatch<PeerEvent, DiskEvent, MessageFromReplica>,
-    ) -> Result<(), FatalError> {
-        if let Some(MessageFromReplica::Command(command)) = batch.deferred.take().filter(|_| !self.drops_old_commands) {
-            self.protocol.on_command(self.now, command, &mut self.effects);
-        }
-        for event in batch.disk.drain(..) {
-            self.on_disk(event)?;
-        }
-        for event in batch.peers.drain(..) {
-            self.on_peer(event);
-        }
-        let mut restore = None;
-        for message in batch.replica.drain(..) {
-            match message {
-                MessageFromReplica::Replaced => self.drops_old_commands = false,
-                MessageFromReplica::Command(_) if self.drops_old_commands => {}
-                MessageFromReplica::Command(command) => {
-                    if matches!(command, replica::ProtocolCommand::Forward { .. }) {
-                        self.mark(Stage::Forwarded, Position::ZERO);
-                    }
-                    self.protocol.on_command(self.now, command, &mut self.effects);
-                }
-                MessageFromReplica::ClientsDrained => {
-                    self.protocol.consensus_mut().on_clients_drained();
-                    self.handle(Input::Timeout);
-                }
-                MessageFromReplica::AcquireLeadership => self.request_leadership(),
-                MessageFromReplica::Restore { restore: prepared, membership_version } => {
-                    restore = Some((*prepared, membership_version))
-                }
-            }
-        }
-        if batch.timeout && self.protocol.deadline() <= self.now {
-            self.handle(Input::Timeout);
-        }
-        self.poll_priority();
-        while !self.effects.is_empty() {
-            self.execute_effects()?;
-        }
+    fn end_iteration(&mut self) {
+        self.replica_outbox.extend(self.membership_change.take());
         if self.protocol.consensus_mut().take_drain_request() {
             self.replica_outbox.push(MessageFromProtocol::DrainClients);
         }
@@ -244,11 +200,10 @@ impl ProtocolLoop {
         self.mark_commit();
         self.publish();
         // Must come last: nothing may be proposed between the check and the restore.
-        if let Some((restore, membership_version)) = restore {
+        if let Some((restore, membership_version)) = self.requested_restore.take() {
             self.begin_restore(restore, membership_version);
         }
         self.send_to_replica();
-        Ok(())
     }
 
     /// Publishes the protocol's status to the replica loop.
@@ -275,7 +230,7 @@ impl ProtocolLoop {
 
     /// Records a batch's progress for the slow request log.
     fn mark(&self, stage: Stage, position: Position) {
-        if let Some(now) = self.clock.tokio_deadline(self.now) {
+        if let Some(now) = self.clock.tokio_deadline(self.protocol.now()) {
             self.status.timeline.record(stage, position.zxid(), now.into_std());
         }
     }
@@ -288,164 +243,7 @@ impl ProtocolLoop {
     }
 
     fn handle(&mut self, input: Input<Message>) {
-        pass_to_protocol(&mut self.protocol, self.now, input, &mut self.effects);
-    }
-
-    /// Disk events for the replica pass through this loop, which orders them after the reports of earlier iterations.
-    fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
-        match event {
-            DiskEvent::Persisted { ticket, duration: elapsed, count } => {
-                self.metrics_tracker.on_synced(&mut lock(&self.status.metrics), elapsed, count);
-                self.handle(Input::Persisted { ticket });
-            }
-            DiskEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
-            DiskEvent::Saved(durable) => {
-                self.metrics_tracker.on_snapshot_saved(&mut lock(&self.status.metrics), self.now);
-                self.latest_snapshot = Some(durable.clone());
-                self.replica_outbox.push(MessageFromProtocol::Saved(durable));
-            }
-            DiskEvent::Installed { position, tree } => {
-                self.replica_outbox.push(MessageFromProtocol::Installed { position, tree })
-            }
-            DiskEvent::Full => self.protocol.consensus_mut().report_blocked_disk(),
-            DiskEvent::Damaged(damage) => self.status.rewrites.push(damage),
-            DiskEvent::Failed(error) => return Err(error),
-        }
-        Ok(())
-    }
-
-    fn execute_effects(&mut self) -> Result<(), FatalError> {
-        let membership_change = self.persist_memberships()?;
-        let mut persists = Vec::new();
-        let mut effects = std::mem::take(&mut self.effects);
-        for effect in effects.drain(..) {
-            self.execute_effect(effect, &mut persists)?;
-        }
-        if self.effects.is_empty() {
-            self.effects = effects;
-        }
-        self.persist(&mut persists);
-        self.replica_outbox.extend(membership_change);
-        Ok(())
-    }
-
-    fn execute_effect(&mut self, effect: ProtocolEffect, persists: &mut Vec<Persist>) -> Result<(), FatalError> {
-        match effect {
-            ProtocolEffect::Report(report) => self.replica_outbox.push(MessageFromProtocol::Report(report)),
-            ProtocolEffect::Persist(persist) => {
-                self.metrics_tracker.on_persist(&mut lock(&self.status.metrics), &persist);
-                persists.push(persist);
-            }
-            ProtocolEffect::Send { to, message: Message::Notification(notification) } => {
-                self.election.send(to.0 as i64, &notification);
-            }
-            ProtocolEffect::Send { to, message: Message::Packet(packet) } if self.config.reconfig.is_none() => {
-                self.quorum.send(to, &packet)
-            }
-            ProtocolEffect::Send { to, message } => {
-                let reconfig = self.reconfig_info(&message);
-                if let Message::Packet(packet) = message {
-                    self.quorum.send_with_reconfig(to, &packet, &reconfig);
-                }
-            }
-            ProtocolEffect::Fetch(fetch) => self.fetch(fetch),
-            ProtocolEffect::Connect { peer, link: LinkKind::Quorum } => {
-                // The peer is now the leader, so any existing link to it is stale.
-                self.connections.remove(&(peer, LinkKind::Quorum));
-                self.closed_through.insert(peer, self.quorum.last_connection_id());
-                if self.protocol.consensus().observer_master() == Some(peer) {
-                    self.quorum.connect_to_master(peer);
-                } else {
-                    self.quorum.connect(peer);
-                }
-            }
-            // Election connections are opened on demand.
-            ProtocolEffect::Connect { .. } => {}
-            ProtocolEffect::Disconnect { peer, link: LinkKind::Quorum } => {
-                self.closed_through.insert(peer, self.quorum.last_connection_id());
-                self.quorum.close(peer);
-                self.remove_connection(peer, LinkKind::Quorum, LinkLoss::Lost);
-            }
-            ProtocolEffect::Disconnect { .. } => {}
-            ProtocolEffect::SaveSnapshot { snapshot, chunks } => {
-                self.metrics_tracker.on_snapshot_started(self.now);
-                self.send_to_data_thread(SnapshotAndFetchCommand::Save { position: snapshot.position, chunks });
-            }
-            ProtocolEffect::CompactLog { .. } => {
-                if let Some(snapshot) = self.latest_snapshot.clone() {
-                    self.persist(persists);
-                    self.send_to_log_thread(LogCommand::Roll(snapshot));
-                }
-            }
-            ProtocolEffect::SendSnapshot { to, message } => {
-                lock(&self.status.metrics).snap_count += 1;
-                self.send_snapshot(to, &message);
-            }
-            ProtocolEffect::InstallSnapshot { snapshot, entries } => {
-                self.persist(persists);
-                let staged = self.snapshot_transfers.take_staged();
-                // The protocol installs each received snapshot at most once, and before the next one arrives.
-                let staged = staged.filter(|staged| staged.sealed.position() == snapshot.position).ok_or_else(|| {
-                    FatalError::Data(format!("cannot install the snapshot at {}: it is no longer staged", snapshot.position))
-                })?;
-                self.send_to_data_thread(SnapshotAndFetchCommand::Merge { received: staged, entries });
-            }
-            ProtocolEffect::DiscardSnapshot => {
-                if let Some(staged) = self.snapshot_transfers.take_staged() {
-                    staged.sealed.discard()?;
-                }
-            }
-            ProtocolEffect::ChangeRole { epoch, role } => {
-                // An observer's role names its master.
-                let master = self.protocol.consensus().observer_master().filter(|&id| role == Role::Learner { leader: Some(id) });
-                let leader = if master.is_some() { self.protocol.consensus().leader() } else { role.leader(self.config.me()) };
-                let [leader, master] = [leader, master].map(|id| id.map(|NodeId(id)| id));
-                let elapsed = self.metrics_tracker.on_role(&mut lock(&self.status.metrics), self.now, role);
-                // Use Java's wording, which operators search their logs for.
-                let state = match role {
-                    Role::Leader => "LEADING",
-                    Role::Follower { .. } => "FOLLOWING",
-                    Role::Learner { .. } => "OBSERVING",
-                    Role::PreCandidate | Role::Candidate => "LOOKING",
-                };
-                match elapsed {
-                    Some(elapsed) => info!(epoch, leader, master, "{state} - LEADER ELECTION TOOK - {elapsed} MS"),
-                    None => info!(epoch, leader, master, "{state}"),
-                }
-            }
-            ProtocolEffect::ProbeHost(probe) => self.quorum.probe_host(probe),
-            ProtocolEffect::LeaderSuspected(suspicion) => {
-                warn!("{suspicion}");
-                self.contacts.on_leader_silent(self.now, suspicion.leader);
-                self.journal.record(Event::leader_suspected(suspicion.leader.0.to_string(), suspicion), suspicion.to_string());
-            }
-            ProtocolEffect::AnnouncePriority(announcement) => self.announce_priority(announcement),
-            ProtocolEffect::PriorityTransfer(transfer) => self.record_priority_transfer(transfer),
-            ProtocolEffect::ReplicaUnresponsive(elapsed) => {
-                let text = format!(
-                    "is attempting a leadership transfer: the state machine has been unresponsive for {} s",
-                    elapsed.as_secs()
-                );
-                error!("{text}");
-                self.journal.record(Event::StateMachineHung { elapsed_ms: millis(elapsed) }, text);
-            }
-            ProtocolEffect::ApplyStalled(elapsed) => {
-                let text = format!("has applied no transactions for {} s, although some are pending", elapsed.as_secs());
-                warn!("{text}");
-                self.journal.record(Event::ApplyStalled { elapsed_ms: millis(elapsed) }, text);
-            }
-            ProtocolEffect::Explain(decision) => self.record_decision(&decision),
-        }
-        Ok(())
-    }
-
-    fn persist(&self, persists: &mut Vec<Persist>) {
-        if let Some(last) = last_position(persists) {
-            self.mark(Stage::Appended, last);
-        }
-        if !persists.is_empty() {
-            self.send_to_log_thread(LogCommand::Persist(std::mem::take(persists)));
-        }
+        self.protocol.step(|protocol, now, effects| pass_to_protocol(protocol, now, input, effects));
     }
 
     /// Paces a learner's catch-up reads by the rate at which its outbox drains.
@@ -466,6 +264,25 @@ impl ProtocolLoop {
         self.quorum.send_snapshot(to, packet, snapshot);
     }
 
+    fn log_role_change(&mut self, epoch: u64, role: Role) {
+        // An observer's role names its master.
+        let master = self.protocol.consensus().observer_master().filter(|&id| role == Role::Learner { leader: Some(id) });
+        let leader = if master.is_some() { self.protocol.consensus().leader() } else { role.leader(self.config.me()) };
+        let [leader, master] = [leader, master].map(|id| id.map(|NodeId(id)| id));
+        let elapsed = self.metrics_tracker.on_role(&mut lock(&self.status.metrics), self.protocol.now(), role);
+        // Use Java's wording, which operators search their logs for.
+        let state = match role {
+            Role::Leader => "LEADING",
+            Role::Follower { .. } => "FOLLOWING",
+            Role::Learner { .. } => "OBSERVING",
+            Role::PreCandidate | Role::Candidate => "LOOKING",
+        };
+        match elapsed {
+            Some(elapsed) => info!(epoch, leader, master, "{state} - LEADER ELECTION TOOK - {elapsed} MS"),
+            None => info!(epoch, leader, master, "{state}"),
+        }
+    }
+
     fn record_decision(&mut self, decision: &Decision) {
         let text = decision.to_string();
         info!("{text}");
@@ -480,7 +297,9 @@ impl ProtocolLoop {
             self.journal.record_throttled(decision.into(), &text);
         }
         match *decision {
-            Decision::Left { leader, because: LeaveReason::Silence { .. } } => self.contacts.on_leader_silent(self.now, leader),
+            Decision::Left { leader, because: LeaveReason::Silence { .. } } => {
+                self.contacts.on_leader_silent(self.protocol.now(), leader)
+            }
             Decision::Leads { .. } | Decision::Serves { .. } => self.recent_learners = SmallSet::new(),
             _ => {}
         }
@@ -493,5 +312,175 @@ impl ProtocolLoop {
 
     fn send_to_data_thread(&self, command: SnapshotAndFetchCommand) {
         let _ = self.data.send(command);
+    }
+}
+
+impl ProtocolIo for ProtocolLoop {
+    type Core = Protocol;
+    type PeerEvent = PeerEvent;
+    type DiskEvent = DiskEvent;
+    type ReplicaMessage = MessageFromReplica;
+    type Error = FatalError;
+
+    fn protocol(&mut self) -> &mut replica::ProtocolLoop<Protocol> {
+        &mut self.protocol
+    }
+
+    /// Disk events for the replica pass through this loop, which orders them after the reports of earlier iterations.
+    fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
+        match event {
+            DiskEvent::Persisted { ticket, duration: elapsed, count } => {
+                self.metrics_tracker.on_synced(&mut lock(&self.status.metrics), elapsed, count);
+                self.handle(Input::Persisted { ticket });
+            }
+            DiskEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
+            DiskEvent::Saved(durable) => {
+                self.metrics_tracker.on_snapshot_saved(&mut lock(&self.status.metrics), self.protocol.now());
+                self.latest_snapshot = Some(durable.clone());
+                self.replica_outbox.push(MessageFromProtocol::Saved(durable));
+            }
+            DiskEvent::Installed { position, tree } => {
+                self.replica_outbox.push(MessageFromProtocol::Installed { position, tree })
+            }
+            DiskEvent::Full => self.protocol.consensus_mut().report_blocked_disk(),
+            DiskEvent::Damaged(damage) => self.status.rewrites.push(damage),
+            DiskEvent::Failed(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn on_peer(&mut self, event: PeerEvent) {
+        self.on_peer_event(event);
+    }
+
+    fn on_replica(&mut self, message: MessageFromReplica) {
+        match message {
+            MessageFromReplica::Replaced => self.protocol.on_replica_replaced(),
+            MessageFromReplica::Command(command) => {
+                if matches!(command, replica::ProtocolCommand::Forward { .. }) {
+                    self.mark(Stage::Forwarded, Position::ZERO);
+                }
+                self.protocol.on_command(command);
+            }
+            MessageFromReplica::ClientsDrained => {
+                self.protocol.consensus_mut().on_clients_drained();
+                self.handle(Input::Timeout);
+            }
+            MessageFromReplica::AcquireLeadership => self.request_leadership(),
+            MessageFromReplica::Restore { restore, membership_version } => {
+                self.requested_restore = Some((*restore, membership_version));
+            }
+        }
+    }
+
+    fn poll_priority(&mut self) {
+        self.poll_leader_priority();
+    }
+
+    fn before_effects(&mut self) -> Result<(), FatalError> {
+        self.replica_outbox.extend(self.membership_change.take());
+        self.membership_change = self.persist_memberships()?;
+        Ok(())
+    }
+
+    fn report(&mut self, report: ProtocolReport) {
+        self.replica_outbox.push(MessageFromProtocol::Report(report));
+    }
+
+    fn storage(&mut self, op: StorageOp) -> Result<(), FatalError> {
+        match op {
+            StorageOp::Write(persists) => {
+                persists.iter().for_each(|persist| self.metrics_tracker.on_persist(&mut lock(&self.status.metrics), persist));
+                if let Some(last) = last_position(&persists) {
+                    self.mark(Stage::Appended, last);
+                }
+                self.send_to_log_thread(LogCommand::Persist(persists));
+            }
+            StorageOp::Fetch(fetch) => self.fetch(fetch),
+            StorageOp::SaveSnapshot { snapshot, chunks } => {
+                self.metrics_tracker.on_snapshot_started(self.protocol.now());
+                self.send_to_data_thread(SnapshotAndFetchCommand::Save { position: snapshot.position, chunks });
+            }
+            StorageOp::CompactLog { .. } => {
+                if let Some(snapshot) = self.latest_snapshot.clone() {
+                    self.send_to_log_thread(LogCommand::Roll(snapshot));
+                }
+            }
+            StorageOp::InstallSnapshot { snapshot, entries } => {
+                let staged = self.snapshot_transfers.take_staged();
+                // The protocol installs each received snapshot at most once, and before the next one arrives.
+                let staged = staged.filter(|staged| staged.sealed.position() == snapshot.position).ok_or_else(|| {
+                    FatalError::Data(format!("cannot install the snapshot at {}: it is no longer staged", snapshot.position))
+                })?;
+                self.send_to_data_thread(SnapshotAndFetchCommand::Merge { received: staged, entries });
+            }
+            StorageOp::DiscardSnapshot => {
+                if let Some(staged) = self.snapshot_transfers.take_staged() {
+                    staged.sealed.discard()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn network(&mut self, op: NetworkOp<Message>) -> Result<(), FatalError> {
+        match op {
+            NetworkOp::Send { to, message: Message::Notification(notification) } => {
+                self.election.send(to.0 as i64, &notification);
+            }
+            NetworkOp::Send { to, message: Message::Packet(packet) } if self.config.reconfig.is_none() => {
+                self.quorum.send(to, &packet)
+            }
+            NetworkOp::Send { to, message } => {
+                let reconfig = self.reconfig_info(&message);
+                if let Message::Packet(packet) = message {
+                    self.quorum.send_with_reconfig(to, &packet, &reconfig);
+                }
+            }
+            NetworkOp::Connect { peer, link: LinkKind::Quorum } => {
+                // The peer is now the leader, so any existing link to it is stale.
+                self.connections.remove(&(peer, LinkKind::Quorum));
+                self.closed_through.insert(peer, self.quorum.last_connection_id());
+                if self.protocol.consensus().observer_master() == Some(peer) {
+                    self.quorum.connect_to_master(peer);
+                } else {
+                    self.quorum.connect(peer);
+                }
+            }
+            // Election connections are opened on demand.
+            NetworkOp::Connect { .. } => {}
+            NetworkOp::Disconnect { peer, link: LinkKind::Quorum } => {
+                self.closed_through.insert(peer, self.quorum.last_connection_id());
+                self.quorum.close(peer);
+                self.remove_connection(peer, LinkKind::Quorum, LinkLoss::Lost);
+            }
+            NetworkOp::Disconnect { .. } => {}
+            NetworkOp::SendSnapshot { to, message } => {
+                lock(&self.status.metrics).snap_count += 1;
+                self.send_snapshot(to, &message);
+            }
+            NetworkOp::ProbeHost(probe) => self.quorum.probe_host(probe),
+            NetworkOp::AnnouncePriority(announcement) => self.announce_priority(announcement),
+        }
+        Ok(())
+    }
+
+    fn diagnose(&mut self, diagnostic: Diagnostic<Decision>) {
+        match diagnostic {
+            Diagnostic::Role { epoch, role } => self.log_role_change(epoch, role),
+            Diagnostic::Decision(decision) => self.record_decision(&decision),
+            Diagnostic::Notice(notice) => {
+                if notice.is_warning() {
+                    warn!("{notice}")
+                } else {
+                    info!("{notice}")
+                }
+                if let Notice::PriorityTransfer(transfer) = notice {
+                    let action = format!("transfer leadership to server {}, which has a higher priority", transfer.peer.0);
+                    Actor::default().log(&action, "started");
+                }
+                self.journal.record(self.contacts.on_notice(self.protocol.now(), notice), notice.to_string());
+            }
+        }
     }
 }

@@ -1,7 +1,6 @@
-//! The replica's event loop: the tree and the pending client requests. It runs on the same thread as the sessions and watches. It
-//! shares a queue in each direction, the [status](crate::status) and the journal with the [protocol](crate::protocol_loop).
-//!
-//! Each iteration handles all ready inputs before executing any effects, so that concurrent requests are proposed as one batch.
+//! The I/O of the replica's [iteration](zookeeper_member::replica_loop): the tree and the pending client requests. It runs on the
+//! same thread as the sessions and watches. It shares a queue in each direction, the [status](crate::status) and the journal with the
+//! [protocol](crate::protocol_loop).
 
 mod admin_requests;
 mod ttl_check;
@@ -30,7 +29,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{spawn_blocking, yield_now};
 use tracing::{error, info, warn};
 use ttl_check::UnsupportedTtlNodeDetector;
-use zookeeper_member::iteration::needs_session_touches;
+use zookeeper_member::replica_loop::{self, ExpiryGuard, InputSource, ReplicaIo};
 use zookeeper_member::{Connections, Outcome};
 
 /// Maximum time for the socket threads to read pending input before sessions expire. The wait is also capped by how overdue the
@@ -47,6 +46,7 @@ pub(crate) struct ReplicaLoop {
     /// Start time of the current iteration.
     now: Instant,
     wall: WallTime,
+    batch: ReplicaInputBatch,
     effects: Vec<Effect>,
     /// Set when the server first serves clients.
     ready: watch::Sender<bool>,
@@ -82,6 +82,7 @@ impl ReplicaLoop {
             pending_transfers: SmallMap::new(),
             admin_requests: AdminRequests::default(),
             wall: wall(),
+            batch: ReplicaInputBatch::default(),
             effects: Vec::new(),
             ready,
             ttl_detector: UnsupportedTtlNodeDetector::default(),
@@ -94,9 +95,7 @@ impl ReplicaLoop {
     /// Runs until a fatal error, such as a disk failure or an undecodable log entry.
     pub(crate) async fn run(mut self, mut protocol: mpsc::UnboundedReceiver<MessageFromProtocol>) -> FatalError {
         let mut timer = LoopTimer::new(self.core.clock());
-        let mut batch = ReplicaInputBatch::default();
-        // Whether the sockets have been read since the current expiry became due.
-        let mut sockets_drained = false;
+        let mut expiry_guard = ExpiryGuard::default();
         loop {
             let deadline = self.core.replica.borrow().deadline();
             if deadline == Instant::ZERO {
@@ -104,6 +103,7 @@ impl ReplicaLoop {
                 yield_now().await;
             }
             timer.set(deadline.min(self.clients.connections().deadline()));
+            let batch = &mut self.batch;
             poll_fn(|cx| {
                 let reported = poll_batch(&mut protocol, cx, &mut batch.protocol);
                 let commands = self.core.poll_commands(cx).map(|commands| batch.commands = commands).is_ready();
@@ -112,13 +112,9 @@ impl ReplicaLoop {
             })
             .await;
             (self.now, self.wall) = (self.core.clock().now(), wall());
-            // Heartbeats that clients and followers sent in time may still be in the socket buffers, especially after a process
-            // pause.
-            let drain_first = batch.timeout && !sockets_drained && self.core.tree().deadline() <= self.now;
-            if batch.timeout {
-                (sockets_drained, batch.timeout) = (drain_first, !drain_first);
-            }
-            if let Err(error) = self.run_iteration(&mut batch) {
+            let drain_first = self.batch.timeout && expiry_guard.reads_sockets_first(self.now, self.core.tree().deadline());
+            self.batch.timeout &= !drain_first;
+            if let Err(error) = self.run_iteration() {
                 error!(%error, "stopping");
                 self.journal
                     .record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
@@ -133,13 +129,20 @@ impl ReplicaLoop {
         }
     }
 
-    fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
-        // Keep the order that `zookeeper_member` specifies for an iteration.
-        self.on_commands(std::mem::take(&mut batch.commands));
-        for message in batch.protocol.drain(..) {
-            self.on_protocol(message)?;
+    fn run_iteration(&mut self) -> Result<(), FatalError> {
+        replica_loop::apply(self)?;
+        let status = self.core.replica.borrow().status();
+        self.metrics_tracker.on_applied(&mut self.core.metrics(), status.role, status.applied);
+        if self.core.serving() {
+            self.ttl_detector.check(&self.core.tree())?;
         }
-        if batch.timeout && self.core.replica.borrow().deadline() <= self.now {
+        replica_loop::finish(self);
+        let must_move = |reconfig| replica_loop::must_move(reconfig, status.applied, self.core.serving());
+        if self.moved_by.is_some_and(must_move) { Err(FatalError::AddressChanged) } else { Ok(()) }
+    }
+
+    fn on_timer(&mut self) {
+        if self.batch.timeout && self.core.replica.borrow().deadline() <= self.now {
             self.handle(Event::Timeout);
         }
         for (session, timeout) in self.core.replica.borrow_mut().machine_mut().take_expired() {
@@ -152,20 +155,6 @@ impl ReplicaLoop {
             self.core.health.record_quota_violations(violations);
         }
         self.on_admin_requests();
-        self.execute_effects()?;
-        let status = self.core.replica.borrow().status();
-        self.metrics_tracker.on_applied(&mut self.core.metrics(), status.role, status.applied);
-        if self.core.serving() {
-            self.ttl_detector.check(&self.core.tree())?;
-        }
-        self.clients.end_iteration();
-        if self.clients.update_connections(Connections::take_transfer_drained) {
-            self.send_to_protocol(MessageFromReplica::ClientsDrained);
-        }
-        // Reply to the reconfig request before restarting on the new addresses.
-        let has_moved =
-            self.moved_by.is_some_and(|reconfig| reconfig.index == 0 || reconfig <= status.applied || !self.core.serving());
-        if has_moved { Err(FatalError::AddressChanged) } else { Ok(()) }
     }
 
     fn on_protocol(&mut self, message: MessageFromProtocol) -> Result<(), FatalError> {
@@ -210,24 +199,8 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// Passes an event to the replica, preceded by any session activity that the leader must see first.
     fn handle(&mut self, event: Event) {
-        let role = self.core.replica.borrow().status().role;
-        if needs_session_touches(&event, role) {
-            self.clients.count_relayed();
-        }
-        if let Some(activity) = self.clients.update_connections(|connections| connections.before_event(&event, role, self.now)) {
-            self.step(Event::SendSessionMessage(activity));
-        }
-        self.step(event);
-    }
-
-    fn step(&mut self, event: Event) {
-        let mut replica = self.core.replica.borrow_mut();
-        if self.core.config().reconfig.is_some() {
-            replica.machine_mut().set_ensemble_state(lock(&self.core.shared.ensemble).clone());
-        }
-        replica.handle(self.now, self.wall, event, &mut self.effects);
+        replica_loop::handle(self, self.now, event);
     }
 
     fn snapshot(&self, position: Position) -> Snapshot {
@@ -249,39 +222,6 @@ impl ReplicaLoop {
             self.pending_transfers.insert(token, reply);
             self.handle(Event::TransferLeadership { token, to: None });
         }
-    }
-
-    fn execute_effects(&mut self) -> Result<(), FatalError> {
-        let mut effects = std::mem::take(&mut self.effects);
-        for effect in effects.drain(..) {
-            match effect {
-                Effect::Command(command) => {
-                    if let ProtocolCommand::CloseLink { peer, reason, .. } = &command {
-                        let text =
-                            format!("is closing the connection to {peer} to preserve the order of client writes: {reason}");
-                        warn!("{text}");
-                        self.journal.record_throttled(journal::Event::ConnectionClosed { peer: peer.0.to_string() }, &text);
-                    }
-                    self.send_to_protocol(MessageFromReplica::Command(command));
-                }
-                Effect::Respond { token, result: response } => match self.pending_transfers.remove(&token) {
-                    Some(reply) => drop(reply.send(response)),
-                    None => self.clients.update_connections(|connections| connections.on_response(token, response)),
-                },
-                Effect::Notify { position, events } => {
-                    self.clients.update_connections(|connections| connections.on_applied(position, events))
-                }
-                Effect::SessionMessage(activity) => {
-                    self.clients.update_connections(|connections| connections.on_session(activity))
-                }
-                Effect::Serving(serving) => self.set_serving(serving)?,
-                // The protocol reads the membership from the log itself.
-                Effect::Reconfigured(_) => {}
-                Effect::Stop(reason) => return Err(FatalError::Data(reason)),
-            }
-        }
-        self.effects = effects;
-        Ok(())
     }
 
     fn set_serving(&mut self, serving: bool) -> Result<(), FatalError> {
@@ -326,5 +266,87 @@ impl ReplicaLoop {
     fn send_to_protocol(&self, message: MessageFromReplica) {
         let is_deferrable = matches!(message, MessageFromReplica::Command(ProtocolCommand::Applied(_)));
         self.protocol.send(message, is_deferrable);
+    }
+}
+
+impl ReplicaIo for ReplicaLoop {
+    type Machine = crate::engine::Tree;
+    type Error = FatalError;
+
+    fn role(&self) -> consensus::Role {
+        self.core.replica.borrow().status().role
+    }
+
+    fn update_connections<T>(&mut self, update: impl FnOnce(&mut Connections) -> T) -> T {
+        self.clients.update_connections(update)
+    }
+
+    fn count_relayed(&mut self) {
+        self.clients.count_relayed();
+    }
+
+    fn handle_inputs(&mut self, source: InputSource) -> Result<(), FatalError> {
+        match source {
+            InputSource::Clients => {
+                let commands = std::mem::take(&mut self.batch.commands);
+                self.on_commands(commands);
+            }
+            InputSource::Protocol => {
+                let mut messages = std::mem::take(&mut self.batch.protocol);
+                messages.drain(..).try_for_each(|message| self.on_protocol(message))?;
+                self.batch.protocol = messages;
+            }
+            InputSource::Timer => self.on_timer(),
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, event: Event) {
+        let mut replica = self.core.replica.borrow_mut();
+        if self.core.config().reconfig.is_some() {
+            replica.machine_mut().set_ensemble_state(lock(&self.core.shared.ensemble).clone());
+        }
+        replica.handle(self.now, self.wall, event, &mut self.effects);
+    }
+
+    fn execute_effects(&mut self) -> Result<(), FatalError> {
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::Command(command) => {
+                    if let ProtocolCommand::CloseLink { peer, reason, .. } = &command {
+                        let text =
+                            format!("is closing the connection to {peer} to preserve the order of client writes: {reason}");
+                        warn!("{text}");
+                        self.journal.record_throttled(journal::Event::ConnectionClosed { peer: peer.0.to_string() }, &text);
+                    }
+                    self.send_to_protocol(MessageFromReplica::Command(command));
+                }
+                Effect::Respond { token, result: response } => match self.pending_transfers.remove(&token) {
+                    Some(reply) => drop(reply.send(response)),
+                    None => self.clients.update_connections(|connections| connections.on_response(token, response)),
+                },
+                Effect::Notify { position, events } => {
+                    self.clients.update_connections(|connections| connections.on_applied(position, events))
+                }
+                Effect::SessionMessage(activity) => {
+                    self.clients.update_connections(|connections| connections.on_session(activity))
+                }
+                Effect::Serving(serving) => self.set_serving(serving)?,
+                // The protocol reads the membership from the log itself.
+                Effect::Reconfigured(_) => {}
+                Effect::Stop(reason) => return Err(FatalError::Data(reason)),
+            }
+        }
+        self.effects = effects;
+        Ok(())
+    }
+
+    fn respond(&mut self) {
+        self.clients.end_iteration();
+    }
+
+    fn report_drained(&mut self) {
+        self.send_to_protocol(MessageFromReplica::ClientsDrained);
     }
 }

@@ -1,9 +1,8 @@
-//! The protocol's event loop: the log, peer connections, heartbeats and votes. It never waits for the [replica](super::replica).
-//!
-//! All ready inputs are handled before any effect is executed, which batches WAL writes and the messages to each peer.
+//! The I/O of the protocol's [event loop](replica::event_loop): the log, peer connections and the journal. It never waits for the
+//! [replica](super::replica).
 
 use super::messages::{MessageFromProtocol, MessageFromReplica};
-use super::types::{ProtocolEffect, ProtocolRunner};
+use super::types::{Protocol, ProtocolRunner};
 use crate::decision_log::DecisionLogger;
 use crate::disk::snapshot::IncomingSnapshotPermit;
 use crate::disk::{DiskThreadsEvent, LogCommand, ReadCommand, SnapshotTransfers};
@@ -13,15 +12,15 @@ use crate::peer::inbox::PeerEvent;
 use crate::peer::member_list::StoredMemberList;
 use crate::peer::{Transport, snapshot};
 use crate::shared::status::SharedStatus;
-use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, SmallSet, Snapshot};
+use consensus::{Input, LinkKind, LinkLoss, NodeId, Role, SmallSet, Snapshot};
 use etcd_member::LearnerProgress;
-use journal::{Event, Reason, millis};
+use journal::{Event, millis};
 use logfile::Stage;
 use raft::{CampaignReason, Decision};
-use replica::{PriorityTransfer, PriorityView};
+use replica::{Diagnostic, InputBatch, NetworkOp, PriorityView, ProtocolIo, ProtocolReport, StorageOp, event_loop};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::contacts::{ContactAction, ContactTracker};
-use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
+use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::task::spawn;
 use runtime::timer::LoopTimer;
 use std::sync::Arc;
@@ -52,94 +51,55 @@ pub(crate) struct ProtocolOutputs {
 }
 
 pub(crate) struct ProtocolLoop {
-    protocol: ProtocolRunner,
+    protocol: replica::ProtocolLoop<Protocol>,
     clock: Clock,
-    /// Start time of the current iteration.
-    now: Instant,
     outputs: ProtocolOutputs,
     /// Held until the protocol's effects for a received snapshot have been executed.
     snapshot_permit: Option<IncomingSnapshotPermit>,
     /// The data file's latest durable position, required to compact the log.
     flushed: Option<DurablePosition>,
-    data_file_lags: bool,
     is_repairing: bool,
     /// The most recently logged leader.
     leader: Option<NodeId>,
     contacts: ContactTracker,
     /// The last index and the commit index in the timeline.
     timeline_indexes: [u64; 2],
-    effects: Vec<ProtocolEffect>,
 }
 
 impl ProtocolLoop {
     pub(crate) fn new(protocol: ProtocolRunner, clock: Clock, outputs: ProtocolOutputs) -> ProtocolLoop {
-        let now = clock.now();
         ProtocolLoop {
-            protocol,
+            protocol: replica::ProtocolLoop::new(protocol, clock.now()),
             clock,
-            now,
             contacts: ContactTracker::new(outputs.transport.shared.election_timeout / 2, |id| id.to_string()),
             is_repairing: outputs.transport.shared.own_condition().is_repairing,
             outputs,
             snapshot_permit: None,
             flushed: None,
-            data_file_lags: false,
             leader: None,
             timeline_indexes: [0; 2],
-            effects: Vec::new(),
         }
     }
 
     /// Runs until the disk fails.
     pub(crate) async fn run(mut self, mut inputs: ProtocolInputs) -> FatalError {
         let (mut timer, mut jump_detector) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
-        let mut batch = ProtocolInputBatch::default();
+        let mut batch = InputBatch::default();
         loop {
             timer.set(self.protocol.deadline().min(self.contacts.deadline()));
-            // Stop reading peer messages while the state machine or the data file lags too far, or they would pile up in memory.
-            let reads_peers = !self.data_file_lags && !self.protocol.is_full();
+            let reads_peers = self.protocol.reads_peers();
             inputs.fill(&mut batch, &mut timer, reads_peers, self.protocol.awaits_applied()).await;
-            // The whole batch shares one timestamp.
-            self.now = self.clock.now();
-            if let Some((event, text)) = jump_detector.check(self.now, wall()) {
+            let now = self.clock.now();
+            if let Some((event, text)) = jump_detector.check(now, wall()) {
                 self.outputs.journal.record(event, text);
             }
-            if let Err(error) = self.run_iteration(&mut batch) {
+            if let Err(error) = event_loop::run_iteration(&mut self, now, &mut batch) {
                 error!(%error, "stopping");
                 return error;
             }
+            self.snapshot_permit = None;
             self.record_contacts(reads_peers);
         }
-    }
-
-    fn run_iteration(
-        &mut self,
-        batch: &mut ProtocolInputBatch<PeerEvent, DiskThreadsEvent, MessageFromReplica>,
-    ) -> Result<(), FatalError> {
-        if let Some(message) = batch.deferred.take() {
-            self.on_replica(message);
-        }
-        for event in batch.disk.drain(..) {
-            self.on_disk(event)?;
-        }
-        for event in batch.peers.drain(..) {
-            self.on_peer(event);
-        }
-        for message in batch.replica.drain(..) {
-            self.on_replica(message);
-        }
-        if batch.timeout && self.protocol.deadline() <= self.now {
-            self.handle(Input::Timeout);
-        }
-        self.protocol.poll_priority(self.now, priority_view, &mut self.effects);
-        // Publish before reporting to the replica, so that a client never sees a status older than its response.
-        self.publish_learner_progress();
-        let raft = self.protocol.consensus();
-        let own = (self.outputs.me, raft.last().index);
-        self.outputs.status.refresh_last_indexes(|| raft.progress().map(|(id, progress)| (id, progress.matched())).chain([own]));
-        self.update_timeline();
-        self.announce_repair();
-        self.execute_effects()
     }
 
     /// A repair begins only at startup, so only its end needs an announcement.
@@ -158,155 +118,6 @@ impl ProtocolLoop {
             if std::mem::replace(recorded, index) != index {
                 self.outputs.metrics.request_log.timeline.record(stage, index, std::time::Instant::now());
             }
-        }
-    }
-
-    fn handle(&mut self, input: Input<raft::Message>) {
-        self.protocol.handle(self.now, input, &mut self.effects);
-    }
-
-    fn on_disk(&mut self, event: DiskThreadsEvent) -> Result<(), FatalError> {
-        match event {
-            DiskThreadsEvent::Persisted(ticket) => self.handle(Input::Persisted { ticket }),
-            DiskThreadsEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
-            // Routed through this loop to order it after the reports of earlier iterations.
-            DiskThreadsEvent::Data(event) => self.send_to_replica(MessageFromProtocol::Data(event)),
-            DiskThreadsEvent::Failed(error) => return Err(error),
-        }
-        Ok(())
-    }
-
-    fn on_peer(&mut self, event: PeerEvent) {
-        let me = self.outputs.me;
-        match event {
-            PeerEvent::Received { from, message, reservation } => {
-                drop(reservation);
-                let is_append = matches!(message.body, raft::Body::Append { .. });
-                if !is_append || !self.outputs.transport.shared.own_condition().is_suspended {
-                    self.handle(Input::Receive { from, message });
-                }
-                self.contacts.on_message(self.now, from, self.protocol.role());
-            }
-            PeerEvent::Connected { peer, incarnation } => {
-                info!("peer-id" = %peer, "peer became active");
-                self.outputs.metrics.peer_connected(me, peer);
-                self.send_to_replica(MessageFromProtocol::Connected { peer, incarnation });
-                self.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation });
-            }
-            PeerEvent::Disconnected { peer, how } => {
-                info!("peer-id" = %peer, ?how, "peer became inactive");
-                self.outputs.metrics.peer_disconnected(me, peer);
-                if how == LinkLoss::Refused {
-                    let event = Event::PeerDown { peer: peer.to_string() };
-                    self.outputs.journal.record_throttled(event, &format!("cannot connect to peer {peer}: connection refused"));
-                }
-                self.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
-            }
-            PeerEvent::HighLatency { peer, round_trip } => {
-                let (round_trip_ms, timeout) = (millis(round_trip), millis(self.outputs.transport.shared.election_timeout));
-                let text =
-                    format!("round-trip time to {peer} is {round_trip_ms} ms, too high for the election timeout of {timeout} ms");
-                let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms, timeout_ms: timeout };
-                self.outputs.journal.record_throttled(event, &text);
-            }
-            PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
-            PeerEvent::Fitness { peer, is_fit } => self.protocol.consensus_mut().set_fit_to_lead(peer, is_fit),
-            PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(self.now, probe, outcome, &mut self.effects),
-            PeerEvent::SnapshotSent { to, delivered } => {
-                self.outputs.metrics.snapshot_sent(to, delivered);
-                self.handle(Input::SnapshotSent { to, delivered });
-            }
-            PeerEvent::SolicitSnapshot { enabled, transfer_to } => {
-                self.protocol.consensus_mut().solicit_snapshot(enabled);
-                if let Some(to) = transfer_to {
-                    let text = format!("requests a leadership transfer to {to}, because only a new leader sends it a snapshot");
-                    self.outputs.journal.record(Event::TransferRequested { to: to.to_string() }, text);
-                    self.handle(Input::TransferLeadership { to: Some(to) });
-                }
-            }
-            PeerEvent::SnapshotArrived { from, message, permit } => {
-                self.snapshot_permit = Some(permit);
-                self.handle(Input::SnapshotArrived { from, message });
-            }
-        }
-    }
-
-    fn on_replica(&mut self, message: MessageFromReplica) {
-        if matches!(message, MessageFromReplica::Command(replica::ProtocolCommand::Forward { .. })) {
-            self.outputs.metrics.request_log.timeline.record(Stage::Forwarded, 0, std::time::Instant::now());
-        }
-        match message {
-            MessageFromReplica::Command(command) => self.protocol.on_command(self.now, command, &mut self.effects),
-            MessageFromReplica::Flushed(flushed) => self.flushed = flushed,
-            MessageFromReplica::Members { cluster, removed, index } => self.update_membership(&cluster, removed, index),
-            MessageFromReplica::DataFileLags(data_file_lags) => self.data_file_lags = data_file_lags,
-        }
-    }
-
-    fn execute_effects(&mut self) -> Result<(), FatalError> {
-        let mut persists = Vec::new();
-        let mut effects = std::mem::take(&mut self.effects);
-        for effect in effects.drain(..) {
-            match effect {
-                ProtocolEffect::Report(report) => self.send_to_replica(MessageFromProtocol::Report(report)),
-                ProtocolEffect::Persist(persist) => persists.push(persist),
-                ProtocolEffect::Send { to, message } => self.outputs.transport.send(to, message),
-                ProtocolEffect::Fetch(fetch) => drop(self.outputs.reads.send(ReadCommand::Fetch(fetch))),
-                // The transport maintains Raft's connections automatically.
-                ProtocolEffect::Connect { .. } | ProtocolEffect::Disconnect { .. } => {}
-                ProtocolEffect::SaveSnapshot { .. } => {
-                    unreachable!("the data file serves as the snapshot")
-                }
-                ProtocolEffect::CompactLog { upto } => {
-                    if let Some(covered) = self.flushed {
-                        self.persist(&mut persists);
-                        self.send_to_log(LogCommand::Compact { upto, covered });
-                    }
-                }
-                ProtocolEffect::SendSnapshot { to, message } => self.send_snapshot(to, message),
-                ProtocolEffect::InstallSnapshot { snapshot, .. } => {
-                    self.persist(&mut persists);
-                    self.install(&snapshot)?;
-                }
-                ProtocolEffect::DiscardSnapshot => {
-                    if let Some((_, sealed)) = self.outputs.snapshots.take_received() {
-                        sealed.discard()?;
-                    }
-                }
-                ProtocolEffect::ChangeRole { epoch, role } => self.log_role_change(epoch, role),
-                ProtocolEffect::ProbeHost(probe) => self.outputs.transport.probe_host(probe),
-                ProtocolEffect::LeaderSuspected(suspicion) => {
-                    self.contacts.on_leader_silent(self.now, suspicion.leader);
-                    let event = Event::leader_suspected(suspicion.leader.to_string(), suspicion);
-                    self.outputs.journal.warn(event, suspicion.to_string());
-                }
-                ProtocolEffect::AnnouncePriority(announcement) => self.outputs.transport.announce_priority(announcement),
-                ProtocolEffect::PriorityTransfer(transfer @ PriorityTransfer { peer, peer_priority, priority }) => {
-                    let reason = Reason::HigherPriority { peer: peer.to_string(), peer_priority, priority };
-                    self.outputs.journal.record(Event::TransferNeeded { reason }, transfer.to_string());
-                }
-                ProtocolEffect::ReplicaUnresponsive(elapsed) => {
-                    let seconds = elapsed.as_secs();
-                    let text = format!("trying to transfer leadership: the state machine has not responded for {seconds} s");
-                    self.outputs.journal.warn(Event::StateMachineHung { elapsed_ms: millis(elapsed) }, text);
-                }
-                ProtocolEffect::ApplyStalled(waited) => {
-                    let text =
-                        format!("the state machine has applied no entries for {} s although some are pending", waited.as_secs());
-                    self.outputs.journal.warn(Event::ApplyStalled { elapsed_ms: millis(waited) }, text);
-                }
-                ProtocolEffect::Explain(decision) => self.record_decision(&decision),
-            }
-        }
-        self.effects = effects;
-        self.persist(&mut persists);
-        self.snapshot_permit = None;
-        Ok(())
-    }
-
-    fn persist(&self, persists: &mut Vec<consensus::Persist>) {
-        if !persists.is_empty() {
-            self.send_to_log(LogCommand::Persist(std::mem::take(persists)));
         }
     }
 
@@ -359,13 +170,13 @@ impl ProtocolLoop {
     fn record_decision(&mut self, decision: &raft::Decision) {
         self.outputs.journal.record_decision(decision);
         if let Decision::Stood { why: CampaignReason::Silence { leader, .. }, .. } = *decision {
-            self.contacts.on_leader_silent(self.now, leader);
+            self.contacts.on_leader_silent(self.protocol.now(), leader);
         }
     }
 
     fn record_contacts(&mut self, reads_peers: bool) {
         self.contacts.note_tls_failures(&self.outputs.transport.shared.metrics.recorders.tls);
-        for action in self.contacts.poll(self.now, self.protocol.role(), reads_peers) {
+        for action in self.contacts.poll(self.protocol.now(), self.protocol.role(), reads_peers) {
             match action {
                 ContactAction::Record(event, text) => self.outputs.journal.record(event, text),
                 ContactAction::Probe(probe) => {
@@ -418,6 +229,158 @@ impl ProtocolLoop {
 
     fn send_to_replica(&self, message: MessageFromProtocol) {
         let _ = self.outputs.replica.send(message);
+    }
+}
+
+impl ProtocolIo for ProtocolLoop {
+    type Core = Protocol;
+    type PeerEvent = PeerEvent;
+    type DiskEvent = DiskThreadsEvent;
+    type ReplicaMessage = MessageFromReplica;
+    type Error = FatalError;
+
+    fn protocol(&mut self) -> &mut replica::ProtocolLoop<Protocol> {
+        &mut self.protocol
+    }
+
+    fn on_disk(&mut self, event: DiskThreadsEvent) -> Result<(), FatalError> {
+        match event {
+            DiskThreadsEvent::Persisted(ticket) => self.protocol.handle(Input::Persisted { ticket }),
+            DiskThreadsEvent::Fetched { reader, entries } => self.protocol.handle(Input::Fetched { reader, entries }),
+            // Routed through this loop to order it after the reports of earlier iterations.
+            DiskThreadsEvent::Data(event) => self.send_to_replica(MessageFromProtocol::Data(event)),
+            DiskThreadsEvent::Failed(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn on_peer(&mut self, event: PeerEvent) {
+        let me = self.outputs.me;
+        match event {
+            PeerEvent::Received { from, message, reservation } => {
+                drop(reservation);
+                let is_append = matches!(message.body, raft::Body::Append { .. });
+                if !is_append || !self.outputs.transport.shared.own_condition().is_suspended {
+                    self.protocol.handle(Input::Receive { from, message });
+                }
+                self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
+            }
+            PeerEvent::Connected { peer, incarnation } => {
+                info!("peer-id" = %peer, "peer became active");
+                self.outputs.metrics.peer_connected(me, peer);
+                self.send_to_replica(MessageFromProtocol::Connected { peer, incarnation });
+                self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation });
+            }
+            PeerEvent::Disconnected { peer, how } => {
+                info!("peer-id" = %peer, ?how, "peer became inactive");
+                self.outputs.metrics.peer_disconnected(me, peer);
+                if how == LinkLoss::Refused {
+                    let event = Event::PeerDown { peer: peer.to_string() };
+                    self.outputs.journal.record_throttled(event, &format!("cannot connect to peer {peer}: connection refused"));
+                }
+                self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
+            }
+            PeerEvent::HighLatency { peer, round_trip } => {
+                let (round_trip_ms, timeout) = (millis(round_trip), millis(self.outputs.transport.shared.election_timeout));
+                let text =
+                    format!("round-trip time to {peer} is {round_trip_ms} ms, too high for the election timeout of {timeout} ms");
+                let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms, timeout_ms: timeout };
+                self.outputs.journal.record_throttled(event, &text);
+            }
+            PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
+            PeerEvent::Fitness { peer, is_fit } => self.protocol.consensus_mut().set_fit_to_lead(peer, is_fit),
+            PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
+            PeerEvent::SnapshotSent { to, delivered } => {
+                self.outputs.metrics.snapshot_sent(to, delivered);
+                self.protocol.handle(Input::SnapshotSent { to, delivered });
+            }
+            PeerEvent::SolicitSnapshot { enabled, transfer_to } => {
+                self.protocol.consensus_mut().solicit_snapshot(enabled);
+                if let Some(to) = transfer_to {
+                    let text = format!("requests a leadership transfer to {to}, because only a new leader sends it a snapshot");
+                    self.outputs.journal.record(Event::TransferRequested { to: to.to_string() }, text);
+                    self.protocol.handle(Input::TransferLeadership { to: Some(to) });
+                }
+            }
+            PeerEvent::SnapshotArrived { from, message, permit } => {
+                self.snapshot_permit = Some(permit);
+                self.protocol.handle(Input::SnapshotArrived { from, message });
+            }
+        }
+    }
+
+    fn on_replica(&mut self, message: MessageFromReplica) {
+        if matches!(message, MessageFromReplica::Command(replica::ProtocolCommand::Forward { .. })) {
+            self.outputs.metrics.request_log.timeline.record(Stage::Forwarded, 0, std::time::Instant::now());
+        }
+        match message {
+            MessageFromReplica::Command(command) => self.protocol.on_command(command),
+            MessageFromReplica::Flushed(flushed) => self.flushed = flushed,
+            MessageFromReplica::Members { cluster, removed, index } => self.update_membership(&cluster, removed, index),
+            MessageFromReplica::DataFileLags(data_file_lags) => self.protocol.set_storage_lag(data_file_lags),
+        }
+    }
+
+    fn poll_priority(&mut self) {
+        self.protocol.poll_priority(priority_view);
+    }
+
+    /// Publishes before the reports to the replica, so that a client never sees a status older than its response.
+    fn before_effects(&mut self) -> Result<(), FatalError> {
+        self.publish_learner_progress();
+        let raft = self.protocol.consensus();
+        let own = (self.outputs.me, raft.last().index);
+        self.outputs.status.refresh_last_indexes(|| raft.progress().map(|(id, progress)| (id, progress.matched())).chain([own]));
+        self.update_timeline();
+        self.announce_repair();
+        Ok(())
+    }
+
+    fn report(&mut self, report: ProtocolReport) {
+        self.send_to_replica(MessageFromProtocol::Report(report));
+    }
+
+    fn storage(&mut self, op: StorageOp) -> Result<(), FatalError> {
+        match op {
+            StorageOp::Write(persists) => self.send_to_log(LogCommand::Persist(persists)),
+            StorageOp::Fetch(fetch) => drop(self.outputs.reads.send(ReadCommand::Fetch(fetch))),
+            StorageOp::SaveSnapshot { .. } => unreachable!("the data file serves as the snapshot"),
+            StorageOp::CompactLog { upto } => {
+                if let Some(covered) = self.flushed {
+                    self.send_to_log(LogCommand::Compact { upto, covered });
+                }
+            }
+            StorageOp::InstallSnapshot { snapshot, .. } => self.install(&snapshot)?,
+            StorageOp::DiscardSnapshot => {
+                if let Some((_, sealed)) = self.outputs.snapshots.take_received() {
+                    sealed.discard()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn network(&mut self, op: NetworkOp<raft::Message>) -> Result<(), FatalError> {
+        match op {
+            NetworkOp::Send { to, message } => self.outputs.transport.send(to, message),
+            NetworkOp::SendSnapshot { to, message } => self.send_snapshot(to, message),
+            // The transport maintains Raft's connections automatically.
+            NetworkOp::Connect { .. } | NetworkOp::Disconnect { .. } => {}
+            NetworkOp::ProbeHost(probe) => self.outputs.transport.probe_host(probe),
+            NetworkOp::AnnouncePriority(announcement) => self.outputs.transport.announce_priority(announcement),
+        }
+        Ok(())
+    }
+
+    fn diagnose(&mut self, diagnostic: Diagnostic<Decision>) {
+        match diagnostic {
+            Diagnostic::Role { epoch, role } => self.log_role_change(epoch, role),
+            Diagnostic::Decision(decision) => self.record_decision(&decision),
+            Diagnostic::Notice(notice) => {
+                let record = if notice.is_warning() { DecisionLogger::warn } else { DecisionLogger::record };
+                record(&self.outputs.journal, self.contacts.on_notice(self.protocol.now(), notice), notice.to_string());
+            }
+        }
     }
 }
 

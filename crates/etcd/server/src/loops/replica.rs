@@ -1,9 +1,5 @@
-//! The replica's event loop: the state machine and the client requests that wait for it. A multi-threaded member runs it on a
-//! different thread from the [protocol](super::protocol).
-//!
-//! All ready inputs are handled before any effect is executed, so requests that arrive together are proposed as one batch.
-//!
-//! Responses are sent after the iteration's status is published, so a client never sees a status older than its last response.
+//! The I/O of the replica's [iteration](etcd_member::iteration): the state machine and the client requests that wait for it. A
+//! multi-threaded member runs it on a different thread from the [protocol](super::protocol).
 
 use super::apply_observer::CommandObserver;
 use super::messages::{MessageFromProtocol, MessageFromReplica};
@@ -24,7 +20,8 @@ use crate::shared::status::SharedStatus;
 use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
 use crate::shared::workers::Workers;
-use consensus::{Instant, NodeId, Role, Snapshot, StateMachine, WallTime};
+use consensus::{Instant, NodeId, Position, Role, Snapshot, StateMachine, WallTime};
+use etcd_member::iteration::{self, InputSource, ReplicaIo, SharedState};
 use etcd_member::{
     DequeuedWrite, Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup, WriteQueue,
 };
@@ -212,56 +209,29 @@ impl ReplicaLoop {
     fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
         // The whole batch shares one timestamp.
         (self.now, self.wall) = (self.clock.now(), wall());
-        if self.publisher.should_withdraw(self.now, self.outputs.views.take_requested()) {
-            self.outputs.views.withdraw();
-        }
-        let applied = self.replica.status().applied;
-        let has_requests = !batch.requests.is_empty();
+        let (now, applied, has_requests) = (self.now, self.replica.status().applied, !batch.requests.is_empty());
         self.replica.shed_queries(self.outputs.unsent.is_full());
-        // Handle protocol messages first: they can change where client requests are routed.
-        for message in batch.protocol.drain(..) {
-            self.on_protocol(message)?;
-        }
-        self.read_batching.hold(batch.requests.extract_if(.., |request| matches!(request.operation, Operation::ReadIndex(_))));
-        self.read_batching.release(self.now, self.replica.has_unconfirmed_reads(), &mut batch.requests);
-        self.queue_writes(&mut batch.requests);
-        self.on_requests(&mut batch.requests);
-        if batch.timeout && self.replica.deadline() <= self.now {
-            self.handle(Event::Timeout);
-        }
-        let busy = has_requests || self.replica.status().applied != applied;
-        if self.replica.status().applied != applied {
-            let index = self.replica.status().applied.index;
-            self.outputs.metrics.request_log.timeline.record(Stage::Applied, index, std::time::Instant::now());
-            self.outputs.metrics.applied(self.clock.now().since(self.now));
-        }
-        self.check_data_file_error()?;
-        // Record authentications before sending any response: the client may use its token immediately.
-        let machine = self.replica.machine_mut();
-        let auth_events = machine.take_login_events();
-        self.outputs.authenticator.apply(machine.auth(), auth_events);
-        self.outputs.authenticator.set_alarmed(machine.has_alarms());
-        if self.publisher.should_publish_before_responses() {
-            self.publish();
-        }
-        self.execute_effects()?;
-        // Publish before sending responses and watch events: a client on another thread proceeds immediately and must not see an
-        // older status.
-        self.publish_status();
-        self.pending.release();
-        self.run_housekeeping(busy)?;
-        self.publish_usage();
-        self.publish();
+        let mut io = Iteration { replica_loop: self, batch, applied, is_busy: has_requests };
+        iteration::serve(&mut io, now)?;
+        iteration::finish(&mut io)
+    }
+
+    fn on_batch_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
+        self.read_batching.hold(requests.extract_if(.., |request| matches!(request.operation, Operation::ReadIndex(_))));
+        self.read_batching.release(self.now, self.replica.has_unconfirmed_reads(), requests);
+        self.queue_writes(requests);
+        self.on_requests(requests);
+    }
+
+    fn publish_readiness(&mut self) {
         let before = self.startup.state();
         if self.startup.advance(self.replica.machine()) != before {
             self.outputs.status.set_startup(self.startup.state());
         }
-        self.pending.release();
         if self.data_file_lags != self.housekeeping.needs_backpressure(self.replica.machine()) {
             self.data_file_lags = !self.data_file_lags;
             self.send_to_protocol(MessageFromReplica::DataFileLags(self.data_file_lags));
         }
-        Ok(())
     }
 
     fn publish(&self) {
@@ -285,6 +255,7 @@ impl ReplicaLoop {
         let watches = self.housekeeping.watches();
         self.streams.end_iteration(watches.unsynced() > 0);
         self.outputs.metrics.watches.set_counts(watches.streams(), watches.watchers(), watches.unsynced());
+        self.publish_usage();
         Ok(())
     }
 
@@ -532,6 +503,83 @@ impl ReplicaLoop {
     fn send_to_protocol(&self, message: MessageFromReplica) {
         let is_deferrable = matches!(message, MessageFromReplica::Command(ProtocolCommand::Applied(_)));
         self.outputs.protocol.send(message, is_deferrable);
+    }
+}
+
+/// The loop during one iteration.
+struct Iteration<'a> {
+    replica_loop: &'a mut ReplicaLoop,
+    batch: &'a mut ReplicaInputBatch,
+    /// The applied position at the start.
+    applied: Position,
+    /// Whether the iteration serves a client or a peer.
+    is_busy: bool,
+}
+
+impl ReplicaIo for Iteration<'_> {
+    type Error = FatalError;
+
+    fn publisher(&mut self) -> &mut Publisher {
+        &mut self.replica_loop.publisher
+    }
+
+    fn take_view_request(&mut self) -> bool {
+        self.replica_loop.outputs.views.take_requested()
+    }
+
+    fn withdraw_view(&mut self) {
+        self.replica_loop.outputs.views.withdraw();
+    }
+
+    fn handle_inputs(&mut self, source: InputSource) -> Result<(), FatalError> {
+        let Iteration { replica_loop, batch, .. } = self;
+        match source {
+            InputSource::Protocol => batch.protocol.drain(..).try_for_each(|message| replica_loop.on_protocol(message))?,
+            InputSource::Clients => replica_loop.on_batch_requests(&mut batch.requests),
+            InputSource::Timer if batch.timeout && replica_loop.replica.deadline() <= replica_loop.now => {
+                replica_loop.handle(Event::Timeout);
+            }
+            InputSource::Timer => {}
+        }
+        Ok(())
+    }
+
+    fn check_readable(&mut self) -> Result<(), FatalError> {
+        self.replica_loop.check_data_file_error()
+    }
+
+    fn publish(&mut self, state: SharedState) {
+        match state {
+            SharedState::Authentication => {
+                let (machine, authenticator) =
+                    (self.replica_loop.replica.machine_mut(), &self.replica_loop.outputs.authenticator);
+                let logins = machine.take_login_events();
+                authenticator.apply(machine.auth(), logins);
+                authenticator.set_alarmed(machine.has_alarms());
+            }
+            SharedState::View => self.replica_loop.publish(),
+            SharedState::Status => self.replica_loop.publish_status(),
+            SharedState::Readiness => self.replica_loop.publish_readiness(),
+        }
+    }
+
+    fn execute_effects(&mut self) -> Result<(), FatalError> {
+        let ReplicaLoop { replica, outputs, clock, now, .. } = &*self.replica_loop;
+        let applied = replica.status().applied;
+        if applied != self.applied {
+            self.is_busy = true;
+            outputs.metrics.request_log.timeline.record(Stage::Applied, applied.index, std::time::Instant::now());
+            outputs.metrics.applied(clock.now().since(*now));
+        }
+        self.replica_loop.execute_effects()
+    }
+
+    fn respond(&mut self) {
+        self.replica_loop.pending.release();
+    }
+
+    fn run_housekeeping(&mut self) -> Result<(), FatalError> {
+        self.replica_loop.run_housekeeping(self.is_busy)
     }
 }
 

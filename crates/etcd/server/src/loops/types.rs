@@ -8,8 +8,6 @@ pub(crate) type Protocol = raft::Raft;
 pub(crate) type Codec = super::codec::EtcdCodec;
 /// The protocol's half of a member.
 pub(crate) type ProtocolRunner = replica::ProtocolRunner<Protocol>;
-/// An action that the protocol requests.
-pub(crate) type ProtocolEffect = replica::ProtocolEffect<raft::Message, raft::Decision>;
 /// The state machine's half of a member.
 pub(crate) type Replica = replica::Replica<Machine, Codec>;
 /// An input to the replica.

@@ -1,6 +1,6 @@
 //! Runs a member's background tasks until it stops.
 
-use super::shutdown::{shut_down_gracefully, transfer_and_drain};
+use super::shutdown::shut_down_gracefully;
 use super::{DiskThreads, MemberCommand};
 use crate::cluster::announce::publish;
 use crate::cluster::compactor;
@@ -22,6 +22,7 @@ use crate::startup::bootstrap::duplicate_cluster;
 use crate::startup::rke2::Rke2Dir;
 use consensus::NodeId;
 use etcd_member::StartupState;
+use etcd_member::iteration::shutdown_plan;
 use runtime::integrity;
 use runtime::scrub::ScrubHandle;
 use runtime::second_loop::SpawnedLoopHandle;
@@ -129,8 +130,7 @@ impl RunningMemberParts {
                     _ = &mut protocol => {}
                     _ = &mut replica_stopped => {}
                     // A corrupt entry is harmless once the data file covers it.
-                    () = shut_down_gracefully(&handle, &watches, &status, &listeners, Duration::ZERO), if damage.component == Component::Log => {}
-                    () = transfer_and_drain(&handle, &watches, &status, &listeners, Duration::ZERO), if damage.component != Component::Log => {}
+                    () = shut_down_gracefully(&handle, &watches, &status, &listeners, shutdown_plan(Duration::ZERO, damage.component == Component::Log)) => {}
                 }
                 Err(damage.into())
             }
@@ -141,7 +141,7 @@ impl RunningMemberParts {
                     tokio::select! {
                         stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
                         stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
-                        () = shut_down_gracefully(&handle, &watches, &status, &listeners, config.request_timeout()) => Ok(()),
+                        () = shut_down_gracefully(&handle, &watches, &status, &listeners, shutdown_plan(config.request_timeout(), true)) => Ok(()),
                         _ = killed(&mut commands) => Ok(()),
                     }
                 }

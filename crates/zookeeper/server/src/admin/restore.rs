@@ -14,15 +14,12 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+use zookeeper_member::restore::{assign_position, is_too_far_ahead};
 
 /// Maximum number of chunks buffered between the network and the disk.
 const BUFFERED_CHUNKS_MAX: usize = 4;
 /// Timeout for each chunk of the upload.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
-/// Number of zxids reserved for transactions that arrive while the snapshot is written. The snapshot's zxid comes after them.
-const ZXID_GAP: u64 = 1 << 24;
-/// Maximum number of epochs that a snapshot may be ahead. Peers reject much larger epoch jumps.
-const EPOCHS_AHEAD_MAX: u64 = 1 << 20;
 /// Retry interval for leadership transfer requests. Each transfer costs an election, so at most `TRANSFERS_MAX` leaders are
 /// tried.
 const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -91,8 +88,7 @@ fn bytes_max(core: &ReplicaThreadState) -> (u64, &'static str) {
 
 /// Acquires leadership. Returns the leader's epoch and the zxid to assign to a tree whose last transaction is `latest`.
 async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64, Position), Rejection> {
-    let accepted = core.protocol().accepted_epoch;
-    if latest.epoch > accepted && latest.epoch > (accepted + EPOCHS_AHEAD_MAX).min(i32::MAX as u64 - EPOCHS_AHEAD_MAX) {
+    if is_too_far_ahead(latest, core.protocol().accepted_epoch) {
         return Err(internal_error(format!("snapshot zxid 0x{:x} is too far ahead of the ensemble's epoch", latest.zxid())));
     }
     acquire_leadership(core).await;
@@ -107,10 +103,7 @@ async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64
     let leader_epoch = protocol.established;
     let leader_epoch = leader_epoch
         .ok_or_else(|| unavailable("this server did not become the leader: send the snapshot to the current leader"))?;
-    let index = protocol.last.max(Position::new(leader_epoch, 0)).index + ZXID_GAP;
-    let local = Position::new(leader_epoch, index.min(u64::from(u32::MAX) - 1));
-    // No other server uses a standalone server's epoch, so it can continue from the snapshot's zxid, as Java does.
-    Ok((leader_epoch, if core.config().is_standalone() { local.max(latest) } else { local }))
+    Ok((leader_epoch, assign_position(leader_epoch, protocol.last, latest, core.config().is_standalone())))
 }
 
 /// Requests leadership transfers until this server is the leader or `initLimit` expires.

@@ -5,8 +5,9 @@ use super::encryption::{apply_admin_tls, client_tls, peer_tls};
 use super::error::ConfigError;
 use super::keys::{PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
 use super::sources::ConfiguredValues;
-use super::{audit, auth_schemes, data_directory, members, stored_membership};
+use super::{audit, auth_schemes, data_directory, members};
 use crate::Config;
+use crate::membership::stored_memberships;
 use cli::paths::resolved;
 use consensus::NodeId;
 use replica::LeaderPriority;
@@ -102,7 +103,10 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
 /// With `reconfigEnabled`, applies the membership in the data directory, and the addresses that it gives this server.
 fn recover_membership(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     let (Some(configured), Some(reconfig)) = (config.own_server().cloned(), &mut config.reconfig) else { return Ok(()) };
-    config.ensemble = stored_membership::recover(&config.data_dir, &config.ensemble, reconfig, warnings)?;
+    let stored = stored_memberships(&config.data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?;
+    let chosen = zookeeper_member::stored_membership::choose(&config.ensemble, reconfig.pending.take(), stored, warnings)
+        .map_err(ConfigError::DataDir)?;
+    (config.ensemble, reconfig.pending) = (chosen.active, chosen.pending);
     let local = config.own_server().unwrap_or(&configured).for_listening(&configured);
     if let Some(client) = &local.client
         && (config.client_address.is_none_or(|address| address.port() != client.port) || local.addresses != configured.addresses)

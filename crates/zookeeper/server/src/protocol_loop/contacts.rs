@@ -14,7 +14,7 @@ impl ProtocolLoop {
         let is_looking =
             |message: &Message| matches!(message, Message::Notification(it) if it.state == State::Looking && !it.is_poll());
         if link == LinkKind::Quorum {
-            self.contacts.on_message(self.now, peer, role);
+            self.contacts.on_message(self.protocol.now(), peer, role);
             if role == Role::Leader {
                 self.recent_learners.insert(peer);
             }
@@ -26,7 +26,7 @@ impl ProtocolLoop {
 
     pub(super) fn record_contacts(&mut self, reads_peers: bool) {
         self.contacts.note_tls_failures(&self.status.recorders.tls);
-        for action in self.contacts.poll(self.now, self.protocol.role(), reads_peers) {
+        for action in self.contacts.poll(self.protocol.now(), self.protocol.role(), reads_peers) {
             let journal = self.journal.clone();
             let record = move |event, text: String| {
                 info!("{text}");

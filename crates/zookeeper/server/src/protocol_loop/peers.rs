@@ -8,7 +8,7 @@ use tracing::info;
 use zab::{Message, Notification, Packet};
 
 impl ProtocolLoop {
-    pub(super) fn on_peer(&mut self, event: PeerEvent) {
+    pub(super) fn on_peer_event(&mut self, event: PeerEvent) {
         match event {
             PeerEvent::Connected { peer, link: LinkKind::Quorum, connection } if self.is_stale(peer, connection) => {}
             PeerEvent::Connected { peer, link, connection } => {
@@ -81,7 +81,7 @@ impl ProtocolLoop {
                 }
             }
             PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
-            PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(self.now, probe, outcome, &mut self.effects),
+            PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
             PeerEvent::UnconfiguredVote { sid, permit } => {
                 drop(permit);
                 let notification = {

@@ -1,28 +1,21 @@
 //! Connects the leader priority policy to Zab and the election port.
 
 use super::ProtocolLoop;
-use crate::admin_log::Actor;
 use consensus::{Consensus, LinkKind};
-use journal::{Event, Reason};
-use replica::{PriorityAnnouncement, PriorityTransfer, PriorityView};
+use replica::{PriorityAnnouncement, PriorityView};
 use std::sync::atomic::Ordering;
-use tracing::info;
 
 impl ProtocolLoop {
-    pub(super) fn poll_priority(&mut self) {
+    pub(super) fn poll_leader_priority(&mut self) {
         let election_links = self.connections.keys().filter(|(_, link)| *link == LinkKind::Election);
-        self.protocol.poll_priority(
-            self.now,
-            |zab| PriorityView {
-                configuration: zab.configuration(),
-                committed: zab.committed().zxid(),
-                applied: zab.applied().zxid(),
-                successors: zab.successors().collect(),
-                election_links: election_links.map(|&(peer, _)| peer).collect(),
-                keeps_leadership: self.status.is_restoring.load(Ordering::Relaxed),
-            },
-            &mut self.effects,
-        );
+        self.protocol.poll_priority(|zab| PriorityView {
+            configuration: zab.configuration(),
+            committed: zab.committed().zxid(),
+            applied: zab.applied().zxid(),
+            successors: zab.successors().collect(),
+            election_links: election_links.map(|&(peer, _)| peer).collect(),
+            keeps_leadership: self.status.is_restoring.load(Ordering::Relaxed),
+        });
     }
 
     /// Sends the announcement with the notification that this server would send in reply to a vote, which a peer must tolerate at
@@ -39,13 +32,5 @@ impl ProtocolLoop {
                 self.election.send(peer.0 as i64, &notification);
             }
         }
-    }
-
-    pub(super) fn record_priority_transfer(&self, transfer: PriorityTransfer) {
-        let PriorityTransfer { peer, peer_priority, priority } = transfer;
-        let reason = Reason::HigherPriority { peer: peer.0.to_string(), peer_priority, priority };
-        info!("{transfer}");
-        Actor::default().log(&format!("transfer leadership to server {}, which has a higher priority", peer.0), "started");
-        self.journal.record(Event::TransferNeeded { reason }, transfer.to_string());
     }
 }

@@ -1,16 +1,4 @@
-//! Replaces an ensemble's history with an uploaded snapshot (DESIGN 27).
-//!
-//! ```text
-//!   follower ── requests leadership ──▶ leader, which steps down and votes for it
-//!   leader of epoch e     assigns the tree a zxid R in e, above all its proposals, and writes snapshot.R
-//!                         stops serving, sets its data aside, installs the snapshot
-//!                         restarts the protocol: it has the highest zxid and is elected
-//!   other servers         their logs end before R, where the leader's begins, so they receive the snapshot (SNAP)
-//! ```
-//!
-//! To Zab this is an ordinary proposal. Only the leader of e assigns zxids in e, so R is unique. It is committed once a quorum
-//! has it, and is not served before that. If the others elect a leader without R, that leader requests a truncation. This server
-//! cannot truncate a snapshot, so it receives that leader's snapshot instead.
+//! The I/O of a [restore](zookeeper_member::restore).
 //!
 //! A restore is rejected in an ensemble with Java servers; `status::peer_infos` gives the reason.
 
@@ -29,7 +17,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::warn;
-use zab::{Message, Notification, Packet, State, Vote};
+use zab::{Message, Packet};
+use zookeeper_member::restore;
 use zookeeper_storage::Recovered;
 use zookeeper_wire::config::Ensemble;
 
@@ -37,26 +26,19 @@ use zookeeper_wire::config::Ensemble;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ProtocolLoop {
-    /// Requests leadership with a FOLLOWING notification that votes for its sender, which occurs nowhere else. The vote beats all
-    /// others from this epoch. This is safe whatever the local log contains, because it is compared with a quorum's logs before
-    /// this server leads (DESIGN 14).
     pub(super) fn request_leadership(&self) {
-        let protocol = self.protocol.consensus();
-        let Some(leader) = protocol.leader().filter(|&leader| leader != protocol.id()) else { return };
-        let end = Position::new(protocol.current_epoch(), u32::MAX.into());
-        let vote = Vote { epoch: end.epoch as i64, zxid: end.zxid() as i64, leader: protocol.id().0 as i64 };
-        self.election.send(leader.0 as i64, &Notification { state: State::Following, vote, round: protocol.round() });
+        if let Some((leader, request)) = restore::leadership_request(self.protocol.consensus()) {
+            self.election.send(leader.0 as i64, &request);
+        }
     }
 
-    /// Returns whether `message` is a leadership request. The leader of the vote's epoch grants it, unless it is running a
-    /// restore itself.
+    /// Returns whether `message` is a leadership request.
     pub(super) fn on_transfer_request(&mut self, peer: NodeId, message: &Message) -> bool {
-        let &Message::Notification(Notification { state: State::Following, vote, .. }) = message else { return false };
-        if vote.leader != peer.0 as i64 {
+        let is_restoring = self.status.is_restoring.load(Ordering::Relaxed);
+        let Some(is_granted) = restore::grants_leadership(self.protocol.consensus(), peer, message, is_restoring) else {
             return false;
-        }
-        let is_leader = self.protocol.consensus().established().is_some_and(|epoch| epoch as i64 == vote.epoch);
-        if is_leader && !self.status.is_restoring.load(Ordering::Relaxed) {
+        };
+        if is_granted {
             Actor::default()
                 .log(&format!("transfer leadership to server {}, which requested it for a restore", peer.0), "started");
             let event = Event::YieldedForRestore { peer: peer.0.to_string() };
@@ -77,21 +59,13 @@ impl ProtocolLoop {
         }
     }
 
-    fn check_restore(
-        &self,
-        PreparedRestore { snapshot, leader_epoch, .. }: &PreparedRestore,
-        membership_version: i64,
-    ) -> Result<(), String> {
+    fn check_restore(&self, prepared: &PreparedRestore, membership_version: i64) -> Result<(), String> {
         self.status.check_restore_allowed(self.config.me())?;
-        let protocol = self.protocol.consensus();
-        let owns_zxid = protocol.established() == Some(*leader_epoch) && protocol.last() < snapshot.sealed.position();
         // A reconfig may have been committed since the replica checked the snapshot's membership.
-        let membership_is_current = self.config.reconfig.is_none() || self.status.servers().version as i64 <= membership_version;
-        if self.protocol.state().serving && owns_zxid && membership_is_current {
-            Ok(())
-        } else {
-            Err(PreparedRestore::outdated_reason())
-        }
+        let versions = self.config.reconfig.as_ref().map(|_| (membership_version, self.status.servers().version as i64));
+        let may_install =
+            restore::may_install(self.protocol.consensus(), prepared.leader_epoch, prepared.snapshot.sealed.position(), versions);
+        if may_install { Ok(()) } else { Err(PreparedRestore::outdated_reason()) }
     }
 
     /// Installs the snapshot between two iterations. The followers stay connected and wait: if disconnected earlier, they would
@@ -102,10 +76,7 @@ impl ProtocolLoop {
         disk: &mut mpsc::UnboundedReceiver<DiskEvent>,
     ) -> Result<(), FatalError> {
         let PreparedRestore { snapshot, snapshot_epoch, reply, .. } = restore;
-        let (accepted, current) = (self.protocol.consensus().accepted_epoch(), self.protocol.consensus().current_epoch());
-        // Persist the epoch before the snapshot. A server that receives the snapshot has accepted an even later epoch, and so has
-        // every future leader of this tree.
-        let hard_state = HardState { epoch: accepted.max(snapshot_epoch), current, ..HardState::default() };
+        let hard_state = restore::hard_state(self.protocol.consensus(), snapshot_epoch);
         self.send_to_log_thread(LogCommand::Persist(vec![Persist {
             ticket: Ticket(0),
             promise: Some(hard_state),
@@ -136,7 +107,7 @@ impl ProtocolLoop {
 
     /// Keeps the learners from considering this leader hung during the installation, for up to `syncLimit`.
     fn send_heartbeats(&self) {
-        if self.config.failure_detector && self.clock.now().since(self.now) < self.config.sync_timeout() {
+        if self.config.failure_detector && self.clock.now().since(self.protocol.now()) < self.config.sync_timeout() {
             for (peer, _) in self.protocol.consensus().learners().filter(|(_, learner)| learner.synced) {
                 self.quorum.send(peer, &Packet::HEARTBEAT);
             }
@@ -164,7 +135,7 @@ impl ProtocolLoop {
             reconfig.pending = None;
         }
         let (protocol, replica) = assemble::member(&config, &self.memberships, recovered, tree, self.clock);
-        (self.protocol, self.drops_old_commands) = (protocol, true);
+        self.protocol.restart(protocol);
         self.deferred_fetches.clear();
         for (peer, link) in self.connections.keys().copied().collect::<Vec<_>>() {
             if link == LinkKind::Quorum {

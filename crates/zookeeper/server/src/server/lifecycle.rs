@@ -26,6 +26,7 @@ use crate::replica_state::ReplicaThreadState;
 use crate::status::SharedStatus;
 use consensus::{Position, Role};
 use journal::{Event, Source};
+use replica::ShutdownStep;
 use runtime::busy::log_if_slow;
 use runtime::clock::{Clock, format_timestamp, wall};
 use runtime::integrity;
@@ -47,13 +48,10 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
+use zookeeper_member::replica_loop::shutdown_plan;
 use zookeeper_member::{AuditResult, Connections};
 use zookeeper_storage::{OpenedStoreParts, journal_add, open_and_repair};
 
-/// Timeout for the leadership transfer during shutdown.
-const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for flushing replies during shutdown.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A request for a short report of the server's current activity.
@@ -330,21 +328,22 @@ async fn serve_activity_reports(clients: Rc<Clients>, mut requests: ActivityRepo
 
 /// Transfers leadership and flushes pending replies, so that neither peers nor clients have to time out.
 async fn shut_down_gracefully(core: &ReplicaThreadState, clients: &Clients) {
-    if core.status().role == Role::Leader && !core.config().is_standalone() {
-        Actor::default().log("transfer leadership before shutdown", "started");
-        match timeout(LEADERSHIP_TRANSFER_TIMEOUT, core.transfer_leadership()).await {
-            Ok(Ok(outcome)) => info!(?outcome, "leadership transfer finished"),
-            Ok(Err(_)) => {}
-            Err(_) => warn!("leadership transfer timed out"),
+    let execute = |step| async move {
+        match step {
+            ShutdownStep::TransferLeadership => {
+                Actor::default().log("transfer leadership before shutdown", "started");
+                if let Ok(outcome) = core.transfer_leadership().await {
+                    info!(?outcome, "leadership transfer finished");
+                }
+            }
+            ShutdownStep::DrainClients => {
+                clients.stop();
+                while !clients.is_drained() {
+                    sleep(DRAIN_POLL_INTERVAL).await;
+                }
+            }
+            ShutdownStep::Flush | ShutdownStep::Exit => {}
         }
-    }
-    clients.stop();
-    let drained = timeout(DRAIN_TIMEOUT, async {
-        while !clients.is_drained() {
-            sleep(DRAIN_POLL_INTERVAL).await;
-        }
-    });
-    if drained.await.is_err() {
-        info!("timed out draining client connections");
-    }
+    };
+    runtime::shutdown::run(shutdown_plan(core.config().is_standalone()), || core.status(), execute).await;
 }

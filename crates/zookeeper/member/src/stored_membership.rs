@@ -3,21 +3,28 @@
 //! Containers and configuration tools regenerate zoo.cfg from a template and keep only the data directory. With the template's outdated
 //! membership, servers could elect a leader that lacks committed transactions. So the later version takes precedence.
 
-use super::error::ConfigError;
-use crate::config::ReconfigSettings;
-use crate::membership::stored_memberships;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 use consensus::Position;
-use std::path::Path;
 use zookeeper_wire::config::Ensemble;
 
-/// Returns the membership to start with, and adds a stored pending one to `reconfig`.
-pub(super) fn recover(
-    data_dir: &Path,
+/// The memberships to start with.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StartingMemberships {
+    pub active: Ensemble,
+    /// An uncommitted `reconfig`.
+    pub pending: Option<Ensemble>,
+}
+
+/// `pending` is from the configuration files, and `stored` from the data directory, starting with its active membership. An error
+/// explains why the server must not start.
+pub fn choose(
     configured: &Ensemble,
-    reconfig: &mut ReconfigSettings,
+    pending: Option<Ensemble>,
+    stored: Vec<Ensemble>,
     warnings: &mut Vec<String>,
-) -> Result<Ensemble, ConfigError> {
-    let stored = stored_memberships(data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?;
+) -> Result<StartingMemberships, String> {
     let mut active = match stored.first().filter(|stored| stored.version > configured.version) {
         Some(later) => reconcile(configured, later.clone(), warnings)?,
         None => configured.clone(),
@@ -27,15 +34,15 @@ pub(super) fn recover(
     // versions.
     let is_copy = stored.first().is_some_and(|stored| is_relocated(configured, stored));
     let has_version = stored.first().is_some_and(|stored| stored.version > 0);
-    let pending = stored.into_iter().skip(1).filter(|_| has_version).chain(reconfig.pending.take());
-    reconfig.pending = pending.filter(|pending| pending.version > active.version).max_by_key(|pending| pending.version);
-    if let Some(pending) = reconfig.pending.as_ref().filter(|pending| is_copy && is_relocated(&active, pending)) {
+    let pending = stored.into_iter().skip(1).filter(|_| has_version).chain(pending);
+    let pending = pending.filter(|pending| pending.version > active.version).max_by_key(|pending| pending.version);
+    if let Some(pending) = pending.as_ref().filter(|pending| is_copy && is_relocated(&active, pending)) {
         return Err(unrelated(pending));
     }
-    Ok(active)
+    Ok(StartingMemberships { active, pending })
 }
 
-fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<String>) -> Result<Ensemble, ConfigError> {
+fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<String>) -> Result<Ensemble, String> {
     let version = Position::from_zxid(stored.version);
     let is_relocated = is_relocated(configured, &stored);
     // Addresses do not affect quorums. They come from zoo.cfg unless a reconfig may have changed them.
@@ -51,10 +58,10 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
     // No reconfig has removed the unknown voters, so they are new, and start from this template with empty data directories.
     let (voters, known) = (configured.configuration().voters, stored.configuration().voters);
     if version.index == 0 && 2 * voters.iter().filter(|id| !known.contains(id)).count() > voters.len() {
-        return Err(ConfigError::DataDir(format!(
+        return Err(format!(
             "zoo.cfg adds servers that form a quorum without the membership in the data directory ({text}), so there could be two leaders. \
              Restore the server lines, and add the servers one at a time with reconfig"
-        )));
+        ));
     }
     let mut expected = Ensemble { version: stored.version, ..configured.clone() };
     expected.resolve_wildcards([&stored]);
@@ -66,14 +73,14 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
     Ok(stored)
 }
 
-fn unrelated(stored: &Ensemble) -> ConfigError {
-    ConfigError::DataDir(format!(
+fn unrelated(stored: &Ensemble) -> String {
+    format!(
         "the data directory has a later membership than zoo.cfg, with other servers and no address in common: {}. To rejoin that ensemble, \
          write its lines into zoo.cfg. To start a separate ensemble from a backup, give every server the same data and add version={:x} \
          beside the server lines in zoo.cfg",
         stored.to_string().replace('\n', ", "),
         Position::new(Position::from_zxid(stored.version).epoch + 1, 0).zxid()
-    ))
+    )
 }
 
 /// Whether the memberships have no peer address in common.
@@ -97,26 +104,22 @@ mod tests {
     }
 
     /// The active and the pending membership, and the number of warnings.
-    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Option<Ensemble>, usize), ConfigError> {
-        let directory = tempfile::tempdir().unwrap();
-        std::fs::create_dir(directory.path().join("version-2")).unwrap();
-        std::fs::write(directory.path().join("version-2/quorate.servers"), stored.replace(' ', "\n")).unwrap();
-        let mut reconfig = ReconfigSettings { file: None, file_version: 0, pending: None, voters_min: 1 };
+    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Option<Ensemble>, usize), String> {
         let mut warnings = Vec::new();
-        let active = recover(directory.path(), &parse(configured), &mut reconfig, &mut warnings)?;
-        Ok((active, reconfig.pending, warnings.len()))
+        let chosen = choose(&parse(configured), None, stored.split("\n\n").map(parse).collect(), &mut warnings)?;
+        Ok((chosen.active, chosen.pending, warnings.len()))
     }
 
     #[test]
     fn a_template_cannot_add_a_quorum_of_new_servers() {
         let error = start(&format!("{TEMPLATE} server.3=c:1:2"), "server.1=a:1:2 version=100000000").unwrap_err();
-        assert!(error.to_string().contains("two leaders"), "{error}");
+        assert!(error.contains("two leaders"), "{error}");
     }
 
     #[test]
     fn backup_with_foreign_pending_membership_is_rejected() {
         let stored = "server.1=x:1:2 server.2=y:1:2 version=100000000\n\nserver.1=x:1:2 server.3=z:1:2 version=100000005";
-        assert!(start(TEMPLATE, stored).unwrap_err().to_string().contains("no address in common"));
+        assert!(start(TEMPLATE, stored).unwrap_err().contains("no address in common"));
     }
 
     #[test]
@@ -144,7 +147,7 @@ mod tests {
     #[test]
     fn a_backup_of_an_unrelated_ensemble_needs_an_explicit_version() {
         let stored = "server.1=x:1:2 server.3=y:1:2 version=100000003";
-        assert!(start(TEMPLATE, stored).unwrap_err().to_string().contains("add version=200000000"));
+        assert!(start(TEMPLATE, stored).unwrap_err().contains("add version=200000000"));
         let explicit = format!("{TEMPLATE} version=200000000");
         assert_eq!(start(&explicit, stored), Ok((parse(&explicit), None, 0)));
     }
