@@ -12,7 +12,7 @@ use crate::rare_state::{RareState, StateSet};
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths, shuffle};
 use crate::trace::TraceLine;
-use crate::world::{Phase, SimEvent, World, id, member_index};
+use crate::world::{SimEvent, World, id, member_index};
 use consensus::{Configuration, Instant, Rng};
 use std::time::Duration;
 
@@ -109,18 +109,22 @@ impl<P: SystemUnderTest> World<P> {
         let entered = std::mem::take(&mut self.checker.borrow_mut().entered_states);
         for (member, state) in entered {
             let holds = self.checker.borrow().members[member].states.current.contains(state);
-            if self.phase != Phase::Chaos || !holds || self.members[member].paused {
+            if !self.faults.is_active() || !holds || self.members[member].paused {
                 continue;
             }
             if matches!(state, RareState::NewLeader | RareState::PendingChange | RareState::RemovedLeader) {
                 self.send_untimely_requests(member);
             }
-            let is_selected = self.aim.due[state as usize] != Instant::NEVER;
-            if state == RareState::UnappliedChange && is_selected && self.leader() != Some(member) && self.rng.one_in(1, 8) {
-                self.process(member).queues.replica_stalled_until = Some(self.now + self.random_timeouts(1));
+            let is_selected = self.faults.aim.due[state as usize] != Instant::NEVER;
+            if state == RareState::UnappliedChange
+                && is_selected
+                && self.checker.leader() != Some(member)
+                && self.rng.one_in(1, 8)
+            {
+                self.process(member).queues.replica_stalled_until = Some(self.time.now() + self.random_timeouts(1));
                 self.transfer_to(Some(id(member)));
             }
-            if self.aim.due[state as usize] <= self.now && self.rng.one_in(1, 2) {
+            if self.faults.aim.due[state as usize] <= self.time.now() && self.rng.one_in(1, 2) {
                 self.aim_at(member, state);
             }
         }
@@ -137,15 +141,15 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn aim_at(&mut self, member: usize, state: RareState) {
-        self.aim.due[state as usize] = self.now + self.random_timeouts(INTERVAL_TIMEOUTS_MAX);
+        self.faults.aim.due[state as usize] = self.time.now() + self.random_timeouts(INTERVAL_TIMEOUTS_MAX);
         if self.rng.one_in(1, 4) {
             // Let the cluster make progress, while the fault leaves a member behind.
-            let until = self.now + self.random_timeouts(DURATION_TIMEOUTS_MAX * 2);
-            self.aim.due.iter_mut().for_each(|due| *due = until.max(*due));
+            let until = self.time.now() + self.random_timeouts(DURATION_TIMEOUTS_MAX * 2);
+            self.faults.aim.due.iter_mut().for_each(|due| *due = until.max(*due));
         }
-        let faults = if self.rng.one_in(1, 2) { AimedFault::preferred(state) } else { &self.aim.faults };
+        let faults = if self.rng.one_in(1, 2) { AimedFault::preferred(state) } else { &self.faults.aim.faults };
         let fault = faults[self.rng.below(faults.len() as u64) as usize];
-        self.trace.record(self.now, 43, || TraceLine::Fault(format!("aiming at m{}: {}", member + 1, state.name())));
+        self.trace.record(self.time.now(), 43, || TraceLine::Fault(format!("aiming at m{}: {}", member + 1, state.name())));
         if self.rng.one_in(2, 3) {
             return self.inject_aimed(member, fault);
         }
@@ -155,7 +159,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     pub(crate) fn inject_aimed(&mut self, member: usize, fault: AimedFault) {
-        if self.phase != Phase::Chaos || self.members[member].process.is_none() {
+        if !self.faults.is_active() || self.members[member].process.is_none() {
             return;
         }
         // A crash is counted when it happens, and a transfer is not a failure.
@@ -179,7 +183,7 @@ impl<P: SystemUnderTest> World<P> {
                 if fault == AimedFault::Corrupt && P::supports_fault(&self.plan.config, Fault::CorruptLog) {
                     P::damage_storage(self);
                 }
-                let leader = self.leader().unwrap_or(member);
+                let leader = self.checker.leader().unwrap_or(member);
                 self.on_crash(leader, self.members[leader].incarnation, false);
             }
             AimedFault::Isolate => {
@@ -199,7 +203,7 @@ impl<P: SystemUnderTest> World<P> {
                 self.fault(Fault::Pause, || format!("m{} pauses for {} ms", member + 1, duration.as_millis()));
                 self.pause(member, duration);
             }
-            AimedFault::Transfer => self.transfer_to((self.leader() != Some(member)).then(|| id(member))),
+            AimedFault::Transfer => self.transfer_to((self.checker.leader() != Some(member)).then(|| id(member))),
             AimedFault::Stall => self.stall(member, duration),
         }
     }
@@ -207,8 +211,9 @@ impl<P: SystemUnderTest> World<P> {
     /// Sometimes makes a member's next read fail, to hit a task that seldom reads. The caller clears the fault after that task.
     pub(crate) fn aim_read_fault(&self, member: usize) -> Option<SimDisk> {
         let disk = &self.members[member].disk;
-        let is_due = self.faults.of(Fault::FailedRead) * READ_FAULT_INTERVAL_SECONDS < self.now.since(Instant::ZERO).as_secs();
-        (self.phase == Phase::Chaos && is_due && !disk.has_pending_fault()).then(|| {
+        let is_due = self.trace.faults.of(Fault::FailedRead) * READ_FAULT_INTERVAL_SECONDS
+            < self.time.now().since(Instant::ZERO).as_secs();
+        (self.faults.is_active() && is_due && !disk.has_pending_fault()).then(|| {
             disk.inject(DiskFault::Read);
             disk.clone()
         })
@@ -259,14 +264,14 @@ impl<P: SystemUnderTest> World<P> {
         self.fault(Fault::StuckSync, || {
             format!("m{}'s disk and state machine stall for {} ms", member + 1, duration.as_millis())
         });
-        self.process(member).queues.replica_stalled_until = Some(self.now + duration);
-        if self.thread_delays.is_none() || self.rng.one_in(1, 3) {
+        self.process(member).queues.replica_stalled_until = Some(self.time.now() + duration);
+        if self.driver.thread_delays.is_none() || self.rng.one_in(1, 3) {
             self.members[member].next_sync_delay = duration;
         }
         let fault = match self.rng.one_in(1, 2) {
             true => AimedFault::Transfer,
             // A Zab leader is probably elected again before its state machine notices.
-            false if P::SESSIONS && self.leader() == Some(member) => AimedFault::Reset,
+            false if P::SESSIONS && self.checker.leader() == Some(member) => AimedFault::Reset,
             false => AimedFault::KillLeader,
         };
         let delay = self.rng.between(Duration::ZERO, duration / 4);

@@ -1,27 +1,58 @@
 //! Fault injection: chooses the kind, time and target of each fault.
 
+use crate::aimed_faults::AimPlan;
 use crate::disk::DiskFault;
 use crate::fault::Fault;
 use crate::member;
 use crate::network::PathConditions;
+use crate::options::SimOptions;
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths};
 use crate::trace::TraceLine;
-use crate::world::{FaultEnd, Phase, SimEvent, World, id};
-use replica::{Event, RequestToken};
+use crate::world::{FaultEnd, SimEvent, World, id};
+use replica::Event;
 use std::time::Duration;
+
+/// The state of fault injection.
+pub(crate) struct FaultInjector {
+    pub(crate) phase: Phase,
+    pub(crate) aim: AimPlan,
+    /// Members whose disks were wiped or corrupted. Always a minority.
+    pub(crate) corrupted_members: Vec<usize>,
+}
+
+/// The phase of a run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Phase {
+    /// Faults are injected.
+    Chaos,
+    /// A core set of members is healed and no new faults are injected. The core must recover.
+    Calm { core: Vec<usize> },
+}
+
+impl FaultInjector {
+    pub(crate) fn new(options: &SimOptions, members: usize) -> FaultInjector {
+        let phase = if options.measures_recovery() { Phase::Calm { core: (0..members).collect() } } else { Phase::Chaos };
+        FaultInjector { phase, aim: AimPlan::new(options), corrupted_members: Vec::new() }
+    }
+
+    /// Whether the run is in the chaos phase.
+    pub(crate) fn is_active(&self) -> bool {
+        self.phase == Phase::Chaos
+    }
+}
 
 impl<P: SystemUnderTest> World<P> {
     pub(crate) fn schedule_chaos(&mut self) {
         let fault_interval = self.plan.fault_interval;
         let delay = self.rng.between(fault_interval / 10, fault_interval * 2);
         self.schedule_after(delay, SimEvent::Chaos);
-        self.load_pacer.on_fault(self.now + delay);
+        self.workload.pacer.on_fault(self.time.now() + delay);
     }
 
     /// Injects one random fault.
     pub(crate) fn on_chaos(&mut self) {
-        if self.phase != Phase::Chaos || self.plan.enabled.is_empty() {
+        if !self.faults.is_active() || self.plan.enabled.is_empty() {
             return;
         }
         let index = self.rng.below(self.plan.enabled.len() as u64) as usize;
@@ -77,7 +108,7 @@ impl<P: SystemUnderTest> World<P> {
 
     pub(crate) fn pick_member(&mut self) -> usize {
         // Faults at the leader find the most bugs.
-        match self.leader() {
+        match self.checker.leader() {
             Some(leader) if self.rng.one_in(1, 3) => leader,
             _ => {
                 let candidates: Vec<usize> =
@@ -113,9 +144,9 @@ impl<P: SystemUnderTest> World<P> {
             }
         }
         if fault == Fault::PacketLoss {
-            self.faults.count(fault);
+            self.trace.faults.count(fault);
         }
-        self.trace.record(self.now, 16, || {
+        self.trace.record(self.time.now(), 16, || {
             TraceLine::Fault(format!("degraded network: {fault} at {rate} ppm on {} paths", paths.len()))
         });
         let duration = self.random_duration(200, 10_000);
@@ -129,7 +160,7 @@ impl<P: SystemUnderTest> World<P> {
             Fault::OneWay => topology::one_way(members, &mut self.rng),
             Fault::Bridge => topology::bridge(members, &mut self.rng),
             Fault::Ring => topology::ring(members),
-            Fault::IsolateLeader => topology::isolate(members, self.leader().unwrap_or(target), &mut self.rng),
+            Fault::IsolateLeader => topology::isolate(members, self.checker.leader().unwrap_or(target), &mut self.rng),
             _ => topology::partition(members, &mut self.rng),
         };
         if paths.is_empty() {
@@ -226,12 +257,12 @@ impl<P: SystemUnderTest> World<P> {
     fn pick_data_loss_victim(&mut self) -> Option<usize> {
         let member = self.pick_member();
         let node = &self.members[member];
-        let eligible = node.has_started && node.is_healthy() && !self.corrupted_members.contains(&member);
+        let eligible = node.has_started && node.is_healthy() && !self.faults.corrupted_members.contains(&member);
         // Skip half of the attempts, so that some corruption occurs late in the run.
         if !eligible || !P::can_lose(self, member) || self.rng.one_in(1, 2) {
             return None;
         }
-        self.corrupted_members.push(member);
+        self.faults.corrupted_members.push(member);
         Some(member)
     }
 
@@ -266,7 +297,7 @@ impl<P: SystemUnderTest> World<P> {
     fn inject_clock_fault(&mut self, fault: Fault) {
         let member = self.pick_member();
         self.fault(fault, || format!("m{}", member + 1));
-        let now = self.now;
+        let now = self.time.now();
         match fault {
             Fault::ClockJump => {
                 let ahead = self.random_duration(10, 5_000);
@@ -289,7 +320,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn transfer(&mut self) {
-        let Some(member) = self.leader().filter(|&leader| !self.members[leader].paused) else { return };
+        let Some(member) = self.checker.leader().filter(|&leader| !self.members[leader].paused) else { return };
         // A transfer back to the previous leader is the hardest case: old messages to it may arrive only now.
         let previous_leader = self
             .checker
@@ -309,9 +340,8 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     pub(crate) fn transfer_to(&mut self, to: Option<consensus::NodeId>) {
-        let Some(member) = self.leader().filter(|&leader| !self.members[leader].paused) else { return };
-        let token = RequestToken(self.next_transfer_token);
-        self.next_transfer_token -= 1;
+        let Some(member) = self.checker.leader().filter(|&leader| !self.members[leader].paused) else { return };
+        let token = self.operator_tokens.issue();
         let target = to.map_or("the most up-to-date member".to_owned(), |to| format!("m{to}"));
         self.fault(Fault::Transfer, || format!("from m{} to {target}", member + 1));
         self.feed(member, Event::TransferLeadership { token, to });
@@ -319,7 +349,7 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Ends a fault. Does nothing after the chaos phase, when the cluster has already been healed.
     pub(crate) fn on_fault_ends(&mut self, fault_end: FaultEnd) {
-        if self.phase != Phase::Chaos {
+        if !self.faults.is_active() {
             return;
         }
         match fault_end {
@@ -368,12 +398,12 @@ impl<P: SystemUnderTest> World<P> {
             self.network.unblock(from, to);
         }
         if !paths.is_empty() {
-            self.trace.record(self.now, 17, || TraceLine::Fault(format!("unblocked {}", format_paths(paths))));
+            self.trace.record(self.time.now(), 17, || TraceLine::Fault(format!("unblocked {}", format_paths(paths))));
         }
     }
 
     pub(crate) fn restore_clock(&mut self, member: usize) {
-        let now = self.now;
+        let now = self.time.now();
         self.members[member].clock.set_rate(now, 1_000_000);
         self.clock_changed(member);
     }

@@ -11,12 +11,52 @@ use crate::registers::ApplyListener;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::id;
 use consensus::{Configuration, HardState, Instant, NodeId, Position, Role, SmallMap, Ticket};
-use std::cell::RefCell;
+use std::cell::{Ref, RefCell, RefMut};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 /// The checker of a run, shared by all members.
-pub(crate) type SharedChecker<P> = Rc<RefCell<Checker<P>>>;
+pub(crate) struct SharedChecker<P: SystemUnderTest>(Rc<RefCell<Checker<P>>>);
+
+impl<P: SystemUnderTest> SharedChecker<P> {
+    pub(crate) fn new(checker: Checker<P>) -> SharedChecker<P> {
+        SharedChecker(Rc::new(RefCell::new(checker)))
+    }
+
+    pub(crate) fn borrow(&self) -> Ref<'_, Checker<P>> {
+        self.0.borrow()
+    }
+
+    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Checker<P>> {
+        self.0.borrow_mut()
+    }
+
+    pub(crate) fn listener(&self) -> Rc<dyn ApplyListener> {
+        self.0.clone()
+    }
+
+    pub(crate) fn violate(&self, invariant: Invariant, detail: impl Into<String>) {
+        self.borrow_mut().violate(invariant, detail);
+    }
+
+    pub(crate) fn violation(&self) -> Option<Violation> {
+        self.borrow().violation.clone()
+    }
+
+    /// Returns the running leader with the highest term.
+    pub(crate) fn leader(&self) -> Option<usize> {
+        let members = &self.borrow().members;
+        (0..members.len())
+            .filter(|&member| members[member].alive && members[member].is_leader())
+            .max_by_key(|&member| members[member].term)
+    }
+}
+
+impl<P: SystemUnderTest> Clone for SharedChecker<P> {
+    fn clone(&self) -> SharedChecker<P> {
+        SharedChecker(self.0.clone())
+    }
+}
 
 /// The global view of the cluster.
 pub(crate) struct Checker<P: SystemUnderTest> {

@@ -8,10 +8,28 @@ use crate::world::{SimEvent, World};
 use replica::{Event, RequestToken};
 use std::time::Duration;
 
+/// The tokens of leadership transfers and membership changes. They count down from `u64::MAX`, and so never meet a client's.
+#[derive(Default)]
+pub(crate) struct OperatorTokens {
+    issued: u64,
+}
+
+impl OperatorTokens {
+    pub(crate) fn issue(&mut self) -> RequestToken {
+        let token = RequestToken(u64::MAX - self.issued);
+        self.issued += 1;
+        token
+    }
+
+    pub(crate) fn was_issued(&self, token: u64) -> bool {
+        token > u64::MAX - self.issued
+    }
+}
+
 impl<P: SystemUnderTest> World<P> {
     /// Sends a client's next burst of calls to its member.
     pub(crate) fn on_client(&mut self, client: usize) {
-        if self.clients_stopped {
+        if self.workload.is_stopped {
             return;
         }
         let member = self.workload.member[client];
@@ -21,15 +39,15 @@ impl<P: SystemUnderTest> World<P> {
             let delay = self.rng.between(Duration::from_millis(1), Duration::from_millis(50));
             return self.schedule_after(delay, SimEvent::ClientActs { client });
         }
-        let calls = self.workload.burst(client, self.now);
-        self.load_pacer.on_operations(calls.len(), self.checker.borrow().leader_changes);
+        let calls = self.workload.burst(client, self.time.now());
+        self.workload.pacer.on_operations(calls.len(), self.checker.borrow().leader_changes);
         self.call(member, calls);
     }
 
     /// Draws the time between a client's last response and its next call.
     pub(crate) fn think_time(&mut self) -> Duration {
-        let think_time = self.workload.think_time(self.now);
-        match self.load_pacer.idle_time_max(self.now).filter(|_| P::HAS_DATA_FILE) {
+        let think_time = self.workload.think_time(self.time.now());
+        match self.workload.pacer.idle_time_max(self.time.now()).filter(|_| P::HAS_DATA_FILE) {
             Some(idle_time_max) => think_time.max(self.rng.between(Duration::ZERO, PACED_THINK_TIME_MAX).min(idle_time_max)),
             None => think_time,
         }
@@ -58,7 +76,7 @@ impl<P: SystemUnderTest> World<P> {
         let (mut requests, mut queries, mut local_queries) = (Vec::new(), Vec::new(), Vec::new());
         for call in calls {
             self.workload.on_arrival(call.op(), committed_before);
-            self.trace.record(self.now, call.op() << 8 | 15, || {
+            self.trace.record(self.time.now(), call.op() << 8 | 15, || {
                 format!("m{} receives request: {}", member + 1, crate::describe::describe_call(&call))
             });
             match call {
@@ -101,7 +119,7 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn on_client_timeout(&mut self, op: u64) {
         if let Some(client) = self.workload.time_out(op) {
             self.workload.choose_other_member(client, self.members.len());
-            let think_time = self.workload.think_time(self.now);
+            let think_time = self.workload.think_time(self.time.now());
             self.schedule_after(think_time, SimEvent::ClientActs { client });
         }
     }

@@ -10,7 +10,8 @@ impl<P: SystemUnderTest> World<P> {
     /// Stalls a member's sync, and partitions that member and the leader from the rest. The others elect a new leader, which
     /// truncates and overwrites that part of the member's log before the old write completes.
     pub(crate) fn partition_during_sync(&mut self, member: usize) {
-        let Some(leader) = self.leader().filter(|&leader| leader != member && self.plan.is_enabled(Fault::Partition)) else {
+        let Some(leader) = self.checker.leader().filter(|&leader| leader != member && self.plan.is_enabled(Fault::Partition))
+        else {
             return;
         };
         let is_isolated = |one: usize| one == leader || one == member;

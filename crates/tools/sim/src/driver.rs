@@ -42,10 +42,10 @@ impl<P: SystemUnderTest> World<P> {
         work: impl FnOnce(&mut ProtocolRunner<CheckedCore<P>>, Instant, &mut ProtocolEffects<CheckedCore<P>>),
     ) {
         let Member { process: Some(process), clock, .. } = &mut self.members[member] else { return };
-        work(&mut process.protocol, clock.read(self.now), &mut self.protocol_effects);
+        work(&mut process.protocol, clock.read(self.time.now()), &mut self.driver.protocol_effects);
         self.poll_priority(member);
         P::after_protocol(self, member);
-        if !self.protocol_effects.is_empty() {
+        if !self.driver.protocol_effects.is_empty() {
             self.execute_protocol_effects(member);
         }
     }
@@ -53,9 +53,9 @@ impl<P: SystemUnderTest> World<P> {
     /// Passes an event to the replica and executes the effects. Commands for the protocol are queued.
     pub(crate) fn run_replica(&mut self, member: usize, event: ReplicaEvent<P>) {
         P::before_event(self, member, &event);
-        let now = self.members[member].clock.read(self.now);
+        let now = self.members[member].clock.read(self.time.now());
         let Some(process) = &mut self.members[member].process else { return };
-        let mut effects = std::mem::take(&mut self.effects);
+        let mut effects = std::mem::take(&mut self.driver.effects);
         let wall = WallTime(now.since(Instant::ZERO));
         process.replica.handle(now, wall, event, &mut effects);
         if !P::is_intact(self, member) {
@@ -67,7 +67,7 @@ impl<P: SystemUnderTest> World<P> {
             }
             self.execute_effect(member, effect);
         }
-        self.effects = effects;
+        self.driver.effects = effects;
     }
 
     fn execute_effect(&mut self, member: usize, effect: ReplicaEffect<P>) {
@@ -83,14 +83,14 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn execute_protocol_effects(&mut self, member: usize) {
-        let mut effects = std::mem::take(&mut self.protocol_effects);
+        let mut effects = std::mem::take(&mut self.driver.protocol_effects);
         for effect in effects.drain(..) {
             if self.members[member].process.is_none() {
                 break;
             }
             self.execute_protocol_effect(member, effect);
         }
-        self.protocol_effects = effects;
+        self.driver.protocol_effects = effects;
     }
 
     fn execute_protocol_effect(&mut self, member: usize, effect: ProtocolEffect<Message<P>, Decision<P>>) {
@@ -112,12 +112,12 @@ impl<P: SystemUnderTest> World<P> {
                     P::on_leadership(self, member, epoch);
                 }
                 let hash_input = (member as u64) << 8 | role_number(role);
-                self.trace.record(self.now, hash_input ^ epoch << 16, || {
+                self.trace.record(self.time.now(), hash_input ^ epoch << 16, || {
                     format!("m{} is {role} in {} {epoch}{}", member + 1, P::EPOCH, leader_suffix(role))
                 });
             }
             ProtocolEffect::Explain(decision) => {
-                self.trace.record(self.now, 7, || TraceLine::Decision {
+                self.trace.record(self.time.now(), 7, || TraceLine::Decision {
                     member: member as u64 + 1,
                     event: Box::new(<P::Script as script::Protocol>::event(&decision)),
                     text: decision.to_string(),
@@ -126,19 +126,19 @@ impl<P: SystemUnderTest> World<P> {
             ProtocolEffect::AnnouncePriority(announcement) => self.announce_priority(member, announcement),
             ProtocolEffect::PriorityTransfer(transfer) => {
                 self.priorities.transfers += 1;
-                self.trace.record(self.now, 8, || format!("m{} {transfer}", member + 1));
+                self.trace.record(self.time.now(), 8, || format!("m{} {transfer}", member + 1));
             }
             ProtocolEffect::ReplicaUnresponsive(elapsed) => {
-                self.trace.record(self.now, 8, || {
+                self.trace.record(self.time.now(), 8, || {
                     format!("m{} transfers leadership: replica unresponsive for {elapsed:?}", member + 1)
                 });
             }
             ProtocolEffect::ProbeHost(probe) => self.probe_host(member, probe),
             ProtocolEffect::LeaderSuspected(suspicion) => {
-                self.trace.record(self.now, 41, || TraceLine::Disconnect(format!("m{} {suspicion}", member + 1)));
+                self.trace.record(self.time.now(), 41, || TraceLine::Disconnect(format!("m{} {suspicion}", member + 1)));
             }
             ProtocolEffect::ApplyStalled(waited) => {
-                self.trace.record(self.now, 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
+                self.trace.record(self.time.now(), 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
             }
             ProtocolEffect::Connect { peer, link } => P::connect(self, member, member_index(peer), link),
             ProtocolEffect::Disconnect { peer, link } => P::disconnect(self, member, member_index(peer), link),
@@ -158,8 +158,8 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn on_replica_response(&mut self, member: usize, token: u64, response: RequestResult<ResponseOf<P>>) {
-        let operator = token > self.next_transfer_token;
-        self.trace.record(self.now, token << 8 | 3, || {
+        let operator = self.operator_tokens.was_issued(token);
+        self.trace.record(self.time.now(), token << 8 | 3, || {
             let recipient = if operator { "the operator".to_owned() } else { format!("operation {token}") };
             let text = format!(
                 "m{} responds to {recipient}: {}",
@@ -174,7 +174,7 @@ impl<P: SystemUnderTest> World<P> {
         if token >= FIRST_CLIENT_TOKEN {
             return P::respond_to_client(self, member, token, response);
         }
-        let idle_client = self.workload.on_response(member, self.now, token, &response, &mut self.checker.borrow_mut());
+        let idle_client = self.workload.on_response(member, self.time.now(), token, &response, &mut self.checker.borrow_mut());
         if let Some(client) = idle_client {
             let think_time = self.think_time();
             self.schedule_after(think_time, SimEvent::ClientActs { client });
@@ -183,11 +183,11 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Fires a process's timer, unless a newer timer has replaced it.
     pub(crate) fn on_wake(&mut self, member: usize, incarnation: u64) {
-        if !self.is_running(member, incarnation) || self.members[member].wake_at > self.now {
+        if !self.is_running(member, incarnation) || self.members[member].wake_at > self.time.now() {
             return;
         }
         self.members[member].wake_at = Instant::NEVER;
-        let now = self.members[member].clock.read(self.now);
+        let now = self.members[member].clock.read(self.time.now());
         let process = self.members[member].process.as_ref().expect("process is running");
         let protocol_due = process.protocol.deadline() <= now;
         if protocol_due || process.replica.deadline() <= now {
@@ -207,15 +207,15 @@ impl<P: SystemUnderTest> World<P> {
         let Member { process, clock, wake_at, incarnation, spins, .. } = &mut self.members[member];
         let Some(process) = process else { return };
         let deadline = process.deadline();
-        if deadline > clock.read(self.now) {
+        if deadline > clock.read(self.time.now()) {
             *spins = 0;
         }
         let Some(when) = clock.sim_time_at(deadline) else { return };
-        let when = when.max(self.now + Duration::from_nanos(1));
+        let when = when.max(self.time.now() + Duration::from_nanos(1));
         if when < *wake_at {
             *wake_at = when;
             let event = SimEvent::Wake { member, incarnation: *incarnation };
-            self.event_queue.push(when, event);
+            self.time.schedule_at(when, event);
         }
     }
 

@@ -5,7 +5,7 @@ use crate::options::{SimOptions, SwitchableMechanism};
 use crate::system_under_test::SystemUnderTest;
 use crate::tcp::RtoLimits;
 use crate::topology;
-use crate::world::{Phase, SimEvent, World, member_index};
+use crate::world::{SimEvent, World, member_index};
 use consensus::{HostProbe, Input, ProbeOutcome, Rng};
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ impl HostPlan {
 impl<P: SystemUnderTest> World<P> {
     /// Executes a probe as the servers do: an accepted connection is reported even after the timeout.
     pub(crate) fn probe_host(&mut self, member: usize, probe: HostProbe) {
-        let lies = self.phase == Phase::Chaos && self.plan.is_enabled(Fault::FalseProbe) && self.rng.one_in(9, 10);
+        let lies = self.faults.is_active() && self.plan.is_enabled(Fault::FalseProbe) && self.rng.one_in(9, 10);
         let answer = if lies { self.false_answer(probe) } else { self.answer(member, member_index(probe.peer)) };
         #[cfg(feature = "mutants")]
         if answer.is_none() && self.plan.mutant == Some(crate::options::Mutant::ProbesNeverTimeOut) {
@@ -89,7 +89,7 @@ impl<P: SystemUnderTest> World<P> {
 
     /// An answer that is unrelated to the host's state. Most are failures, so that a whole series can fail.
     fn false_answer(&mut self, probe: HostProbe) -> Option<(Duration, ProbeOutcome)> {
-        self.faults.count(Fault::FalseProbe);
+        self.trace.faults.count(Fault::FalseProbe);
         let delay = self.rng.between(Duration::ZERO, probe.timeout / 2);
         match self.rng.below(8) {
             0 => Some((delay, ProbeOutcome::Accepted(delay))),
@@ -104,8 +104,9 @@ impl<P: SystemUnderTest> World<P> {
 
     pub(crate) fn on_host_probed(&mut self, member: usize, incarnation: u64, probe: HostProbe, outcome: ProbeOutcome) {
         if self.is_running(member, incarnation) {
-            self.trace
-                .record(self.now, (member as u64) << 8 | 40, || format!("m{} probed m{}: {outcome:?}", member + 1, probe.peer));
+            self.trace.record(self.time.now(), (member as u64) << 8 | 40, || {
+                format!("m{} probed m{}: {outcome:?}", member + 1, probe.peer)
+            });
             self.run_protocol(member, |protocol, now, effects| protocol.on_host_probed(now, probe, outcome, effects));
             self.exchange(member, false);
         }

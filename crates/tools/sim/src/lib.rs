@@ -7,7 +7,7 @@
 //!              plan ◀── seed ──▶ chaos, workload
 //!                        │
 //!            ┌──────── world ────────┐         handles events sequentially
-//!            │  event_queue          │
+//!            │  timeline             │
 //!            └──┬────────┬───────┬───┘
 //!           network    driver   log_thread      simulated sockets and threads
 //!                        │       │
@@ -21,6 +21,9 @@
 //! seed always produces the same run: [`Outcome::hash`] covers every event.
 //!
 //! Each seed also runs the *recovery* scenario on a separate cluster, which bounds the outage after single faults.
+//!
+//! The `World` consists of parts, such as the `Timeline`, the `Members` and the `FaultInjector`. A function borrows only the parts
+//! that it uses. It takes the whole world if it runs a member's code, calls the `SystemUnderTest` or coordinates many parts.
 //!
 //! The `SystemUnderTest` trait covers everything protocol-specific: settings, links, storage and some invariants. It is
 //! implemented in `on_raft` and `on_zab`.
@@ -55,6 +58,7 @@ mod member;
 mod member_change;
 mod member_copy;
 mod member_queues;
+mod members;
 mod network;
 mod on_raft;
 mod on_zab;
@@ -70,6 +74,7 @@ mod run;
 mod search;
 mod system_under_test;
 mod tcp;
+mod timeline;
 mod topology;
 mod trace;
 mod trials;

@@ -51,7 +51,7 @@ impl<P: SystemUnderTest> World<P> {
         let stored = stored.filter(|_| self.plan.mutant != Some(crate::Mutant::RestartsWithInitialMembership));
         let configuration = stored.unwrap_or_else(|| self.plan.configuration());
         machine.set_members(&configuration);
-        let now = self.members[member].clock.read(self.now);
+        let now = self.members[member].clock.read(self.time.now());
         let core = P::new_core(self, member, &recovered, &mut store, &configuration, now);
         self.checker.borrow_mut().check_commit(member, core.committed());
         let checked = CheckedCore::new(core, member, self.checker.clone());
@@ -79,7 +79,7 @@ impl<P: SystemUnderTest> World<P> {
         node.wake_at = Instant::NEVER;
         node.spins = 0;
         let incarnation = node.incarnation;
-        self.trace.record(self.now, (member as u64) << 8 | 9, || {
+        self.trace.record(self.time.now(), (member as u64) << 8 | 9, || {
             format!("m{} starts incarnation {incarnation} {}", member + 1, P::describe_start(&recovered))
         });
         P::begin_links(self, member);
@@ -89,7 +89,7 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Registers the checker to observe every entry that `machine` applies.
     pub(crate) fn with_listener(&self, member: usize, mut machine: Machine<P>) -> Machine<P> {
-        machine.set_listener(member, self.checker.clone());
+        machine.set_listener(member, self.checker.listener());
         machine
     }
 
@@ -112,10 +112,10 @@ impl<P: SystemUnderTest> World<P> {
         self.checker.borrow_mut().on_exit(member);
         let losses = self.members[member].disk.crash(power_loss);
         if losses.sectors > 0 {
-            self.faults.count(Fault::LostWrites);
+            self.trace.faults.count(Fault::LostWrites);
         }
         if losses.names > 0 {
-            self.faults.count(Fault::LostRename);
+            self.trace.faults.count(Fault::LostRename);
         }
         let node = &mut self.members[member];
         node.paused = false;
@@ -127,7 +127,7 @@ impl<P: SystemUnderTest> World<P> {
         }
         let node = &mut self.members[member];
         node.wake_at = Instant::NEVER;
-        self.trace.record(self.now, (member as u64) << 8 | 10, || {
+        self.trace.record(self.time.now(), (member as u64) << 8 | 10, || {
             format!(
                 "m{} is down; lost {} unsynced sectors and {} directory entry changes",
                 member + 1,
@@ -153,7 +153,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn downtime(&mut self, member: usize) -> Duration {
-        let quick = self.members[member].crash_loop > 0 || matches!(self.phase, crate::world::Phase::Calm { .. });
+        let quick = self.members[member].crash_loop > 0 || !self.faults.is_active();
         let millis_max = if quick { 100 } else { [50, 2_000, 15_000][self.rng.below(3) as usize] };
         self.rng.between(Duration::from_millis(5), Duration::from_millis(millis_max).min(self.plan.fault_duration_max))
     }
@@ -169,7 +169,7 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn pause(&mut self, member: usize, duration: Duration) {
         if self.members[member].process.is_some() && !self.members[member].paused {
             self.members[member].paused = true;
-            self.members[member].paused_until = self.now + duration;
+            self.members[member].paused_until = self.time.now() + duration;
             self.schedule_after(duration, SimEvent::Resume { member });
         }
     }
@@ -179,7 +179,7 @@ impl<P: SystemUnderTest> World<P> {
         if !std::mem::take(&mut self.members[member].paused) {
             return;
         }
-        self.trace.record(self.now, (member as u64) << 8 | 11, || format!("m{} resumes", member + 1));
+        self.trace.record(self.time.now(), (member as u64) << 8 | 11, || format!("m{} resumes", member + 1));
         // Timers that have fired meanwhile are handled with the first event.
         while let Some(event) = self.members[member].backlog.pop_front() {
             self.handle(event);
@@ -187,6 +187,6 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     pub(crate) fn process(&mut self, member: usize) -> &mut Process<P> {
-        self.members[member].process.as_mut().expect("process is running")
+        self.members.process(member)
     }
 }

@@ -4,6 +4,7 @@
 //! Members outside the core are down, paused, isolated, send-only or receive-only. They must not disrupt the core, which basic
 //! Raft does not guarantee.
 
+use crate::chaos::Phase;
 use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
 use crate::registers::RegisterMachine;
@@ -11,7 +12,7 @@ use crate::system_under_test::SystemUnderTest;
 use crate::topology::shuffle;
 use crate::trace::TraceLine;
 use crate::workload::ClientCall;
-use crate::world::{Phase, SimEvent, World, id};
+use crate::world::{SimEvent, World, id};
 use consensus::{Consensus, Position, Role};
 use std::time::Duration;
 
@@ -54,18 +55,18 @@ impl<P: SystemUnderTest> World<P> {
         let mut connectivity = self.choose_connectivity(&core);
         let terms_before: Vec<u64> = self.checker.borrow().members.iter().map(|record| record.term).collect();
         self.heal(&core, &connectivity);
-        self.clients_stopped = P::load_changes_leaders(&self.plan.config);
+        self.workload.is_stopped = P::load_changes_leaders(&self.plan.config);
         // Raft gets ten election timeouts to elect a leader, and one more to start the last member of the core.
         let (end, rest) = if P::SESSIONS { (6, 5) } else { (11, 0) };
-        if !self.run_until(self.now + timeout * end) {
+        if !self.run_until(self.time.now() + timeout * end) {
             return false;
         }
         // Stop the clients: a learner that needs a snapshot may never catch up while the leader keeps taking new ones and
         // compacting its log.
         if rest > 0 && self.agreed_leader(&core).is_none() {
-            self.clients_stopped = true;
+            self.workload.is_stopped = true;
         }
-        if rest > 0 && !self.run_until(self.now + timeout * rest) {
+        if rest > 0 && !self.run_until(self.time.now() + timeout * rest) {
             return false;
         }
         if !self.await_leader(&core) {
@@ -76,7 +77,7 @@ impl<P: SystemUnderTest> World<P> {
             self.violate(Invariant::Liveness, format!("healed core did not elect a leader in time: {}", roles.join("; ")));
             return false;
         };
-        self.clients_stopped = true;
+        self.workload.is_stopped = true;
         let (changes, legitimate) = (self.checker.borrow().leader_changes, P::legitimate_leader_changes(&self.checker.borrow()));
         // `may_rejoin` can count a term that the core never synced. A term raised during the isolation is no excuse.
         for (mode, term) in connectivity.iter_mut().zip(terms_before) {
@@ -94,21 +95,21 @@ impl<P: SystemUnderTest> World<P> {
             return false;
         }
         // After the request timeout, every earlier request has completed or failed.
-        let end = self.now + self.plan.replica.request_timeout + timeout;
+        let end = self.time.now() + self.plan.replica.request_timeout + timeout;
         let core = [core, rejoining].concat();
-        self.phase = Phase::Calm { core: core.clone() };
+        self.faults.phase = Phase::Calm { core: core.clone() };
         if !self.run_until(end) || !self.await_convergence(&core) {
             return false;
         }
         P::check_clients_in_calm(self, &core);
-        if self.violation().is_some() {
+        if self.checker.violation().is_some() {
             return false;
         }
         let mut last = Vec::new();
         for _ in 0..PROBE_ROUNDS_MAX {
             let legitimate = P::legitimate_leader_changes(&self.checker.borrow());
             last = self.probe_core(&core);
-            let end = self.now + timeout * 2;
+            let end = self.time.now() + timeout * 2;
             if !self.run_until(end) {
                 return false;
             }
@@ -121,7 +122,7 @@ impl<P: SystemUnderTest> World<P> {
         }
         self.check_responses(&core, &last);
         self.check_convergence(&core);
-        self.violation().is_none() && self.run_trials(&core) && self.settle_by_priority(&core)
+        self.checker.violation().is_none() && self.run_trials(&core) && self.settle_by_priority(&core)
     }
 
     /// Whether network latency is significant relative to the election timeout.
@@ -139,7 +140,7 @@ impl<P: SystemUnderTest> World<P> {
             if !keep_waiting || self.agreed_leader(core).is_some() {
                 break;
             }
-            if !self.run_until(self.now + timeout) {
+            if !self.run_until(self.time.now() + timeout) {
                 return false;
             }
         }
@@ -161,9 +162,9 @@ impl<P: SystemUnderTest> World<P> {
         let mut left = if skip { 0 } else { retained + 20 };
         while left > 0 {
             let count = left.min(40);
-            let calls = (0..count).map(|_| self.workload.probe_write(self.now)).collect();
+            let calls = (0..count).map(|_| self.workload.probe_write(self.time.now())).collect();
             self.call(leader, calls);
-            if !self.run_until(self.now + Duration::from_millis(20)) {
+            if !self.run_until(self.time.now() + Duration::from_millis(20)) {
                 return false;
             }
             left -= count;
@@ -188,11 +189,11 @@ impl<P: SystemUnderTest> World<P> {
         while reached < goal {
             for _ in 0..ATTEMPTS_PER_TIMEOUT {
                 if write.is_none_or(|write| !self.workload.is_pending(write)) {
-                    let calls: Vec<_> = (0..WRITE_BATCH_SIZE).map(|_| self.workload.probe_write(self.now)).collect();
+                    let calls: Vec<_> = (0..WRITE_BATCH_SIZE).map(|_| self.workload.probe_write(self.time.now())).collect();
                     write = calls.last().map(ClientCall::op);
                     self.call(leader, calls);
                 }
-                if !self.run_until(self.now + self.liveness_timeout() / ATTEMPTS_PER_TIMEOUT) {
+                if !self.run_until(self.time.now() + self.liveness_timeout() / ATTEMPTS_PER_TIMEOUT) {
                     return false;
                 }
             }
@@ -223,7 +224,7 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn await_convergence(&mut self, core: &[usize]) -> bool {
         for _ in 0..CATCH_UP_TIMEOUTS_MAX {
             let Some(before) = self.describe_difference(core) else { return true };
-            if !self.run_until(self.now + self.liveness_timeout()) {
+            if !self.run_until(self.time.now() + self.liveness_timeout()) {
                 return false;
             }
             if self.describe_difference(core).as_ref() == Some(&before) {
@@ -246,7 +247,7 @@ impl<P: SystemUnderTest> World<P> {
         let majority = configuration.majority();
         assert!(members.len() >= majority, "more than a minority was wiped or corrupted");
         // A leader outside the core is the hardest case.
-        if let Some(leader) = self.leader()
+        if let Some(leader) = self.checker.leader()
             && self.rng.one_in(1, 2)
         {
             members.sort_by_key(|&member| member == leader);
@@ -310,7 +311,7 @@ impl<P: SystemUnderTest> World<P> {
     fn reconnect_rejoining(&mut self, connectivity: &[Connectivity]) {
         let healthy_conditions = self.plan.healthy_conditions;
         for member in (0..connectivity.len()).filter(|&member| connectivity[member] == Connectivity::Rejoining) {
-            self.trace.record(self.now, 21, || TraceLine::Fault(format!("m{} rejoins", member + 1)));
+            self.trace.record(self.time.now(), 21, || TraceLine::Fault(format!("m{} rejoins", member + 1)));
             let is_connected =
                 |&other: &usize| other != member && matches!(connectivity[other], Connectivity::Full | Connectivity::Rejoining);
             for other in (0..connectivity.len()).filter(is_connected) {
@@ -322,10 +323,11 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn heal(&mut self, core: &[usize], connectivity: &[Connectivity]) {
-        self.phase = Phase::Calm { core: core.to_vec() };
+        self.faults.phase = Phase::Calm { core: core.to_vec() };
         self.stop_copy();
         let names: Vec<String> = core.iter().map(|member| format!("m{}", member + 1)).collect();
-        self.trace.record(self.now, 18, || TraceLine::Fault(format!("the core is {}; {connectivity:?}", names.join(", "))));
+        self.trace
+            .record(self.time.now(), 18, || TraceLine::Fault(format!("the core is {}; {connectivity:?}", names.join(", "))));
         for from in 0..self.members.len() {
             for to in (0..self.members.len()).filter(|&to| to != from) {
                 self.set_path(from, to, connectivity[from], connectivity[to]);
@@ -422,7 +424,7 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn probe_core(&mut self, core: &[usize]) -> Vec<u64> {
         let mut operations = Vec::new();
         for &member in core {
-            let calls = self.workload.probe(self.now);
+            let calls = self.workload.probe(self.time.now());
             operations.extend(calls.iter().map(ClientCall::op));
             self.call(member, calls);
         }

@@ -107,7 +107,7 @@ impl<P: SystemUnderTest> World<P> {
         if let Err(error) = self.process(member).store.sync() {
             return self.disk_failed(member, &error);
         }
-        self.trace.record(self.now, (member as u64) << 8 | 4 | ticket.0 << 16, || {
+        self.trace.record(self.time.now(), (member as u64) << 8 | 4 | ticket.0 << 16, || {
             format!("m{} synced ticket {}", member + 1, ticket.0)
         });
         self.checker.borrow_mut().synced(member, ticket);
@@ -135,7 +135,7 @@ impl<P: SystemUnderTest> World<P> {
             unreachable!("install job is at the front of the queue")
         };
         let Some((snapshot, machine)) = P::install(self, member, arrived, entries) else { return };
-        self.trace.record(self.now, (member as u64) << 8 | 5, || {
+        self.trace.record(self.time.now(), (member as u64) << 8 | 5, || {
             format!("m{} installed the snapshot at {}", member + 1, snapshot.position)
         });
         self.feed(member, Event::Installed { snapshot, machine: Box::new(machine) });
@@ -180,7 +180,7 @@ impl<P: SystemUnderTest> World<P> {
         }
         match store.publish(kept) {
             Ok(()) => {
-                self.trace.record(self.now, (member as u64) << 8 | 6, || {
+                self.trace.record(self.time.now(), (member as u64) << 8 | 6, || {
                     format!("m{} took a snapshot at {}", member + 1, snapshot.position)
                 });
                 self.checker.borrow_mut().snapshot_saved(member, snapshot.position);

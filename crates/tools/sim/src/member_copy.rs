@@ -9,7 +9,7 @@
 use crate::fault::Fault;
 use crate::system_under_test::{CoreOutput, Message, Store, SystemUnderTest};
 use crate::trace::TraceLine;
-use crate::world::{Phase, SimEvent, World, id, member_index};
+use crate::world::{SimEvent, World, id, member_index};
 use consensus::{Consensus, Input, Instant, LinkKind, LinkLoss, Output, Rng};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -141,7 +141,7 @@ impl<P: SystemUnderTest> World<P> {
     // ---- lifecycle ----
 
     fn start_copy(&mut self) {
-        if self.phase != Phase::Chaos {
+        if !self.faults.is_active() {
             return;
         }
         let original = self.copies.rng.below(self.members.len() as u64) as usize;
@@ -170,8 +170,8 @@ impl<P: SystemUnderTest> World<P> {
             // Without a state machine, all entries in the log are still to be applied.
             recovered.applied = recovered.base;
             let configuration = recovered.configuration.clone().unwrap_or_else(|| self.plan.configuration());
-            let core = P::new_core(self, original, &recovered, &mut store, &configuration, self.now);
-            MemberCopy { original, core, store, wake_at: self.now, accepted_by: vec![None; self.plan.members_max()] }
+            let core = P::new_core(self, original, &recovered, &mut store, &configuration, self.time.now());
+            MemberCopy { original, core, store, wake_at: self.time.now(), accepted_by: vec![None; self.plan.members_max()] }
         });
         self.members[original].disk = disk;
         self.members[original].rng = rng;
@@ -180,7 +180,7 @@ impl<P: SystemUnderTest> World<P> {
 
     pub(crate) fn stop_copy(&mut self) {
         let Some(copy) = self.copies.running.take() else { return };
-        self.trace.record(self.now, 24, || TraceLine::Fault(format!("the copy of m{} is stopped", copy.original + 1)));
+        self.trace.record(self.time.now(), 24, || TraceLine::Fault(format!("the copy of m{} is stopped", copy.original + 1)));
         for (member, incarnation) in copy.accepted_by.iter().enumerate() {
             if let &Some(incarnation) = incarnation {
                 self.schedule_copy_event(Duration::ZERO, CopyEvent::LinkLost { member, original: copy.original, incarnation });
@@ -189,7 +189,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn wake_copy(&mut self) {
-        let Some(copy) = self.copies.running.as_mut().filter(|copy| copy.wake_at <= self.now) else { return };
+        let Some(copy) = self.copies.running.as_mut().filter(|copy| copy.wake_at <= self.time.now()) else { return };
         copy.wake_at = Instant::NEVER;
         self.step_copy(Input::Timeout);
     }
@@ -199,14 +199,14 @@ impl<P: SystemUnderTest> World<P> {
         let Some(mut copy) = self.copies.running.take() else { return };
         let (mut inputs, mut outputs) = (VecDeque::from([input]), Vec::new());
         while let Some(input) = inputs.pop_front() {
-            copy.core.step(self.now, input, &mut outputs);
+            copy.core.step(self.time.now(), input, &mut outputs);
             inputs.extend(outputs.drain(..).filter_map(|output| self.execute_copy_output(&mut copy.store, output)));
         }
         let due = copy.core.deadline();
         if due < copy.wake_at {
-            copy.wake_at = due.max(self.now + DELAY);
-            self.event_queue
-                .push(copy.wake_at, SimEvent::Copy { incarnation: self.copies.incarnation, event: CopyEvent::Timeout });
+            copy.wake_at = due.max(self.time.now() + DELAY);
+            self.time
+                .schedule_at(copy.wake_at, SimEvent::Copy { incarnation: self.copies.incarnation, event: CopyEvent::Timeout });
         }
         self.copies.running = Some(copy);
     }
@@ -260,7 +260,7 @@ impl<P: SystemUnderTest> World<P> {
             let refused = Input::Disconnected { peer: id(member), link: P::LINK, how: LinkLoss::Lost };
             return self.schedule_copy_event(DELAY, CopyEvent::Receive(refused));
         }
-        self.trace.record(self.now, (member << 8 | original << 16 | 25) as u64, || {
+        self.trace.record(self.time.now(), (member << 8 | original << 16 | 25) as u64, || {
             format!("m{} accepts the copy as m{}", member + 1, original + 1)
         });
         let incarnation = self.members[member].incarnation;

@@ -5,7 +5,7 @@
 
 use crate::fault::Fault;
 use crate::system_under_test::SystemUnderTest;
-use crate::world::{Phase, SimEvent, World};
+use crate::world::{SimEvent, World};
 use consensus::{Instant, Rng};
 use replica::{Event, ProtocolCommand, ProtocolReport};
 use std::collections::VecDeque;
@@ -43,7 +43,7 @@ pub(crate) fn thread_delay_rng(seed: u64) -> Option<Rng> {
 impl<P: SystemUnderTest> World<P> {
     /// Delivers the queued messages or schedules their delivery. `replica_ran` is true if the replica has just handled an event.
     pub(crate) fn exchange(&mut self, member: usize, mut replica_ran: bool) {
-        if self.thread_delays.is_some() {
+        if self.driver.thread_delays.is_some() {
             self.wake_thread(member, MemberThread::Protocol);
             self.wake_thread(member, MemberThread::Replica);
         } else {
@@ -78,7 +78,7 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn wake_thread(&mut self, member: usize, thread: MemberThread) {
-        let (Some(process), Some(rng)) = (&mut self.members[member].process, &mut self.thread_delays) else { return };
+        let (Some(process), Some(rng)) = (&mut self.members[member].process, &mut self.driver.thread_delays) else { return };
         let has_messages = match thread {
             MemberThread::Protocol => !process.queues.commands.is_empty(),
             MemberThread::Replica => !process.queues.reports.is_empty(),
@@ -88,9 +88,9 @@ impl<P: SystemUnderTest> World<P> {
         }
         let delay = rng.between(Duration::ZERO, WAKE_UP_MAX);
         let mut stalled_until = Instant::ZERO;
-        if self.phase == Phase::Chaos && rng.one_in(1, 1_000) {
+        if self.faults.is_active() && rng.one_in(1, 1_000) {
             let duration = rng.between(Duration::ZERO, P::election_timeout(&self.plan.config) * 3);
-            stalled_until = self.now + duration;
+            stalled_until = self.time.now() + duration;
             self.fault(Fault::StalledThread, || {
                 format!("m{}: queue to the {thread:?} thread stalls for {duration:?}", member + 1)
             });
@@ -105,8 +105,8 @@ impl<P: SystemUnderTest> World<P> {
         }
         let injected = self.process(member).queues.replica_stalled_until.filter(|_| matches!(thread, MemberThread::Replica));
         let stalled_until = stalled_until.max(injected.unwrap_or(Instant::ZERO));
-        if self.now < stalled_until && self.phase == Phase::Chaos {
-            let duration = stalled_until.since(self.now).min(STALL_POLL_INTERVAL);
+        if self.time.now() < stalled_until && self.faults.is_active() {
+            let duration = stalled_until.since(self.time.now()).min(STALL_POLL_INTERVAL);
             return self.schedule_after(duration, SimEvent::ThreadWakes { member, incarnation, half: thread, stalled_until });
         }
         self.process(member).queues.wake_scheduled[thread as usize] = false;

@@ -6,7 +6,7 @@
 use crate::invariant::Invariant;
 use crate::options::SimOptions;
 use crate::system_under_test::SystemUnderTest;
-use crate::world::{Phase, World, id};
+use crate::world::{World, id};
 use consensus::{LinkKind, Rng};
 use replica::{LeaderPriority, PriorityAnnouncement, PriorityView};
 use std::time::Duration;
@@ -47,13 +47,13 @@ impl<P: SystemUnderTest> World<P> {
         }
         let peers = (0..self.members.len()).filter(|&peer| P::LINK != LinkKind::Peer && self.reaches(member, peer));
         let election_links = peers.map(id).collect();
-        let keeps_leadership = self.phase != Phase::Chaos && !self.priorities.in_final_trial;
-        let now = self.members[member].clock.read(self.now);
+        let keeps_leadership = !self.faults.is_active() && !self.priorities.in_final_trial;
+        let now = self.members[member].clock.read(self.time.now());
         let Some(process) = &mut self.members[member].process else { return };
         process.protocol.poll_priority(
             now,
             |checked| PriorityView { election_links, keeps_leadership, ..P::priority_view(checked.core()) },
-            &mut self.protocol_effects,
+            &mut self.driver.protocol_effects,
         );
     }
 
@@ -75,17 +75,17 @@ impl<P: SystemUnderTest> World<P> {
         let voters = core.iter().filter(|&&member| configuration.voters.contains(&id(member)));
         let best = voters.map(|&member| self.priorities.of(member)).max();
         self.priorities.in_final_trial = true;
-        let deadline = self.now + SETTLE_TIMEOUT;
-        while self.now < deadline {
+        let deadline = self.time.now() + SETTLE_TIMEOUT;
+        while self.time.now() < deadline {
             let settled = self.agreed_leader(core).filter(|&leader| Some(self.priorities.of(leader)) == best);
             let changes = self.checker.borrow().leader_changes;
             self.probe_core(core);
-            if !self.run_until(self.now + CHECK_INTERVAL) {
+            if !self.run_until(self.time.now() + CHECK_INTERVAL) {
                 return false;
             }
             if let Some(leader) = settled {
                 self.check_leader_stable(core, leader, changes);
-                return self.violation().is_none();
+                return self.checker.violation().is_none();
             }
         }
         let priorities: Vec<u32> = self.priorities.values.iter().map(|priority| priority.get()).collect();

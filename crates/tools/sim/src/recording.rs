@@ -129,7 +129,7 @@ impl<P: SystemUnderTest> World<P> {
         let in_flight = P::messages_in_flight(self).into_iter().take(SHOWN_MAX);
         let in_flight = in_flight.map(|(from, to, message)| sent_message::<P>(from as u64 + 1, to as u64 + 1, message, None));
         RecordedStep {
-            at: milliseconds(self.now.since(Instant::ZERO)),
+            at: milliseconds(self.time.now().since(Instant::ZERO)),
             lines,
             events,
             progress: Vec::new(),
@@ -159,7 +159,7 @@ impl<P: SystemUnderTest> World<P> {
         let deadline = node.process.as_ref().filter(|_| !node.paused).map(|process| process.deadline());
         let timer = deadline
             .filter(|deadline| *deadline < Instant::NEVER)
-            .map(|deadline| milliseconds(deadline.since(node.clock.read(self.now))));
+            .map(|deadline| milliseconds(deadline.since(node.clock.read(self.time.now()))));
         MemberState {
             id: record.id.0,
             role: match record.role {

@@ -142,19 +142,19 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Sends writes to all members until `required` of them have acknowledged one.
     pub(crate) fn await_writes(&mut self, required: usize, bound: Duration, cause: &str) -> Option<()> {
-        let (started, bound) = (self.now, bound + self.round() * ROUNDS_MAX);
+        let (started, bound) = (self.time.now(), bound + self.round() * ROUNDS_MAX);
         let mut waiting: Vec<(usize, Vec<u64>)> = (0..self.members.len()).map(|member| (member, Vec::new())).collect();
         for _ in 0..ATTEMPTS {
             for (member, writes) in &mut waiting {
-                let write = self.workload.probe_write(self.now);
+                let write = self.workload.probe_write(self.time.now());
                 writes.push(write.op());
                 self.call(*member, vec![write]);
             }
             self.run_for(bound / ATTEMPTS)?;
             waiting.retain(|(_, writes)| !writes.iter().any(|&write| self.workload.succeeded(write)));
             if self.members.len() - waiting.len() >= required {
-                let elapsed = self.now.since(started).as_millis();
-                self.trace.record(self.now, 42, || format!("writes succeed {elapsed} ms after {cause}"));
+                let elapsed = self.time.now().since(started).as_millis();
+                self.trace.record(self.time.now(), 42, || format!("writes succeed {elapsed} ms after {cause}"));
                 return Some(());
             }
         }
@@ -191,6 +191,6 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     pub(crate) fn run_for(&mut self, duration: Duration) -> Option<()> {
-        self.run_until(self.now + duration).then_some(())
+        self.run_until(self.time.now() + duration).then_some(())
     }
 }

@@ -100,7 +100,7 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
             panic.downcast_ref::<String>().cloned().or_else(|| panic.downcast_ref::<&str>().map(|message| (*message).to_owned()));
         world.violate(Invariant::NoCrash, format!("a member panicked: {}", message.unwrap_or_default()));
     }
-    let violation = world.violation();
+    let violation = world.checker.violation();
     let recorded_steps = world.finish_recording(violation.as_ref());
     let mut checks = P::check_counts(&world);
     if world.priorities.transfers > 0 {
@@ -118,13 +118,13 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
         violation,
         hash: world.trace.hash(),
         steps: checker.steps,
-        faults: world.faults.clone(),
+        faults: world.trace.faults.clone(),
         coverage,
         leader_changes: checker.leader_changes,
         operations,
         checks,
         trace: world.trace.take(),
-        events: world.events,
+        events: world.time.handled(),
         recorded_steps,
     }
 }

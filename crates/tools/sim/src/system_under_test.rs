@@ -195,7 +195,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Whether the cluster can tolerate losing one more member's data. Members with data loss must remain a minority of the
     /// voters.
     fn can_lose(world: &World<Self>, _member: usize) -> bool {
-        world.corrupted_members.len() < (world.members.len() - world.plan.observers - 1) / 2
+        world.faults.corrupted_members.len() < (world.members.len() - world.plan.observers - 1) / 2
     }
 
     /// The configuration after all changes are done.

@@ -1,5 +1,6 @@
 //! The trace of a run, as text and as a hash.
 
+use crate::fault::{Fault, FaultCounts};
 use crate::registers::mix;
 use consensus::Instant;
 use journal::Event;
@@ -11,6 +12,7 @@ pub(crate) struct Trace {
     text_enabled: bool,
     lines: Vec<(Instant, TraceLine)>,
     hash: u64,
+    pub(crate) faults: FaultCounts,
 }
 
 /// A line of the trace. The variant determines how a recording treats it.
@@ -58,6 +60,12 @@ impl Trace {
         if self.text_enabled {
             self.lines.push((now, line().into()));
         }
+    }
+
+    /// Counts a fault and records it.
+    pub(crate) fn fault(&mut self, now: Instant, fault: Fault, line: impl FnOnce() -> String) {
+        self.faults.count(fault);
+        self.record(now, 1_000 + fault as u64, || TraceLine::Fault(format!("{fault}: {}", line())));
     }
 
     pub(crate) fn enable_text(&mut self) {

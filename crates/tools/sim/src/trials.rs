@@ -40,7 +40,7 @@ impl<P: SystemUnderTest> World<P> {
         let pairs = core.iter().flat_map(|&from| core.iter().map(move |&to| (from, to)));
         let redundant = pairs.filter(|&(from, to)| from != to && !needed(from, to) && !needed(to, from));
         let paths: BlockedPaths = redundant.collect::<Vec<_>>().into_iter().filter(|_| self.rng.one_in(1, 2)).collect();
-        self.trace.record(self.now, 26, || {
+        self.trace.record(self.time.now(), 26, || {
             TraceLine::Fault(format!(
                 "blocked paths that leader m{} does not need: {}",
                 leader + 1,
@@ -50,14 +50,14 @@ impl<P: SystemUnderTest> World<P> {
         self.block(&paths);
         let timeout = self.liveness_timeout();
         for _ in 0..4 {
-            let calls = self.workload.probe(self.now);
+            let calls = self.workload.probe(self.time.now());
             self.call(leader, calls);
-            if !self.run_until(self.now + timeout) {
+            if !self.run_until(self.time.now() + timeout) {
                 return false;
             }
         }
         self.unblock(&paths);
-        if !self.run_until(self.now + timeout * 4) {
+        if !self.run_until(self.time.now() + timeout * 4) {
             return false;
         }
         self.check_leader_stable(core, leader, changes);
@@ -77,14 +77,14 @@ impl<P: SystemUnderTest> World<P> {
     fn keep_leader_busy(&mut self, core: &[usize]) -> bool {
         let Some(leader) = self.agreed_leader(core) else { return true };
         let changes = self.checker.borrow().leader_changes;
-        self.trace.record(self.now, 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
+        self.trace.record(self.time.now(), 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
         self.probe_core(core);
         let delay = self.rng.between(Duration::ZERO, Duration::from_millis(2));
-        if !self.run_until(self.now + delay) {
+        if !self.run_until(self.time.now() + delay) {
             return false;
         }
         self.pause(leader, BUSY_DURATION);
-        if !self.run_until(self.now + BUSY_DURATION + self.liveness_timeout() * 4) || !self.await_leader(core) {
+        if !self.run_until(self.time.now() + BUSY_DURATION + self.liveness_timeout() * 4) || !self.await_leader(core) {
             return false;
         }
         let changed = self.checker.borrow().leader_changes - changes;
@@ -100,16 +100,16 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Checks that all members of the core serve requests and have the same data.
     fn check_serving(&mut self, core: &[usize]) -> bool {
-        if self.violation().is_some() || !self.await_convergence(core) {
+        if self.checker.violation().is_some() || !self.await_convergence(core) {
             return false;
         }
         let last = self.probe_core(core);
-        if !self.run_until(self.now + self.liveness_timeout() * 2) {
+        if !self.run_until(self.time.now() + self.liveness_timeout() * 2) {
             return false;
         }
         self.check_responses(core, &last);
         self.check_convergence(core);
-        self.violation().is_none()
+        self.checker.violation().is_none()
     }
 
     /// Pauses the leader and enough other members that the rest cannot elect a new one.
@@ -142,19 +142,20 @@ impl<P: SystemUnderTest> World<P> {
         let timeout = self.liveness_timeout();
         let Some(leader) = self.agreed_leader(core) else { return true };
         let (changes, legitimate) = (self.checker.borrow().leader_changes, P::legitimate_leader_changes(&self.checker.borrow()));
-        self.trace
-            .record(self.now, 24, || TraceLine::Fault(format!("{} members are paused, including the leader", paused.len())));
+        self.trace.record(self.time.now(), 24, || {
+            TraceLine::Fault(format!("{} members are paused, including the leader", paused.len()))
+        });
         for &member in paused {
             let jitter = self.rng.between(Duration::ZERO, Duration::from_millis(20));
             self.pause(member, timeout * 2 + jitter);
         }
-        if !self.run_until(self.now + timeout * 5) {
+        if !self.run_until(self.time.now() + timeout * 5) {
             return false;
         }
         if P::legitimate_leader_changes(&self.checker.borrow()) == legitimate {
             self.check_leader_stable(core, leader, changes);
         }
-        self.violation().is_none()
+        self.checker.violation().is_none()
     }
 
     /// Stalls the leader's disk under write load. The followers have the entries that it cannot sync, so one of them must take
@@ -166,10 +167,10 @@ impl<P: SystemUnderTest> World<P> {
         if !self.is_quorum(&rest) || self.has_slow_network() {
             return true;
         }
-        self.trace.record(self.now, 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
+        self.trace.record(self.time.now(), 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
         self.members[leader].next_sync_delay = timeout * 12;
         self.probe_core(core);
-        if !self.run_until(self.now + timeout * 8) {
+        if !self.run_until(self.time.now() + timeout * 8) {
             return false;
         }
         if self.agreed_leader(&rest).is_none() {
@@ -178,7 +179,7 @@ impl<P: SystemUnderTest> World<P> {
             self.violate(Invariant::Liveness, detail);
             return false;
         }
-        self.run_until(self.now + timeout * 8) && self.await_leader(core) && self.check_serving(core)
+        self.run_until(self.time.now() + timeout * 8) && self.await_leader(core) && self.check_serving(core)
     }
 
     /// Slows down all disks of the core while clients write. No other leader would be faster, so the leader must stay.
@@ -186,23 +187,23 @@ impl<P: SystemUnderTest> World<P> {
         let timeout = P::election_timeout(&self.plan.config);
         let Some(leader) = self.agreed_leader(core) else { return true };
         let changes = self.checker.borrow().leader_changes;
-        self.trace.record(self.now, 25, || TraceLine::Fault("all disks of the core are slow".to_owned()));
+        self.trace.record(self.time.now(), 25, || TraceLine::Fault("all disks of the core are slow".to_owned()));
         for &member in core {
             self.members[member].sync_latency = (timeout * 11 / 20, timeout * 13 / 20);
         }
         for _ in 0..16 {
             self.probe_core(core);
-            if !self.run_until(self.now + timeout / 4) {
+            if !self.run_until(self.time.now() + timeout / 4) {
                 return false;
             }
         }
         for &member in core {
             self.members[member].sync_latency = self.plan.sync_latency;
         }
-        if !self.run_until(self.now + timeout * 3) {
+        if !self.run_until(self.time.now() + timeout * 3) {
             return false;
         }
         self.check_leader_stable(core, leader, changes);
-        self.violation().is_none()
+        self.checker.violation().is_none()
     }
 }

@@ -3,6 +3,7 @@
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::linear::{self, ClientOperationRecord};
+use crate::pacing::LoadPacer;
 use crate::plan::WorkloadOptions;
 use crate::registers::{Change, Command, RegisterMachine, RegisterObservation};
 use crate::system_under_test::{Machine, ResponseOf, SystemUnderTest};
@@ -28,6 +29,9 @@ pub(crate) struct Workload {
     next_value: u64,
     /// Number of successful operations.
     pub(crate) success_count: u64,
+    pub(crate) pacer: LoadPacer,
+    /// Whether the clients have stopped. Probes are still sent.
+    pub(crate) is_stopped: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -104,6 +108,8 @@ impl Workload {
             member: (0..options.clients).map(|_| rng.below(members as u64) as usize).collect(),
             next_value: 1,
             success_count: 0,
+            pacer: LoadPacer::default(),
+            is_stopped: false,
             rng,
         }
     }

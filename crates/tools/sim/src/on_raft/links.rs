@@ -185,7 +185,7 @@ impl<S: Stack> World<Raft<S>> {
                 self.replace_half_open_link(peer, member);
                 let incarnation = self.members[peer].incarnation;
                 self.links.end_mut(peer, member).link.connect(incarnation);
-                self.trace.record(self.now, (member << 8 | peer << 16 | 12) as u64, || {
+                self.trace.record(self.time.now(), (member << 8 | peer << 16 | 12) as u64, || {
                     format!("m{} connected to m{}", member + 1, peer + 1)
                 });
                 self.step(member, Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation });
@@ -285,7 +285,7 @@ impl<S: Stack> World<Raft<S>> {
         if cause == LinkLoss::Refused {
             self.checker.borrow_mut().members[member].protocol.exited_incarnations[peer] = last_incarnation;
         }
-        self.trace.record(self.now, (member << 8 | peer << 16 | 13) as u64, || {
+        self.trace.record(self.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
             TraceLine::Disconnect(format!("m{}: the link to m{} is {cause:?}", member + 1, peer + 1))
         });
         self.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how: cause });

@@ -182,7 +182,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
             &SimEvent::Link(RaftWorldEvent::Deliver { from, to, ref message, .. }) => Some((from, to, message)),
             _ => None,
         };
-        world.event_queue.scheduled().filter_map(message).collect()
+        world.time.scheduled().filter_map(message).collect()
     }
 
     fn random_config(options: &SimOptions, rng: &mut Rng) -> raft::Config {
@@ -264,7 +264,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn after_run(world: &mut World<Raft<S>>, options: &SimOptions) {
         S::after_run(world);
-        if world.violation().is_none() {
+        if world.checker.violation().is_none() {
             world.recreate_cluster(options);
         }
     }

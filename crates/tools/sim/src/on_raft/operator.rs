@@ -7,6 +7,7 @@
 //! The operator never causes quorum loss: running members with intact data form a quorum of every configuration that may be
 //! active. A removed member keeps running until it is certainly no longer needed, whether or not it has learned of its removal.
 
+use crate::chaos::Phase;
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
@@ -18,9 +19,9 @@ use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::registers::{Change, Command, RegisterMachine};
 use crate::trace::TraceLine;
-use crate::world::{Phase, SimEvent, World, id, member_index};
+use crate::world::{SimEvent, World, id, member_index};
 use consensus::{Configuration, NodeId, Position, Rng, StateMachine};
-use replica::{Event, RequestToken};
+use replica::Event;
 use std::time::Duration;
 
 /// Maximum number of members added in a run.
@@ -71,7 +72,7 @@ impl<S: Stack> World<Raft<S>> {
     }
 
     pub(super) fn on_operator(&mut self) {
-        if self.phase != Phase::Chaos || self.links.operator.is_done {
+        if !self.faults.is_active() || self.links.operator.is_done {
             return;
         }
         self.schedule_operator();
@@ -129,7 +130,7 @@ impl<S: Stack> World<Raft<S>> {
     }
 
     fn decommission(&mut self, member: usize) {
-        self.trace.record(self.now, 28, || TraceLine::Fault(format!("m{} was removed and is decommissioned", member + 1)));
+        self.trace.record(self.time.now(), 28, || TraceLine::Fault(format!("m{} was removed and is decommissioned", member + 1)));
         let node = &mut self.members[member];
         (node.out_of_service, node.restart_policy) = (true, RestartPolicy::StayDown);
         if node.process.is_some() {
@@ -171,7 +172,7 @@ impl<S: Stack> World<Raft<S>> {
 
     /// Whether a member's data is intact and its process is running or will restart.
     fn is_intact_member(&self, member: usize) -> bool {
-        self.members[member].is_healthy() && !self.corrupted_members.contains(&member)
+        self.members[member].is_healthy() && !self.faults.corrupted_members.contains(&member)
     }
 
     /// Whether the intact members, excluding `lost`, form a quorum of each configuration.
@@ -195,8 +196,8 @@ impl<S: Stack> World<Raft<S>> {
         }
         let lost = newest.members().find(|&member| !self.is_intact_member(member_index(member)));
         let ready = newest.learners.iter().copied().find(|&learner| self.has_caught_up(member_index(learner)));
-        let leader = self.leader().map(id).filter(|leader| newest.contains(*leader));
-        let is_ready = self.leader().is_some_and(|leader| {
+        let leader = self.checker.leader().map(id).filter(|leader| newest.contains(*leader));
+        let is_ready = self.checker.leader().is_some_and(|leader| {
             let checker = self.checker.borrow();
             checker.changes_after(leader, checker.members[leader].applied).count() == 0
         });
@@ -264,7 +265,7 @@ impl<S: Stack> World<Raft<S>> {
         let rng = &mut self.links.operator.rng;
         let random_member = available[rng.below(available.len() as u64) as usize];
         let prefer_leader = rng.one_in(1, 2);
-        let member = self.leader().filter(|leader| prefer_leader && available.contains(leader)).unwrap_or(random_member);
+        let member = self.checker.leader().filter(|leader| prefer_leader && available.contains(leader)).unwrap_or(random_member);
         self.propose_change_through(member, change)
     }
 
@@ -293,8 +294,7 @@ impl<S: Stack> World<Raft<S>> {
 
     fn submit_change(&mut self, member: usize, change: MemberChange, op: u64, request: <S::Machine as StateMachine>::Request) {
         self.checker.borrow_mut().protocol.changes.insert(op, change);
-        let token = RequestToken(self.next_transfer_token);
-        self.next_transfer_token -= 1;
+        let token = self.operator_tokens.issue();
         self.fault(Fault::ServerListChange, || format!("{change}, proposed through m{} (operation {op})", member + 1));
         self.feed(member, Event::Requests(vec![(token, request)]));
     }
@@ -309,7 +309,7 @@ impl<S: Stack> World<Raft<S>> {
         self.heal_all();
         let timeout = self.liveness_timeout();
         for round in 0.. {
-            if !self.run_until(self.now + timeout) {
+            if !self.run_until(self.time.now() + timeout) {
                 return false;
             }
             self.reconcile_members();
@@ -317,7 +317,7 @@ impl<S: Stack> World<Raft<S>> {
                 break;
             }
             // Continuous writes may prevent a member from ever catching up.
-            self.clients_stopped |= round == SETTLE_TIMEOUTS_MAX / 10;
+            self.workload.is_stopped |= round == SETTLE_TIMEOUTS_MAX / 10;
             if round == SETTLE_TIMEOUTS_MAX {
                 let detail = format!("healed cluster did not complete its membership changes: {:?}", self.links.operator.pending);
                 self.violate(Invariant::Liveness, detail);
@@ -327,8 +327,8 @@ impl<S: Stack> World<Raft<S>> {
                 self.propose_change(change);
             }
             // The commit index is persisted only with the next entry.
-            if let Some(leader) = self.leader() {
-                let call = self.workload.probe_write(self.now);
+            if let Some(leader) = self.checker.leader() {
+                let call = self.workload.probe_write(self.time.now());
                 self.call(leader, vec![call]);
             }
         }
@@ -338,8 +338,8 @@ impl<S: Stack> World<Raft<S>> {
                 self.decommission(member);
             }
         }
-        self.phase = Phase::Chaos;
+        self.faults.phase = Phase::Chaos;
         self.schedule_chaos();
-        self.run_until(self.now + FINAL_CHAOS_DURATION)
+        self.run_until(self.time.now() + FINAL_CHAOS_DURATION)
     }
 }

@@ -4,6 +4,7 @@
 //! separate clients and faults. The data directory ids ([`consensus::DirIds`]) must make every member reject messages from the
 //! other cluster: the two histories must not mix, and the old one must survive on the remaining disks.
 
+use crate::chaos::Phase;
 use crate::fault::Fault;
 use crate::history::EntryRecord;
 use crate::invariant::Invariant;
@@ -12,7 +13,7 @@ use crate::on_raft::describe::describe_message;
 use crate::on_raft::{Raft, Stack};
 use crate::options::SimOptions;
 use crate::topology::shuffle;
-use crate::world::{Phase, SimEvent, World, id};
+use crate::world::{SimEvent, World, id};
 use consensus::Rng;
 use std::time::Duration;
 
@@ -49,29 +50,32 @@ impl<S: Stack> World<Raft<S>> {
     /// unaffected. Returns true if the cluster was created.
     pub(super) fn recreate_cluster(&mut self, options: &SimOptions) -> bool {
         let mut rng = rng(options.seed);
-        let in_chaos = self.phase == Phase::Chaos;
+        let in_chaos = self.faults.is_active();
         if choose_timing(&mut rng) != Some(in_chaos) || self.plan.joins_max > 0 {
             return false;
         }
         let Some(loss) = self.choose_loss(&mut rng) else { return false };
         let mut other = self.replace_disks(&loss, options, rng.draw());
         let mut elapsed = Duration::ZERO;
-        while elapsed < OVERLAP_DURATION && self.run_until(self.now + TIME_STEP) && other.run_until(other.now + TIME_STEP) {
+        while elapsed < OVERLAP_DURATION
+            && self.run_until(self.time.now() + TIME_STEP)
+            && other.run_until(other.time.now() + TIME_STEP)
+        {
             check_misdirected(self, &mut other);
             check_misdirected(&mut other, self);
             elapsed += TIME_STEP;
         }
-        if other.violation().is_none() && other.check_liveness() {
+        if other.checker.violation().is_none() && other.check_liveness() {
             let other_operations = S::completed_operations(&other);
             other.workload.check(&mut other.checker.borrow_mut(), other_operations);
         }
-        if in_chaos && self.violation().is_none() {
+        if in_chaos && self.checker.violation().is_none() {
             let other_operations = S::completed_operations(self);
             self.workload.check(&mut self.checker.borrow_mut(), other_operations);
         }
         self.check_history_preserved(&loss);
-        self.trace.record(self.now, other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
-        if let Some(violation) = other.violation() {
+        self.trace.record(self.time.now(), other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
+        if let Some(violation) = other.checker.violation() {
             self.violate(violation.invariant, format!("in the re-bootstrapped cluster: {}", violation.detail));
         }
         true
@@ -107,8 +111,8 @@ impl<S: Stack> World<Raft<S>> {
         if self.plan.new_disk_gets_new_dir_id() {
             other.links.replace_disks();
         }
-        let in_chaos = self.phase == Phase::Chaos;
-        self.phase = Phase::Chaos;
+        let in_chaos = self.faults.is_active();
+        self.faults.phase = Phase::Chaos;
         for member in 0..self.members.len() {
             if loss.lost.contains(&member) {
                 self.fault(Fault::ClusterRecreated, || format!("m{} bootstraps a new cluster on an empty disk", member + 1));
@@ -117,12 +121,12 @@ impl<S: Stack> World<Raft<S>> {
                 self.members[member].disk.wipe();
                 self.members[member].wiped = true;
                 self.checker.borrow_mut().on_wiped(member);
-                self.corrupted_members.push(member);
+                self.faults.corrupted_members.push(member);
                 self.links.in_other_cluster[member] = true;
                 continue;
             }
             other.members[member].restart_policy = RestartPolicy::StayDown;
-            other.corrupted_members.push(member);
+            other.faults.corrupted_members.push(member);
             other.links.in_other_cluster[member] = true;
             let node = &mut self.members[member];
             if !node.wiped && !node.corrupt && !node.silently_corrupt {
@@ -139,7 +143,7 @@ impl<S: Stack> World<Raft<S>> {
     /// Checks that the old cluster's committed entries are still on disk.
     fn check_history_preserved(&mut self, loss: &QuorumLoss) {
         let &QuorumLoss { survivor, committed: (count, last), .. } = loss;
-        if self.violation().is_some() {
+        if self.checker.violation().is_some() {
             return;
         }
         self.crash(survivor, true);

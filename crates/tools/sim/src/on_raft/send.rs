@@ -6,7 +6,7 @@ use crate::on_raft::describe::describe_message;
 use crate::on_raft::links::{RaftWorldEvent, Route, StreamKind};
 use crate::on_raft::{Raft, Stack};
 use crate::trace::TraceLine;
-use crate::world::{Phase, SimEvent, World, id};
+use crate::world::{SimEvent, World, id};
 use consensus::Input;
 use raft::{Body, Message};
 use std::time::Duration;
@@ -26,35 +26,35 @@ impl<S: Stack> World<Raft<S>> {
     pub(super) fn transmit(&mut self, from: usize, to: usize, stream: Option<StreamKind>, message: Message) {
         let from_incarnation = self.members[from].incarnation;
         let link = if stream.is_some() { Route::Link(self.current_link(from, to)) } else { Route::SeparateRequest };
-        let mut unordered = self.now;
+        let mut unordered = self.time.now();
         let last_arrival = match stream {
             Some(stream) => &mut self.links.end_mut(from, to).last_arrivals[stream as usize],
             None => &mut unordered,
         };
-        match self.network.send(self.now, from, to, last_arrival) {
+        match self.network.send(self.time.now(), from, to, last_arrival) {
             Delivery::Blocked => {}
             Delivery::Lost => self.fault(Fault::Drop, || format!("m{} to m{}: {}", from + 1, to + 1, describe_message(&message))),
             Delivery::Arrives { at, duplicate_at, reordered, delayed } => {
-                self.trace.record(self.now, (from << 8 | to << 16 | 1 << 24) as u64 ^ message.term << 32, || {
+                self.trace.record(self.time.now(), (from << 8 | to << 16 | 1 << 24) as u64 ^ message.term << 32, || {
                     TraceLine::Traffic(format!("m{} to m{}: {}", from + 1, to + 1, describe_message(&message)))
                 });
                 if reordered {
-                    self.faults.count(Fault::Reorder);
+                    self.trace.faults.count(Fault::Reorder);
                 }
                 if delayed {
-                    self.faults.count(Fault::Delay);
+                    self.trace.faults.count(Fault::Delay);
                 }
                 // Forwarded proposals travel on a stream that never duplicates, and the receiver could not detect duplicates.
                 if let Some(duplicate_at) = duplicate_at.filter(|_| !matches!(message.body, Body::Propose { .. })) {
-                    self.faults.count(Fault::Duplicate);
+                    self.trace.faults.count(Fault::Duplicate);
                     let message = message.clone();
-                    self.event_queue.push(
+                    self.time.schedule_at(
                         duplicate_at,
                         SimEvent::Link(RaftWorldEvent::Deliver { from, to, from_incarnation, route: link, message }),
                     );
                 }
                 let (extra_delay, route) = self.choose_late_delivery(&message, link).unwrap_or((Duration::ZERO, link));
-                self.event_queue.push(
+                self.time.schedule_at(
                     at + extra_delay,
                     SimEvent::Link(RaftWorldEvent::Deliver { from, to, from_incarnation, route, message }),
                 );
@@ -65,12 +65,12 @@ impl<S: Stack> World<Raft<S>> {
     /// Occasionally delays a forwarded proposal or a response long enough for leadership to change, and possibly change back. A
     /// response may even reach a later incarnation than the requester. Returns the delay and the route.
     fn choose_late_delivery(&mut self, message: &Message, link: Route) -> Option<(Duration, Route)> {
-        let enabled = self.phase == Phase::Chaos && self.plan.is_enabled(Fault::Delay);
+        let enabled = self.faults.is_active() && self.plan.is_enabled(Fault::Delay);
         let response = is_response(&message.body);
         if !enabled || !(response || matches!(message.body, Body::Propose { .. })) || !self.rng.one_in(1, 20) {
             return None;
         }
-        self.faults.count(Fault::Delay);
+        self.trace.faults.count(Fault::Delay);
         let route = if response && self.rng.one_in(1, 2) { Route::SeparateRequest } else { link };
         Some((self.rng.between(Duration::ZERO, Duration::from_secs(3)), route))
     }
@@ -94,9 +94,9 @@ impl<S: Stack> World<Raft<S>> {
             return;
         }
         if self.members[from].incarnation != from_incarnation {
-            self.faults.count(Fault::LateDelivery);
+            self.trace.faults.count(Fault::LateDelivery);
         }
-        self.trace.record(self.now, (from << 8 | to << 16 | 2 << 24) as u64 ^ message.term << 32, || {
+        self.trace.record(self.time.now(), (from << 8 | to << 16 | 2 << 24) as u64 ^ message.term << 32, || {
             format!("m{} receives from m{}: {}", to + 1, from + 1, describe_message(&message))
         });
         self.checker.borrow_mut().members[to].protocol.received_incarnations[from] = from_incarnation;

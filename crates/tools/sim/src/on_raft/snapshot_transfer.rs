@@ -76,7 +76,7 @@ impl<S: Stack> World<Raft<S>> {
         let link = self.current_link(from, to);
         let millis_max = if self.rng.one_in(1, 5) { TRANSFER_MILLIS_MAX } else { 50 };
         let latency = self.rng.between(Duration::from_millis(1), Duration::from_millis(millis_max));
-        self.trace.record(self.now, (from << 8 | to << 16 | 14) as u64, || {
+        self.trace.record(self.time.now(), (from << 8 | to << 16 | 14) as u64, || {
             format!("m{} sends m{} the snapshot at {}", from + 1, to + 1, snapshot.position)
         });
         self.schedule_after(

@@ -22,10 +22,10 @@ impl<S: Stack> World<Raft<S>> {
     }
 
     pub(super) fn hold_message(&mut self, from: usize, to: usize, from_incarnation: u64, route: Route, message: Message) {
-        let stall = self.links.end_mut(from, to).stall.get_or_insert(Stall { since: self.now, messages: Vec::new() });
+        let stall = self.links.end_mut(from, to).stall.get_or_insert(Stall { since: self.time.now(), messages: Vec::new() });
         stall.messages.push((from_incarnation, route, message));
         if stall.messages.len() == 1 {
-            self.schedule_retransmission(from, to, self.now);
+            self.schedule_retransmission(from, to, self.time.now());
         }
     }
 
@@ -43,7 +43,7 @@ impl<S: Stack> World<Raft<S>> {
     }
 
     fn schedule_retransmission(&mut self, from: usize, to: usize, since: Instant) {
-        let timeout = self.network.retransmission_timeout(from, to, self.now.since(since));
+        let timeout = self.network.retransmission_timeout(from, to, self.time.now().since(since));
         self.schedule_after(timeout, SimEvent::Link(RaftWorldEvent::Retransmission { from, to, since }));
     }
 }

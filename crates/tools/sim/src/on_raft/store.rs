@@ -80,7 +80,7 @@ pub(super) fn open<S: Stack>(
         Ok(None) => {
             // A real member would learn from its peers that its id already exists, and exit: after losing its disk, it must not
             // vote under the old id.
-            world.trace.record(world.now, 8, || format!("m{} lost its disk and stays down", member + 1));
+            world.trace.record(world.time.now(), 8, || format!("m{} lost its disk and stays down", member + 1));
             world.members[member].restart_policy = member::RestartPolicy::StayDown;
             return None;
         }
@@ -156,7 +156,7 @@ fn open_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &Open
 }
 
 fn stay_down<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &dyn std::fmt::Display) {
-    world.trace.record(world.now, 20, || format!("m{} stays down: {error}", member + 1));
+    world.trace.record(world.time.now(), 20, || format!("m{} stays down: {error}", member + 1));
     world.members[member].restart_policy = member::RestartPolicy::StayDown;
 }
 

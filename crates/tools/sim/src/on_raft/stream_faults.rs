@@ -38,9 +38,9 @@ impl<S: Stack> World<Raft<S>> {
         let peers: Vec<usize> = (0..self.members.len()).filter(|&peer| peer != victim).collect();
         let fault = topology::pick(&mut self.rng, &STREAM_FAULTS);
         let dials = self.break_streams(fault, victim, &peers, UNNOTICED_MAX);
-        let end = self.now + Raft::<S>::TIMEOUT_FAILOVER_MAX;
-        while self.now < end {
-            let write = self.workload.probe_write(self.now);
+        let end = self.time.now() + Raft::<S>::TIMEOUT_FAILOVER_MAX;
+        while self.time.now() < end {
+            let write = self.workload.probe_write(self.time.now());
             self.call(voters[2], vec![write]);
             self.run_for(REQUEST_INTERVAL)?;
         }

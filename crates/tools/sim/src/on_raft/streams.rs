@@ -50,7 +50,7 @@ impl<S: Stack> World<Raft<S>> {
         } else {
             &[StreamKind::Others]
         };
-        let (now, owner) = (self.now, self.stream_owner(from, to));
+        let (now, owner) = (self.time.now(), self.stream_owner(from, to));
         for &kind in kinds {
             let stream = Stream { from, to, kind };
             #[cfg(feature = "mutants")]
@@ -70,7 +70,7 @@ impl<S: Stack> World<Raft<S>> {
 
     /// Starts an outage, which the sender notices after `unnoticed`.
     pub(super) fn interrupt_stream(&mut self, stream: Stream, is_severed: bool, unnoticed: Duration) {
-        let (since, owner) = (self.now, self.stream_owner(stream.from, stream.to));
+        let (since, owner) = (self.time.now(), self.stream_owner(stream.from, stream.to));
         if let Some(outage) = self.outage(stream) {
             outage.is_severed |= is_severed;
             return;
@@ -82,7 +82,7 @@ impl<S: Stack> World<Raft<S>> {
     /// Ends the outage if a retransmission or a redial gets through.
     pub(super) fn on_check_stream(&mut self, stream: Stream) {
         let Stream { from, to, kind } = stream;
-        let (now, owner) = (self.now, self.stream_owner(from, to));
+        let (now, owner) = (self.time.now(), self.stream_owner(from, to));
         let is_passable = self.network.may_dial(to, from) && self.network.is_connected(from, to);
         let is_abandoned = |outage: &Outage| now.since(outage.since) >= IDLE_TIMEOUT || outage.owner != owner;
         let Some(outage) = self.outage(stream).take_if(|outage| is_passable && (is_abandoned(outage) || !outage.is_severed))
@@ -110,7 +110,7 @@ impl<S: Stack> World<Raft<S>> {
 impl<S: Stack> World<Raft<S>> {
     /// Whether the `HeartbeatsBypassDeadStreams` mutant sends this message by POST.
     fn bypasses(&mut self, stream: Stream, message: &Message) -> bool {
-        let (now, delay) = (self.now, self.plan.config.election_timeout / 4);
+        let (now, delay) = (self.time.now(), self.plan.config.election_timeout / 4);
         self.plan.mutant == Some(crate::Mutant::HeartbeatsBypassDeadStreams)
             && matches!(message.body, Body::Heartbeat { .. } | Body::HeartbeatAck { .. })
             && self.outage(stream).as_ref().is_some_and(|outage| now.since(outage.since) >= delay)

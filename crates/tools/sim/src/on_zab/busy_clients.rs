@@ -71,7 +71,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     pub(super) fn on_busy_client(&mut self, client: usize) {
         self.receive_step(client);
-        let (now, returns_to) = (self.now, self.busy(client).returns_to.take());
+        let (now, returns_to) = (self.time.now(), self.busy(client).returns_to.take());
         let session_client = &self.clients.session_clients[client];
         let (timeout, is_waiting) = (Duration::from_millis(session_client.timeout as u64), !session_client.pending.is_empty());
         let busy = session_client.busy.as_ref().expect("the client is busy");
@@ -102,7 +102,7 @@ impl World<Zab<ZooKeeperStack>> {
         if arrived.is_empty() {
             return;
         }
-        busy.last_heard = self.now;
+        busy.last_heard = self.time.now();
         connection.inbox.extend_from_slice(&arrived);
         let (member, incarnation, id) = connection.to;
         self.send_to_port(Duration::ZERO, member, incarnation, ClientPortEvent::Delivered(id, arrived.len()));

@@ -204,7 +204,7 @@ impl World<Zab<ZooKeeperStack>> {
         if node.paused || node.process.is_none() {
             return None;
         }
-        let now = node.clock.read(self.now);
+        let now = node.clock.read(self.time.now());
         let is_slow = self.clients.session_clients[client].busy.is_some();
         let port = self.port(member);
         let id = port.connections.connect(address, now, WallTime(now.since(Instant::ZERO)))?;
@@ -273,7 +273,7 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     fn on_port_timeout(&mut self, member: usize) {
-        let (now, local) = (self.now, self.members[member].clock.read(self.now));
+        let (now, local) = (self.time.now(), self.members[member].clock.read(self.time.now()));
         let port = self.port(member);
         if port.timeout_at <= now {
             port.timeout_at = Instant::NEVER;
@@ -287,7 +287,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Assumes that the clock runs at its normal rate, and checks again if it was slower.
     fn schedule_port_timeout(&mut self, member: usize) {
-        let (now, local) = (self.now, self.members[member].clock.read(self.now));
+        let (now, local) = (self.time.now(), self.members[member].clock.read(self.time.now()));
         let port = self.port(member);
         let (deadline, incarnation) = (port.connections.deadline(), port.incarnation);
         let delay = deadline.since(local).max(Duration::from_millis(1));
@@ -321,7 +321,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Records session activity: input reached the connection or was served by its relay.
     pub(super) fn record_activity(&mut self, member: usize, id: ConnectionId) {
-        let (now, incarnation) = (self.members[member].clock.read(self.now), self.members[member].incarnation);
+        let (now, incarnation) = (self.members[member].clock.read(self.time.now()), self.members[member].incarnation);
         let sender = self.clients.ports[member].clients.get(&id).map(|&(client, _)| &self.clients.session_clients[client]);
         if let Some((session, timeout)) = sender.and_then(|session_client| session_client.open_session((member, incarnation, id)))
         {
@@ -346,7 +346,7 @@ impl World<Zab<ZooKeeperStack>> {
         }
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
-        let (role, now) = (process.replica.status().role, node.clock.read(self.now));
+        let (role, now) = (process.replica.status().role, node.clock.read(self.time.now()));
         if needs_session_touches(event, role) {
             self.port(member).count_relayed();
         }
@@ -412,7 +412,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// A leader must process its local clients' messages before expiring sessions.
     fn check_expired(&mut self, member: usize, session: i64) {
-        let now = self.members[member].clock.read(self.now);
+        let now = self.members[member].clock.read(self.time.now());
         if let Some((last_active, timeout)) = self.port(member).last_active.remove(&session)
             && now.since(last_active) < timeout
         {
@@ -463,7 +463,7 @@ impl World<Zab<ZooKeeperStack>> {
         let is_read_only = self.check_read_only_mode(member);
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
-        let (replica, now) = (&process.replica, node.clock.read(self.now));
+        let (replica, now) = (&process.replica, node.clock.read(self.time.now()));
         let view = ServerView::new(replica.machine().tree(), &replica.status(), false, replica.serving(), now);
         let view = if is_read_only { view.read_only() } else { view };
         let port = &mut self.clients.ports[member];
@@ -495,7 +495,7 @@ impl World<Zab<ZooKeeperStack>> {
         port.unfinished.append(&mut unfinished);
         let notices = port.connections.take_events();
         for notice in &notices {
-            self.trace.record(self.now, (member as u64) << 8 | 18, || {
+            self.trace.record(self.time.now(), (member as u64) << 8 | 18, || {
                 format!("m{}: client {} in session {:x}: {notice}", member + 1, notice.address, notice.session)
             });
         }

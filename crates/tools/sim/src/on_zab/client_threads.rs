@@ -83,7 +83,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Handles bytes on a client thread, concurrently with the server thread.
     pub(super) fn relay_bytes(&mut self, member: usize, id: ConnectionId, bytes: &[u8]) {
-        let (now, incarnation) = (self.members[member].clock.read(self.now), self.members[member].incarnation);
+        let (now, incarnation) = (self.members[member].clock.read(self.time.now()), self.members[member].incarnation);
         let threads = self.threads(member);
         let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
         let decoded = threads.decoders.get_mut(&id).expect("each relay has a decoder").decode(bytes);

@@ -25,7 +25,7 @@ impl<S: Stack> World<Zab<S>> {
     /// Damages one file of a running or crashing server.
     pub(super) fn damage_file(&mut self) {
         let any = self.rng.below(self.members.len() as u64) as usize;
-        let member = self.leader().filter(|_| self.rng.one_in(1, 3)).unwrap_or(any);
+        let member = self.checker.leader().filter(|_| self.rng.one_in(1, 3)).unwrap_or(any);
         // Without an intact quorum, the ensemble may rightly wait for the rest of the run.
         let is_allowed = self.has_intact_quorums(Some(member)) || self.rng.one_in(1, 30);
         if !is_allowed || self.members[member].process.is_none() || self.is_damaged(member) {

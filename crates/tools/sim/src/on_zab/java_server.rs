@@ -39,7 +39,7 @@ impl World<Zab<ZooKeeperStack>> {
     /// Called after each step of a protocol.
     pub(super) fn observe_java_server(&mut self) {
         let Some(java) = self.plan.config.java_server else { return };
-        let (record, now) = (&mut self.links.java_server, self.now);
+        let (record, now) = (&mut self.links.java_server, self.time.now());
         let starts = self.members.iter().map(|member| member.incarnation).sum();
         if record.starts.0 != starts {
             record.starts = (starts, now);
@@ -69,7 +69,7 @@ impl World<Zab<ZooKeeperStack>> {
         else {
             return;
         };
-        let last_contact = self.now - node.clock.read(self.now).since(contact);
+        let last_contact = self.time.now() - node.clock.read(self.time.now()).since(contact);
         // By then, every serving voter has received the announcement of this server.
         let is_announced = last_contact >= since + self.sync_timeout();
         if !is_announced || last_contact > record.quorum_at || !self.is_global_session(session) {
@@ -79,7 +79,7 @@ impl World<Zab<ZooKeeperStack>> {
         self.links
             .java_server
             .outputs
-            .insert(session, SessionOutput { epoch, last_contact, trusted_until: self.now + timeout * 2 / 3 });
+            .insert(session, SessionOutput { epoch, last_contact, trusted_until: self.time.now() + timeout * 2 / 3 });
         self.check_one_holder(session);
     }
 
@@ -96,11 +96,11 @@ impl World<Zab<ZooKeeperStack>> {
     fn check_one_holder(&mut self, session: i64) {
         let record = &self.links.java_server;
         let (Some(&output), Some(&epoch)) = (record.outputs.get(&session), record.expired.get(&session)) else { return };
-        if epoch > output.epoch && self.now < output.trusted_until && record.starts.1 < output.last_contact {
+        if epoch > output.epoch && self.time.now() < output.trusted_until && record.starts.1 < output.last_contact {
             let detail = format!(
                 "session {session:x} expired in epoch {epoch}, but the Java server's reply in epoch {} is trusted for another {:?}",
                 output.epoch,
-                output.trusted_until.since(self.now)
+                output.trusted_until.since(self.time.now())
             );
             self.violate(Invariant::OneLockHolder, detail);
         }

@@ -5,7 +5,7 @@ use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::describe::describe_message;
 use crate::on_zab::{Stack, Zab};
 use crate::trace::TraceLine;
-use crate::world::{Phase, SimEvent, World, id};
+use crate::world::{SimEvent, World, id};
 use consensus::{Input, Instant, LinkKind, LinkLoss};
 use std::time::Duration;
 use zab::Message;
@@ -27,7 +27,7 @@ impl<S: Stack> World<Zab<S>> {
             self.send_to_copy(from, message.clone());
         }
         let slot = self.links.slot(from, to, message.link());
-        self.trace.record(self.now, (from << 8 | to << 16 | 1 << 24) as u64, || {
+        self.trace.record(self.time.now(), (from << 8 | to << 16 | 1 << 24) as u64, || {
             TraceLine::Traffic(format!(
                 "m{} to m{}: {}{}",
                 from + 1,
@@ -108,7 +108,7 @@ impl<S: Stack> World<Zab<S>> {
         } else {
             self.links.outbox(member, peer).dialing = false;
         }
-        self.trace.record(self.now, (member << 8 | peer << 16 | 13) as u64, || {
+        self.trace.record(self.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
             format!("m{} cannot reach m{}'s {link:?} port: {cause:?}", member + 1, peer + 1)
         });
         self.step(member, Input::Disconnected { peer: id(peer), link, how: cause });
@@ -137,7 +137,7 @@ impl<S: Stack> World<Zab<S>> {
         let conn = self.links.open(link, (member, self.members[member].incarnation), (peer, self.members[peer].incarnation));
         self.drop_silently(member, peer, link);
         self.links.set_slot(member, peer, link, Some(conn));
-        self.trace.record(self.now, (member << 8 | peer << 16 | 12) as u64, || {
+        self.trace.record(self.time.now(), (member << 8 | peer << 16 | 12) as u64, || {
             format!("m{} is connected to m{} ({link:?})", member + 1, peer + 1)
         });
         if link == LinkKind::Election {
@@ -182,7 +182,7 @@ impl<S: Stack> World<Zab<S>> {
         self.drop_silently(member, peer, link);
         self.links.end_mut(conn, end).state = EndState::Up;
         self.links.set_slot(member, peer, link, Some(conn));
-        self.trace.record(self.now, (member << 8 | peer << 16 | 21) as u64, || {
+        self.trace.record(self.time.now(), (member << 8 | peer << 16 | 21) as u64, || {
             format!("m{} accepts a connection from m{} ({link:?})", member + 1, peer + 1)
         });
         if link == LinkKind::Election {
@@ -239,16 +239,16 @@ impl<S: Stack> World<Zab<S>> {
         let delay = self.network.delay(from, to);
         let tail = self.network.extra_delay(from, to);
         if tail > Duration::ZERO {
-            self.faults.count(Fault::Delay);
+            self.trace.faults.count(Fault::Delay);
         }
-        let arrival = self.now + delay + tail + extra + self.network.retransmission_delay(from, to);
+        let arrival = self.time.now() + delay + tail + extra + self.network.retransmission_delay(from, to);
         let endpoint = self.links.end_mut(conn, 1 - end);
         endpoint.last_arrival = endpoint.last_arrival.max(arrival);
         let arrival = endpoint.last_arrival;
         endpoint.inbox.push_back((arrival, payload));
         if !endpoint.delivery_scheduled && !endpoint.syncing_snapshot {
             endpoint.delivery_scheduled = true;
-            self.event_queue.push(arrival, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end: 1 - end, member: to }));
+            self.time.schedule_at(arrival, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end: 1 - end, member: to }));
         }
     }
 
@@ -264,18 +264,18 @@ impl<S: Stack> World<Zab<S>> {
             }
             let Some(&(arrival, _)) = endpoint.inbox.front() else { return };
             let unblocked = self.network.carries_data(peer, member);
-            if arrival > self.now || !unblocked {
+            if arrival > self.time.now() || !unblocked {
                 // TCP retransmits until the path is unblocked or one end times out.
-                let retry = if arrival > self.now {
+                let retry = if arrival > self.time.now() {
                     arrival
                 } else {
-                    self.now + self.network.retransmission_timeout(peer, member, self.now.since(arrival))
+                    self.time.now() + self.network.retransmission_timeout(peer, member, self.time.now().since(arrival))
                 };
                 self.links.end_mut(conn, end).delivery_scheduled = true;
-                return self.event_queue.push(retry, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }));
+                return self.time.schedule_at(retry, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }));
             }
             if self.members[peer].incarnation != self.links.end(conn, 1 - end).incarnation {
-                self.faults.count(Fault::LateDelivery);
+                self.trace.faults.count(Fault::LateDelivery);
             }
             let (_, payload) = self.links.end_mut(conn, end).inbox.pop_front().expect("the inbox is not empty");
             self.deliver(conn, end, member, peer, payload);
@@ -293,7 +293,7 @@ impl<S: Stack> World<Zab<S>> {
         match payload {
             Payload::Hello => {}
             Payload::Message(message, reconfig_info) => {
-                self.trace.record(self.now, (peer << 8 | member << 16 | 2 << 24) as u64, || {
+                self.trace.record(self.time.now(), (peer << 8 | member << 16 | 2 << 24) as u64, || {
                     format!("m{} receives from m{}: {}", member + 1, peer + 1, describe_message(&message))
                 });
                 if message.link() == LinkKind::Election {
@@ -323,7 +323,7 @@ impl<S: Stack> World<Zab<S>> {
         let clean = self.rng.one_in(1, 2);
         let (from, to) = (self.links.end(conn, end).member, self.links.end(conn, 1 - end).member);
         let delay = self.network.delay(from, to);
-        let now = self.now;
+        let now = self.time.now();
         let other = self.links.end_mut(conn, 1 - end);
         if other.state == EndState::Closed {
             return;
@@ -334,13 +334,13 @@ impl<S: Stack> World<Zab<S>> {
         }
         let arrival = other.last_arrival.max(now + delay);
         let arrival = if clean { arrival } else { now + delay };
-        self.event_queue.push(arrival, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: to, lost: false }));
+        self.time.schedule_at(arrival, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: to, lost: false }));
     }
 
     pub(super) fn close_all_connections(&mut self, member: usize) {
         let late = self.plan.is_enabled(Fault::LateDelivery) && self.rng.one_in(1, 2);
         // A machine without power does not close its connections.
-        let silent = self.phase == Phase::Chaos && self.rng.one_in(1, 6);
+        let silent = self.faults.is_active() && self.rng.one_in(1, 6);
         for (conn, end) in self.links.connections_of(member) {
             self.links.close_end(conn, end);
             let micros_max = if late { 3_000_000 } else { 10_000 };
@@ -350,9 +350,11 @@ impl<S: Stack> World<Zab<S>> {
             if silent {
                 self.schedule_connection_timeout(conn, 1 - end, peer);
             } else {
-                let arrival = last.max(self.now + delay);
-                self.event_queue
-                    .push(arrival, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: peer, lost: false }));
+                let arrival = last.max(self.time.now() + delay);
+                self.time.schedule_at(
+                    arrival,
+                    SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: peer, lost: false }),
+                );
             }
         }
         self.links.reset_member(member);
@@ -391,7 +393,7 @@ impl<S: Stack> World<Zab<S>> {
         if state != EndState::Up {
             return;
         }
-        self.trace.record(self.now, (member << 8 | peer << 16 | 13) as u64, || {
+        self.trace.record(self.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
             TraceLine::Disconnect(format!("m{}: the {link:?} link to m{} is {cause:?}", member + 1, peer + 1))
         });
         self.step(member, Input::Disconnected { peer: id(peer), link, how: cause });

@@ -9,9 +9,9 @@ use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::rollout::VOTERS_MIN;
 use crate::on_zab::{Stack, Zab};
 use crate::registers::{Change, Command, RegisterMachine, ServerList};
-use crate::world::{Phase, SimEvent, World, member_index};
+use crate::world::{SimEvent, World, member_index};
 use consensus::{Configuration, Entry, Position};
-use replica::{Event, RequestToken};
+use replica::Event;
 use std::time::Duration;
 use zab::{Membership, ReconfigSetup};
 
@@ -56,7 +56,7 @@ impl<S: Stack> World<Zab<S>> {
     }
 
     pub(super) fn on_reconfiguring_client(&mut self) {
-        if self.phase == Phase::Chaos {
+        if self.faults.is_active() {
             self.reconfigure();
             self.schedule_reconfiguration();
         }
@@ -64,7 +64,7 @@ impl<S: Stack> World<Zab<S>> {
 
     /// Sends a random reconfig request to the leader.
     pub(super) fn reconfigure(&mut self) {
-        if let Some(leader) = self.leader() {
+        if let Some(leader) = self.checker.leader() {
             self.reconfigure_at(leader);
         }
     }
@@ -89,8 +89,7 @@ impl<S: Stack> World<Zab<S>> {
         let voters: Vec<String> = configuration.voters.iter().map(|voter| format!("m{voter}")).collect();
         self.fault(Fault::ServerListChange, || format!("reconfig at m{}, new voters: {}", leader + 1, voters.join(", ")));
         let op = self.workload.operator_op_id();
-        let token = RequestToken(self.next_transfer_token);
-        self.next_transfer_token -= 1;
+        let token = self.operator_tokens.issue();
         let command = Command { op, key: 0, change: Change::Servers(servers), padding: 0, position: Position::ZERO };
         self.feed(leader, Event::Requests(vec![(token, S::Machine::request(leader, command))]));
     }

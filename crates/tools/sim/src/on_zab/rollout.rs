@@ -8,7 +8,7 @@ use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::{Stack, Zab};
 use crate::topology::shuffle;
 use crate::trace::TraceLine;
-use crate::world::{Phase, SimEvent, World, id, member_index};
+use crate::world::{SimEvent, World, id, member_index};
 use consensus::Configuration;
 use std::time::Duration;
 use zab::Membership;
@@ -137,7 +137,7 @@ impl<S: Stack> World<Zab<S>> {
 
     /// Restarts the next server with the target membership.
     pub(super) fn restart_next_server(&mut self) {
-        if self.phase != Phase::Chaos {
+        if !self.faults.is_active() {
             return;
         }
         let Some(member) = self.links.rollout.remaining.pop() else { return };
@@ -157,7 +157,9 @@ impl<S: Stack> World<Zab<S>> {
 
     fn restart_with_target(&mut self, member: usize) {
         if self.links.rollout.set_target(member) && self.members[member].process.is_some() {
-            self.trace.record(self.now, 22, || TraceLine::Fault(format!("m{} is restarted with the new membership", member + 1)));
+            self.trace.record(self.time.now(), 22, || {
+                TraceLine::Fault(format!("m{} is restarted with the new membership", member + 1))
+            });
             self.crash(member, false);
         }
     }
@@ -183,7 +185,7 @@ impl<S: Stack> World<Zab<S>> {
             let mut dropped = std::mem::replace(stored, earlier.to_vec());
             dropped.retain(|dropped| earlier.iter().all(|kept| kept.voters != dropped.voters));
             let memberships = describe(earlier);
-            self.trace.record(self.now, 23, || format!("m{} retains earlier memberships: {memberships}", member + 1));
+            self.trace.record(self.time.now(), 23, || format!("m{} retains earlier memberships: {memberships}", member + 1));
             dropped.iter().for_each(|dropped| self.check_obsolete(member, dropped));
         }
     }

@@ -3,7 +3,7 @@
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
 use super::rollout::VOTERS_MIN;
-use crate::world::{Phase, World};
+use crate::world::World;
 use consensus::{Configuration, NodeId, Rng};
 use znodes::{ErrorCode, Reconfig};
 use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, ensemble_state};
@@ -56,7 +56,7 @@ impl World<Zab<ZooKeeperStack>> {
     /// Provides the ensemble state to the leader's tree, as the server does before each event. Blocks further reconfigs after the
     /// chaos phase.
     pub(super) fn update_ensemble_state(&mut self, member: usize) {
-        let is_calm = self.phase != Phase::Chaos;
+        let is_calm = !self.faults.is_active();
         let Some(process) = self.members[member].process.as_mut().filter(|_| self.plan.config.reconfigures) else { return };
         let mut servers = ensemble_state(process.protocol.consensus().core(), VOTERS_MIN);
         if let Some(servers) = &mut servers {

@@ -84,7 +84,7 @@ impl World<Zab<ZooKeeperStack>> {
         let session_client = &mut self.clients.session_clients[client];
         let op = session_client.pending.front().map(|pending| pending.op);
         let decoded = decode(frame, |_| op).expect("the server sends valid responses");
-        let (hash_input, now) = (client as u64 ^ frame.len() as u64, self.now);
+        let (hash_input, now) = (client as u64 ^ frame.len() as u64, self.time.now());
         self.trace.record(now, hash_input << 8 | 17, || {
             format!("client {client} receives in session {:x}: {decoded:?}", session_client.session)
         });

@@ -13,7 +13,7 @@ use super::tree_clients::{TREE_CLIENTS, TreeClient};
 use super::tree_history::SharedTreeHistory;
 use super::{LinkOrClientEvent, Zab};
 use crate::feature::Feature;
-use crate::world::{Phase, SimEvent, World};
+use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Rng, SmallMap};
 use replica::RequestToken;
@@ -173,7 +173,7 @@ impl World<Zab<ZooKeeperStack>> {
     pub(super) fn start_session_clients(&mut self) {
         self.clients.rng = self.rng.fork();
         let writers = 3 + self.clients.rng.below(4) as usize;
-        let count = writers + WATCHERS + if self.phase == Phase::Chaos { TREE_CLIENTS } else { 0 };
+        let count = writers + WATCHERS + if self.faults.is_active() { TREE_CLIENTS } else { 0 };
         let keys = self.plan.workload.keys as usize;
         let new_port = |member| ClientPort::new(member, 0, &self.plan, self.has_client_threads());
         self.clients.ports = (0..self.members.len()).map(new_port).collect();
@@ -192,7 +192,7 @@ impl World<Zab<ZooKeeperStack>> {
             tree_client: None,
             ..new_client(client)
         };
-        let busy_count = if self.phase == Phase::Chaos { BUSY_CLIENTS } else { 0 };
+        let busy_count = if self.faults.is_active() { BUSY_CLIENTS } else { 0 };
         self.clients.session_clients =
             (0..count).map(new_client).chain((count..count + busy_count).map(new_busy_client)).collect();
         (0..count + busy_count).for_each(|client| self.schedule_action(client));
@@ -209,7 +209,7 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     pub(super) fn on_session_client(&mut self, client: usize) {
-        if self.clients_stopped {
+        if self.workload.is_stopped {
             return;
         }
         if self.clients.session_clients[client].busy.is_some() {
@@ -231,7 +231,7 @@ impl World<Zab<ZooKeeperStack>> {
         let is_waiting = !connection.is_open || !session_client.pending.is_empty();
         if connection.closed_by_server
             || !self.is_running(connection.to.0, connection.to.1)
-            || is_waiting && self.now.since(session_client.last_sent) >= REQUEST_TIMEOUT
+            || is_waiting && self.time.now().since(session_client.last_sent) >= REQUEST_TIMEOUT
         {
             self.lose_connection(client);
             self.connect(client);
@@ -293,7 +293,7 @@ impl World<Zab<ZooKeeperStack>> {
         if let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
             self.clients.session_clients[client].connection.take()
         {
-            let delay = last_arrival.since(self.now) + Duration::from_nanos(1);
+            let delay = last_arrival.since(self.time.now()) + Duration::from_nanos(1);
             self.send_to_port(delay, member, incarnation, ClientPortEvent::Close(id));
         }
     }
@@ -313,9 +313,9 @@ impl World<Zab<ZooKeeperStack>> {
         let reads_late = self.clients.rng.one_in(1, 4);
         let session_client = &mut self.clients.session_clients[client];
         if let Some(busy) = &mut session_client.busy {
-            busy.on_connect(self.now);
+            busy.on_connect(self.time.now());
         }
-        let (is_open, closed_by_server, inbox, last_arrival, newest_zxid) = (false, false, BytesMut::new(), self.now, 0);
+        let (is_open, closed_by_server, inbox, last_arrival, newest_zxid) = (false, false, BytesMut::new(), self.time.now(), 0);
         session_client.connection = Some(ClientConnection {
             to: (member, incarnation, id),
             is_open,
@@ -348,10 +348,10 @@ impl World<Zab<ZooKeeperStack>> {
     pub(super) fn send_bytes(&mut self, client: usize, bytes: BytesMut) {
         let delay = self.clients.rng.between(Duration::from_micros(20), Duration::from_millis(2));
         let session_client = &mut self.clients.session_clients[client];
-        session_client.last_sent = self.now;
+        session_client.last_sent = self.time.now();
         let Some(connection) = &mut session_client.connection else { return };
-        connection.last_arrival = (self.now + delay).max(connection.last_arrival + Duration::from_nanos(1));
-        let ((member, incarnation, id), delay) = (connection.to, connection.last_arrival.since(self.now));
+        connection.last_arrival = (self.time.now() + delay).max(connection.last_arrival + Duration::from_nanos(1));
+        let ((member, incarnation, id), delay) = (connection.to, connection.last_arrival.since(self.time.now()));
         self.send_to_port(delay, member, incarnation, ClientPortEvent::Bytes(id, bytes.freeze()));
     }
 
@@ -429,7 +429,7 @@ impl World<Zab<ZooKeeperStack>> {
         let stays = self.clients.rng.one_in(1, 4);
         let delay = if stays { Duration::ZERO } else { self.clients.rng.between(Duration::ZERO, REQUEST_TIMEOUT) };
         let Some(connection) = &mut self.clients.session_clients[client].connection else { return };
-        connection.last_arrival = connection.last_arrival.max(self.now + delay);
+        connection.last_arrival = connection.last_arrival.max(self.time.now() + delay);
         let (member, path) = (connection.to.0, format!("/m{}-0", self.clients.count));
         let write = AbandonedWrite { path, left_at: self.serving_period(member), settled_at: None };
         self.clients.session_clients[client].abandoned_writes.push(write);
@@ -472,7 +472,12 @@ impl World<Zab<ZooKeeperStack>> {
         };
         // The leader never learns that a local session was closed.
         if self.is_global_session(self.clients.session_clients[client].session) {
-            self.send_to_port(last_arrival.since(self.now), member, incarnation, ClientPortEvent::AfterClose(id, late_requests));
+            self.send_to_port(
+                last_arrival.since(self.time.now()),
+                member,
+                incarnation,
+                ClientPortEvent::AfterClose(id, late_requests),
+            );
         }
     }
 
@@ -535,7 +540,7 @@ impl World<Zab<ZooKeeperStack>> {
                 RequestWithHeader { xid: number, op: opcode::RECONFIG, request: RequestBody::Reconfig(change.request()) }
             }
         };
-        self.trace.record(self.now, count << 8 | 16, || {
+        self.trace.record(self.time.now(), count << 8 | 16, || {
             format!("client {client} in session {:x}: {request:?}", session_client.session)
         });
         request.encode(bytes);

@@ -43,7 +43,7 @@ impl World<Zab<ZooKeeperStack>> {
                 );
             }
         } else if is_read_only {
-            if applied < *served && !self.corrupted_members.contains(&member) {
+            if applied < *served && !self.faults.corrupted_members.contains(&member) {
                 let detail = format!("m{} is read-only at {applied}, but has served {served} before", member + 1);
                 self.violate(Invariant::ReadOnlyModeIsSafe, detail);
             }

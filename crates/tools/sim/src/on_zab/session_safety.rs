@@ -26,11 +26,11 @@ impl World<Zab<ZooKeeperStack>> {
         let epoch = self.process(member).replica.status().epoch;
         if epoch > self.clients.latest_epoch {
             self.clients.latest_epoch = epoch;
-            for (port, other) in self.clients.ports.iter_mut().zip(&self.members) {
-                port.superseded_at.get_or_insert(other.clock.read(self.now));
+            for (port, other) in self.clients.ports.iter_mut().zip(self.members.iter()) {
+                port.superseded_at.get_or_insert(other.clock.read(self.time.now()));
             }
         }
-        let superseded_at = (epoch < self.clients.latest_epoch).then(|| self.members[member].clock.read(self.now));
+        let superseded_at = (epoch < self.clients.latest_epoch).then(|| self.members[member].clock.read(self.time.now()));
         self.port(member).superseded_at = superseded_at;
     }
 
@@ -50,7 +50,7 @@ impl World<Zab<ZooKeeperStack>> {
             return;
         }
         *self.clients.check_counts.get_or_default("replies under a replaced leader") += 1;
-        let elapsed = node.clock.read(self.now).since(superseded_at);
+        let elapsed = node.clock.read(self.time.now()).since(superseded_at);
         if elapsed > timeout / 3 {
             let detail = format!(
                 "m{} sent to session {session:x} (timeout {timeout:?}) {elapsed:?} after its leader was replaced",

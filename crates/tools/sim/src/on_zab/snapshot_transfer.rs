@@ -35,14 +35,14 @@ impl<S: Stack> World<Zab<S>> {
             }
             Err(error) => return self.read_failed(from, &error),
         };
-        self.trace.record(self.now, (from << 8 | to << 16 | 14) as u64, || {
+        self.trace.record(self.time.now(), (from << 8 | to << 16 | 14) as u64, || {
             format!("m{} sends m{} the snapshot at {position}, {} bytes", from + 1, to + 1, bytes.len())
         });
         let millis_max = if self.rng.one_in(1, 5) { 2_000 } else { 50 };
         let extra = self.rng.between(Duration::from_millis(1), Duration::from_millis(millis_max));
         self.transmit(conn, end, Payload::Snapshot { message, position, bytes }, extra);
-        let arrival = self.last_arrival(conn, 1 - end).max(self.now);
-        self.event_queue.push(
+        let arrival = self.last_arrival(conn, 1 - end).max(self.time.now());
+        self.time.schedule_at(
             arrival,
             SimEvent::Link(LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: true }),
         );
@@ -96,7 +96,7 @@ impl<S: Stack> World<Zab<S>> {
         }
         self.process(member).received_snapshot = Some(sealed);
         let from = self.links.end(conn, 1 - end).member;
-        self.trace.record(self.now, (from << 8 | member << 16 | 22) as u64, || {
+        self.trace.record(self.time.now(), (from << 8 | member << 16 | 22) as u64, || {
             format!("m{} received a snapshot from m{}", member + 1, from + 1)
         });
         self.step(member, Input::SnapshotArrived { from: id(from), message });

@@ -167,7 +167,7 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
         }
     }
     // A millisecond counts as a day, so that the limit on repairs stops no server.
-    let now = world.now.since(Instant::ZERO) * 86_400_000;
+    let now = world.time.now().since(Instant::ZERO) * 86_400_000;
     let opened =
         zookeeper_storage::open_and_repair(disk.disk(), disk.disk(), options, RepairPolicy { has_peers: true, now }, || {
             let mut empty = S::Machine::empty();

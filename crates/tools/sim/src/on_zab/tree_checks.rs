@@ -77,7 +77,7 @@ impl World<Zab<ZooKeeperStack>> {
             if waited == EXPIRY_SECONDS_MAX {
                 return self.violate(Invariant::NodesExpireWhenDue, format!("{path} ({:?}) did not expire", node.mode));
             }
-            if !self.run_until(self.now + Duration::from_secs(1)) {
+            if !self.run_until(self.time.now() + Duration::from_secs(1)) {
                 return;
             }
         }

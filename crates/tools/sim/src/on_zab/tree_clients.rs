@@ -161,7 +161,8 @@ impl World<Zab<ZooKeeperStack>> {
 
     fn add_tree_request(&mut self, client: usize, request: RequestWithHeader, bytes: &mut BytesMut) {
         let session_client = &mut self.clients.session_clients[client];
-        self.trace.record(self.now, 16, || format!("client {client} in session {:x}: {request:?}", session_client.session));
+        self.trace
+            .record(self.time.now(), 16, || format!("client {client} in session {:x}: {request:?}", session_client.session));
         request.encode(bytes);
         session_client.pending.push_back(PendingRequest {
             xid: request.xid,

@@ -3,7 +3,6 @@
 use super::server::EtcdEvent;
 use super::{EtcdWorld, Requester};
 use crate::topology::pick;
-use crate::world::Phase;
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, KeyspaceError, Op};
 use std::collections::BTreeSet;
 
@@ -24,7 +23,7 @@ impl EtcdWorld {
         self.schedule_soon(EtcdEvent::AlarmClientActs);
         let Some(member) = self.random_member() else { return };
         let active: Vec<Alarm> = self.clients.keyspace_checker.borrow().alarms.active.iter().copied().collect();
-        let (is_calm, rng) = (self.phase != Phase::Chaos || self.clients_stopped, &mut self.clients.rng);
+        let (is_calm, rng) = (!self.faults.is_active() || self.workload.is_stopped, &mut self.clients.rng);
         let request = |action, Alarm { alarm, member }| Command::Alarm(AlarmRequest { action, member, alarm });
         let random = Alarm { alarm: pick(rng, &[AlarmKind::NoSpace, AlarmKind::Corrupt]), member: 1 + rng.below(2) };
         let command = match rng.below(200) {

@@ -16,7 +16,7 @@ const RANGES: [(&str, &str); 6] = [("t/0", "t/4"), ("t/4", "t0"), ("t/2", "t/6")
 
 impl EtcdWorld {
     pub(super) fn on_auth_client(&mut self) {
-        if self.clients_stopped {
+        if self.workload.is_stopped {
             return;
         }
         self.schedule_soon(EtcdEvent::AuthClientActs);

@@ -2,12 +2,13 @@
 
 use super::EtcdWorld;
 use super::server::EtcdEvent;
+use crate::chaos::Phase;
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::on_raft::machine_storage::{MachineStorage, OutgoingSnapshot};
 use crate::on_raft::snapshot_transfer::TRANSFER_MILLIS_MAX;
 use crate::topology;
-use crate::world::{Phase, id, member_index};
+use crate::world::{id, member_index};
 use consensus::{Configuration, Input, NodeId, Snapshot};
 use etcd_member::{SearchAction, SnapshotSearch};
 use etcd_storage::SealedData;
@@ -122,7 +123,7 @@ impl EtcdWorld {
     fn solicit_snapshot(&mut self, member: usize, mut search: SnapshotSearch) -> Option<RepairStep> {
         let leader = self.process(member).protocol.consensus().core().leader();
         let action = search.end_round(&self.checker.borrow().protocol.newest().voters, &self.snapshot_sources(member), leader);
-        let action = if self.phase == Phase::Chaos { action } else { SearchAction::GiveUp };
+        let action = if self.faults.is_active() { action } else { SearchAction::GiveUp };
         self.process(member).protocol.consensus_mut().core_mut().solicit_snapshot(matches!(action, SearchAction::Solicit { .. }));
         if let SearchAction::Solicit { transfer_to: to @ Some(_) } = action {
             self.step(member, Input::TransferLeadership { to });
@@ -134,14 +135,15 @@ impl EtcdWorld {
     pub(super) fn repair_with(&mut self, member: usize, sealed: SealedData) -> Option<SealedData> {
         let Some(awaited) = self.process(member).store.machine_storage.awaited.clone() else { return Some(sealed) };
         let position = sealed.position();
-        if self.phase == Phase::Chaos && self.rng.one_in(1, 4) {
+        if self.faults.is_active() && self.rng.one_in(1, 4) {
             self.members[member].disk.crash_after(1 + self.rng.below(8));
         }
         match awaited.install(sealed) {
             Ok(false) => return None,
             Ok(true) => {
-                self.trace
-                    .record(self.now, 28, || format!("m{} replaced its data file with the snapshot at {position}", member + 1));
+                self.trace.record(self.time.now(), 28, || {
+                    format!("m{} replaced its data file with the snapshot at {position}", member + 1)
+                });
                 self.clients.keyspace_checker.borrow_mut().count("data files fetched");
                 self.crash(member, false);
             }
@@ -159,15 +161,15 @@ impl EtcdWorld {
 
     /// Corrupts all data files of the healed core but one, whose member has fallen behind and cannot be elected.
     pub(super) fn check_repair_from_one_copy(&mut self) {
-        let Phase::Calm { core } = self.phase.clone() else { return };
+        let Phase::Calm { core } = self.faults.phase.clone() else { return };
         let Some(leader) = self.agreed_leader(&core) else { return };
         let voters = self.checker.borrow().protocol.newest().voters.clone();
         let Some(&intact) = core.iter().find(|&&member| member != leader && voters.contains(&id(member))) else { return };
         let paths = topology::matching(self.members.len(), |from, to| from == leader && to == intact);
         self.block(&paths);
-        let calls = self.workload.probe(self.now);
+        let calls = self.workload.probe(self.time.now());
         self.call(leader, calls);
-        if !self.run_until(self.now + Duration::from_millis(100)) {
+        if !self.run_until(self.time.now() + Duration::from_millis(100)) {
             return;
         }
         for &member in core.iter().filter(|&&member| member != intact) {
@@ -178,13 +180,13 @@ impl EtcdWorld {
         }
         self.unblock(&paths);
         for _ in 0..REPAIR_TIMEOUTS_MAX {
-            if !self.run_until(self.now + self.liveness_timeout()) {
+            if !self.run_until(self.time.now() + self.liveness_timeout()) {
                 return;
             }
             core.iter().for_each(|&member| self.update_corrupt(member));
             if core.iter().all(|&member| self.members[member].is_healthy()) && self.agreed_leader(&core).is_some() {
                 // A member may need the new leader's snapshot, and shows no progress while that is in transit.
-                if self.run_until(self.now + Duration::from_millis(TRANSFER_MILLIS_MAX)) {
+                if self.run_until(self.time.now() + Duration::from_millis(TRANSFER_MILLIS_MAX)) {
                     self.await_convergence(&core);
                 }
                 return;

@@ -35,7 +35,7 @@ impl EtcdWorld {
         let applied = self.process(member).replica.machine().applied();
         let server = &mut self.clients.servers[member];
         let may_start = |pending: &mut PendingFlush| {
-            server.flush_pacer.try_acquire(self.now)
+            server.flush_pacer.try_acquire(self.time.now())
                 || applied.index >= pending.flush.applied.index + PACED_ENTRIES_MAX
                 || self.members[member].disk.has_pending_write_fault()
         };
@@ -129,8 +129,9 @@ impl EtcdWorld {
             return self.violate(Invariant::SyncBeforeAck, detail);
         }
         if current {
-            self.trace
-                .record(self.now, (member as u64) << 8 | 22, || format!("m{} flushed its data up to {position}", member + 1));
+            self.trace.record(self.time.now(), (member as u64) << 8 | 22, || {
+                format!("m{} flushed its data up to {position}", member + 1)
+            });
             self.checker.borrow_mut().snapshot_saved(member, position);
             self.clients.keyspace_checker.borrow_mut().count("flushes");
         }

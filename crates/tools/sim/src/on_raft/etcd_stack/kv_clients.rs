@@ -47,8 +47,8 @@ impl EtcdWorld {
     pub(super) fn on_kv_client(&mut self, client: usize) {
         self.schedule_soon(EtcdEvent::KvClientActs(client));
         let is_pending =
-            self.clients.kv_clients[client].pending.is_some_and(|(_, since)| self.now.since(since) < REQUEST_TIMEOUT);
-        if self.clients_stopped || is_pending {
+            self.clients.kv_clients[client].pending.is_some_and(|(_, since)| self.time.now().since(since) < REQUEST_TIMEOUT);
+        if self.workload.is_stopped || is_pending {
             return;
         }
         let Some(member) = self.random_member() else { return };
@@ -73,7 +73,7 @@ impl EtcdWorld {
             }
             compaction.revision = known.head + 3;
         }
-        let since = self.now;
+        let since = self.time.now();
         // The response may arrive synchronously.
         self.clients.kv_clients[client].pending = None;
         let token = match operation {

@@ -5,7 +5,7 @@ use super::{EtcdWorld, Requester};
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::world::member_index;
-use crate::world::{FaultEnd, Phase, SimEvent};
+use crate::world::{FaultEnd, SimEvent};
 use bytes::Bytes;
 use consensus::Instant;
 use consensus::StateMachine;
@@ -55,11 +55,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 impl EtcdWorld {
     pub(super) fn on_lease_client(&mut self, client: usize) {
         self.schedule_soon(EtcdEvent::LeaseClientActs(client));
-        if self.clients_stopped {
+        if self.workload.is_stopped {
             return;
         }
         self.transfer_before_expiry();
-        let now = self.now;
+        let now = self.time.now();
         let lease_client = &mut self.clients.lease_clients[client];
         let is_pending = !matches!(lease_client.state, LeaseState::NoLease | LeaseState::Holding | LeaseState::Abandoned);
         if is_pending && now.since(lease_client.since) < REQUEST_TIMEOUT {
@@ -87,10 +87,10 @@ impl EtcdWorld {
     /// Occasionally transfers leadership just before a lease expires. The leader then cannot propose the revocation, and must not
     /// forward it.
     fn transfer_before_expiry(&mut self) {
-        let enabled = self.phase == Phase::Chaos && self.plan.enabled.contains(&Fault::Transfer);
-        let Some(leader) = self.leader().filter(|_| enabled).map(|leader| &self.members[leader]) else { return };
+        let enabled = self.faults.is_active() && self.plan.enabled.contains(&Fault::Transfer);
+        let Some(leader) = self.checker.leader().filter(|_| enabled).map(|leader| &self.members[leader]) else { return };
         let due = leader.process.as_ref().and_then(|process| leader.clock.sim_time_at(process.replica.machine().deadline()));
-        let remaining = due.and_then(|due| due.since(self.now).checked_sub(Duration::from_micros(20)));
+        let remaining = due.and_then(|due| due.since(self.time.now()).checked_sub(Duration::from_micros(20)));
         if let Some(remaining) =
             remaining.filter(|remaining| *remaining < Duration::from_millis(100) && self.clients.rng.one_in(1, 3))
         {
@@ -103,7 +103,8 @@ impl EtcdWorld {
         let ttl = [1, 2, 4, 8, 15][self.clients.rng.below(5) as usize];
         let lease = 1_000 + self.next_id() as i64;
         let state = LeaseState::Granting(self.next_token());
-        self.clients.lease_clients[client] = LeaseClient { lease, ttl, member, state, since: self.now, ..LeaseClient::default() };
+        self.clients.lease_clients[client] =
+            LeaseClient { lease, ttl, member, state, since: self.time.now(), ..LeaseClient::default() };
         self.send_command(member, Requester::LeaseClient(client), Command::LeaseGrant(LeaseGrantRequest { id: lease, ttl }));
     }
 
@@ -117,7 +118,7 @@ impl EtcdWorld {
         }
         let roll = self.clients.rng.below(100);
         let renew_interval = Duration::from_secs(ttl.unsigned_abs()) / 3;
-        self.clients.lease_clients[client].since = self.now;
+        self.clients.lease_clients[client].since = self.time.now();
         match roll {
             0..2 => self.clients.lease_clients[client].state = LeaseState::Abandoned,
             2..4 => {
@@ -130,7 +131,7 @@ impl EtcdWorld {
                 let put = PutRequest { key, value: Bytes::from_static(b"held"), lease, ..PutRequest::default() };
                 self.send_command(member, Requester::LeaseClient(client), Command::Put(put));
             }
-            _ if self.now.since(last_confirmed) >= renew_interval || roll > 95 => self.renew(client, member),
+            _ if self.time.now().since(last_confirmed) >= renew_interval || roll > 95 => self.renew(client, member),
             _ => {}
         }
     }
@@ -168,7 +169,7 @@ impl EtcdWorld {
 
     pub(super) fn on_lease_response(&mut self, client: usize, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
         let LeaseClient { lease, state, ttl, .. } = self.clients.lease_clients[client];
-        let now = self.now;
+        let now = self.time.now();
         let response = match outcome {
             RequestResult::Applied(position, response) => (position, response),
             RequestResult::Read(position, response) => (position, response),
@@ -210,7 +211,7 @@ impl EtcdWorld {
     }
 
     fn on_renewal(&mut self, client: usize, member: usize, renewal: Renewal) {
-        let now = self.now;
+        let now = self.time.now();
         let term = self.checker.borrow().members[member].term;
         let lease = self.clients.lease_clients[client].lease;
         match renewal {

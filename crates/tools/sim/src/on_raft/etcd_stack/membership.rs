@@ -6,7 +6,7 @@ use super::server::EtcdEvent;
 use crate::feature::Feature;
 use crate::invariant::Invariant;
 use crate::member_change::MemberChange;
-use crate::world::{Phase, id, member_index};
+use crate::world::{id, member_index};
 use consensus::{Configuration, Instant, NodeId, SmallMap, StateMachine};
 use etcd_member::{AutoPromotion, LearnerLimit, LearnerProgress, MembershipCheck, PromotionAction};
 use keyspace::{Command, Member};
@@ -39,14 +39,14 @@ impl EtcdWorld {
 
     /// See [`crate::on_raft::Stack::admit_change`]. After the faults, the operator forces its pending changes.
     pub(super) fn admit_change(&mut self, member: usize, change: MemberChange, request: &mut KeyspaceRequest) -> bool {
-        if self.phase != Phase::Chaos
+        if !self.faults.is_active()
             || !self.plan.uses(Feature::MembershipChecks)
             || matches!(change, MemberChange::RegisterInitial(_))
         {
             return true;
         }
         // A follower forwards a promotion.
-        let member = self.leader().filter(|_| matches!(change, MemberChange::Promote(_))).unwrap_or(member);
+        let member = self.checker.leader().filter(|_| matches!(change, MemberChange::Promote(_))).unwrap_or(member);
         let Some(members) = self.applied_members(member) else { return false };
         let check = MembershipCheck { strict: self.clients.rng.one_in(1, 2), ..self.strict_check(member, &members) };
         let decision = match change {
@@ -75,7 +75,7 @@ impl EtcdWorld {
         self.schedule_membership_sample(member);
         let Some(members) = self.applied_members(member) else { return };
         let check = self.strict_check(member, &members);
-        if self.phase == Phase::Chaos && members.iter().any(|listed| listed.id == id(member).0) {
+        if self.faults.is_active() && members.iter().any(|listed| listed.id == id(member).0) {
             self.clients.keyspace_checker.borrow_mut().count("membership checks");
             if let Err(detail) = check_decisions(&check) {
                 self.violate(Invariant::ChangesKeepQuorum, format!("m{} {detail}", member + 1));
@@ -91,7 +91,7 @@ impl EtcdWorld {
 
     /// Returns the learner to promote, if any.
     fn sample_promotion(&mut self, member: usize, check: &MembershipCheck<'_>) -> Option<NodeId> {
-        let (now, timeout) = (self.members[member].clock.read(self.now), self.plan.config.election_timeout);
+        let (now, timeout) = (self.members[member].clock.read(self.time.now()), self.plan.config.election_timeout);
         let learners = self.learners(member);
         let state = &mut self.clients.servers[member].membership;
         let required = state.commits.front().map_or(0, |&(_, commit)| commit);
@@ -103,7 +103,7 @@ impl EtcdWorld {
         let learner = NodeId(pending.member.id);
         if pending.action == PromotionAction::Promote {
             let synced = self.checker.borrow().members[member_index(learner)].synced;
-            if synced < required && !self.corrupted_members.contains(&member_index(learner)) {
+            if synced < required && !self.faults.corrupted_members.contains(&member_index(learner)) {
                 let detail = format!("m{} is promoted at index {synced}, but {required} was committed a timeout ago", learner.0);
                 self.violate(Invariant::PromotionAwaitsCatchUp, detail);
             }
@@ -131,9 +131,9 @@ impl EtcdWorld {
             let link = self.links.end(peer, member).link;
             if link.is_up() {
                 let known = server.membership.links.get(&peer).filter(|(generation, _)| *generation == link.generation());
-                let since = known.map_or(self.now, |&(_, since)| since);
+                let since = known.map_or(self.time.now(), |&(_, since)| since);
                 server.membership.links.insert(peer, (link.generation(), since));
-                connected.insert(id(peer), self.now.since(since));
+                connected.insert(id(peer), self.time.now().since(since));
             }
         }
         MembershipCheck { local_id: id(member), members, connected, strict: true, options: server.options.clone() }

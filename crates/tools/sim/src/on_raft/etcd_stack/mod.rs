@@ -298,10 +298,11 @@ impl EtcdWorld {
         let command = if self.plan.uses(Feature::Auth) { auth_clients::as_root(command) } else { command };
         let number = self.next_id();
         let token = FIRST_CLIENT_TOKEN + number;
-        self.trace.record(self.now, number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
+        self.trace
+            .record(self.time.now(), number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
         self.clients.pending.insert(
             token,
-            PendingRequest { client, invoked_at: self.now, committed_before: 0, serializable: false, query: None },
+            PendingRequest { client, invoked_at: self.time.now(), committed_before: 0, serializable: false, query: None },
         );
         self.feed(member, Event::Requests(vec![(RequestToken(token), KeyspaceRequest { id: EXTRA_REQUEST | number, command })]));
         token
@@ -311,11 +312,12 @@ impl EtcdWorld {
     fn send_query(&mut self, member: usize, client: Requester, query: Query, serializable: bool) -> u64 {
         let number = self.next_id();
         let token = FIRST_CLIENT_TOKEN + number;
-        self.trace.record(self.now, number << 8 | 18, || format!("m{} receives request from {client}: {query:?}", member + 1));
+        self.trace
+            .record(self.time.now(), number << 8 | 18, || format!("m{} receives request from {client}: {query:?}", member + 1));
         let committed_before = self.checker.borrow().committed.len() as u64;
         self.clients.pending.insert(
             token,
-            PendingRequest { client, invoked_at: self.now, committed_before, serializable, query: Some(query.clone()) },
+            PendingRequest { client, invoked_at: self.time.now(), committed_before, serializable, query: Some(query.clone()) },
         );
         if views::is_read_from_view(token, &query) {
             // The replica provides only the read index.
@@ -339,7 +341,7 @@ impl EtcdWorld {
             key: u16::MAX,
             change: write.then_some(crate::registers::Change::Put(token)),
             invoked_at: request.invoked_at,
-            completed_at: self.now,
+            completed_at: self.time.now(),
             observed: None,
             version: None,
             ordinal,
@@ -376,24 +378,24 @@ impl EtcdWorld {
     /// watches make progress.
     fn await_clients_served(&mut self, core: &[usize]) {
         self.clients.core = Some(core.to_vec());
-        let started = self.now;
+        let started = self.time.now();
         let watch_clients = self.clients.watch_clients.len();
         // For each watch client: its progress, and when that last changed.
         let mut reached: Vec<(i64, Instant)> = vec![(0, started); watch_clients];
         loop {
-            if !self.run_until(self.now + Duration::from_secs(2)) {
+            if !self.run_until(self.time.now() + Duration::from_secs(2)) {
                 return;
             }
             let missing: Vec<Option<String>> = (0..watch_clients).map(|client| self.missing_events(client)).collect();
             let leases: Vec<i64> = self.clients.keyspace_checker.borrow().model.leases.keys().copied().collect();
             let has_alarms = !self.clients.keyspace_checker.borrow().alarms.active.is_empty();
-            if has_alarms && self.now.since(started) > LEASE_EXPIRY_TIMEOUT {
+            if has_alarms && self.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
                 return self.violate(Invariant::Liveness, "the healed core does not disarm its alarms");
             }
             if !has_alarms && leases.is_empty() && missing.iter().all(Option::is_none) {
                 return;
             }
-            if !leases.is_empty() && self.now.since(started) > LEASE_EXPIRY_TIMEOUT {
+            if !leases.is_empty() && self.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
                 let detail = format!("abandoned leases {leases:x?} did not expire within {LEASE_EXPIRY_TIMEOUT:?}");
                 return self.violate(Invariant::LeaseTtlPreserved, detail);
             }
@@ -401,8 +403,8 @@ impl EtcdWorld {
                 let (progress, since) = &mut reached[client];
                 let now = self.clients.watch_clients[client].progress();
                 if now != *progress || missing.is_none() {
-                    (*progress, *since) = (now, self.now);
-                } else if self.now.since(*since) > WATCH_PROGRESS_TIMEOUT {
+                    (*progress, *since) = (now, self.time.now());
+                } else if self.time.now().since(*since) > WATCH_PROGRESS_TIMEOUT {
                     return self.violate(Invariant::WatchesAreReliable, missing.unwrap_or_default());
                 }
             }

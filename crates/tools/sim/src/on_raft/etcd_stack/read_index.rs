@@ -55,7 +55,7 @@ impl EtcdWorld {
     }
 
     pub(super) fn repeat_read(&mut self, member: usize, query: Query) {
-        if !self.clients_stopped && self.serves_clients(member) {
+        if !self.workload.is_stopped && self.serves_clients(member) {
             self.send_query(member, Requester::Stateless, query, false);
         }
     }

@@ -325,7 +325,7 @@ impl EtcdWorld {
     }
 
     fn run_housekeeping_unchecked(&mut self, member: usize) {
-        let now = self.members[member].clock.read(self.now);
+        let now = self.members[member].clock.read(self.time.now());
         let read_fault = self.aim_read_fault(member);
         let steps = [0, 1, 3, 30][self.clients.rng.below(4) as usize];
         let mut collector = TaskCollector { steps, tasks: Vec::new(), unreadable: false };
@@ -415,7 +415,7 @@ impl EtcdWorld {
     /// Whether the member has stopped serving require-leader streams, both existing and new.
     pub(super) fn leader_wait_expired(&mut self, member: usize) -> bool {
         let timeout = Raft::<EtcdStack>::election_timeout(&self.plan.config);
-        let now = self.members[member].clock.read(self.now);
+        let now = self.members[member].clock.read(self.time.now());
         let server = &self.clients.servers[member];
         let Some(waited) = server.leaderless_since.map(|since| now.since(since)) else { return false };
         let expired = server.options.closes_require_leader_streams(waited, timeout);
@@ -431,9 +431,9 @@ impl EtcdWorld {
         let latency = self.clients.rng.between(Duration::from_micros(50), Duration::from_millis(2));
         let server = &mut self.clients.servers[member];
         let Some((client, last)) = server.streams.get_mut(&stream) else { return };
-        let arrival = (self.now + latency).max(*last + Duration::from_nanos(1));
+        let arrival = (self.time.now() + latency).max(*last + Duration::from_nanos(1));
         *last = arrival;
-        let (client, delay) = (*client, arrival.since(self.now));
+        let (client, delay) = (*client, arrival.since(self.time.now()));
         self.schedule(delay, EtcdEvent::DeliverResponse { client, stream, response });
     }
 
@@ -441,15 +441,15 @@ impl EtcdWorld {
         let server = &mut self.clients.servers[member];
         let deadline = server.housekeeping.deadline();
         let when = if deadline == Instant::ZERO {
-            Some(self.now + Duration::from_micros(100))
+            Some(self.time.now() + Duration::from_micros(100))
         } else {
-            self.members[member].clock.sim_time_at(deadline).map(|when| when.max(self.now + Duration::from_micros(100)))
+            self.members[member].clock.sim_time_at(deadline).map(|when| when.max(self.time.now() + Duration::from_micros(100)))
         };
-        let when = when.into_iter().chain(server.paced_flush.as_ref().map(|_| self.now + FLUSH_INTERVAL)).min();
+        let when = when.into_iter().chain(server.paced_flush.as_ref().map(|_| self.time.now() + FLUSH_INTERVAL)).min();
         if let Some(when) = when.filter(|&when| when < server.tick_at) {
             server.tick_at = when;
             let incarnation = server.incarnation;
-            self.schedule(when.since(self.now), EtcdEvent::Tick { member, incarnation, when });
+            self.schedule(when.since(self.time.now()), EtcdEvent::Tick { member, incarnation, when });
         }
     }
 

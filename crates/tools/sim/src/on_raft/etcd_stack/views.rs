@@ -33,7 +33,7 @@ impl EtcdWorld {
     /// Called after the replica handles an event and before any response is sent.
     pub(super) fn before_responses(&mut self, member: usize) {
         self.update_server(member);
-        let (now, was_requested) = (self.members[member].clock.read(self.now), self.clients.rng.one_in(1, 30));
+        let (now, was_requested) = (self.members[member].clock.read(self.time.now()), self.clients.rng.one_in(1, 30));
         let server = &mut self.clients.servers[member];
         if server.publisher.should_withdraw(now, was_requested) {
             server.view = None;

@@ -195,7 +195,7 @@ impl EtcdWorld {
         let Watch { request, next_revision, .. } = &self.clients.watch_clients[client].watches[index];
         let start_revision = next_revision.unwrap_or(request.start_revision);
         let request = CreateWatchRequest { start_revision, ..request.clone() };
-        self.trace.record(self.now, stream.0 << 8 | 19, || {
+        self.trace.record(self.time.now(), stream.0 << 8 | 19, || {
             format!(
                 "m{} receives request from watch client {client}: watch {:?} from revision {start_revision}",
                 member + 1,

@@ -87,7 +87,7 @@ impl<S: Stack> World<Raft<S>> {
         for (other, node) in self.members.iter().enumerate().filter(|&(other, _)| other != leader) {
             let Some(process) = &node.process else { continue };
             let raft = process.protocol.consensus().core();
-            let has_lease = raft.lease_until().is_some_and(|until| until > node.clock.read(self.now));
+            let has_lease = raft.lease_until().is_some_and(|until| until > node.clock.read(self.time.now()));
             if has_lease && raft.term() < term && raft.role() == consensus::Role::Leader {
                 let detail = format!(
                     "member {} is leader of term {term} while member {} still holds a lease from term {}",
