@@ -6,6 +6,7 @@ use crate::member::{DiskEvent, LogJob, LogThreadState, Member};
 use crate::system_under_test::{Decision, FIRST_CLIENT_TOKEN, Machine, Message, ResponseOf, Store, SystemUnderTest};
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, member_index};
+use crate::{client_calls, hosts, log_thread, priority, recording};
 use consensus::{Input, Instant, StateMachine, WallTime};
 use replica::{Effect, Event, ProtocolEffect, ProtocolEffects, ProtocolRunner, RequestResult};
 use std::time::Duration;
@@ -23,7 +24,7 @@ impl<P: SystemUnderTest> World<P> {
         if self.recording.is_some()
             && let Input::Receive { from, message } | Input::SnapshotArrived { from, message } = &input
         {
-            self.record_arrival(from.0, member as u64 + 1, message);
+            recording::record_arrival(self, from.0, member as u64 + 1, message);
         }
         self.run_protocol(member, |protocol, now, effects| P::pass_to_protocol(protocol, now, input, effects));
         self.exchange(member, false);
@@ -43,7 +44,7 @@ impl<P: SystemUnderTest> World<P> {
     ) {
         let Member { process: Some(process), clock, .. } = &mut self.members[member] else { return };
         work(&mut process.protocol, clock.read(self.time.now()), &mut self.driver.protocol_effects);
-        self.poll_priority(member);
+        priority::poll_priority(self, member);
         P::after_protocol(self, member);
         if !self.driver.protocol_effects.is_empty() {
             self.execute_protocol_effects(member);
@@ -99,12 +100,12 @@ impl<P: SystemUnderTest> World<P> {
             ProtocolEffect::Persist(persist) => self.submit_log_job(member, LogJob::Persist(persist)),
             ProtocolEffect::Send { to, message } => P::send(self, member, member_index(to), message),
             ProtocolEffect::Fetch(fetch) => self.fetch(member, &fetch),
-            ProtocolEffect::SaveSnapshot { snapshot, chunks } => self.write_snapshot_chunk(member, snapshot, chunks),
+            ProtocolEffect::SaveSnapshot { snapshot, chunks } => log_thread::write_snapshot_chunk(self, member, snapshot, chunks),
             ProtocolEffect::CompactLog { upto } => self.submit_log_job(member, LogJob::Compact(upto)),
             ProtocolEffect::SendSnapshot { to, message } => P::send_snapshot(self, member, member_index(to), message),
             ProtocolEffect::InstallSnapshot { entries, .. } => {
                 self.process(member).saving = None;
-                self.install(member, entries);
+                log_thread::install(self, member, entries);
             }
             ProtocolEffect::DiscardSnapshot => P::discard_received_snapshot(self, member),
             ProtocolEffect::ChangeRole { epoch, role } => {
@@ -123,7 +124,7 @@ impl<P: SystemUnderTest> World<P> {
                     text: decision.to_string(),
                 });
             }
-            ProtocolEffect::AnnouncePriority(announcement) => self.announce_priority(member, announcement),
+            ProtocolEffect::AnnouncePriority(announcement) => self.members.announce_priority(&self.network, member, announcement),
             ProtocolEffect::PriorityTransfer(transfer) => {
                 self.priorities.transfers += 1;
                 self.trace.record(self.time.now(), 8, || format!("m{} {transfer}", member + 1));
@@ -133,7 +134,7 @@ impl<P: SystemUnderTest> World<P> {
                     format!("m{} transfers leadership: replica unresponsive for {elapsed:?}", member + 1)
                 });
             }
-            ProtocolEffect::ProbeHost(probe) => self.probe_host(member, probe),
+            ProtocolEffect::ProbeHost(probe) => hosts::probe_host(self, member, probe),
             ProtocolEffect::LeaderSuspected(suspicion) => {
                 self.trace.record(self.time.now(), 41, || TraceLine::Disconnect(format!("m{} {suspicion}", member + 1)));
             }
@@ -153,7 +154,7 @@ impl<P: SystemUnderTest> World<P> {
                     + std::mem::take(&mut self.members[member].next_read_delay);
                 self.schedule_disk_event(member, latency, DiskEvent::Fetched(fetch.reader, entries));
             }
-            Err(error) => self.disk_failed(member, &error),
+            Err(error) => log_thread::disk_failed(self, member, &error),
         }
     }
 
@@ -176,7 +177,7 @@ impl<P: SystemUnderTest> World<P> {
         }
         let idle_client = self.workload.on_response(member, self.time.now(), token, &response, &mut self.checker.borrow_mut());
         if let Some(client) = idle_client {
-            let think_time = self.think_time();
+            let think_time = client_calls::think_time(self);
             self.schedule_after(think_time, SimEvent::ClientActs { client });
         }
     }

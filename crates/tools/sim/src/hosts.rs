@@ -1,11 +1,15 @@
 //! The members' hosts: their kernels and proxies, how they answer the failure detector's probes, and how they fail.
 
 use crate::fault::Fault;
+use crate::members::Members;
+use crate::network::Network;
 use crate::options::{SimOptions, SwitchableMechanism};
+use crate::plan::Plan;
 use crate::system_under_test::SystemUnderTest;
 use crate::tcp::RtoLimits;
-use crate::topology;
+use crate::trace::Trace;
 use crate::world::{SimEvent, World, member_index};
+use crate::{compound_faults, topology};
 use consensus::{HostProbe, Input, ProbeOutcome, Rng};
 use std::time::Duration;
 
@@ -58,75 +62,96 @@ impl HostPlan {
     }
 }
 
-impl<P: SystemUnderTest> World<P> {
-    /// Executes a probe as the servers do: an accepted connection is reported even after the timeout.
-    pub(crate) fn probe_host(&mut self, member: usize, probe: HostProbe) {
-        let lies = self.faults.is_active() && self.plan.is_enabled(Fault::FalseProbe) && self.rng.one_in(9, 10);
-        let answer = if lies { self.false_answer(probe) } else { self.answer(member, member_index(probe.peer)) };
-        #[cfg(feature = "mutants")]
-        if answer.is_none() && self.plan.mutant == Some(crate::options::Mutant::ProbesNeverTimeOut) {
-            return;
-        }
-        let incarnation = self.members[member].incarnation;
-        let event = |outcome| SimEvent::HostProbed { member, incarnation, probe, outcome };
-        let times_out = answer.is_none_or(|(delay, _)| delay > probe.timeout);
-        if times_out {
-            self.schedule_after(probe.timeout, event(ProbeOutcome::Unanswered));
-        }
-        if let Some((delay, outcome)) = answer.filter(|&(_, outcome)| !times_out || outcome != ProbeOutcome::Refused) {
-            self.schedule_after(delay, event(outcome));
-        }
+/// Executes a probe as the servers do: an accepted connection is reported even after the timeout.
+pub(crate) fn probe_host<P: SystemUnderTest>(world: &mut World<P>, member: usize, probe: HostProbe) {
+    let lies = world.faults.is_active() && world.plan.is_enabled(Fault::FalseProbe) && world.rng.one_in(9, 10);
+    let answer = if lies {
+        false_answer(&mut world.trace, &mut world.rng, probe)
+    } else {
+        world.network.answer(&world.members, &world.plan, member, member_index(probe.peer))
+    };
+    #[cfg(feature = "mutants")]
+    if answer.is_none() && world.plan.mutant == Some(crate::options::Mutant::ProbesNeverTimeOut) {
+        return;
     }
+    let incarnation = world.members[member].incarnation;
+    let event = |outcome| SimEvent::HostProbed { member, incarnation, probe, outcome };
+    let times_out = answer.is_none_or(|(delay, _)| delay > probe.timeout);
+    if times_out {
+        world.schedule_after(probe.timeout, event(ProbeOutcome::Unanswered));
+    }
+    if let Some((delay, outcome)) = answer.filter(|&(_, outcome)| !times_out || outcome != ProbeOutcome::Refused) {
+        world.schedule_after(delay, event(outcome));
+    }
+}
 
+/// An answer that is unrelated to the host's state. Most are failures, so that a whole series can fail.
+fn false_answer(trace: &mut Trace, rng: &mut Rng, probe: HostProbe) -> Option<(Duration, ProbeOutcome)> {
+    trace.faults.count(Fault::FalseProbe);
+    let delay = rng.between(Duration::ZERO, probe.timeout / 2);
+    match rng.below(8) {
+        0 => Some((delay, ProbeOutcome::Accepted(delay))),
+        1..=4 => Some((delay, ProbeOutcome::Refused)),
+        _ => None,
+    }
+}
+
+pub(crate) fn on_host_probed<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    incarnation: u64,
+    probe: HostProbe,
+    outcome: ProbeOutcome,
+) {
+    if world.is_running(member, incarnation) {
+        world.trace.record(world.time.now(), (member as u64) << 8 | 40, || {
+            format!("m{} probed m{}: {outcome:?}", member + 1, probe.peer)
+        });
+        world.run_protocol(member, |protocol, now, effects| protocol.on_host_probed(now, probe, outcome, effects));
+        world.exchange(member, false);
+    }
+}
+
+/// Cuts a host's power. It closes no connection and answers no packet until it has rebooted.
+pub(crate) fn silence_host<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
+    world.fault(Fault::SilentHost, || format!("m{}", member + 1));
+    let paths = topology::matching(world.members.len(), |from, to| from == member || to == member);
+    let downtime_max = Duration::from_secs([1, 10][world.rng.below(2) as usize]);
+    compound_faults::block_for(world, paths, Duration::from_millis(50), downtime_max);
+    world.crash(member, true);
+}
+
+/// Makes a member suspect its leader without any evidence.
+pub(crate) fn suspect_falsely<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
+    if world.plan.hosts.has_detector(member) && world.members[member].process.is_some() && !world.members[member].paused {
+        world.fault(Fault::FalseSuspicion, || format!("m{}", member + 1));
+        world.process(member).protocol.consensus_mut().suspect_after_next_step();
+        world.step(member, Input::Timeout);
+    }
+}
+
+impl Network {
     /// The answer to a SYN, and its delay. The kernel answers, so a paused process accepts.
-    fn answer(&mut self, member: usize, peer: usize) -> Option<(Duration, ProbeOutcome)> {
-        self.network.completes_handshake(member, peer).then(|| {
-            let round_trip = self.network.delay(member, peer) + self.network.delay(peer, member);
-            let round_trip = round_trip + self.network.extra_delay(member, peer);
-            (round_trip, if self.refuses_connections(peer) { ProbeOutcome::Refused } else { ProbeOutcome::Accepted(round_trip) })
+    fn answer<P: SystemUnderTest>(
+        &mut self,
+        members: &Members<P>,
+        plan: &Plan<P>,
+        member: usize,
+        peer: usize,
+    ) -> Option<(Duration, ProbeOutcome)> {
+        self.completes_handshake(member, peer).then(|| {
+            let round_trip = self.delay(member, peer) + self.delay(peer, member);
+            let round_trip = round_trip + self.extra_delay(member, peer);
+            (
+                round_trip,
+                if members.refuses_connections(plan, peer) { ProbeOutcome::Refused } else { ProbeOutcome::Accepted(round_trip) },
+            )
         })
     }
+}
 
-    /// An answer that is unrelated to the host's state. Most are failures, so that a whole series can fail.
-    fn false_answer(&mut self, probe: HostProbe) -> Option<(Duration, ProbeOutcome)> {
-        self.trace.faults.count(Fault::FalseProbe);
-        let delay = self.rng.between(Duration::ZERO, probe.timeout / 2);
-        match self.rng.below(8) {
-            0 => Some((delay, ProbeOutcome::Accepted(delay))),
-            1..=4 => Some((delay, ProbeOutcome::Refused)),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn refuses_connections(&self, member: usize) -> bool {
-        self.members[member].process.is_none() && !self.plan.hosts.has_proxies
-    }
-
-    pub(crate) fn on_host_probed(&mut self, member: usize, incarnation: u64, probe: HostProbe, outcome: ProbeOutcome) {
-        if self.is_running(member, incarnation) {
-            self.trace.record(self.time.now(), (member as u64) << 8 | 40, || {
-                format!("m{} probed m{}: {outcome:?}", member + 1, probe.peer)
-            });
-            self.run_protocol(member, |protocol, now, effects| protocol.on_host_probed(now, probe, outcome, effects));
-            self.exchange(member, false);
-        }
-    }
-
-    /// Cuts a host's power. It closes no connection and answers no packet until it has rebooted.
-    pub(crate) fn silence_host(&mut self, member: usize) {
-        self.fault(Fault::SilentHost, || format!("m{}", member + 1));
-        let paths = topology::matching(self.members.len(), |from, to| from == member || to == member);
-        let downtime_max = Duration::from_secs([1, 10][self.rng.below(2) as usize]);
-        self.block_for(paths, Duration::from_millis(50), downtime_max);
-        self.crash(member, true);
-    }
-
-    /// Makes a member suspect its leader without any evidence.
-    pub(crate) fn suspect_falsely(&mut self, member: usize) {
-        if self.plan.hosts.has_detector(member) && self.members[member].process.is_some() && !self.members[member].paused {
-            self.fault(Fault::FalseSuspicion, || format!("m{}", member + 1));
-            self.process(member).protocol.consensus_mut().suspect_after_next_step();
-            self.step(member, Input::Timeout);
-        }
+impl<P: SystemUnderTest> Members<P> {
+    pub(crate) fn refuses_connections(&self, plan: &Plan<P>, member: usize) -> bool {
+        self[member].process.is_none() && !plan.hosts.has_proxies
     }
 }

@@ -4,6 +4,9 @@
 //! resume for a final trial.
 
 use crate::invariant::Invariant;
+use crate::liveness;
+use crate::members::Members;
+use crate::network::Network;
 use crate::options::SimOptions;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::{World, id};
@@ -40,63 +43,62 @@ impl Priorities {
     }
 }
 
-impl<P: SystemUnderTest> World<P> {
-    pub(crate) fn poll_priority(&mut self, member: usize) {
-        if self.priorities.values.is_empty() {
-            return;
-        }
-        let peers = (0..self.members.len()).filter(|&peer| P::LINK != LinkKind::Peer && self.reaches(member, peer));
-        let election_links = peers.map(id).collect();
-        let keeps_leadership = !self.faults.is_active() && !self.priorities.in_final_trial;
-        let now = self.members[member].clock.read(self.time.now());
-        let Some(process) = &mut self.members[member].process else { return };
-        process.protocol.poll_priority(
-            now,
-            |checked| PriorityView { election_links, keeps_leadership, ..P::priority_view(checked.core()) },
-            &mut self.driver.protocol_effects,
-        );
+pub(crate) fn poll_priority<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
+    if world.priorities.values.is_empty() {
+        return;
     }
+    let peers =
+        (0..world.members.len()).filter(|&peer| P::LINK != LinkKind::Peer && world.members.reaches(&world.network, member, peer));
+    let election_links = peers.map(id).collect();
+    let keeps_leadership = !world.faults.is_active() && !world.priorities.in_final_trial;
+    let now = world.members[member].clock.read(world.time.now());
+    let Some(process) = &mut world.members[member].process else { return };
+    process.protocol.poll_priority(
+        now,
+        |checked| PriorityView { election_links, keeps_leadership, ..P::priority_view(checked.core()) },
+        &mut world.driver.protocol_effects,
+    );
+}
 
+/// Checks that a voter with the core's highest priority becomes the leader and remains it.
+pub(crate) fn settle_by_priority<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
+    if world.priorities.values.is_empty() || world.plan.has_slow_network() || P::load_changes_leaders(&world.plan.config) {
+        return true;
+    }
+    let configuration = P::final_configuration(world);
+    let voters = core.iter().filter(|&&member| configuration.voters.contains(&id(member)));
+    let best = voters.map(|&member| world.priorities.of(member)).max();
+    world.priorities.in_final_trial = true;
+    let deadline = world.time.now() + SETTLE_TIMEOUT;
+    while world.time.now() < deadline {
+        let settled =
+            world.members.agreed_leader(&world.checker, core).filter(|&leader| Some(world.priorities.of(leader)) == best);
+        let changes = world.checker.borrow().leader_changes;
+        liveness::probe_core(world, core);
+        if !world.run_until(world.time.now() + CHECK_INTERVAL) {
+            return false;
+        }
+        if let Some(leader) = settled {
+            world.members.check_leader_stable(&world.checker, core, leader, changes);
+            return world.checker.violation().is_none();
+        }
+    }
+    let priorities: Vec<u32> = world.priorities.values.iter().map(|priority| priority.get()).collect();
+    world.violate(Invariant::Liveness, format!("leadership did not move to the core's best voter; priorities: {priorities:?}"));
+    false
+}
+
+impl<P: SystemUnderTest> Members<P> {
     /// Delivers an announcement to the reachable peers. The others keep a stale one.
-    pub(crate) fn announce_priority(&mut self, member: usize, announcement: PriorityAnnouncement) {
-        for peer in 0..self.members.len() {
-            if self.reaches(member, peer) {
+    pub(crate) fn announce_priority(&mut self, network: &Network, member: usize, announcement: PriorityAnnouncement) {
+        for peer in 0..self.len() {
+            if self.reaches(network, member, peer) {
                 self.process(peer).protocol.on_peer_priority(id(member), Some(announcement));
             }
         }
     }
 
-    /// Checks that a voter with the core's highest priority becomes the leader and remains it.
-    pub(crate) fn settle_by_priority(&mut self, core: &[usize]) -> bool {
-        if self.priorities.values.is_empty() || self.has_slow_network() || P::load_changes_leaders(&self.plan.config) {
-            return true;
-        }
-        let configuration = P::final_configuration(self);
-        let voters = core.iter().filter(|&&member| configuration.voters.contains(&id(member)));
-        let best = voters.map(|&member| self.priorities.of(member)).max();
-        self.priorities.in_final_trial = true;
-        let deadline = self.time.now() + SETTLE_TIMEOUT;
-        while self.time.now() < deadline {
-            let settled = self.agreed_leader(core).filter(|&leader| Some(self.priorities.of(leader)) == best);
-            let changes = self.checker.borrow().leader_changes;
-            self.probe_core(core);
-            if !self.run_until(self.time.now() + CHECK_INTERVAL) {
-                return false;
-            }
-            if let Some(leader) = settled {
-                self.check_leader_stable(core, leader, changes);
-                return self.checker.violation().is_none();
-            }
-        }
-        let priorities: Vec<u32> = self.priorities.values.iter().map(|priority| priority.get()).collect();
-        self.violate(
-            Invariant::Liveness,
-            format!("leadership did not move to the core's best voter; priorities: {priorities:?}"),
-        );
-        false
-    }
-
-    fn reaches(&self, member: usize, peer: usize) -> bool {
-        peer != member && self.members[peer].process.is_some() && self.network.is_connected(member, peer)
+    fn reaches(&self, network: &Network, member: usize, peer: usize) -> bool {
+        peer != member && self[peer].process.is_some() && network.is_connected(member, peer)
     }
 }

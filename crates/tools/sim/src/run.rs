@@ -10,6 +10,7 @@ use crate::rare_state::Coverage;
 use crate::registers::mix;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::World;
+use crate::{liveness, recording, recovery};
 use consensus::SmallMap;
 use script::RecordedStep;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -84,11 +85,11 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     let result = catch_unwind(AssertUnwindSafe(|| {
         let until = world.plan.chaos_until;
         if options.measures_recovery() {
-            if world.check_recovery().is_some() {
+            if recovery::check_recovery(&mut world).is_some() {
                 let other_operations = P::completed_operations(&world);
                 operations = world.workload.check(&mut world.checker.borrow_mut(), other_operations);
             }
-        } else if world.run_until(until) && !P::interrupts_run(&mut world, options) && world.check_liveness() {
+        } else if world.run_until(until) && !P::interrupts_run(&mut world, options) && liveness::check_liveness(&mut world) {
             let other_operations = P::completed_operations(&world);
             operations = world.workload.check(&mut world.checker.borrow_mut(), other_operations);
             P::after_run(&mut world, options);
@@ -101,7 +102,7 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
         world.violate(Invariant::NoCrash, format!("a member panicked: {}", message.unwrap_or_default()));
     }
     let violation = world.checker.violation();
-    let recorded_steps = world.finish_recording(violation.as_ref());
+    let recorded_steps = recording::finish_recording(&mut world, violation.as_ref());
     let mut checks = P::check_counts(&world);
     if world.priorities.transfers > 0 {
         checks.insert("priority transfers", world.priorities.transfers);

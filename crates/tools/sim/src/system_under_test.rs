@@ -2,6 +2,7 @@
 //!
 //! The other modules are protocol-independent: time, disks, processes, clients, and most faults and invariants.
 
+use crate::chaos;
 use crate::checked_core::CheckedCore;
 use crate::checker::Checker;
 use crate::fault::Fault;
@@ -259,7 +260,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     /// Injects [`Fault::CorruptLog`].
     fn damage_storage(world: &mut World<Self>) {
-        world.corrupt_one();
+        chaos::corrupt_one(world);
     }
     /// Whether injected damage explains a storage error, after which the member restarts.
     fn restarts_for_repair(_world: &World<Self>, _member: usize) -> bool {

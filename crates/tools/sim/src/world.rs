@@ -21,6 +21,7 @@ use crate::timeline::Timeline;
 use crate::topology::BlockedPaths;
 use crate::trace::Trace;
 use crate::workload::{ClientCall, Workload};
+use crate::{aimed_faults, chaos, client_calls, hosts, log_thread, member_copy, recording};
 use consensus::{HostProbe, Instant, NodeId, ProbeOutcome, Rng};
 use std::time::Duration;
 
@@ -165,9 +166,9 @@ impl<P: SystemUnderTest> World<P> {
             self.schedule_after(delay, SimEvent::ClientActs { client });
         }
         P::start_clients(self);
-        self.schedule_chaos();
+        chaos::schedule_chaos(self);
         if copied {
-            self.schedule_next_copy();
+            self.copies.schedule_next(&mut self.time);
         }
     }
 
@@ -179,11 +180,11 @@ impl<P: SystemUnderTest> World<P> {
             self.checker.borrow_mut().now = time;
             self.handle(event);
             if !self.checker.borrow().entered_states.is_empty() {
-                self.aim_faults();
+                aimed_faults::aim_faults(self);
             }
             self.time.count_handled();
             if self.recording.is_some() {
-                self.record_event(self.time.handled());
+                recording::record_event(self, self.time.handled());
             }
             if self.time.has_timed_out() || self.checker.borrow().violation.is_some() {
                 return false;
@@ -210,16 +211,18 @@ impl<P: SystemUnderTest> World<P> {
             }
             SimEvent::Link(link_event) => P::on_link_event(self, link_event),
             SimEvent::HostProbed { member, incarnation, probe, outcome } => {
-                self.on_host_probed(member, incarnation, probe, outcome)
+                hosts::on_host_probed(self, member, incarnation, probe, outcome)
             }
-            SimEvent::Disk { member, incarnation, event } => self.on_disk(member, incarnation, event),
-            SimEvent::ClientActs { client } => self.on_client(client),
-            SimEvent::CallsArrive { member, incarnation, calls } => self.on_calls_arrive(member, incarnation, calls),
-            SimEvent::ClientTimeout { op } => self.on_client_timeout(op),
-            SimEvent::Copy { incarnation, event } => self.on_copy(incarnation, event),
-            SimEvent::Chaos => self.on_chaos(),
-            SimEvent::AimedFault { member, fault } => self.inject_aimed(member, fault),
-            SimEvent::FaultEnds(fault_end) => self.on_fault_ends(fault_end),
+            SimEvent::Disk { member, incarnation, event } => log_thread::on_disk(self, member, incarnation, event),
+            SimEvent::ClientActs { client } => client_calls::on_client(self, client),
+            SimEvent::CallsArrive { member, incarnation, calls } => {
+                client_calls::on_calls_arrive(self, member, incarnation, calls)
+            }
+            SimEvent::ClientTimeout { op } => self.workload.on_client_timeout(&self.members, &mut self.time, op),
+            SimEvent::Copy { incarnation, event } => member_copy::on_copy(self, incarnation, event),
+            SimEvent::Chaos => chaos::on_chaos(self),
+            SimEvent::AimedFault { member, fault } => aimed_faults::inject_aimed(self, member, fault),
+            SimEvent::FaultEnds(fault_end) => chaos::on_fault_ends(self, fault_end),
             // Stale event from an earlier pause that ended early.
             SimEvent::Resume { member } if self.time.now() < self.members[member].paused_until => {}
             SimEvent::Resume { member } => self.resume(member),

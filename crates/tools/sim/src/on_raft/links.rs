@@ -1,17 +1,20 @@
 //! Links between members: how each end learns that a link is connected or lost.
 
+use crate::checker::SharedChecker;
 use crate::fault::Fault;
 use crate::invariant::Invariant;
+use crate::members::Members;
 use crate::on_raft::operator::Operator;
 use crate::on_raft::snapshot_transfer::SnapshotTransfer;
 use crate::on_raft::stalled_links::Stall;
 use crate::on_raft::streams::{Outage, Stream};
 use crate::on_raft::{Raft, Stack};
-use crate::system_under_test;
+use crate::timeline::Timeline;
 use crate::topology::BlockedPaths;
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id};
-use consensus::{DirId, DirIds, Input, Instant, LinkKind, LinkLoss};
+use crate::{member_copy, system_under_test};
+use consensus::{DirId, DirIds, Input, Instant, LinkKind, LinkLoss, Rng};
 use etcd_member::{LinkState, SinglePeerLinkTracker};
 use raft::Message;
 use std::time::Duration;
@@ -135,89 +138,24 @@ impl Links {
     pub(super) fn end_mut(&mut self, from: usize, to: usize) -> &mut ReceivingLinkEnd {
         &mut self.ends[from * self.members + to]
     }
-}
-
-/// Initially, a member knows only its own data directory id, which is derived from `disk`.
-fn initial_dir_ids(member: usize, disk: u64) -> DirIds {
-    DirIds::of(id(member), DirId::new(disk << 32 | id(member).0).expect("disks are numbered from 1"))
-}
-
-impl<S: Stack> World<Raft<S>> {
-    /// Resets the links of a newly started process and dials all peers.
-    pub(crate) fn begin_links(&mut self, member: usize) {
-        for peer in (0..self.members.len()).filter(|&peer| peer != member) {
-            self.links.end_mut(peer, member).link = SinglePeerLinkTracker::default();
-            self.links.end_mut(peer, member).stall = None;
-            self.schedule_dial(member, peer, 1, 10);
-        }
-    }
 
     /// The incarnation of the connected peer, if the link is up.
     fn connected_to(&self, member: usize, peer: usize) -> Option<u64> {
-        let link = self.links.end(peer, member).link;
+        let link = self.end(peer, member).link;
         link.is_up().then_some(link.incarnation())
     }
 
     /// The link over which `from` sends to `to`.
-    pub(super) fn current_link(&self, from: usize, to: usize) -> LinkGeneration {
-        (self.members[to].incarnation, self.links.end(from, to).link.generation())
-    }
-
-    pub(super) fn schedule_dial(&mut self, member: usize, peer: usize, low: u64, high: u64) {
-        let incarnation = self.members[member].incarnation;
-        let delay = self.rng.between(Duration::from_millis(low), Duration::from_millis(high));
-        self.schedule_after(delay, SimEvent::Link(RaftWorldEvent::Dial { member, peer, incarnation }));
-    }
-
-    pub(crate) fn on_dial(&mut self, member: usize, peer: usize, incarnation: u64) {
-        let link = self.links.end(peer, member).link;
-        if !self.is_running(member, incarnation) || link.is_up() {
-            return;
-        }
-        let peer_running = self.members[peer].process.is_some();
-        // The streams that the peer opens also establish the link.
-        let (dialer, listener) =
-            if peer_running && !self.network.may_dial(member, peer) { (peer, member) } else { (member, peer) };
-        match (self.network.completes_handshake(dialer, listener), peer_running) {
-            (true, true) => {
-                self.unlink_copy(member, peer);
-                self.exchange_dir_ids(member, peer);
-                self.replace_half_open_link(peer, member);
-                let incarnation = self.members[peer].incarnation;
-                self.links.end_mut(peer, member).link.connect(incarnation);
-                self.trace.record(self.time.now(), (member << 8 | peer << 16 | 12) as u64, || {
-                    format!("m{} connected to m{}", member + 1, peer + 1)
-                });
-                self.step(member, Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation });
-                return;
-            }
-            // Connection refused: the process is definitely down.
-            (true, false) if link.state() == LinkState::Lost && self.refuses_connections(peer) => {
-                self.lose_link(member, peer, LinkLoss::Refused)
-            }
-            _ => {}
-        }
-        self.schedule_dial(member, peer, 100, 400);
-    }
-
-    /// A connection from a new process of `peer` shows that the link to the previous one is dead.
-    fn replace_half_open_link(&mut self, member: usize, peer: usize) {
-        let previous = self.connected_to(member, peer).filter(|&incarnation| !self.is_running(peer, incarnation));
-        if let Some(peer_incarnation) = previous.filter(|_| !self.plan.is_enabled(Fault::LateDelivery)) {
-            let incarnation = self.members[member].incarnation;
-            self.schedule_after(
-                Duration::ZERO,
-                SimEvent::Link(RaftWorldEvent::Hangup { member, peer, incarnation, peer_incarnation }),
-            );
-        }
+    pub(super) fn current_link<S: Stack>(&self, members: &Members<Raft<S>>, from: usize, to: usize) -> LinkGeneration {
+        (members[to].incarnation, self.end(from, to).link.generation())
     }
 
     /// Merges the data directory ids known to both ends of a new link.
-    fn exchange_dir_ids(&mut self, member: usize, peer: usize) {
-        match self.links.dir_ids[member].merge(&self.links.dir_ids[peer]) {
+    fn exchange_dir_ids<S: Stack>(&mut self, checker: &SharedChecker<Raft<S>>, member: usize, peer: usize) {
+        match self.dir_ids[member].merge(&self.dir_ids[peer]) {
             Ok(merged) => {
-                self.links.dir_ids[peer].clone_from(&merged);
-                self.links.dir_ids[member] = merged;
+                self.dir_ids[peer].clone_from(&merged);
+                self.dir_ids[member] = merged;
             }
             Err(difference) => {
                 let detail = format!(
@@ -225,91 +163,173 @@ impl<S: Stack> World<Raft<S>> {
                     member + 1,
                     peer + 1
                 );
-                self.violate(Invariant::HistoriesNeverMix, detail);
+                checker.violate(Invariant::HistoriesNeverMix, detail);
             }
         }
     }
+}
 
-    /// Closes the connections of an exited process, as the kernel would.
-    pub(crate) fn close_links(&mut self, member: usize) {
-        let late = self.plan.is_enabled(Fault::LateDelivery) && self.rng.one_in(1, 2);
-        for other in (0..self.members.len()).filter(|&other| other != member) {
-            let Some(peer_incarnation) = self.connected_to(other, member) else { continue };
-            let micros_max = if late { 3_000_000 } else { 10_000 };
-            let delay = self.rng.between(Duration::from_micros(100), Duration::from_micros(micros_max));
-            let incarnation = self.members[other].incarnation;
-            self.schedule_after(
-                delay,
-                SimEvent::Link(RaftWorldEvent::Hangup { member: other, peer: member, incarnation, peer_incarnation }),
-            );
-        }
+/// Initially, a member knows only its own data directory id, which is derived from `disk`.
+fn initial_dir_ids(member: usize, disk: u64) -> DirIds {
+    DirIds::of(id(member), DirId::new(disk << 32 | id(member).0).expect("disks are numbered from 1"))
+}
+
+/// Resets the links of a newly started process and dials all peers.
+pub(crate) fn begin_links<S: Stack>(world: &mut World<Raft<S>>, member: usize) {
+    for peer in (0..world.members.len()).filter(|&peer| peer != member) {
+        world.links.end_mut(peer, member).link = SinglePeerLinkTracker::default();
+        world.links.end_mut(peer, member).stall = None;
+        schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 1, 10);
     }
+}
 
-    pub(crate) fn on_hangup(&mut self, member: usize, peer: usize, incarnation: u64, peer_incarnation: u64) {
-        if !self.is_running(member, incarnation) || self.connected_to(member, peer) != Some(peer_incarnation) {
+pub(super) fn schedule_dial<S: Stack>(
+    members: &Members<Raft<S>>,
+    rng: &mut Rng,
+    time: &mut Timeline<Raft<S>>,
+    member: usize,
+    peer: usize,
+    low: u64,
+    high: u64,
+) {
+    let incarnation = members[member].incarnation;
+    let delay = rng.between(Duration::from_millis(low), Duration::from_millis(high));
+    time.schedule_after(delay, SimEvent::Link(RaftWorldEvent::Dial { member, peer, incarnation }));
+}
+
+pub(crate) fn on_dial<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize, incarnation: u64) {
+    let link = world.links.end(peer, member).link;
+    if !world.is_running(member, incarnation) || link.is_up() {
+        return;
+    }
+    let peer_running = world.members[peer].process.is_some();
+    // The streams that the peer opens also establish the link.
+    let (dialer, listener) = if peer_running && !world.network.may_dial(member, peer) { (peer, member) } else { (member, peer) };
+    match (world.network.completes_handshake(dialer, listener), peer_running) {
+        (true, true) => {
+            member_copy::unlink_copy(world, member, peer);
+            world.links.exchange_dir_ids(&world.checker, member, peer);
+            replace_half_open_link(world, peer, member);
+            let incarnation = world.members[peer].incarnation;
+            world.links.end_mut(peer, member).link.connect(incarnation);
+            world.trace.record(world.time.now(), (member << 8 | peer << 16 | 12) as u64, || {
+                format!("m{} connected to m{}", member + 1, peer + 1)
+            });
+            world.step(member, Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation });
             return;
         }
-        if !self.network.is_connected(member, peer) {
-            // The FIN cannot cross a blocked path.
-            return self.schedule_link_timeout(member, peer);
+        // Connection refused: the process is definitely down.
+        (true, false) if link.state() == LinkState::Lost && world.members.refuses_connections(&world.plan, peer) => {
+            lose_link(world, member, peer, LinkLoss::Refused)
         }
-        // A new connection attempt shows whether the process is down.
-        let is_refused = self.network.may_dial(member, peer) && self.refuses_connections(peer);
-        let cause = if is_refused { LinkLoss::Refused } else { LinkLoss::Lost };
-        self.lose_link(member, peer, cause);
-        self.schedule_dial(member, peer, 1, 50);
+        _ => {}
     }
+    schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 100, 400);
+}
 
-    /// Schedules the detection of a link that has gone silent.
-    pub(super) fn schedule_link_timeout(&mut self, member: usize, peer: usize) {
-        let incarnation = self.members[member].incarnation;
-        let delay = self.rng.between(Duration::from_millis(800), Duration::from_secs(5));
-        self.schedule_after(delay, SimEvent::Link(RaftWorldEvent::LinkTimeout { member, peer, incarnation }));
+/// A connection from a new process of `peer` shows that the link to the previous one is dead.
+fn replace_half_open_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize) {
+    let previous = world.links.connected_to(member, peer).filter(|&incarnation| !world.is_running(peer, incarnation));
+    if let Some(peer_incarnation) = previous.filter(|_| !world.plan.is_enabled(Fault::LateDelivery)) {
+        let incarnation = world.members[member].incarnation;
+        world.schedule_after(
+            Duration::ZERO,
+            SimEvent::Link(RaftWorldEvent::Hangup { member, peer, incarnation, peer_incarnation }),
+        );
     }
+}
 
-    pub(crate) fn on_link_timeout(&mut self, member: usize, peer: usize, incarnation: u64) {
-        let Some(peer_incarnation) = self.connected_to(member, peer) else { return };
-        let healthy = self.network.is_connected(member, peer) && self.is_running(peer, peer_incarnation);
-        if self.is_running(member, incarnation) && !healthy {
-            self.lose_link(member, peer, LinkLoss::Lost);
-            self.schedule_dial(member, peer, 10, 300);
-        }
+/// Closes the connections of an exited process, as the kernel would.
+pub(crate) fn close_links<S: Stack>(world: &mut World<Raft<S>>, member: usize) {
+    let late = world.plan.is_enabled(Fault::LateDelivery) && world.rng.one_in(1, 2);
+    for other in (0..world.members.len()).filter(|&other| other != member) {
+        let Some(peer_incarnation) = world.links.connected_to(other, member) else { continue };
+        let micros_max = if late { 3_000_000 } else { 10_000 };
+        let delay = world.rng.between(Duration::from_micros(100), Duration::from_micros(micros_max));
+        let incarnation = world.members[other].incarnation;
+        world.schedule_after(
+            delay,
+            SimEvent::Link(RaftWorldEvent::Hangup { member: other, peer: member, incarnation, peer_incarnation }),
+        );
     }
+}
 
-    /// Notifies a member that its link to `peer` is lost.
-    fn lose_link(&mut self, member: usize, peer: usize, cause: LinkLoss) {
-        self.links.end_mut(peer, member).stall = None;
-        let link = &mut self.links.end_mut(peer, member).link;
-        link.disconnect(cause);
-        let last_incarnation = link.incarnation();
-        if cause == LinkLoss::Refused {
-            self.checker.borrow_mut().members[member].protocol.exited_incarnations[peer] = last_incarnation;
-        }
-        self.trace.record(self.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
-            TraceLine::Disconnect(format!("m{}: the link to m{} is {cause:?}", member + 1, peer + 1))
-        });
-        self.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how: cause });
+pub(crate) fn on_hangup<S: Stack>(
+    world: &mut World<Raft<S>>,
+    member: usize,
+    peer: usize,
+    incarnation: u64,
+    peer_incarnation: u64,
+) {
+    if !world.is_running(member, incarnation) || world.links.connected_to(member, peer) != Some(peer_incarnation) {
+        return;
     }
-
-    /// Drops the link to a peer that refused a connection and was replaced by a copy, until the original is reachable again.
-    pub(super) fn drop_link(&mut self, member: usize, peer: usize) {
-        let link = self.links.end(peer, member).link;
-        if matches!(link.state(), LinkState::Up | LinkState::Lost) {
-            self.lose_link(member, peer, LinkLoss::Refused);
-        }
-        if link.is_up() {
-            self.schedule_dial(member, peer, 10, 300);
-        }
+    if !world.network.is_connected(member, peer) {
+        // The FIN cannot cross a blocked path.
+        return schedule_link_timeout(&world.members, &mut world.rng, &mut world.time, member, peer);
     }
+    // A new connection attempt shows whether the process is down.
+    let is_refused = world.network.may_dial(member, peer) && world.members.refuses_connections(&world.plan, peer);
+    let cause = if is_refused { LinkLoss::Refused } else { LinkLoss::Lost };
+    lose_link(world, member, peer, cause);
+    schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 1, 50);
+}
 
-    /// Resets a connection. In-flight messages are lost in both directions.
-    pub(crate) fn reset_link(&mut self, one: usize, other: usize) {
-        for (member, peer) in [(one, other), (other, one)] {
-            if self.links.end(peer, member).link.is_up() && self.members[member].process.is_some() && !self.members[member].paused
-            {
-                self.lose_link(member, peer, LinkLoss::Lost);
-                self.schedule_dial(member, peer, 1, 100);
-            }
+/// Schedules the detection of a link that has gone silent.
+pub(super) fn schedule_link_timeout<S: Stack>(
+    members: &Members<Raft<S>>,
+    rng: &mut Rng,
+    time: &mut Timeline<Raft<S>>,
+    member: usize,
+    peer: usize,
+) {
+    let incarnation = members[member].incarnation;
+    let delay = rng.between(Duration::from_millis(800), Duration::from_secs(5));
+    time.schedule_after(delay, SimEvent::Link(RaftWorldEvent::LinkTimeout { member, peer, incarnation }));
+}
+
+pub(crate) fn on_link_timeout<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize, incarnation: u64) {
+    let Some(peer_incarnation) = world.links.connected_to(member, peer) else { return };
+    let healthy = world.network.is_connected(member, peer) && world.is_running(peer, peer_incarnation);
+    if world.is_running(member, incarnation) && !healthy {
+        lose_link(world, member, peer, LinkLoss::Lost);
+        schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 10, 300);
+    }
+}
+
+/// Notifies a member that its link to `peer` is lost.
+fn lose_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize, cause: LinkLoss) {
+    world.links.end_mut(peer, member).stall = None;
+    let link = &mut world.links.end_mut(peer, member).link;
+    link.disconnect(cause);
+    let last_incarnation = link.incarnation();
+    if cause == LinkLoss::Refused {
+        world.checker.borrow_mut().members[member].protocol.exited_incarnations[peer] = last_incarnation;
+    }
+    world.trace.record(world.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
+        TraceLine::Disconnect(format!("m{}: the link to m{} is {cause:?}", member + 1, peer + 1))
+    });
+    world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how: cause });
+}
+
+/// Drops the link to a peer that refused a connection and was replaced by a copy, until the original is reachable again.
+pub(super) fn drop_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize) {
+    let link = world.links.end(peer, member).link;
+    if matches!(link.state(), LinkState::Up | LinkState::Lost) {
+        lose_link(world, member, peer, LinkLoss::Refused);
+    }
+    if link.is_up() {
+        schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 10, 300);
+    }
+}
+
+/// Resets a connection. In-flight messages are lost in both directions.
+pub(crate) fn reset_link<S: Stack>(world: &mut World<Raft<S>>, one: usize, other: usize) {
+    for (member, peer) in [(one, other), (other, one)] {
+        if world.links.end(peer, member).link.is_up() && world.members[member].process.is_some() && !world.members[member].paused
+        {
+            lose_link(world, member, peer, LinkLoss::Lost);
+            schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 1, 100);
         }
     }
 }

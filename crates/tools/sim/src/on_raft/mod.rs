@@ -28,6 +28,7 @@ use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
 use crate::linear::ClientOperationRecord;
 use crate::member_change::MemberChange;
+use crate::on_raft::invariant::lease;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::rare_state::StateSet;
@@ -230,7 +231,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     fn start_clients(world: &mut World<Raft<S>>) {
         S::start_clients(world);
         if world.plan.joins_max > 0 {
-            world.schedule_operator();
+            world.links.operator.schedule(&mut world.time);
         }
     }
 
@@ -259,13 +260,13 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn interrupts_run(world: &mut World<Raft<S>>, options: &SimOptions) -> bool {
-        world.recreate_cluster(options) || !world.settle_members()
+        recreated_cluster::recreate_cluster(world, options) || !operator::settle_members(world)
     }
 
     fn after_run(world: &mut World<Raft<S>>, options: &SimOptions) {
         S::after_run(world);
         if world.checker.violation().is_none() {
-            world.recreate_cluster(options);
+            recreated_cluster::recreate_cluster(world, options);
         }
     }
 
@@ -372,36 +373,36 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn begin_links(world: &mut World<Raft<S>>, member: usize) {
-        world.begin_links(member);
+        links::begin_links(world, member);
     }
 
     fn close_links(world: &mut World<Raft<S>>, member: usize) {
-        world.close_links(member);
+        links::close_links(world, member);
     }
 
     fn on_path_blocked(world: &mut World<Raft<S>>, from: usize, to: usize) {
-        world.schedule_link_timeout(from, to);
-        world.schedule_link_timeout(to, from);
+        links::schedule_link_timeout(&world.members, &mut world.rng, &mut world.time, from, to);
+        links::schedule_link_timeout(&world.members, &mut world.rng, &mut world.time, to, from);
     }
 
     fn inject_stream_fault(world: &mut World<Raft<S>>, fault: Fault) {
-        world.inject_stream_fault(fault);
+        stream_faults::inject_stream_fault(world, fault);
     }
 
     fn check_stream_recovery(world: &mut World<Raft<S>>) -> Option<()> {
-        world.check_stream_recovery()
+        stream_faults::check_stream_recovery(world)
     }
 
     fn reset(world: &mut World<Raft<S>>, one: usize, other: usize) {
-        world.reset_link(one, other);
+        links::reset_link(world, one, other);
     }
 
     fn send(world: &mut World<Raft<S>>, from: usize, to: usize, message: Message) {
-        world.send_message(from, to, message);
+        send::send_message(world, from, to, message);
     }
 
     fn send_snapshot(world: &mut World<Raft<S>>, from: usize, to: usize, message: Message) {
-        world.start_snapshot_transfer(from, to, message);
+        snapshot_transfer::start_snapshot_transfer(world, from, to, message);
     }
 
     fn connect(_world: &mut World<Raft<S>>, _from: usize, _to: usize, _link: LinkKind) {
@@ -413,24 +414,24 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn discard_received_snapshot(world: &mut World<Raft<S>>, member: usize) {
-        world.discard_received_snapshot(member);
+        snapshot_transfer::discard_received_snapshot(world, member);
     }
 
     fn on_link_event(world: &mut World<Raft<S>>, link_event: RaftWorldEvent) {
         match link_event {
             RaftWorldEvent::Deliver { from, to, from_incarnation, route, message } => {
-                world.on_deliver(from, to, from_incarnation, route, message)
+                send::on_deliver(world, from, to, from_incarnation, route, message)
             }
-            RaftWorldEvent::Retransmission { from, to, since } => world.on_retransmission(from, to, since),
-            RaftWorldEvent::CheckStream(stream) => world.on_check_stream(stream),
-            RaftWorldEvent::UnblockDials(dials) => world.unblock_dials(&dials),
-            RaftWorldEvent::Dial { member, peer, incarnation } => world.on_dial(member, peer, incarnation),
+            RaftWorldEvent::Retransmission { from, to, since } => stalled_links::on_retransmission(world, from, to, since),
+            RaftWorldEvent::CheckStream(stream) => streams::on_check_stream(world, stream),
+            RaftWorldEvent::UnblockDials(dials) => world.network.unblock_dials(&dials),
+            RaftWorldEvent::Dial { member, peer, incarnation } => links::on_dial(world, member, peer, incarnation),
             RaftWorldEvent::Hangup { member, peer, incarnation, peer_incarnation } => {
-                world.on_hangup(member, peer, incarnation, peer_incarnation)
+                links::on_hangup(world, member, peer, incarnation, peer_incarnation)
             }
-            RaftWorldEvent::LinkTimeout { member, peer, incarnation } => world.on_link_timeout(member, peer, incarnation),
-            RaftWorldEvent::SnapshotTransfer(transfer) => world.on_snapshot_transfer(transfer),
-            RaftWorldEvent::OperatorActs => world.on_operator(),
+            RaftWorldEvent::LinkTimeout { member, peer, incarnation } => links::on_link_timeout(world, member, peer, incarnation),
+            RaftWorldEvent::SnapshotTransfer(transfer) => snapshot_transfer::on_snapshot_transfer(world, transfer),
+            RaftWorldEvent::OperatorActs => operator::on_operator(world),
             RaftWorldEvent::StackEvent { event, .. } => S::on_stack_event(world, event),
         }
     }
@@ -440,11 +441,11 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn request_change(world: &mut World<Self>, leader: usize) {
-        world.request_change(leader);
+        operator::request_change(world, leader);
     }
 
     fn can_lose(world: &World<Raft<S>>, member: usize) -> bool {
-        world.can_lose_one(member)
+        operator::can_lose_one(world, member)
     }
 
     fn replaces_stuck_leaders(config: &Self::Config) -> bool {
@@ -456,11 +457,11 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn accepts_copy(world: &World<Raft<S>>, member: usize, original: usize, caller: u64) -> bool {
-        world.accepts_caller(member, original, caller)
+        copies::accepts_caller(world, member, original, caller)
     }
 
     fn drop_link_for_copy(world: &mut World<Raft<S>>, member: usize, original: usize) {
-        world.drop_link(member, original);
+        links::drop_link(world, member, original);
     }
 
     fn protocol_record(plan: &Plan<Raft<S>>) -> RaftCheckerState {
@@ -554,6 +555,6 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn on_leadership(world: &mut World<Raft<S>>, member: usize, epoch: u64) {
-        world.check_leases(member, epoch);
+        lease::check_leases(&world.members, &world.checker, world.time.now(), member, epoch);
     }
 }

@@ -7,19 +7,22 @@
 //! The operator never causes quorum loss: running members with intact data form a quorum of every configuration that may be
 //! active. A removed member keeps running until it is certainly no longer needed, whether or not it has learned of its removal.
 
-use crate::chaos::Phase;
+use crate::chaos::{FaultInjector, Phase};
+use crate::checker::SharedChecker;
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
 use crate::member_change::MemberChange;
+use crate::members::Members;
 use crate::on_raft::links::RaftWorldEvent;
-use crate::on_raft::recreated_cluster;
-use crate::on_raft::{Raft, Stack};
+use crate::on_raft::{Raft, Stack, links, recreated_cluster};
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::registers::{Change, Command, RegisterMachine};
+use crate::timeline::Timeline;
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id, member_index};
+use crate::{chaos, liveness};
 use consensus::{Configuration, NodeId, Position, Rng, StateMachine};
 use replica::Event;
 use std::time::Duration;
@@ -62,284 +65,321 @@ impl Operator {
         let initial_members = plan.configuration().voters.into_iter().filter(|_| S::REGISTERS_INITIAL_MEMBERS);
         Operator { rng, interval, pending: Vec::new(), unregistered: initial_members.map(|id| (id, 0)).collect(), is_done: false }
     }
-}
 
-impl<S: Stack> World<Raft<S>> {
-    pub(super) fn schedule_operator(&mut self) {
-        let Operator { rng, interval, .. } = &mut self.links.operator;
-        let after = rng.between(*interval / 10, *interval * 2);
-        self.schedule_after(after, SimEvent::Link(RaftWorldEvent::OperatorActs));
-    }
-
-    pub(super) fn on_operator(&mut self) {
-        if !self.faults.is_active() || self.links.operator.is_done {
-            return;
-        }
-        self.schedule_operator();
-        if !self.register_initial_members() {
-            return;
-        }
-        self.reconcile_members();
-        for _ in 0..=self.links.operator.rng.below(2) {
-            if let Some(change) = self.choose_change() {
-                self.propose_change(change);
-            }
-        }
-    }
-
-    /// See [`crate::system_under_test::SystemUnderTest::request_change`].
-    pub(super) fn request_change(&mut self, leader: usize) {
-        let Operator { is_done, unregistered, .. } = &self.links.operator;
-        if self.plan.joins_max == 0 || *is_done || !unregistered.is_empty() {
-            return;
-        }
-        if let Some(change) = self.choose_change() {
-            self.propose_change_through(leader, change);
-        }
-    }
-
-    /// Registers the initial members in the state machine, whose membership takes effect only once it has all of them. Returns
-    /// true when done.
-    fn register_initial_members(&mut self) -> bool {
-        let mut unregistered = std::mem::take(&mut self.links.operator.unregistered);
-        unregistered.retain(|&(_, op)| self.checker.borrow().committed_at(op).is_none());
-        for (member_id, op) in &mut unregistered {
-            *op = self.propose_change(MemberChange::RegisterInitial(*member_id));
-        }
-        self.links.operator.unregistered = unregistered;
-        self.links.operator.unregistered.is_empty()
-    }
-
-    /// Starts added members and decommissions those that are no longer needed.
-    fn reconcile_members(&mut self) {
-        let live = self.live_configurations();
-        let newest = self.checker.borrow().protocol.newest().clone();
-        self.links.operator.pending.retain(|change| change.applied_to(&newest) != newest);
-        for member in 0..self.members.len() {
-            let node = &mut self.members[member];
-            let contains_member = |configuration: &Configuration| configuration.contains(id(member));
-            if node.out_of_service && !node.has_started && contains_member(&newest) {
-                (node.out_of_service, node.restart_policy) = (false, RestartPolicy::Restart);
-                let millis_max = [100, 100, 2_000, 10_000][self.links.operator.rng.below(4) as usize];
-                let after = self.links.operator.rng.between(Duration::ZERO, Duration::from_millis(millis_max));
-                self.schedule_after(after, SimEvent::Start { member });
-            } else if !node.out_of_service && !live.iter().any(contains_member) && self.links.operator.rng.one_in(1, 3) {
-                self.decommission(member);
-            }
-        }
-    }
-
-    fn decommission(&mut self, member: usize) {
-        self.trace.record(self.time.now(), 28, || TraceLine::Fault(format!("m{} was removed and is decommissioned", member + 1)));
-        let node = &mut self.members[member];
-        (node.out_of_service, node.restart_policy) = (true, RestartPolicy::StayDown);
-        if node.process.is_some() {
-            self.crash(member, false);
-        }
+    pub(super) fn schedule<S: Stack>(&mut self, time: &mut Timeline<Raft<S>>) {
+        let after = self.rng.between(self.interval / 10, self.interval * 2);
+        time.schedule_after(after, SimEvent::Link(RaftWorldEvent::OperatorActs));
     }
 
     /// The configurations that may be active now or soon. A member with a change in its log knows that the preceding change is
     /// committed, so the previous configuration stays live until all members know of the latest, but older ones do not.
-    fn live_configurations(&self) -> Vec<Configuration> {
-        let checker = self.checker.borrow();
+    fn live_configurations<S: Stack>(
+        &self,
+        faults: &FaultInjector,
+        members: &Members<Raft<S>>,
+        shared_checker: &SharedChecker<Raft<S>>,
+    ) -> Vec<Configuration> {
+        let checker = shared_checker.borrow();
         let mut live = vec![checker.protocol.newest().clone()];
-        for change in &self.links.operator.pending {
+        for change in &self.pending {
             let after: Vec<Configuration> = live.iter().map(|configuration| change.applied_to(configuration)).collect();
             live.extend(after);
         }
-        if !self.is_settled() {
+        if !is_settled(faults, members, shared_checker) {
             live.extend(checker.protocol.previous().cloned());
         }
         live
     }
+}
 
-    /// Whether every intact voter has durably recorded that the last change is committed.
-    fn is_settled(&self) -> bool {
-        let checker = self.checker.borrow();
-        let changed_at = checker.protocol.changed_at();
-        checker
-            .protocol
-            .newest()
-            .voters
-            .iter()
-            .map(|&voter| member_index(voter))
-            .filter(|&voter| self.is_intact_member(voter))
-            .all(|voter| {
-                let record = &checker.members[voter];
-                record.hard_state_synced.committed.max(record.snapshot) >= changed_at
-            })
+pub(super) fn on_operator<S: Stack>(world: &mut World<Raft<S>>) {
+    if !world.faults.is_active() || world.links.operator.is_done {
+        return;
     }
-
-    /// Whether a member's data is intact and its process is running or will restart.
-    fn is_intact_member(&self, member: usize) -> bool {
-        self.members[member].is_healthy() && !self.faults.corrupted_members.contains(&member)
+    world.links.operator.schedule(&mut world.time);
+    if !register_initial_members(world) {
+        return;
     }
-
-    /// Whether the intact members, excluding `lost`, form a quorum of each configuration.
-    fn has_quorum(&self, configurations: &[Configuration], lost: Option<usize>) -> bool {
-        let survives = |id: NodeId| Some(member_index(id)) != lost && self.is_intact_member(member_index(id));
-        configurations.iter().all(|configuration| configuration.is_quorum(survives))
-    }
-
-    /// See [`crate::system_under_test::SystemUnderTest::can_lose`].
-    pub(super) fn can_lose_one(&self, member: usize) -> bool {
-        self.has_quorum(&self.live_configurations(), Some(member))
-    }
-
-    fn choose_change(&mut self) -> Option<MemberChange> {
-        let newest = self.checker.borrow().protocol.newest().clone();
-        let pending = self.links.operator.pending.len() as u64;
-        let rng = &mut self.links.operator.rng;
-        if pending > 0 && (pending >= PENDING_MAX as u64 || rng.one_in(1, 2)) {
-            // Retry: the proposal may have been lost.
-            return Some(self.links.operator.pending[rng.below(pending) as usize]);
+    reconcile_members(world);
+    for _ in 0..=world.links.operator.rng.below(2) {
+        if let Some(change) = choose_change(world) {
+            propose_change(world, change);
         }
-        let lost = newest.members().find(|&member| !self.is_intact_member(member_index(member)));
-        let ready = newest.learners.iter().copied().find(|&learner| self.has_caught_up(member_index(learner)));
-        let leader = self.checker.leader().map(id).filter(|leader| newest.contains(*leader));
-        let is_ready = self.checker.leader().is_some_and(|leader| {
-            let checker = self.checker.borrow();
-            checker.changes_after(leader, checker.members[leader].applied).count() == 0
-        });
-        let rng = &mut self.links.operator.rng;
-        let change = match (lost, ready) {
-            (Some(lost), _) if rng.one_in(1, 2) => MemberChange::Remove(lost),
-            (_, Some(ready)) if rng.one_in(2, 3) => MemberChange::Promote(ready),
-            _ if newest.learners.is_empty() && rng.one_in(1, if newest.voters.len() > self.plan.members { 4 } else { 2 }) => {
-                // The number of ids is limited, so spend few on requests that will probably fail.
-                return if is_ready || rng.one_in(1, 8) { self.create_learner() } else { None };
-            }
-            // Most bugs need several voters.
-            _ if newest.voters.len() <= self.plan.members.min(3) + pending as usize && (!is_ready || rng.one_in(5, 6)) => {
-                return None;
-            }
-            _ => {
-                let members: Vec<NodeId> = newest.members().collect();
-                let random_member = members[rng.below(members.len() as u64) as usize];
-                MemberChange::Remove(leader.filter(|_| rng.one_in(1, 3)).unwrap_or(random_member))
-            }
-        };
-        self.try_add_pending(change).then_some(change)
     }
+}
 
-    /// Returns false if the change could cause quorum loss.
-    fn try_add_pending(&mut self, change: MemberChange) -> bool {
-        if self.links.operator.pending.contains(&change) {
-            return true;
+/// See [`crate::system_under_test::SystemUnderTest::request_change`].
+pub(super) fn request_change<S: Stack>(world: &mut World<Raft<S>>, leader: usize) {
+    let Operator { is_done, unregistered, .. } = &world.links.operator;
+    if world.plan.joins_max == 0 || *is_done || !unregistered.is_empty() {
+        return;
+    }
+    if let Some(change) = choose_change(world) {
+        propose_change_through(world, leader, change);
+    }
+}
+
+/// Registers the initial members in the state machine, whose membership takes effect only once it has all of them. Returns
+/// true when done.
+fn register_initial_members<S: Stack>(world: &mut World<Raft<S>>) -> bool {
+    let mut unregistered = std::mem::take(&mut world.links.operator.unregistered);
+    unregistered.retain(|&(_, op)| world.checker.borrow().committed_at(op).is_none());
+    for (member_id, op) in &mut unregistered {
+        *op = propose_change(world, MemberChange::RegisterInitial(*member_id));
+    }
+    world.links.operator.unregistered = unregistered;
+    world.links.operator.unregistered.is_empty()
+}
+
+/// Starts added members and decommissions those that are no longer needed.
+fn reconcile_members<S: Stack>(world: &mut World<Raft<S>>) {
+    let live = world.links.operator.live_configurations(&world.faults, &world.members, &world.checker);
+    let newest = world.checker.borrow().protocol.newest().clone();
+    world.links.operator.pending.retain(|change| change.applied_to(&newest) != newest);
+    for member in 0..world.members.len() {
+        let node = &mut world.members[member];
+        let contains_member = |configuration: &Configuration| configuration.contains(id(member));
+        if node.out_of_service && !node.has_started && contains_member(&newest) {
+            (node.out_of_service, node.restart_policy) = (false, RestartPolicy::Restart);
+            let millis_max = [100, 100, 2_000, 10_000][world.links.operator.rng.below(4) as usize];
+            let after = world.links.operator.rng.between(Duration::ZERO, Duration::from_millis(millis_max));
+            world.schedule_after(after, SimEvent::Start { member });
+        } else if !node.out_of_service && !live.iter().any(contains_member) && world.links.operator.rng.one_in(1, 3) {
+            decommission(world, member);
         }
-        self.links.operator.pending.push(change);
-        let is_safe = self.has_quorum(&self.live_configurations(), None);
-        if !is_safe {
-            self.links.operator.pending.pop();
+    }
+}
+
+fn decommission<S: Stack>(world: &mut World<Raft<S>>, member: usize) {
+    world.trace.record(world.time.now(), 28, || TraceLine::Fault(format!("m{} was removed and is decommissioned", member + 1)));
+    let node = &mut world.members[member];
+    (node.out_of_service, node.restart_policy) = (true, RestartPolicy::StayDown);
+    if node.process.is_some() {
+        world.crash(member, false);
+    }
+}
+
+/// Whether every intact voter has durably recorded that the last change is committed.
+fn is_settled<S: Stack>(faults: &FaultInjector, members: &Members<Raft<S>>, checker: &SharedChecker<Raft<S>>) -> bool {
+    let checker = checker.borrow();
+    let changed_at = checker.protocol.changed_at();
+    checker
+        .protocol
+        .newest()
+        .voters
+        .iter()
+        .map(|&voter| member_index(voter))
+        .filter(|&voter| is_intact_member(faults, members, voter))
+        .all(|voter| {
+            let record = &checker.members[voter];
+            record.hard_state_synced.committed.max(record.snapshot) >= changed_at
+        })
+}
+
+/// Whether a member's data is intact and its process is running or will restart.
+fn is_intact_member<S: Stack>(faults: &FaultInjector, members: &Members<Raft<S>>, member: usize) -> bool {
+    members[member].is_healthy() && !faults.corrupted_members.contains(&member)
+}
+
+/// Whether the intact members, excluding `lost`, form a quorum of each configuration.
+fn has_quorum<S: Stack>(
+    faults: &FaultInjector,
+    members: &Members<Raft<S>>,
+    configurations: &[Configuration],
+    lost: Option<usize>,
+) -> bool {
+    let survives = |id: NodeId| Some(member_index(id)) != lost && is_intact_member(faults, members, member_index(id));
+    configurations.iter().all(|configuration| configuration.is_quorum(survives))
+}
+
+/// See [`crate::system_under_test::SystemUnderTest::can_lose`].
+pub(super) fn can_lose_one<S: Stack>(world: &World<Raft<S>>, member: usize) -> bool {
+    has_quorum(
+        &world.faults,
+        &world.members,
+        &world.links.operator.live_configurations(&world.faults, &world.members, &world.checker),
+        Some(member),
+    )
+}
+
+fn choose_change<S: Stack>(world: &mut World<Raft<S>>) -> Option<MemberChange> {
+    let newest = world.checker.borrow().protocol.newest().clone();
+    let pending = world.links.operator.pending.len() as u64;
+    let rng = &mut world.links.operator.rng;
+    if pending > 0 && (pending >= PENDING_MAX as u64 || rng.one_in(1, 2)) {
+        // Retry: the proposal may have been lost.
+        return Some(world.links.operator.pending[rng.below(pending) as usize]);
+    }
+    let lost = newest.members().find(|&member| !is_intact_member(&world.faults, &world.members, member_index(member)));
+    let ready = newest
+        .learners
+        .iter()
+        .copied()
+        .find(|&learner| has_caught_up(&world.faults, &world.members, &world.checker, member_index(learner)));
+    let leader = world.checker.leader().map(id).filter(|leader| newest.contains(*leader));
+    let is_ready = world.checker.leader().is_some_and(|leader| {
+        let checker = world.checker.borrow();
+        checker.changes_after(leader, checker.members[leader].applied).count() == 0
+    });
+    let rng = &mut world.links.operator.rng;
+    let change = match (lost, ready) {
+        (Some(lost), _) if rng.one_in(1, 2) => MemberChange::Remove(lost),
+        (_, Some(ready)) if rng.one_in(2, 3) => MemberChange::Promote(ready),
+        _ if newest.learners.is_empty() && rng.one_in(1, if newest.voters.len() > world.plan.members { 4 } else { 2 }) => {
+            // The number of ids is limited, so spend few on requests that will probably fail.
+            return if is_ready || rng.one_in(1, 8) { create_learner(world) } else { None };
         }
-        is_safe
-    }
-
-    fn has_caught_up(&self, learner: usize) -> bool {
-        let checker = self.checker.borrow();
-        self.is_intact_member(learner) && checker.members[learner].synced * 100 >= checker.committed.len() as u64 * READY_PERCENT
-    }
-
-    /// Creates a member with a fresh id, which starts once it is in the configuration.
-    fn create_learner(&mut self) -> Option<MemberChange> {
-        if self.members.len() >= self.plan.members_max() {
+        // Most bugs need several voters.
+        _ if newest.voters.len() <= world.plan.members.min(3) + pending as usize && (!is_ready || rng.one_in(5, 6)) => {
             return None;
         }
-        let mut rng = self.links.operator.rng.fork();
-        let new_member = self.add_member(&mut rng);
-        for peer in 0..new_member {
-            if self.members[peer].process.is_some() {
-                self.schedule_dial(peer, new_member, 1, 400);
-            }
+        _ => {
+            let members: Vec<NodeId> = newest.members().collect();
+            let random_member = members[rng.below(members.len() as u64) as usize];
+            MemberChange::Remove(leader.filter(|_| rng.one_in(1, 3)).unwrap_or(random_member))
         }
-        Some(MemberChange::Add(id(new_member)))
-    }
+    };
+    try_add_pending(world, change).then_some(change)
+}
 
-    /// Proposes a change through a random member. Returns the operation number, or 0 if no member accepts it.
-    fn propose_change(&mut self, change: MemberChange) -> u64 {
-        let available: Vec<usize> =
-            (0..self.members.len()).filter(|&node| self.members[node].process.is_some() && !self.members[node].paused).collect();
-        if available.is_empty() {
-            return 0;
-        }
-        let rng = &mut self.links.operator.rng;
-        let random_member = available[rng.below(available.len() as u64) as usize];
-        let prefer_leader = rng.one_in(1, 2);
-        let member = self.checker.leader().filter(|leader| prefer_leader && available.contains(leader)).unwrap_or(random_member);
-        self.propose_change_through(member, change)
+/// Returns false if the change could cause quorum loss.
+fn try_add_pending<S: Stack>(world: &mut World<Raft<S>>, change: MemberChange) -> bool {
+    if world.links.operator.pending.contains(&change) {
+        return true;
     }
+    world.links.operator.pending.push(change);
+    let is_safe = has_quorum(
+        &world.faults,
+        &world.members,
+        &world.links.operator.live_configurations(&world.faults, &world.members, &world.checker),
+        None,
+    );
+    if !is_safe {
+        world.links.operator.pending.pop();
+    }
+    is_safe
+}
 
-    fn propose_change_through(&mut self, member: usize, change: MemberChange) -> u64 {
-        let (op, mut request) = self.change_request(member, change);
-        if !S::admit_change(self, member, change, &mut request) {
-            return 0;
-        }
-        self.submit_change(member, change, op, request);
-        op
-    }
+fn has_caught_up<S: Stack>(
+    faults: &FaultInjector,
+    members: &Members<Raft<S>>,
+    checker: &SharedChecker<Raft<S>>,
+    learner: usize,
+) -> bool {
+    let checker = checker.borrow();
+    is_intact_member(faults, members, learner)
+        && checker.members[learner].synced * 100 >= checker.committed.len() as u64 * READY_PERCENT
+}
 
-    /// Proposes a change that `member` has decided on. It is lost if it conflicts with the operator's guarantees.
-    pub(super) fn propose_automatic_change(&mut self, member: usize, change: MemberChange) {
-        if !self.links.operator.is_done && self.try_add_pending(change) {
-            let (op, request) = self.change_request(member, change);
-            self.submit_change(member, change, op, request);
+/// Creates a member with a fresh id, which starts once it is in the configuration.
+fn create_learner<S: Stack>(world: &mut World<Raft<S>>) -> Option<MemberChange> {
+    if world.members.len() >= world.plan.members_max() {
+        return None;
+    }
+    let mut rng = world.links.operator.rng.fork();
+    let new_member = world.add_member(&mut rng);
+    for peer in 0..new_member {
+        if world.members[peer].process.is_some() {
+            links::schedule_dial(&world.members, &mut world.rng, &mut world.time, peer, new_member, 1, 400);
         }
     }
+    Some(MemberChange::Add(id(new_member)))
+}
 
-    fn change_request(&mut self, member: usize, change: MemberChange) -> (u64, <S::Machine as StateMachine>::Request) {
-        let op = self.workload.operator_op_id();
-        let command = Command { op, key: 0, change: Change::Members(change), padding: 0, position: Position::ZERO };
-        (op, S::Machine::request(member, command))
+/// Proposes a change through a random member. Returns the operation number, or 0 if no member accepts it.
+fn propose_change<S: Stack>(world: &mut World<Raft<S>>, change: MemberChange) -> u64 {
+    let available: Vec<usize> =
+        (0..world.members.len()).filter(|&node| world.members[node].process.is_some() && !world.members[node].paused).collect();
+    if available.is_empty() {
+        return 0;
     }
+    let rng = &mut world.links.operator.rng;
+    let random_member = available[rng.below(available.len() as u64) as usize];
+    let prefer_leader = rng.one_in(1, 2);
+    let member = world.checker.leader().filter(|leader| prefer_leader && available.contains(leader)).unwrap_or(random_member);
+    propose_change_through(world, member, change)
+}
 
-    fn submit_change(&mut self, member: usize, change: MemberChange, op: u64, request: <S::Machine as StateMachine>::Request) {
-        self.checker.borrow_mut().protocol.changes.insert(op, change);
-        let token = self.operator_tokens.issue();
-        self.fault(Fault::ServerListChange, || format!("{change}, proposed through m{} (operation {op})", member + 1));
-        self.feed(member, Event::Requests(vec![(token, request)]));
+fn propose_change_through<S: Stack>(world: &mut World<Raft<S>>, member: usize, change: MemberChange) -> u64 {
+    let (op, mut request) = change_request(world, member, change);
+    if !S::admit_change(world, member, change, &mut request) {
+        return 0;
     }
+    submit_change(world, member, change, op, request);
+    op
+}
 
-    /// Fixes the membership for the liveness check: heals all members until every change is committed and known, then briefly
-    /// resumes the other faults. Returns false if an invariant was violated.
-    pub(super) fn settle_members(&mut self) -> bool {
-        if self.plan.joins_max == 0 {
-            return true;
-        }
-        self.links.operator.is_done = true;
-        self.heal_all();
-        let timeout = self.liveness_timeout();
-        for round in 0.. {
-            if !self.run_until(self.time.now() + timeout) {
-                return false;
-            }
-            self.reconcile_members();
-            if self.links.operator.pending.is_empty() && self.is_settled() {
-                break;
-            }
-            // Continuous writes may prevent a member from ever catching up.
-            self.workload.is_stopped |= round == SETTLE_TIMEOUTS_MAX / 10;
-            if round == SETTLE_TIMEOUTS_MAX {
-                let detail = format!("healed cluster did not complete its membership changes: {:?}", self.links.operator.pending);
-                self.violate(Invariant::Liveness, detail);
-                return false;
-            }
-            if let Some(&change) = self.links.operator.pending.first() {
-                self.propose_change(change);
-            }
-            // The commit index is persisted only with the next entry.
-            if let Some(leader) = self.checker.leader() {
-                let call = self.workload.probe_write(self.time.now());
-                self.call(leader, vec![call]);
-            }
-        }
-        let newest = self.checker.borrow().protocol.newest().clone();
-        for member in (0..self.members.len()).filter(|&member| !newest.contains(id(member))) {
-            if !self.members[member].out_of_service {
-                self.decommission(member);
-            }
-        }
-        self.faults.phase = Phase::Chaos;
-        self.schedule_chaos();
-        self.run_until(self.time.now() + FINAL_CHAOS_DURATION)
+/// Proposes a change that `member` has decided on. It is lost if it conflicts with the operator's guarantees.
+pub(super) fn propose_automatic_change<S: Stack>(world: &mut World<Raft<S>>, member: usize, change: MemberChange) {
+    if !world.links.operator.is_done && try_add_pending(world, change) {
+        let (op, request) = change_request(world, member, change);
+        submit_change(world, member, change, op, request);
     }
+}
+
+fn change_request<S: Stack>(
+    world: &mut World<Raft<S>>,
+    member: usize,
+    change: MemberChange,
+) -> (u64, <S::Machine as StateMachine>::Request) {
+    let op = world.workload.operator_op_id();
+    let command = Command { op, key: 0, change: Change::Members(change), padding: 0, position: Position::ZERO };
+    (op, S::Machine::request(member, command))
+}
+
+fn submit_change<S: Stack>(
+    world: &mut World<Raft<S>>,
+    member: usize,
+    change: MemberChange,
+    op: u64,
+    request: <S::Machine as StateMachine>::Request,
+) {
+    world.checker.borrow_mut().protocol.changes.insert(op, change);
+    let token = world.operator_tokens.issue();
+    world.fault(Fault::ServerListChange, || format!("{change}, proposed through m{} (operation {op})", member + 1));
+    world.feed(member, Event::Requests(vec![(token, request)]));
+}
+
+/// Fixes the membership for the liveness check: heals all members until every change is committed and known, then briefly
+/// resumes the other faults. Returns false if an invariant was violated.
+pub(super) fn settle_members<S: Stack>(world: &mut World<Raft<S>>) -> bool {
+    if world.plan.joins_max == 0 {
+        return true;
+    }
+    world.links.operator.is_done = true;
+    liveness::heal_all(world);
+    let timeout = world.plan.liveness_timeout();
+    for round in 0.. {
+        if !world.run_until(world.time.now() + timeout) {
+            return false;
+        }
+        reconcile_members(world);
+        if world.links.operator.pending.is_empty() && is_settled(&world.faults, &world.members, &world.checker) {
+            break;
+        }
+        // Continuous writes may prevent a member from ever catching up.
+        world.workload.is_stopped |= round == SETTLE_TIMEOUTS_MAX / 10;
+        if round == SETTLE_TIMEOUTS_MAX {
+            let detail = format!("healed cluster did not complete its membership changes: {:?}", world.links.operator.pending);
+            world.violate(Invariant::Liveness, detail);
+            return false;
+        }
+        if let Some(&change) = world.links.operator.pending.first() {
+            propose_change(world, change);
+        }
+        // The commit index is persisted only with the next entry.
+        if let Some(leader) = world.checker.leader() {
+            let call = world.workload.probe_write(world.time.now());
+            world.workload.call(&world.members, &mut world.rng, &mut world.time, leader, vec![call]);
+        }
+    }
+    let newest = world.checker.borrow().protocol.newest().clone();
+    for member in (0..world.members.len()).filter(|&member| !newest.contains(id(member))) {
+        if !world.members[member].out_of_service {
+            decommission(world, member);
+        }
+    }
+    world.faults.phase = Phase::Chaos;
+    chaos::schedule_chaos(world);
+    world.run_until(world.time.now() + FINAL_CHAOS_DURATION)
 }

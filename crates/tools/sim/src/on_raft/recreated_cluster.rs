@@ -14,6 +14,7 @@ use crate::on_raft::{Raft, Stack};
 use crate::options::SimOptions;
 use crate::topology::shuffle;
 use crate::world::{SimEvent, World, id};
+use crate::{chaos, liveness};
 use consensus::Rng;
 use std::time::Duration;
 
@@ -45,116 +46,114 @@ pub(super) fn is_enabled(seed: u64) -> bool {
     choose_timing(&mut rng(seed)).is_some()
 }
 
-impl<S: Stack> World<Raft<S>> {
-    /// For some seeds, creates the second cluster at the end of the chaos phase or after the liveness check. Earlier events are
-    /// unaffected. Returns true if the cluster was created.
-    pub(super) fn recreate_cluster(&mut self, options: &SimOptions) -> bool {
-        let mut rng = rng(options.seed);
-        let in_chaos = self.faults.is_active();
-        if choose_timing(&mut rng) != Some(in_chaos) || self.plan.joins_max > 0 {
-            return false;
-        }
-        let Some(loss) = self.choose_loss(&mut rng) else { return false };
-        let mut other = self.replace_disks(&loss, options, rng.draw());
-        let mut elapsed = Duration::ZERO;
-        while elapsed < OVERLAP_DURATION
-            && self.run_until(self.time.now() + TIME_STEP)
-            && other.run_until(other.time.now() + TIME_STEP)
-        {
-            check_misdirected(self, &mut other);
-            check_misdirected(&mut other, self);
-            elapsed += TIME_STEP;
-        }
-        if other.checker.violation().is_none() && other.check_liveness() {
-            let other_operations = S::completed_operations(&other);
-            other.workload.check(&mut other.checker.borrow_mut(), other_operations);
-        }
-        if in_chaos && self.checker.violation().is_none() {
-            let other_operations = S::completed_operations(self);
-            self.workload.check(&mut self.checker.borrow_mut(), other_operations);
-        }
-        self.check_history_preserved(&loss);
-        self.trace.record(self.time.now(), other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
-        if let Some(violation) = other.checker.violation() {
-            self.violate(violation.invariant, format!("in the re-bootstrapped cluster: {}", violation.detail));
-        }
-        true
+/// For some seeds, creates the second cluster at the end of the chaos phase or after the liveness check. Earlier events are
+/// unaffected. Returns true if the cluster was created.
+pub(super) fn recreate_cluster<S: Stack>(world: &mut World<Raft<S>>, options: &SimOptions) -> bool {
+    let mut rng = rng(options.seed);
+    let in_chaos = world.faults.is_active();
+    if choose_timing(&mut rng) != Some(in_chaos) || world.plan.joins_max > 0 {
+        return false;
     }
-
-    fn choose_loss(&self, rng: &mut Rng) -> Option<QuorumLoss> {
-        let checker = self.checker.borrow();
-        let committed = (checker.committed.len() as u64, *checker.committed.last()?);
-        let has_synced =
-            |&member: &usize| self.members[member].is_healthy() && checker.members[member].has_synced(committed.0, committed.1);
-        let mut survivors: Vec<usize> = (0..self.members.len()).filter(has_synced).collect();
-        shuffle(&mut survivors, rng);
-        let survivor = *survivors.first()?;
-        let mut lost: Vec<usize> = (0..self.members.len()).filter(|&member| member != survivor).collect();
-        shuffle(&mut lost, rng);
-        let majority = self.members.len() / 2 + 1;
-        if self.plan.observers > 0 || lost.len() < majority {
-            return None;
-        }
-        lost.truncate(majority);
-        // A member can detect a replaced disk only if it knew the old data directory id.
-        let knows_lost = |member: usize| lost.iter().all(|&lost| self.links.dir_ids[member].get(id(lost)).is_some());
-        (0..self.members.len()).filter(|member| !lost.contains(member)).all(knows_lost).then_some(QuorumLoss {
-            lost,
-            survivor,
-            committed,
-        })
+    let Some(loss) = choose_loss(world, &mut rng) else { return false };
+    let mut other = replace_disks(world, &loss, options, rng.draw());
+    let mut elapsed = Duration::ZERO;
+    while elapsed < OVERLAP_DURATION
+        && world.run_until(world.time.now() + TIME_STEP)
+        && other.run_until(other.time.now() + TIME_STEP)
+    {
+        check_misdirected(world, &mut other);
+        check_misdirected(&mut other, world);
+        elapsed += TIME_STEP;
     }
-
-    /// Replaces the disks and resumes fault injection. Returns the new cluster's world.
-    fn replace_disks(&mut self, loss: &QuorumLoss, options: &SimOptions, seed: u64) -> World<Raft<S>> {
-        let mut other = World::<Raft<S>>::new(&SimOptions { seed, member_changes: Some(false), ..options.clone() });
-        if self.plan.new_disk_gets_new_dir_id() {
-            other.links.replace_disks();
-        }
-        let in_chaos = self.faults.is_active();
-        self.faults.phase = Phase::Chaos;
-        for member in 0..self.members.len() {
-            if loss.lost.contains(&member) {
-                self.fault(Fault::ClusterRecreated, || format!("m{} bootstraps a new cluster on an empty disk", member + 1));
-                self.members[member].restart_policy = RestartPolicy::StayDown;
-                self.crash(member, true);
-                self.members[member].disk.wipe();
-                self.members[member].wiped = true;
-                self.checker.borrow_mut().on_wiped(member);
-                self.faults.corrupted_members.push(member);
-                self.links.in_other_cluster[member] = true;
-                continue;
-            }
-            other.members[member].restart_policy = RestartPolicy::StayDown;
-            other.faults.corrupted_members.push(member);
-            other.links.in_other_cluster[member] = true;
-            let node = &mut self.members[member];
-            if !node.wiped && !node.corrupt && !node.silently_corrupt {
-                node.restart_policy = RestartPolicy::Restart;
-                self.schedule_after(TIME_STEP, SimEvent::Start { member });
-            }
-        }
-        if !in_chaos {
-            self.schedule_chaos();
-        }
-        other
+    if other.checker.violation().is_none() && liveness::check_liveness(&mut other) {
+        let other_operations = S::completed_operations(&other);
+        other.workload.check(&mut other.checker.borrow_mut(), other_operations);
     }
+    if in_chaos && world.checker.violation().is_none() {
+        let other_operations = S::completed_operations(world);
+        world.workload.check(&mut world.checker.borrow_mut(), other_operations);
+    }
+    check_history_preserved(world, &loss);
+    world.trace.record(world.time.now(), other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
+    if let Some(violation) = other.checker.violation() {
+        world.violate(violation.invariant, format!("in the re-bootstrapped cluster: {}", violation.detail));
+    }
+    true
+}
 
-    /// Checks that the old cluster's committed entries are still on disk.
-    fn check_history_preserved(&mut self, loss: &QuorumLoss) {
-        let &QuorumLoss { survivor, committed: (count, last), .. } = loss;
-        if self.checker.violation().is_some() {
-            return;
+fn choose_loss<S: Stack>(world: &World<Raft<S>>, rng: &mut Rng) -> Option<QuorumLoss> {
+    let checker = world.checker.borrow();
+    let committed = (checker.committed.len() as u64, *checker.committed.last()?);
+    let has_synced =
+        |&member: &usize| world.members[member].is_healthy() && checker.members[member].has_synced(committed.0, committed.1);
+    let mut survivors: Vec<usize> = (0..world.members.len()).filter(has_synced).collect();
+    shuffle(&mut survivors, rng);
+    let survivor = *survivors.first()?;
+    let mut lost: Vec<usize> = (0..world.members.len()).filter(|&member| member != survivor).collect();
+    shuffle(&mut lost, rng);
+    let majority = world.members.len() / 2 + 1;
+    if world.plan.observers > 0 || lost.len() < majority {
+        return None;
+    }
+    lost.truncate(majority);
+    // A member can detect a replaced disk only if it knew the old data directory id.
+    let knows_lost = |member: usize| lost.iter().all(|&lost| world.links.dir_ids[member].get(id(lost)).is_some());
+    (0..world.members.len()).filter(|member| !lost.contains(member)).all(knows_lost).then_some(QuorumLoss {
+        lost,
+        survivor,
+        committed,
+    })
+}
+
+/// Replaces the disks and resumes fault injection. Returns the new cluster's world.
+fn replace_disks<S: Stack>(world: &mut World<Raft<S>>, loss: &QuorumLoss, options: &SimOptions, seed: u64) -> World<Raft<S>> {
+    let mut other = World::<Raft<S>>::new(&SimOptions { seed, member_changes: Some(false), ..options.clone() });
+    if world.plan.new_disk_gets_new_dir_id() {
+        other.links.replace_disks();
+    }
+    let in_chaos = world.faults.is_active();
+    world.faults.phase = Phase::Chaos;
+    for member in 0..world.members.len() {
+        if loss.lost.contains(&member) {
+            world.fault(Fault::ClusterRecreated, || format!("m{} bootstraps a new cluster on an empty disk", member + 1));
+            world.members[member].restart_policy = RestartPolicy::StayDown;
+            world.crash(member, true);
+            world.members[member].disk.wipe();
+            world.members[member].wiped = true;
+            world.checker.borrow_mut().on_wiped(member);
+            world.faults.corrupted_members.push(member);
+            world.links.in_other_cluster[member] = true;
+            continue;
         }
-        self.crash(survivor, true);
-        self.members[survivor].disk.clear_faults();
-        self.members[survivor].interrupt_recovery = false;
-        self.start(survivor);
-        let kept = self.checker.borrow().members[survivor].has_synced(count, last);
-        if !kept {
-            let detail = format!("m{} no longer has all {count} committed entries", survivor + 1);
-            self.violate(Invariant::HistoriesNeverMix, detail);
+        other.members[member].restart_policy = RestartPolicy::StayDown;
+        other.faults.corrupted_members.push(member);
+        other.links.in_other_cluster[member] = true;
+        let node = &mut world.members[member];
+        if !node.wiped && !node.corrupt && !node.silently_corrupt {
+            node.restart_policy = RestartPolicy::Restart;
+            world.schedule_after(TIME_STEP, SimEvent::Start { member });
         }
+    }
+    if !in_chaos {
+        chaos::schedule_chaos(world);
+    }
+    other
+}
+
+/// Checks that the old cluster's committed entries are still on disk.
+fn check_history_preserved<S: Stack>(world: &mut World<Raft<S>>, loss: &QuorumLoss) {
+    let &QuorumLoss { survivor, committed: (count, last), .. } = loss;
+    if world.checker.violation().is_some() {
+        return;
+    }
+    world.crash(survivor, true);
+    world.members[survivor].disk.clear_faults();
+    world.members[survivor].interrupt_recovery = false;
+    world.start(survivor);
+    let kept = world.checker.borrow().members[survivor].has_synced(count, last);
+    if !kept {
+        let detail = format!("m{} no longer has all {count} committed entries", survivor + 1);
+        world.violate(Invariant::HistoriesNeverMix, detail);
     }
 }
 

@@ -2,12 +2,12 @@
 
 use crate::invariant::Invariant;
 use crate::invariant::durable::RecoveredState;
-use crate::member;
 use crate::on_raft::machine_storage::{MachineStorage, OpenedDir, StorageFailure};
 use crate::on_raft::{Raft, Stack};
 use crate::registers::RegisterMachine;
 use crate::system_under_test::Store;
 use crate::world::{World, id};
+use crate::{log_thread, member};
 use bytes::Bytes;
 use consensus::{Entry, Fetch, Persist, Position, SmallMap, Snapshot, StateMachine};
 use etcd_storage::{OpenError, WalRepairError};
@@ -116,7 +116,7 @@ pub(super) fn restore<S: Stack>(
         Ok(Some(machine)) => Some(prepare_machine(world, member, machine)),
         Ok(None) => Some(world.with_listener(member, S::empty())),
         Err(failure) => {
-            world.storage_failed(member, &failure);
+            storage_failed(world, member, &failure);
             None
         }
     }
@@ -160,19 +160,17 @@ fn stay_down<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &dyn st
     world.members[member].restart_policy = member::RestartPolicy::StayDown;
 }
 
-impl<S: Stack> World<Raft<S>> {
-    /// Handles a read or write error of the state machine's storage.
-    pub(super) fn storage_failed(&mut self, member: usize, failure: &StorageFailure) {
-        let node = &self.members[member];
-        match failure {
-            _ if node.disk.cause().is_some() => self.disk_failed(member, failure),
-            StorageFailure::Corrupt(detail) if node.silently_corrupt => {
-                S::report_corruption(self, member, detail);
-                self.crash(member, false);
-            }
-            StorageFailure::Disk(_) => self.disk_failed(member, failure),
-            other => self.violate(Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1)),
+/// Handles a read or write error of the state machine's storage.
+pub(super) fn storage_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize, failure: &StorageFailure) {
+    let node = &world.members[member];
+    match failure {
+        _ if node.disk.cause().is_some() => log_thread::disk_failed(world, member, failure),
+        StorageFailure::Corrupt(detail) if node.silently_corrupt => {
+            S::report_corruption(world, member, detail);
+            world.crash(member, false);
         }
+        StorageFailure::Disk(_) => log_thread::disk_failed(world, member, failure),
+        other => world.violate(Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1)),
     }
 }
 
@@ -193,7 +191,7 @@ pub(super) fn install<S: Stack>(
             Some((Snapshot { position: meta.position, configuration }, machine))
         }
         Err(failure) => {
-            world.storage_failed(member, &failure);
+            storage_failed(world, member, &failure);
             None
         }
     }

@@ -8,8 +8,10 @@
 //!   sender    ──dead── writes into the void ──── buffers are full: uses the next channel ──▶ new stream
 //! ```
 
-use crate::on_raft::links::{LinkGeneration, RaftWorldEvent, StreamKind};
-use crate::on_raft::{Raft, Stack};
+use crate::members::Members;
+use crate::on_raft::links::{LinkGeneration, Links, RaftWorldEvent, StreamKind};
+use crate::on_raft::{Raft, Stack, send};
+use crate::timeline::Timeline;
 use crate::world::{SimEvent, World};
 use consensus::Instant;
 use raft::{Body, Message};
@@ -42,87 +44,93 @@ pub(super) struct Outage {
     unsent: Vec<Message>,
 }
 
-impl<S: Stack> World<Raft<S>> {
-    /// Appends prefer their own stream. Everything else uses the other stream, and POST is the last resort (etcd's peer.pick).
-    pub(super) fn send_on_best_channel(&mut self, from: usize, to: usize, message: Message) {
-        let kinds: &[StreamKind] = if matches!(message.body, Body::Append { .. }) {
-            &[StreamKind::Appends, StreamKind::Others]
-        } else {
-            &[StreamKind::Others]
-        };
-        let (now, owner) = (self.time.now(), self.stream_owner(from, to));
-        for &kind in kinds {
-            let stream = Stream { from, to, kind };
-            #[cfg(feature = "mutants")]
-            if self.bypasses(stream, &message) {
-                break;
-            }
-            match self.outage(stream) {
-                None => return self.transmit(from, to, Some(kind), message),
-                Some(outage) if now < outage.detached_at && outage.owner == owner => return outage.unsent.push(message),
-                Some(_) => {}
-            }
+/// Appends prefer their own stream. Everything else uses the other stream, and POST is the last resort (etcd's peer.pick).
+pub(super) fn send_on_best_channel<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, message: Message) {
+    let kinds: &[StreamKind] = if matches!(message.body, Body::Append { .. }) {
+        &[StreamKind::Appends, StreamKind::Others]
+    } else {
+        &[StreamKind::Others]
+    };
+    let (now, owner) = (world.time.now(), world.links.stream_owner(&world.members, from, to));
+    for &kind in kinds {
+        let stream = Stream { from, to, kind };
+        #[cfg(feature = "mutants")]
+        if bypasses(world, stream, &message) {
+            break;
         }
-        if self.network.may_dial(from, to) {
-            self.transmit(from, to, None, message);
+        match world.links.outage(stream) {
+            None => return send::transmit(world, from, to, Some(kind), message),
+            Some(outage) if now < outage.detached_at && outage.owner == owner => return outage.unsent.push(message),
+            Some(_) => {}
         }
     }
+    if world.network.may_dial(from, to) {
+        send::transmit(world, from, to, None, message);
+    }
+}
 
+/// Ends the outage if a retransmission or a redial gets through.
+pub(super) fn on_check_stream<S: Stack>(world: &mut World<Raft<S>>, stream: Stream) {
+    let Stream { from, to, kind } = stream;
+    let (now, owner) = (world.time.now(), world.links.stream_owner(&world.members, from, to));
+    let is_passable = world.network.may_dial(to, from) && world.network.is_connected(from, to);
+    let is_abandoned = |outage: &Outage| now.since(outage.since) >= IDLE_TIMEOUT || outage.owner != owner;
+    let Some(outage) = world.links.outage(stream).take_if(|outage| is_passable && (is_abandoned(outage) || !outage.is_severed))
+    else {
+        return world.schedule_after(RETRY_INTERVAL, SimEvent::Link(RaftWorldEvent::CheckStream(stream)));
+    };
+    world.trace.record(now, (from << 8 | to << 16 | 43) as u64, || {
+        format!("the {kind:?} stream from m{} to m{} works again", from + 1, to + 1)
+    });
+    if !is_abandoned(&outage) && world.members[from].process.is_some() {
+        outage.unsent.into_iter().for_each(|message| send::transmit(world, from, to, Some(kind), message));
+    }
+}
+
+impl Links {
     /// Starts an outage, which the sender notices after `unnoticed`.
-    pub(super) fn interrupt_stream(&mut self, stream: Stream, is_severed: bool, unnoticed: Duration) {
-        let (since, owner) = (self.time.now(), self.stream_owner(stream.from, stream.to));
+    pub(super) fn interrupt_stream<S: Stack>(
+        &mut self,
+        members: &Members<Raft<S>>,
+        time: &mut Timeline<Raft<S>>,
+        stream: Stream,
+        is_severed: bool,
+        unnoticed: Duration,
+    ) {
+        let (since, owner) = (time.now(), self.stream_owner(members, stream.from, stream.to));
         if let Some(outage) = self.outage(stream) {
             outage.is_severed |= is_severed;
             return;
         }
         *self.outage(stream) = Some(Outage { since, is_severed, detached_at: since + unnoticed, owner, unsent: Vec::new() });
-        self.schedule_after(RETRY_INTERVAL, SimEvent::Link(RaftWorldEvent::CheckStream(stream)));
-    }
-
-    /// Ends the outage if a retransmission or a redial gets through.
-    pub(super) fn on_check_stream(&mut self, stream: Stream) {
-        let Stream { from, to, kind } = stream;
-        let (now, owner) = (self.time.now(), self.stream_owner(from, to));
-        let is_passable = self.network.may_dial(to, from) && self.network.is_connected(from, to);
-        let is_abandoned = |outage: &Outage| now.since(outage.since) >= IDLE_TIMEOUT || outage.owner != owner;
-        let Some(outage) = self.outage(stream).take_if(|outage| is_passable && (is_abandoned(outage) || !outage.is_severed))
-        else {
-            return self.schedule_after(RETRY_INTERVAL, SimEvent::Link(RaftWorldEvent::CheckStream(stream)));
-        };
-        self.trace.record(now, (from << 8 | to << 16 | 43) as u64, || {
-            format!("the {kind:?} stream from m{} to m{} works again", from + 1, to + 1)
-        });
-        if !is_abandoned(&outage) && self.members[from].process.is_some() {
-            outage.unsent.into_iter().for_each(|message| self.transmit(from, to, Some(kind), message));
-        }
+        time.schedule_after(RETRY_INTERVAL, SimEvent::Link(RaftWorldEvent::CheckStream(stream)));
     }
 
     fn outage(&mut self, Stream { from, to, kind }: Stream) -> &mut Option<Outage> {
-        &mut self.links.end_mut(from, to).outages[kind as usize]
+        &mut self.end_mut(from, to).outages[kind as usize]
     }
 
-    fn stream_owner(&self, from: usize, to: usize) -> (u64, LinkGeneration) {
-        (self.members[from].incarnation, self.current_link(from, to))
+    fn stream_owner<S: Stack>(&self, members: &Members<Raft<S>>, from: usize, to: usize) -> (u64, LinkGeneration) {
+        (members[from].incarnation, self.current_link(members, from, to))
     }
 }
 
+/// Whether the `HeartbeatsBypassDeadStreams` mutant sends this message by POST.
 #[cfg(feature = "mutants")]
-impl<S: Stack> World<Raft<S>> {
-    /// Whether the `HeartbeatsBypassDeadStreams` mutant sends this message by POST.
-    fn bypasses(&mut self, stream: Stream, message: &Message) -> bool {
-        let (now, delay) = (self.time.now(), self.plan.config.election_timeout / 4);
-        self.plan.mutant == Some(crate::Mutant::HeartbeatsBypassDeadStreams)
-            && matches!(message.body, Body::Heartbeat { .. } | Body::HeartbeatAck { .. })
-            && self.outage(stream).as_ref().is_some_and(|outage| now.since(outage.since) >= delay)
-    }
+fn bypasses<S: Stack>(world: &mut World<Raft<S>>, stream: Stream, message: &Message) -> bool {
+    let (now, delay) = (world.time.now(), world.plan.config.election_timeout / 4);
+    world.plan.mutant == Some(crate::Mutant::HeartbeatsBypassDeadStreams)
+        && matches!(message.body, Body::Heartbeat { .. } | Body::HeartbeatAck { .. })
+        && world.links.outage(stream).as_ref().is_some_and(|outage| now.since(outage.since) >= delay)
+}
 
-    /// For the mutants that count heartbeats as progress, adds an append receipt to each heartbeat response.
-    pub(super) fn feign_receipt(&mut self, from: usize, to: usize, message: &Message) {
-        use crate::Mutant::{HeartbeatsBypassDeadStreams, HeartbeatsCountAsProgress};
-        let is_mutated = matches!(self.plan.mutant, Some(HeartbeatsCountAsProgress | HeartbeatsBypassDeadStreams));
-        if is_mutated && matches!(message.body, Body::HeartbeatAck { .. }) {
-            let receipt = Message { term: message.term, body: Body::Refused { previous: 0, hint: consensus::Position::ZERO } };
-            self.transmit(from, to, None, receipt);
-        }
+/// For the mutants that count heartbeats as progress, adds an append receipt to each heartbeat response.
+#[cfg(feature = "mutants")]
+pub(super) fn feign_receipt<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, message: &Message) {
+    use crate::Mutant::{HeartbeatsBypassDeadStreams, HeartbeatsCountAsProgress};
+    let is_mutated = matches!(world.plan.mutant, Some(HeartbeatsCountAsProgress | HeartbeatsBypassDeadStreams));
+    if is_mutated && matches!(message.body, Body::HeartbeatAck { .. }) {
+        let receipt = Message { term: message.term, body: Body::Refused { previous: 0, hint: consensus::Position::ZERO } };
+        send::transmit(world, from, to, None, receipt);
     }
 }

@@ -6,10 +6,10 @@
 //!          ◀── at the link's rate ── in transit ◀── while there is room ────┘
 //! ```
 
-use super::Zab;
 use super::checked_tree::ZooKeeperStack;
 use super::client_ports::ClientPortEvent;
-use super::session_clients::{PendingRequest, SessionOperation, open_acl};
+use super::session_clients::{PendingRequest, SessionClientsAndPorts, SessionOperation, open_acl};
+use super::{Zab, session_checks, session_clients};
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::world::World;
@@ -64,95 +64,118 @@ pub(super) struct SlowSocket {
     pub(super) room: usize,
 }
 
-impl World<Zab<ZooKeeperStack>> {
-    fn busy(&mut self, client: usize) -> &mut BusyClient {
-        self.clients.session_clients[client].busy.as_mut().expect("the client is busy")
-    }
-
-    pub(super) fn on_busy_client(&mut self, client: usize) {
-        self.receive_step(client);
-        let (now, returns_to) = (self.time.now(), self.busy(client).returns_to.take());
-        let session_client = &self.clients.session_clients[client];
-        let (timeout, is_waiting) = (Duration::from_millis(session_client.timeout as u64), !session_client.pending.is_empty());
-        let busy = session_client.busy.as_ref().expect("the client is busy");
-        let usable = session_client.connection.as_ref().filter(|connection| {
-            let has_ended = connection.closed_by_server && busy.in_transit.is_empty();
-            !has_ended && now.since(busy.last_heard) < timeout * 2 / 3 && returns_to.is_none()
-        });
-        let needs_ping = now.since(session_client.last_sent) >= timeout / 3 - STEP && (busy.pings_while_waiting || !is_waiting);
-        match usable.map(|connection| (connection.is_open, connection.to.0)) {
-            None => {
-                self.lose_connection(client);
-                self.connect_to(client, returns_to);
-            }
-            Some((true, member)) if !is_waiting && self.clients.rng.one_in(1, 20) => self.send_pipeline(client, member),
-            Some((true, _)) if needs_ping => self.send_all(client, &[SessionOperation::Ping]),
-            Some(_) => {}
+pub(super) fn on_busy_client(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    receive_step(world, client);
+    let (now, returns_to) = (world.time.now(), world.clients.busy(client).returns_to.take());
+    let session_client = &world.clients.session_clients[client];
+    let (timeout, is_waiting) = (Duration::from_millis(session_client.timeout as u64), !session_client.pending.is_empty());
+    let busy = session_client.busy.as_ref().expect("the client is busy");
+    let usable = session_client.connection.as_ref().filter(|connection| {
+        let has_ended = connection.closed_by_server && busy.in_transit.is_empty();
+        !has_ended && now.since(busy.last_heard) < timeout * 2 / 3 && returns_to.is_none()
+    });
+    let needs_ping = now.since(session_client.last_sent) >= timeout / 3 - STEP && (busy.pings_while_waiting || !is_waiting);
+    match usable.map(|connection| (connection.is_open, connection.to.0)) {
+        None => {
+            session_clients::lose_connection(world, client);
+            session_clients::connect_to(world, client, returns_to);
         }
-        let is_visiting = self.busy(client).returns_to.is_some();
-        let delay = if is_visiting { self.clients.rng.between(Duration::ZERO, STEP) } else { STEP };
-        self.schedule_client(client, delay);
+        Some((true, member)) if !is_waiting && world.clients.rng.one_in(1, 20) => send_pipeline(world, client, member),
+        Some((true, _)) if needs_ping => session_clients::send_all(world, client, &[SessionOperation::Ping]),
+        Some(_) => {}
     }
+    let is_visiting = world.clients.busy(client).returns_to.is_some();
+    let delay = if is_visiting { world.clients.rng.between(Duration::ZERO, STEP) } else { STEP };
+    session_clients::schedule_client(&mut world.time, client, delay);
+}
 
-    /// Delivers one step's worth of output, which makes room in the server's socket.
-    fn receive_step(&mut self, client: usize) {
-        let session_client = &mut self.clients.session_clients[client];
-        let (Some(busy), Some(connection)) = (&mut session_client.busy, &mut session_client.connection) else { return };
-        let arrived = busy.in_transit.split_to(busy.in_transit.len().min(STEP_BYTES));
-        if arrived.is_empty() {
+/// Delivers one step's worth of output, which makes room in the server's socket.
+fn receive_step(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    let session_client = &mut world.clients.session_clients[client];
+    let (Some(busy), Some(connection)) = (&mut session_client.busy, &mut session_client.connection) else { return };
+    let arrived = busy.in_transit.split_to(busy.in_transit.len().min(STEP_BYTES));
+    if arrived.is_empty() {
+        return;
+    }
+    busy.last_heard = world.time.now();
+    connection.inbox.extend_from_slice(&arrived);
+    let (member, incarnation, id) = connection.to;
+    world.send_to_port(Duration::ZERO, member, incarnation, ClientPortEvent::Delivered(id, arrived.len()));
+    session_checks::read_frames(world, client);
+}
+
+fn send_pipeline(world: &mut World<Zab<ZooKeeperStack>>, client: usize, member: usize) {
+    let data = Some(Bytes::from_static(&[0; LARGE_BYTES]));
+    let read = |path: &str, xid| RequestWithHeader::read(xid, QueryOp::GetData { path: path.to_owned() }, false);
+    let set =
+        |path: &str, data, xid| RequestWithHeader::write(xid, WriteOp::SetData { path: path.to_owned(), data, version: -1 });
+    let mut bytes = BytesMut::new();
+    match world.clients.rng.below(4) {
+        // The replies exceed the output buffer for longer than the session timeout. The sync completes long before its turn.
+        0 | 1 => {
+            let (path, mode) = (LARGE.to_owned(), CreateMode::Persistent { sequential: false });
+            let create = WriteOp::Create { path, data, acl: vec![open_acl()], mode, op: opcode::CREATE };
+            world.clients.add_bulk_request(client, &mut bytes, |xid| RequestWithHeader::write(xid, create));
+            for _ in 0..80 + world.clients.rng.below(80) {
+                world.clients.add_bulk_request(client, &mut bytes, |xid| read(LARGE, xid));
+            }
+            world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::Sync, &mut bytes);
+        }
+        // Each write waits for the previous read, and each read for the previous write.
+        2 => {
+            for _ in 0..30 {
+                world.clients.add_bulk_request(client, &mut bytes, |xid| set("/missing", None, xid));
+                world.clients.add_bulk_request(client, &mut bytes, |xid| read("/missing", xid));
+            }
+        }
+        // The leader cannot distinguish the observers of one master, as in Java.
+        _ if world.plan.config.observer_config.masters => return,
+        // The session moves away and back while its writes are queued at the leader.
+        _ => {
+            for index in 0..12 {
+                world.clients.add_bulk_request(client, &mut bytes, |xid| set(LARGE, data.clone(), xid));
+                world.clients.add_request(
+                    &mut world.trace,
+                    world.time.now(),
+                    client,
+                    SessionOperation::CreateAndForget { index },
+                    &mut bytes,
+                );
+            }
+            session_clients::send_bytes(world, client, bytes);
+            session_clients::lose_connection(world, client);
+            session_clients::connect_to(world, client, None);
+            world.clients.busy(client).returns_to = Some(member);
             return;
         }
-        busy.last_heard = self.time.now();
-        connection.inbox.extend_from_slice(&arrived);
-        let (member, incarnation, id) = connection.to;
-        self.send_to_port(Duration::ZERO, member, incarnation, ClientPortEvent::Delivered(id, arrived.len()));
-        self.read_frames(client);
     }
+    session_clients::send_bytes(world, client, bytes);
+}
 
-    fn send_pipeline(&mut self, client: usize, member: usize) {
-        let data = Some(Bytes::from_static(&[0; LARGE_BYTES]));
-        let read = |path: &str, xid| RequestWithHeader::read(xid, QueryOp::GetData { path: path.to_owned() }, false);
-        let set =
-            |path: &str, data, xid| RequestWithHeader::write(xid, WriteOp::SetData { path: path.to_owned(), data, version: -1 });
-        let mut bytes = BytesMut::new();
-        match self.clients.rng.below(4) {
-            // The replies exceed the output buffer for longer than the session timeout. The sync completes long before its turn.
-            0 | 1 => {
-                let (path, mode) = (LARGE.to_owned(), CreateMode::Persistent { sequential: false });
-                let create = WriteOp::Create { path, data, acl: vec![open_acl()], mode, op: opcode::CREATE };
-                self.add_bulk_request(client, &mut bytes, |xid| RequestWithHeader::write(xid, create));
-                for _ in 0..80 + self.clients.rng.below(80) {
-                    self.add_bulk_request(client, &mut bytes, |xid| read(LARGE, xid));
-                }
-                self.add_request(client, SessionOperation::Sync, &mut bytes);
-            }
-            // Each write waits for the previous read, and each read for the previous write.
-            2 => {
-                for _ in 0..30 {
-                    self.add_bulk_request(client, &mut bytes, |xid| set("/missing", None, xid));
-                    self.add_bulk_request(client, &mut bytes, |xid| read("/missing", xid));
-                }
-            }
-            // The leader cannot distinguish the observers of one master, as in Java.
-            _ if self.plan.config.observer_config.masters => return,
-            // The session moves away and back while its writes are queued at the leader.
-            _ => {
-                for index in 0..12 {
-                    self.add_bulk_request(client, &mut bytes, |xid| set(LARGE, data.clone(), xid));
-                    self.add_request(client, SessionOperation::CreateAndForget { index }, &mut bytes);
-                }
-                self.send_bytes(client, bytes);
-                self.lose_connection(client);
-                self.connect_to(client, None);
-                self.busy(client).returns_to = Some(member);
-                return;
-            }
-        }
-        self.send_bytes(client, bytes);
+/// Checks output to a busy client, which renews its trust in its session.
+pub(super) fn check_busy_output(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId) {
+    let Some(&(client, _)) = world.clients.ports[member].clients.get(&id) else { return };
+    let session_client = &world.clients.session_clients[client];
+    let to = (member, world.members[member].incarnation, id);
+    let (Some(busy), Some((session, _))) = (&session_client.busy, session_client.open_session(to)) else { return };
+    // The leader and this server must measure the timeout alike.
+    let has_clock_faults = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze].map(|fault| world.plan.is_enabled(fault));
+    // A Java server replies until it has applied the expiry.
+    let is_exempt = has_clock_faults.contains(&true) || world.plan.config.java_server == Some(member);
+    if busy.expired == session && !is_exempt {
+        world.violate(Invariant::OneLockHolder, format!("m{} still replies to the expired session {session:x}", member + 1));
+    }
+    world.clients.count_check("replies on slow links");
+    world.record_activity(member, id);
+}
+
+impl SessionClientsAndPorts {
+    fn busy(&mut self, client: usize) -> &mut BusyClient {
+        self.session_clients[client].busy.as_mut().expect("the client is busy")
     }
 
     fn add_bulk_request(&mut self, client: usize, bytes: &mut BytesMut, request: impl FnOnce(i32) -> RequestWithHeader) {
-        let session_client = &mut self.clients.session_clients[client];
+        let session_client = &mut self.session_clients[client];
         session_client.xid += 1;
         let request = request(session_client.xid);
         request.encode(bytes);
@@ -162,27 +185,10 @@ impl World<Zab<ZooKeeperStack>> {
     /// Records the committed expiries. Busy clients never close their sessions.
     pub(super) fn record_expiries(&mut self, events: &[Event]) {
         let Some(&Event::SessionClosed(session)) = events.last() else { return };
-        for client in self.clients.session_clients.iter_mut().filter(|client| client.session == session) {
+        for client in self.session_clients.iter_mut().filter(|client| client.session == session) {
             if let Some(busy) = &mut client.busy {
                 busy.expired = session;
             }
         }
-    }
-
-    /// Checks output to a busy client, which renews its trust in its session.
-    pub(super) fn check_busy_output(&mut self, member: usize, id: ConnectionId) {
-        let Some(&(client, _)) = self.clients.ports[member].clients.get(&id) else { return };
-        let session_client = &self.clients.session_clients[client];
-        let to = (member, self.members[member].incarnation, id);
-        let (Some(busy), Some((session, _))) = (&session_client.busy, session_client.open_session(to)) else { return };
-        // The leader and this server must measure the timeout alike.
-        let has_clock_faults = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze].map(|fault| self.plan.is_enabled(fault));
-        // A Java server replies until it has applied the expiry.
-        let is_exempt = has_clock_faults.contains(&true) || self.plan.config.java_server == Some(member);
-        if busy.expired == session && !is_exempt {
-            self.violate(Invariant::OneLockHolder, format!("m{} still replies to the expired session {session:x}", member + 1));
-        }
-        self.count_check("replies on slow links");
-        self.record_activity(member, id);
     }
 }

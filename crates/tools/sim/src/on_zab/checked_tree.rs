@@ -9,7 +9,7 @@ use super::session_clients::SessionClientsAndPorts;
 use super::snapshot_format::{RegistersAsZnodesFormat, node};
 use super::tree_history::SharedTreeHistory;
 use super::tree_model::is_modeled;
-use super::{Stack, Zab};
+use super::{Stack, Zab, session_clients, tree_checks};
 use crate::driver::ReplicaEvent;
 use crate::history::mix_bytes;
 use crate::registers::{
@@ -65,7 +65,7 @@ impl Stack for ZooKeeperStack {
     }
 
     fn start_clients(world: &mut World<Zab<ZooKeeperStack>>) {
-        world.start_session_clients();
+        session_clients::start_session_clients(world);
     }
 
     fn respond_to_client(
@@ -86,7 +86,7 @@ impl Stack for ZooKeeperStack {
     }
 
     fn on_stack_event(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
-        world.on_session_client(client);
+        session_clients::on_session_client(world, client);
     }
 
     fn on_serving(world: &mut World<Zab<ZooKeeperStack>>, member: usize, serving: bool) {
@@ -99,7 +99,7 @@ impl Stack for ZooKeeperStack {
 
     fn after_protocol(world: &mut World<Zab<ZooKeeperStack>>, member: usize) {
         world.forward_drain_request(member);
-        world.observe_java_server();
+        world.links.java_server.observe(&world.members, &world.plan, world.time.now());
     }
 
     fn after_event(world: &mut World<Zab<ZooKeeperStack>>, member: usize) {
@@ -113,7 +113,7 @@ impl Stack for ZooKeeperStack {
     }
 
     fn check_clients_in_calm(world: &mut World<Zab<ZooKeeperStack>>, core: &[usize]) {
-        world.await_node_expiry(core);
+        tree_checks::await_node_expiry(world, core);
     }
 
     fn on_port(world: &mut World<Zab<ZooKeeperStack>>, member: usize, incarnation: u64, event: ClientPortEvent) {

@@ -12,7 +12,10 @@
 use super::busy_clients::{SOCKET_BYTES, SlowSocket};
 use super::checked_tree::ZooKeeperStack;
 use super::client_threads::{ClientThreadCommand, ClientThreads};
-use super::{LinkOrClientEvent, Zab};
+use super::{
+    LinkOrClientEvent, Zab, busy_clients, client_threads, server_changes, session_clients, session_kinds, session_safety,
+    tree_settings,
+};
 use crate::driver::ReplicaEvent;
 use crate::invariant::Invariant;
 use crate::plan::Plan;
@@ -186,7 +189,7 @@ impl ClientPort {
 impl World<Zab<ZooKeeperStack>> {
     /// The port of a member. A new process gets a new port.
     pub(super) fn port(&mut self, member: usize) -> &mut ClientPort {
-        let (incarnation, has_threads) = (self.members[member].incarnation, self.has_client_threads());
+        let (incarnation, has_threads) = (self.members[member].incarnation, client_threads::has_client_threads(&self.plan));
         let port = &mut self.clients.ports[member];
         if port.incarnation != incarnation {
             *port = ClientPort::new(member, incarnation, &self.plan, has_threads);
@@ -234,8 +237,10 @@ impl World<Zab<ZooKeeperStack>> {
                 self.process(member).protocol.consensus_mut().core_mut().on_clients_drained();
                 return self.step(member, Input::Timeout);
             }
-            ClientPortEvent::Resume => return self.run_thread_commands(member),
-            ClientPortEvent::Bytes(id, bytes) if self.has_client_threads() => return self.relay_bytes(member, id, &bytes),
+            ClientPortEvent::Resume => return client_threads::run_thread_commands(self, member),
+            ClientPortEvent::Bytes(id, bytes) if client_threads::has_client_threads(&self.plan) => {
+                return client_threads::relay_bytes(self, member, id, &bytes);
+            }
             _ => {}
         }
         if !self.port(member).connections.is_iteration_finished() {
@@ -331,7 +336,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Called before the replica handles an event.
     pub(super) fn before_event(&mut self, member: usize, event: &ReplicaEvent<Zab<ZooKeeperStack>>) {
-        self.attach_tree(member);
+        tree_settings::attach_tree(&self.clients.tree_history, &mut self.members, &self.plan, member);
         // Like the server, submit queued requests before any report. The order matters if the report makes the server stop
         // serving.
         if matches!(event, Event::Report(ProtocolReport::Role { .. })) && self.members[member].process.is_some() {
@@ -340,9 +345,9 @@ impl World<Zab<ZooKeeperStack>> {
             }
             self.port(member).after_close.clear();
         }
-        self.update_ensemble_state(member);
+        server_changes::update_ensemble_state(&self.faults, &mut self.members, &self.plan, member);
         if matches!(event, Event::Installed { .. }) {
-            self.check_hold_ended(member);
+            session_safety::check_hold_ended(self, member);
         }
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
@@ -356,8 +361,8 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     pub(super) fn on_tree_events(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
-        self.record_events(position, events);
-        self.check_write_order(member, events);
+        self.clients.record_events(&self.checker, position, events);
+        self.clients.check_write_order(&self.members, &self.checker, member, events);
         let port = self.port(member);
         if !port.connections.is_empty() {
             port.connections.on_applied(position, events.to_vec());
@@ -377,8 +382,8 @@ impl World<Zab<ZooKeeperStack>> {
 
     pub(super) fn on_serving(&mut self, member: usize, serving: bool) {
         if serving {
-            self.record_serving(member);
-            self.settle_uncommitted_events();
+            session_safety::record_serving(self, member);
+            self.clients.settle_uncommitted_events(&self.checker);
         }
         self.port(member).count_relayed();
         self.port(member).serving_changes += 1;
@@ -397,7 +402,7 @@ impl World<Zab<ZooKeeperStack>> {
         }
         let Some(process) = &mut self.members[member].process else { return };
         let expired = process.replica.machine_mut().take_expired();
-        self.check_java_sessions(member, &expired);
+        self.links.java_server.check_java_sessions(&mut self.members, &self.checker, self.time.now(), member, &expired);
         expired.into_iter().for_each(|session| self.check_expired(member, session));
         let port = self.port(member);
         if port.iteration_scheduled || port.connections.is_iteration_finished() {
@@ -460,7 +465,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Runs `act` on the connections with the current server state, then sends their output.
     fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
-        let is_read_only = self.check_read_only_mode(member);
+        let is_read_only = session_kinds::check_read_only_mode(self, member);
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
         let (replica, now) = (&process.replica, node.clock.read(self.time.now()));
@@ -503,7 +508,7 @@ impl World<Zab<ZooKeeperStack>> {
             self.schedule_iteration_end(member);
         }
         for notice in notices.iter().filter(|notice| matches!(notice.reason, ConnectionEventKind::Expired { .. })) {
-            self.count_check("local sessions expired");
+            self.clients.count_check("local sessions expired");
             self.check_expired(member, notice.session);
         }
         for id in readable {
@@ -513,19 +518,19 @@ impl World<Zab<ZooKeeperStack>> {
             if let ClientThreadCommand::Deliver(id, bytes, _) = command
                 && !bytes.is_empty()
             {
-                self.check_lease(member, *id);
-                self.check_busy_output(member, *id);
+                session_safety::check_lease(self, member, *id);
+                busy_clients::check_busy_output(self, member, *id);
             }
         }
-        let has_threads = self.has_client_threads();
+        let has_threads = client_threads::has_client_threads(&self.plan);
         if has_threads {
-            self.queue_thread_commands(member, std::mem::take(&mut commands));
+            client_threads::queue_thread_commands(self, member, std::mem::take(&mut commands));
         }
         for command in commands {
             if let ClientThreadCommand::Deliver(id, bytes, _) = command
                 && let Some(&(client, _)) = self.clients.ports[member].clients.get(&id).filter(|_| !bytes.is_empty())
             {
-                self.receive(client, (member, incarnation, id), &bytes);
+                session_clients::receive(self, client, (member, incarnation, id), &bytes);
             }
         }
         for id in closed {
@@ -534,7 +539,7 @@ impl World<Zab<ZooKeeperStack>> {
                 port.connections.remove(id);
                 port.connections.on_socket_closed(address);
                 if !has_threads {
-                    self.on_closed_by_server(client, (member, incarnation, id));
+                    self.clients.on_closed_by_server(client, (member, incarnation, id));
                 }
             }
         }

@@ -6,9 +6,10 @@
 //!      └─────────┘ └─────── PublishedNodes ◀──────────┘              └──▶ relay ──▶ client
 //! ```
 
-use super::Zab;
 use super::checked_tree::ZooKeeperStack;
 use super::client_ports::ClientPortEvent;
+use super::{Zab, session_clients, session_safety};
+use crate::plan::Plan;
 use crate::world::World;
 use bytes::BytesMut;
 use consensus::SmallMap;
@@ -72,79 +73,77 @@ impl ClientThreads {
     }
 }
 
-impl World<Zab<ZooKeeperStack>> {
-    pub(super) fn has_client_threads(&self) -> bool {
-        self.plan.seed.is_multiple_of(2)
-    }
+pub(super) fn has_client_threads(plan: &Plan<Zab<ZooKeeperStack>>) -> bool {
+    plan.seed.is_multiple_of(2)
+}
 
-    fn threads(&mut self, member: usize) -> &mut ClientThreads {
-        self.port(member).threads.as_mut().expect("this run has client threads")
-    }
+fn threads(world: &mut World<Zab<ZooKeeperStack>>, member: usize) -> &mut ClientThreads {
+    world.port(member).threads.as_mut().expect("this run has client threads")
+}
 
-    /// Handles bytes on a client thread, concurrently with the server thread.
-    pub(super) fn relay_bytes(&mut self, member: usize, id: ConnectionId, bytes: &[u8]) {
-        let (now, incarnation) = (self.members[member].clock.read(self.time.now()), self.members[member].incarnation);
-        let threads = self.threads(member);
-        let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
-        let decoded = threads.decoders.get_mut(&id).expect("each relay has a decoder").decode(bytes);
-        let (served, has_input) = (relay.receive(&threads.published, now, bytes, decoded), relay.has_input());
-        if has_input {
-            let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(2));
-            self.send_to_port(delay, member, incarnation, ClientPortEvent::Input(id));
+/// Handles bytes on a client thread, concurrently with the server thread.
+pub(super) fn relay_bytes(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId, bytes: &[u8]) {
+    let (now, incarnation) = (world.members[member].clock.read(world.time.now()), world.members[member].incarnation);
+    let threads = threads(world, member);
+    let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
+    let decoded = threads.decoders.get_mut(&id).expect("each relay has a decoder").decode(bytes);
+    let (served, has_input) = (relay.receive(&threads.published, now, bytes, decoded), relay.has_input());
+    if has_input {
+        let delay = world.clients.rng.between(Duration::ZERO, Duration::from_millis(2));
+        world.send_to_port(delay, member, incarnation, ClientPortEvent::Input(id));
+    }
+    if served > 0 {
+        *world.clients.check_counts.get_or_default("relayed reads") += served as u64;
+        world.record_activity(member, id);
+        session_safety::check_lease(world, member, id);
+        send_relayed(world, member, id);
+    }
+}
+
+/// Queues commands, and runs them unless the server thread is stalled.
+pub(super) fn queue_thread_commands(world: &mut World<Zab<ZooKeeperStack>>, member: usize, commands: Vec<ClientThreadCommand>) {
+    let threads = threads(world, member);
+    threads.commands.extend(commands);
+    if !threads.is_stalled {
+        run_thread_commands(world, member);
+    }
+}
+
+/// Runs commands until the queue is empty or the server thread stalls.
+pub(super) fn run_thread_commands(world: &mut World<Zab<ZooKeeperStack>>, member: usize) {
+    threads(world, member).is_stalled = false;
+    while let Some(command) = threads(world, member).commands.pop_front() {
+        run_thread_command(world, member, command);
+        if (1..STALL_BACKLOG_MAX).contains(&threads(world, member).commands.len()) && world.clients.rng.one_in(1, 4) {
+            threads(world, member).is_stalled = true;
+            let delay = world.clients.rng.between(Duration::ZERO, Duration::from_millis(20));
+            return world.send_to_port(delay, member, world.members[member].incarnation, ClientPortEvent::Resume);
         }
-        if served > 0 {
-            *self.clients.check_counts.get_or_default("relayed reads") += served as u64;
-            self.record_activity(member, id);
-            self.check_lease(member, id);
-            self.send_relayed(member, id);
-        }
     }
+}
 
-    /// Queues commands, and runs them unless the server thread is stalled.
-    pub(super) fn queue_thread_commands(&mut self, member: usize, commands: Vec<ClientThreadCommand>) {
-        let threads = self.threads(member);
-        threads.commands.extend(commands);
-        if !threads.is_stalled {
-            self.run_thread_commands(member);
+fn run_thread_command(world: &mut World<Zab<ZooKeeperStack>>, member: usize, command: ClientThreadCommand) {
+    let threads = threads(world, member);
+    match command {
+        ClientThreadCommand::Update(update) => threads.published.apply(update),
+        ClientThreadCommand::Deliver(id, mut output, permit) => {
+            let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
+            relay.deliver(&mut output, permit);
+            assert!(output.is_empty(), "output must fit in the relay buffer");
+            send_relayed(world, member, id);
         }
-    }
-
-    /// Runs commands until the queue is empty or the server thread stalls.
-    pub(super) fn run_thread_commands(&mut self, member: usize) {
-        self.threads(member).is_stalled = false;
-        while let Some(command) = self.threads(member).commands.pop_front() {
-            self.run_thread_command(member, command);
-            if (1..STALL_BACKLOG_MAX).contains(&self.threads(member).commands.len()) && self.clients.rng.one_in(1, 4) {
-                self.threads(member).is_stalled = true;
-                let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(20));
-                return self.send_to_port(delay, member, self.members[member].incarnation, ClientPortEvent::Resume);
+        ClientThreadCommand::HangUp(id) => {
+            threads.decoders.remove(&id);
+            if let Some((client, _)) = threads.relays.remove(&id) {
+                world.clients.on_closed_by_server(client, (member, world.members[member].incarnation, id));
             }
         }
     }
+}
 
-    fn run_thread_command(&mut self, member: usize, command: ClientThreadCommand) {
-        let threads = self.threads(member);
-        match command {
-            ClientThreadCommand::Update(update) => threads.published.apply(update),
-            ClientThreadCommand::Deliver(id, mut output, permit) => {
-                let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
-                relay.deliver(&mut output, permit);
-                assert!(output.is_empty(), "output must fit in the relay buffer");
-                self.send_relayed(member, id);
-            }
-            ClientThreadCommand::HangUp(id) => {
-                threads.decoders.remove(&id);
-                if let Some((client, _)) = threads.relays.remove(&id) {
-                    self.on_closed_by_server(client, (member, self.members[member].incarnation, id));
-                }
-            }
-        }
-    }
-
-    fn send_relayed(&mut self, member: usize, id: ConnectionId) {
-        let Some((client, relay)) = self.threads(member).relays.get_mut(&id) else { return };
-        let (client, mut output) = (*client, BytesMut::new());
-        relay.take_output(&mut output);
-        self.receive(client, (member, self.members[member].incarnation, id), &output);
-    }
+fn send_relayed(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId) {
+    let Some((client, relay)) = threads(world, member).relays.get_mut(&id) else { return };
+    let (client, mut output) = (*client, BytesMut::new());
+    relay.take_output(&mut output);
+    session_clients::receive(world, client, (member, world.members[member].incarnation, id), &output);
 }

@@ -1,6 +1,6 @@
 //! Damages a server's files, and checks its repair.
 
-use crate::checker::Checker;
+use crate::checker::{Checker, SharedChecker};
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::on_zab::{Stack, Zab};
@@ -21,55 +21,58 @@ pub(super) struct LostHistory {
     committed: u64,
 }
 
-impl<S: Stack> World<Zab<S>> {
-    /// Damages one file of a running or crashing server.
-    pub(super) fn damage_file(&mut self) {
-        let any = self.rng.below(self.members.len() as u64) as usize;
-        let member = self.checker.leader().filter(|_| self.rng.one_in(1, 3)).unwrap_or(any);
-        // Without an intact quorum, the ensemble may rightly wait for the rest of the run.
-        let is_allowed = self.has_intact_quorums(Some(member)) || self.rng.one_in(1, 30);
-        if !is_allowed || self.members[member].process.is_none() || self.is_damaged(member) {
-            return;
-        }
-        self.members[member].disk.clear_faults();
-        // The server does this periodically. Damage to later transactions can look like a torn write after a power failure.
-        if self.process(member).store.log.sync_witness().is_err() {
-            // An earlier fault has failed this file.
-            return;
-        }
-        let keeps_running = self.rng.one_in(1, 3);
-        if !keeps_running {
-            let power_loss = self.rng.one_in(1, 2);
-            self.crash(member, power_loss);
-        }
-        let disk = self.members[member].disk.disk();
-        let Some(path) = choose_file(&disk, keeps_running, &mut self.rng) else { return };
-        let kind = damage(&disk, &path, &mut self.rng).expect("no fault is injected");
-        self.checker.borrow_mut().protocol.damaged.insert(member);
-        self.fault(Fault::CorruptLog, || format!("m{}: {kind} in {path}", member + 1));
+/// Damages one file of a running or crashing server.
+pub(super) fn damage_file<S: Stack>(world: &mut World<Zab<S>>) {
+    let any = world.rng.below(world.members.len() as u64) as usize;
+    let member = world.checker.leader().filter(|_| world.rng.one_in(1, 3)).unwrap_or(any);
+    // Without an intact quorum, the ensemble may rightly wait for the rest of the run.
+    let is_allowed = has_intact_quorums(world, Some(member)) || world.rng.one_in(1, 30);
+    if !is_allowed || world.members[member].process.is_none() || is_damaged(&world.checker, member) {
+        return;
     }
+    world.members[member].disk.clear_faults();
+    // The server does this periodically. Damage to later transactions can look like a torn write after a power failure.
+    if world.process(member).store.log.sync_witness().is_err() {
+        // An earlier fault has failed this file.
+        return;
+    }
+    let keeps_running = world.rng.one_in(1, 3);
+    if !keeps_running {
+        let power_loss = world.rng.one_in(1, 2);
+        world.crash(member, power_loss);
+    }
+    let disk = world.members[member].disk.disk();
+    let Some(path) = choose_file(&disk, keeps_running, &mut world.rng) else { return };
+    let kind = damage(&disk, &path, &mut world.rng).expect("no fault is injected");
+    world.checker.borrow_mut().protocol.damaged.insert(member);
+    world.fault(Fault::CorruptLog, || format!("m{}: {kind} in {path}", member + 1));
+}
 
-    /// Whether a server has damage that no startup has examined yet, or waits for a leader's history.
-    pub(super) fn is_damaged(&self, member: usize) -> bool {
-        let record = &self.checker.borrow().protocol;
-        record.damaged.contains(&member) || record.lost.contains_key(&member)
-    }
+/// Whether a server has damage that no startup has examined yet, or waits for a leader's history.
+pub(super) fn is_damaged<S: Stack>(checker: &SharedChecker<Zab<S>>, member: usize) -> bool {
+    let record = &checker.borrow().protocol;
+    record.damaged.contains(&member) || record.lost.contains_key(&member)
+}
 
-    /// Restarts the servers with unexamined damage. Returns whether all repairs must succeed.
-    pub(super) fn reveal_damage(&mut self) -> bool {
-        for member in 0..self.members.len() {
-            if self.checker.borrow().protocol.damaged.contains(&member) && self.members[member].process.is_some() {
-                self.crash(member, false);
-            }
+/// Restarts the servers with unexamined damage. Returns whether all repairs must succeed.
+pub(super) fn reveal_damage<S: Stack>(world: &mut World<Zab<S>>) -> bool {
+    for member in 0..world.members.len() {
+        if world.checker.borrow().protocol.damaged.contains(&member) && world.members[member].process.is_some() {
+            world.crash(member, false);
         }
-        self.has_intact_quorums(None)
     }
+    has_intact_quorums(world, None)
+}
 
-    fn has_intact_quorums(&self, without: Option<usize>) -> bool {
-        let damaged = (0..self.members.len()).filter(|&member| Some(member) == without || self.is_damaged(member));
-        let damaged: Vec<_> = damaged.map(id).collect();
-        self.memberships_in_use().iter().all(|membership| membership.is_quorum(|voter| !damaged.contains(&voter)))
-    }
+fn has_intact_quorums<S: Stack>(world: &World<Zab<S>>, without: Option<usize>) -> bool {
+    let damaged = (0..world.members.len()).filter(|&member| Some(member) == without || is_damaged(&world.checker, member));
+    let damaged: Vec<_> = damaged.map(id).collect();
+    world
+        .links
+        .rollout
+        .memberships_in_use(&world.plan)
+        .iter()
+        .all(|membership| membership.is_quorum(|voter| !damaged.contains(&voter)))
 }
 
 impl<S: Stack> Checker<Zab<S>> {

@@ -4,9 +4,12 @@
 //! Checks that a later leader does not expire a session while this server's client trusts it. Java has the same guarantee only if the
 //! server lost its leader no later than the quorum did, and no voter has restarted since, so the check has these conditions too.
 
-use super::Zab;
 use super::checked_tree::ZooKeeperStack;
+use super::{Zab, session_kinds};
+use crate::checker::SharedChecker;
 use crate::invariant::Invariant;
+use crate::members::Members;
+use crate::plan::Plan;
 use crate::world::{World, member_index};
 use consensus::{Consensus, Instant, SmallMap};
 use std::time::Duration;
@@ -35,78 +38,84 @@ struct SessionOutput {
     trusted_until: Instant,
 }
 
-impl World<Zab<ZooKeeperStack>> {
+/// Records the Java server's output to a client, which then trusts its locks for two thirds of the session timeout.
+pub(super) fn check_java_output(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId) {
+    let (node, record) = (&world.members[member], &world.links.java_server);
+    let (Some(process), Some((epoch, since))) = (&node.process, record.serving) else { return };
+    let Some(&(client, _)) = world.clients.ports[member].clients.get(&id) else { return };
+    let session = world.clients.session_clients[client].open_session((member, node.incarnation, id));
+    let (Some((session, timeout)), Some(contact)) = (session, process.protocol.consensus().core().last_leader_contact()) else {
+        return;
+    };
+    let last_contact = world.time.now() - node.clock.read(world.time.now()).since(contact);
+    // By then, every serving voter has received the announcement of this server.
+    let is_announced = last_contact >= since + sync_timeout(&world.plan);
+    if !is_announced || last_contact > record.quorum_at || !session_kinds::is_global_session(&world.clients.tree_history, session)
+    {
+        return;
+    }
+    world.clients.count_check("replies of a Java server");
+    world
+        .links
+        .java_server
+        .outputs
+        .insert(session, SessionOutput { epoch, last_contact, trusted_until: world.time.now() + timeout * 2 / 3 });
+    world.links.java_server.check_one_holder(&world.checker, world.time.now(), session);
+}
+
+fn sync_timeout(plan: &Plan<Zab<ZooKeeperStack>>) -> Duration {
+    plan.config.zab.tick * plan.config.zab.sync_limit
+}
+
+impl JavaServerRecord {
     /// Called after each step of a protocol.
-    pub(super) fn observe_java_server(&mut self) {
-        let Some(java) = self.plan.config.java_server else { return };
-        let (record, now) = (&mut self.links.java_server, self.time.now());
-        let starts = self.members.iter().map(|member| member.incarnation).sum();
-        if record.starts.0 != starts {
-            record.starts = (starts, now);
+    pub(super) fn observe(&mut self, members: &Members<Zab<ZooKeeperStack>>, plan: &Plan<Zab<ZooKeeperStack>>, now: Instant) {
+        let Some(java) = plan.config.java_server else { return };
+        let starts = members.iter().map(|member| member.incarnation).sum();
+        if self.starts.0 != starts {
+            self.starts = (starts, now);
         }
-        let core_of = |member: usize| Some(self.members.get(member)?.process.as_ref()?.protocol.consensus().core());
+        let core_of = |member: usize| Some(members.get(member)?.process.as_ref()?.protocol.consensus().core());
         let Some(core) = core_of(java).filter(|core| core.last_leader_contact().is_some()) else {
-            record.serving = None;
+            self.serving = None;
             return;
         };
         let epoch = core.epoch();
-        record.serving = record.serving.filter(|serving| serving.0 == epoch).or(Some((epoch, now)));
+        self.serving = self.serving.filter(|serving| serving.0 == epoch).or(Some((epoch, now)));
         if core
             .configuration()
             .is_quorum(|id| core_of(member_index(id)).is_some_and(|core| core.serving() && core.epoch() == epoch))
         {
-            record.quorum_at = now;
+            self.quorum_at = now;
         }
-    }
-
-    /// Records the Java server's output to a client, which then trusts its locks for two thirds of the session timeout.
-    pub(super) fn check_java_output(&mut self, member: usize, id: ConnectionId) {
-        let (node, record) = (&self.members[member], &self.links.java_server);
-        let (Some(process), Some((epoch, since))) = (&node.process, record.serving) else { return };
-        let Some(&(client, _)) = self.clients.ports[member].clients.get(&id) else { return };
-        let session = self.clients.session_clients[client].open_session((member, node.incarnation, id));
-        let (Some((session, timeout)), Some(contact)) = (session, process.protocol.consensus().core().last_leader_contact())
-        else {
-            return;
-        };
-        let last_contact = self.time.now() - node.clock.read(self.time.now()).since(contact);
-        // By then, every serving voter has received the announcement of this server.
-        let is_announced = last_contact >= since + self.sync_timeout();
-        if !is_announced || last_contact > record.quorum_at || !self.is_global_session(session) {
-            return;
-        }
-        self.count_check("replies of a Java server");
-        self.links
-            .java_server
-            .outputs
-            .insert(session, SessionOutput { epoch, last_contact, trusted_until: self.time.now() + timeout * 2 / 3 });
-        self.check_one_holder(session);
     }
 
     /// Records the sessions that the leader `member` has just expired.
-    pub(super) fn check_java_sessions(&mut self, member: usize, expired: &[i64]) {
+    pub(super) fn check_java_sessions(
+        &mut self,
+        members: &mut Members<Zab<ZooKeeperStack>>,
+        checker: &SharedChecker<Zab<ZooKeeperStack>>,
+        now: Instant,
+        member: usize,
+        expired: &[i64],
+    ) {
         for &session in expired {
-            let epoch = self.process(member).replica.status().epoch;
-            let latest = self.links.java_server.expired.get_or_insert_with(session, || epoch);
+            let epoch = members.process(member).replica.status().epoch;
+            let latest = self.expired.get_or_insert_with(session, || epoch);
             *latest = epoch.max(*latest);
-            self.check_one_holder(session);
+            self.check_one_holder(checker, now, session);
         }
     }
 
-    fn check_one_holder(&mut self, session: i64) {
-        let record = &self.links.java_server;
-        let (Some(&output), Some(&epoch)) = (record.outputs.get(&session), record.expired.get(&session)) else { return };
-        if epoch > output.epoch && self.time.now() < output.trusted_until && record.starts.1 < output.last_contact {
+    fn check_one_holder(&self, checker: &SharedChecker<Zab<ZooKeeperStack>>, now: Instant, session: i64) {
+        let (Some(&output), Some(&epoch)) = (self.outputs.get(&session), self.expired.get(&session)) else { return };
+        if epoch > output.epoch && now < output.trusted_until && self.starts.1 < output.last_contact {
             let detail = format!(
                 "session {session:x} expired in epoch {epoch}, but the Java server's reply in epoch {} is trusted for another {:?}",
                 output.epoch,
-                output.trusted_until.since(self.time.now())
+                output.trusted_until.since(now)
             );
-            self.violate(Invariant::OneLockHolder, detail);
+            checker.violate(Invariant::OneLockHolder, detail);
         }
-    }
-
-    fn sync_timeout(&self) -> Duration {
-        self.plan.config.zab.tick * self.plan.config.zab.sync_limit
     }
 }

@@ -229,8 +229,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn start_clients(world: &mut World<Zab<S>>) {
-        world.hold_back_server();
-        world.schedule_reconfiguration();
+        rollout::hold_back_server(world);
+        reconfigure::schedule_reconfiguration(&world.plan, &mut world.rng, &mut world.time);
         S::start_clients(world);
     }
 
@@ -282,15 +282,15 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn damage_storage(world: &mut World<Zab<S>>) {
-        world.damage_file();
+        damage::damage_file(world);
     }
 
     fn restarts_for_repair(world: &World<Zab<S>>, member: usize) -> bool {
-        world.is_damaged(member)
+        damage::is_damaged(&world.checker, member)
     }
 
     fn interrupts_run(world: &mut World<Zab<S>>, _options: &SimOptions) -> bool {
-        !world.reveal_damage()
+        !damage::reveal_damage(world)
     }
 
     fn new_core(
@@ -303,7 +303,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     ) -> zab::Zab {
         let recovered = store.recovered.take().expect("the store was just opened");
         let repair_bound = recovered.repair_bound;
-        let reconfiguration = world.reconfiguration(member, &recovered.reconfigs);
+        let reconfiguration = world.links.rollout.reconfiguration(&world.plan, member, &recovered.reconfigs);
         let recovered = zab::Recovered {
             promise: recovered.hard_state,
             snapshot: recovered.snapshot,
@@ -383,72 +383,72 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn close_links(world: &mut World<Zab<S>>, member: usize) {
-        world.close_all_connections(member);
+        links::close_all_connections(world, member);
     }
 
     fn on_path_blocked(world: &mut World<Zab<S>>, from: usize, to: usize) {
-        world.on_blocked_between(from, to);
+        links::on_blocked_between(world, from, to);
     }
 
     fn reset(world: &mut World<Zab<S>>, one: usize, other: usize) {
-        world.reset_between(one, other);
+        links::reset_between(world, one, other);
     }
 
     fn send(world: &mut World<Zab<S>>, from: usize, to: usize, message: Message) {
-        world.send_message(from, to, message);
+        links::send_message(world, from, to, message);
     }
 
     fn send_snapshot(world: &mut World<Zab<S>>, from: usize, to: usize, message: Message) {
-        world.send_snapshot(from, to, message);
+        snapshot_transfer::send_snapshot(world, from, to, message);
     }
 
     fn connect(world: &mut World<Zab<S>>, from: usize, to: usize, link: LinkKind) {
         if link == LinkKind::Quorum {
-            world.connect_to_leader(from, to);
+            links::connect_to_leader(world, from, to);
         }
     }
 
     fn disconnect(world: &mut World<Zab<S>>, from: usize, to: usize, link: LinkKind) {
         if link == LinkKind::Quorum {
-            world.disconnect_from(from, to);
+            links::disconnect_from(world, from, to);
         }
     }
 
     fn discard_received_snapshot(world: &mut World<Zab<S>>, member: usize) {
-        world.discard_sealed(member);
+        snapshot_transfer::discard_sealed(world, member);
     }
 
     fn on_link_event(world: &mut World<Zab<S>>, link_event: LinkOrClientEvent) {
         match link_event {
             LinkOrClientEvent::ClientActs { client } => S::on_stack_event(world, client),
             LinkOrClientEvent::ClientPort { member, incarnation, event } => S::on_port(world, member, incarnation, event),
-            LinkOrClientEvent::RestartNextServer => world.restart_next_server(),
-            LinkOrClientEvent::ClientReconfigures => world.on_reconfiguring_client(),
+            LinkOrClientEvent::RestartNextServer => rollout::restart_next_server(world),
+            LinkOrClientEvent::ClientReconfigures => reconfigure::on_reconfiguring_client(world),
             LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt, number } => {
-                world.on_dialed(member, peer, link, incarnation, attempt, number)
+                links::on_dialed(world, member, peer, link, incarnation, attempt, number)
             }
             LinkOrClientEvent::ConnectionRequest { member, peer, incarnation } => {
-                world.on_connection_request(member, peer, incarnation)
+                links::on_connection_request(world, member, peer, incarnation)
             }
-            LinkOrClientEvent::Closed { member, peer, incarnation } => world.on_closed(member, peer, incarnation),
-            LinkOrClientEvent::Deliver { conn, end, member } => world.deliver_arrived(conn, end, member),
-            LinkOrClientEvent::Hangup { conn, end, member, lost } => world.on_hangup(conn, end, member, lost),
-            LinkOrClientEvent::Timeout { conn, end, member } => world.on_timeout(conn, end, member),
+            LinkOrClientEvent::Closed { member, peer, incarnation } => links::on_closed(world, member, peer, incarnation),
+            LinkOrClientEvent::Deliver { conn, end, member } => links::deliver_arrived(world, conn, end, member),
+            LinkOrClientEvent::Hangup { conn, end, member, lost } => links::on_hangup(world, conn, end, member, lost),
+            LinkOrClientEvent::Timeout { conn, end, member } => links::on_timeout(world, conn, end, member),
             LinkOrClientEvent::SnapshotSynced { conn, end, member, incarnation, message } => {
-                world.on_snapshot_synced(conn, end, member, incarnation, message)
+                snapshot_transfer::on_snapshot_synced(world, conn, end, member, incarnation, message)
             }
             LinkOrClientEvent::SnapshotSent { conn, end, member, incarnation, delivered } => {
-                world.on_snapshot_sent(conn, end, member, incarnation, delivered)
+                snapshot_transfer::on_snapshot_sent(world, conn, end, member, incarnation, delivered)
             }
         }
     }
 
     fn accepts_copy(world: &World<Zab<S>>, member: usize, original: usize, _caller: u64) -> bool {
-        world.accepts_copy_link(member, original)
+        copies::accepts_copy_link(world, member, original)
     }
 
     fn drop_link_for_copy(world: &mut World<Zab<S>>, member: usize, original: usize) {
-        world.drop_link(member, original);
+        copies::drop_link(world, member, original);
     }
 
     fn receives_without_link(
@@ -461,38 +461,39 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         // Notifications are only hints, and any process may send them. Authoritative messages go to the leader's quorum port.
         let is_notification = message.link() == LinkKind::Election;
         if is_notification {
-            world.deliver_memberships(member, original, &rollout::memberships_of(copy));
+            rollout::deliver_memberships(&mut world.members, member, original, &rollout::memberships_of(copy));
         }
         is_notification
     }
 
     fn final_configuration(world: &World<Zab<S>>) -> Configuration {
-        world.final_membership()
+        world.links.rollout.final_membership(&world.plan)
     }
 
     fn configurations_in_use(world: &World<Zab<S>>) -> Vec<Configuration> {
-        world.memberships_in_use()
+        world.links.rollout.memberships_in_use(&world.plan)
     }
 
     fn request_change(world: &mut World<Self>, leader: usize) {
         if world.plan.config.reconfigures {
-            world.reconfigure_at(leader);
+            reconfigure::reconfigure_at(world, leader);
         }
     }
 
     fn change_membership(world: &mut World<Zab<S>>) {
-        if world.plan.config.reconfigures { world.reconfigure() } else { world.start_rollout() }
+        if world.plan.config.reconfigures { reconfigure::reconfigure(world) } else { rollout::start_rollout(world) }
     }
 
     fn after_protocol(world: &mut World<Zab<S>>, member: usize) {
-        world.save_memberships(member);
-        world.save_earlier_memberships(member);
+        world.links.rollout.save_memberships(&world.members, &world.checker, member);
+        rollout::save_earlier_memberships(world, member);
         S::after_protocol(world, member);
     }
 
     fn is_changing(world: &World<Zab<S>>) -> bool {
         // A repair may need all servers, too.
-        world.is_changing_membership() || (0..world.members.len()).any(|member| world.is_damaged(member))
+        world.links.rollout.is_changing_membership(&world.members, &world.plan)
+            || (0..world.members.len()).any(|member| damage::is_damaged(&world.checker, member))
     }
 
     fn after_event(world: &mut World<Zab<S>>, member: usize) {
@@ -501,12 +502,12 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn check_clients_in_calm(world: &mut World<Zab<S>>, core: &[usize]) {
-        world.check_membership_converged(core);
+        world.links.rollout.check_membership_converged(&world.members, &world.checker, &world.plan, core);
         S::check_clients_in_calm(world, core);
     }
 
     fn finish_membership_change(world: &mut World<Zab<S>>) {
-        world.finish_rollout();
+        rollout::finish_rollout(world);
     }
 
     fn protocol_record(plan: &Plan<Zab<S>>) -> ZabCheckerState {

@@ -2,8 +2,10 @@
 //!
 //! Every server is in every membership, as a voter or an observer. Only voters count toward quorums.
 
+use crate::checker::SharedChecker;
 use crate::fault::Fault;
 use crate::member::RestartPolicy;
+use crate::members::Members;
 use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::{Stack, Zab};
 use crate::topology::shuffle;
@@ -79,125 +81,128 @@ impl MembershipRollout {
         }
         changed
     }
-}
-
-impl<S: Stack> World<Zab<S>> {
-    /// For some seeds, delays the first start of one voter.
-    pub(super) fn hold_back_server(&mut self) {
-        let voters = self.links.rollout.target.voters.len();
-        if !self.plan.is_enabled(Fault::ServerListChange)
-            || self.plan.config.reconfigures
-            || voters <= VOTERS_MIN
-            || self.rng.one_in(1, 2)
-        {
-            return;
-        }
-        let late_joiner = self.rng.below(voters as u64) as usize;
-        let mut membership = self.links.rollout.target.clone();
-        membership.voters.remove(&id(late_joiner));
-        membership.learners.insert(id(late_joiner));
-        self.members[late_joiner].restart_policy = RestartPolicy::StayDown;
-        self.checker.borrow_mut().configurations = vec![membership.clone()];
-        self.links.rollout =
-            MembershipRollout { late_joiner: Some(late_joiner), ..MembershipRollout::new(self.members.len(), membership) };
-    }
-
-    /// Switches one or two servers between voter and observer.
-    pub(super) fn start_rollout(&mut self) {
-        if !self.links.rollout.remaining.is_empty() {
-            return;
-        }
-        let mut membership = self.links.rollout.target.clone();
-        let joiner = self.links.rollout.late_joiner;
-        membership.voters.extend(joiner.map(id));
-        for _ in joiner.map_or(0, |_| 1)..=self.rng.below(2) {
-            let server = id(self.rng.below(self.members.len() as u64) as usize);
-            if !membership.voters.remove(&server) {
-                membership.voters.insert(server);
-            }
-        }
-        membership.learners = (0..self.members.len()).map(id).filter(|id| !membership.voters.contains(id)).collect();
-        if membership.voters.len() < VOTERS_MIN || membership == self.links.rollout.target {
-            return;
-        }
-        let voters: Vec<String> = membership.voters.iter().map(|voter| format!("m{voter}")).collect();
-        self.fault(Fault::ServerListChange, || format!("new voters: {}", voters.join(", ")));
-        self.checker.borrow_mut().configurations.push(membership.clone());
-        self.links.rollout.target = membership;
-        self.links.rollout.remaining = (0..self.members.len()).collect();
-        shuffle(&mut self.links.rollout.remaining, &mut self.rng);
-        if let Some(member) = joiner {
-            self.links.rollout.set_target(member);
-            self.links.rollout.late_joiner = None;
-            self.members[member].restart_policy = RestartPolicy::Restart;
-            self.schedule_after(Duration::from_millis(1), SimEvent::Start { member });
-        }
-        self.schedule_after(Duration::from_millis(1), SimEvent::Link(LinkOrClientEvent::RestartNextServer));
-    }
-
-    /// Restarts the next server with the target membership.
-    pub(super) fn restart_next_server(&mut self) {
-        if !self.faults.is_active() {
-            return;
-        }
-        let Some(member) = self.links.rollout.remaining.pop() else { return };
-        self.restart_with_target(member);
-        let delay = [500, 3_000, 12_000][self.rng.below(3) as usize];
-        let delay = self.rng.between(Duration::from_millis(50), Duration::from_millis(delay));
-        self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::RestartNextServer));
-    }
-
-    /// Restarts all remaining servers with the target membership.
-    pub(super) fn finish_rollout(&mut self) {
-        self.links.rollout.remaining.clear();
-        for member in 0..self.members.len() {
-            self.restart_with_target(member);
-        }
-    }
-
-    fn restart_with_target(&mut self, member: usize) {
-        if self.links.rollout.set_target(member) && self.members[member].process.is_some() {
-            self.trace.record(self.time.now(), 22, || {
-                TraceLine::Fault(format!("m{} is restarted with the new membership", member + 1))
-            });
-            self.crash(member, false);
-        }
-    }
-
-    /// Delivers the memberships carried by a notification from `peer`.
-    pub(super) fn deliver_peer_memberships(&mut self, member: usize, peer: usize) {
-        let Some(sender) = &self.members[peer].process else { return };
-        let memberships = memberships_of(sender.protocol.consensus().core());
-        self.deliver_memberships(member, peer, &memberships);
-    }
-
-    pub(super) fn deliver_memberships(&mut self, member: usize, peer: usize, memberships: &[Configuration]) {
-        let Some(process) = &mut self.members[member].process else { return };
-        process.protocol.consensus_mut().core_mut().record_peer_lists(id(peer), memberships);
-    }
-
-    /// Persists the earlier memberships that a server still needs.
-    pub(super) fn save_earlier_memberships(&mut self, member: usize) {
-        let Some(process) = &self.members[member].process else { return };
-        let earlier = process.protocol.consensus().core().earlier_lists();
-        let stored = &mut self.links.rollout.members[member].earlier;
-        if stored.as_slice() != earlier {
-            let mut dropped = std::mem::replace(stored, earlier.to_vec());
-            dropped.retain(|dropped| earlier.iter().all(|kept| kept.voters != dropped.voters));
-            let memberships = describe(earlier);
-            self.trace.record(self.time.now(), 23, || format!("m{} retains earlier memberships: {memberships}", member + 1));
-            dropped.iter().for_each(|dropped| self.check_obsolete(member, dropped));
-        }
-    }
 
     /// A server may drop an earlier membership only after a quorum of it was restarted with the server's current one.
-    fn check_obsolete(&mut self, member: usize, dropped: &Configuration) {
-        let members = &self.links.rollout.members;
+    fn check_obsolete<S: Stack>(&self, checker: &SharedChecker<Zab<S>>, member: usize, dropped: &Configuration) {
+        let members = &self.members;
         let is_current = |membership: &Configuration| membership.voters == members[member].current.voters;
         if !is_current(dropped) && !dropped.is_quorum(|voter| members[member_index(voter)].configured.iter().any(is_current)) {
             let detail = format!("member {} ignores the voters {:?}, which can still form a quorum", member + 1, dropped.voters);
-            self.violate(crate::Invariant::ConfigurationsOverlap, detail);
+            checker.violate(crate::Invariant::ConfigurationsOverlap, detail);
         }
+    }
+}
+
+/// For some seeds, delays the first start of one voter.
+pub(super) fn hold_back_server<S: Stack>(world: &mut World<Zab<S>>) {
+    let voters = world.links.rollout.target.voters.len();
+    if !world.plan.is_enabled(Fault::ServerListChange)
+        || world.plan.config.reconfigures
+        || voters <= VOTERS_MIN
+        || world.rng.one_in(1, 2)
+    {
+        return;
+    }
+    let late_joiner = world.rng.below(voters as u64) as usize;
+    let mut membership = world.links.rollout.target.clone();
+    membership.voters.remove(&id(late_joiner));
+    membership.learners.insert(id(late_joiner));
+    world.members[late_joiner].restart_policy = RestartPolicy::StayDown;
+    world.checker.borrow_mut().configurations = vec![membership.clone()];
+    world.links.rollout =
+        MembershipRollout { late_joiner: Some(late_joiner), ..MembershipRollout::new(world.members.len(), membership) };
+}
+
+/// Switches one or two servers between voter and observer.
+pub(super) fn start_rollout<S: Stack>(world: &mut World<Zab<S>>) {
+    if !world.links.rollout.remaining.is_empty() {
+        return;
+    }
+    let mut membership = world.links.rollout.target.clone();
+    let joiner = world.links.rollout.late_joiner;
+    membership.voters.extend(joiner.map(id));
+    for _ in joiner.map_or(0, |_| 1)..=world.rng.below(2) {
+        let server = id(world.rng.below(world.members.len() as u64) as usize);
+        if !membership.voters.remove(&server) {
+            membership.voters.insert(server);
+        }
+    }
+    membership.learners = (0..world.members.len()).map(id).filter(|id| !membership.voters.contains(id)).collect();
+    if membership.voters.len() < VOTERS_MIN || membership == world.links.rollout.target {
+        return;
+    }
+    let voters: Vec<String> = membership.voters.iter().map(|voter| format!("m{voter}")).collect();
+    world.fault(Fault::ServerListChange, || format!("new voters: {}", voters.join(", ")));
+    world.checker.borrow_mut().configurations.push(membership.clone());
+    world.links.rollout.target = membership;
+    world.links.rollout.remaining = (0..world.members.len()).collect();
+    shuffle(&mut world.links.rollout.remaining, &mut world.rng);
+    if let Some(member) = joiner {
+        world.links.rollout.set_target(member);
+        world.links.rollout.late_joiner = None;
+        world.members[member].restart_policy = RestartPolicy::Restart;
+        world.schedule_after(Duration::from_millis(1), SimEvent::Start { member });
+    }
+    world.schedule_after(Duration::from_millis(1), SimEvent::Link(LinkOrClientEvent::RestartNextServer));
+}
+
+/// Restarts the next server with the target membership.
+pub(super) fn restart_next_server<S: Stack>(world: &mut World<Zab<S>>) {
+    if !world.faults.is_active() {
+        return;
+    }
+    let Some(member) = world.links.rollout.remaining.pop() else { return };
+    restart_with_target(world, member);
+    let delay = [500, 3_000, 12_000][world.rng.below(3) as usize];
+    let delay = world.rng.between(Duration::from_millis(50), Duration::from_millis(delay));
+    world.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::RestartNextServer));
+}
+
+/// Restarts all remaining servers with the target membership.
+pub(super) fn finish_rollout<S: Stack>(world: &mut World<Zab<S>>) {
+    world.links.rollout.remaining.clear();
+    for member in 0..world.members.len() {
+        restart_with_target(world, member);
+    }
+}
+
+fn restart_with_target<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
+    if world.links.rollout.set_target(member) && world.members[member].process.is_some() {
+        world
+            .trace
+            .record(world.time.now(), 22, || TraceLine::Fault(format!("m{} is restarted with the new membership", member + 1)));
+        world.crash(member, false);
+    }
+}
+
+/// Delivers the memberships carried by a notification from `peer`.
+pub(super) fn deliver_peer_memberships<S: Stack>(members: &mut Members<Zab<S>>, member: usize, peer: usize) {
+    let Some(sender) = &members[peer].process else { return };
+    let memberships = memberships_of(sender.protocol.consensus().core());
+    deliver_memberships(members, member, peer, &memberships);
+}
+
+pub(super) fn deliver_memberships<S: Stack>(
+    members: &mut Members<Zab<S>>,
+    member: usize,
+    peer: usize,
+    memberships: &[Configuration],
+) {
+    let Some(process) = &mut members[member].process else { return };
+    process.protocol.consensus_mut().core_mut().record_peer_lists(id(peer), memberships);
+}
+
+/// Persists the earlier memberships that a server still needs.
+pub(super) fn save_earlier_memberships<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
+    let Some(process) = &world.members[member].process else { return };
+    let earlier = process.protocol.consensus().core().earlier_lists();
+    let stored = &mut world.links.rollout.members[member].earlier;
+    if stored.as_slice() != earlier {
+        let mut dropped = std::mem::replace(stored, earlier.to_vec());
+        dropped.retain(|dropped| earlier.iter().all(|kept| kept.voters != dropped.voters));
+        let memberships = describe(earlier);
+        world.trace.record(world.time.now(), 23, || format!("m{} retains earlier memberships: {memberships}", member + 1));
+        dropped.iter().for_each(|dropped| world.links.rollout.check_obsolete(&world.checker, member, dropped));
     }
 }
 

@@ -3,7 +3,9 @@
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
 use super::rollout::VOTERS_MIN;
-use crate::world::World;
+use crate::chaos::FaultInjector;
+use crate::members::Members;
+use crate::plan::Plan;
 use consensus::{Configuration, NodeId, Rng};
 use znodes::{ErrorCode, Reconfig};
 use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, ensemble_state};
@@ -52,20 +54,23 @@ pub(super) fn ensemble(configuration: &Configuration) -> Ensemble {
     Ensemble { servers: voters.chain(observers).collect(), ..Ensemble::default() }
 }
 
-impl World<Zab<ZooKeeperStack>> {
-    /// Provides the ensemble state to the leader's tree, as the server does before each event. Blocks further reconfigs after the
-    /// chaos phase.
-    pub(super) fn update_ensemble_state(&mut self, member: usize) {
-        let is_calm = !self.faults.is_active();
-        let Some(process) = self.members[member].process.as_mut().filter(|_| self.plan.config.reconfigures) else { return };
-        let mut servers = ensemble_state(process.protocol.consensus().core(), VOTERS_MIN);
-        if let Some(servers) = &mut servers {
-            #[cfg(feature = "mutants")]
-            if self.plan.mutant == Some(crate::Mutant::TakesSecondReconfig) {
-                (servers.is_changing, servers.version) = (false, process.protocol.consensus().core().last());
-            }
-            servers.is_changing |= is_calm;
+/// Provides the ensemble state to the leader's tree, as the server does before each event. Blocks further reconfigs after the
+/// chaos phase.
+pub(super) fn update_ensemble_state(
+    faults: &FaultInjector,
+    members: &mut Members<Zab<ZooKeeperStack>>,
+    plan: &Plan<Zab<ZooKeeperStack>>,
+    member: usize,
+) {
+    let is_calm = !faults.is_active();
+    let Some(process) = members[member].process.as_mut().filter(|_| plan.config.reconfigures) else { return };
+    let mut servers = ensemble_state(process.protocol.consensus().core(), VOTERS_MIN);
+    if let Some(servers) = &mut servers {
+        #[cfg(feature = "mutants")]
+        if plan.mutant == Some(crate::Mutant::TakesSecondReconfig) {
+            (servers.is_changing, servers.version) = (false, process.protocol.consensus().core().last());
         }
-        process.replica.machine_mut().set_ensemble_state(servers);
+        servers.is_changing |= is_calm;
     }
+    process.replica.machine_mut().set_ensemble_state(servers);
 }

@@ -10,11 +10,13 @@
 //! - A client reads its own writes: its nodes have the versions that it wrote, and its ephemeral nodes last as long as its
 //!   session.
 
-use super::Zab;
 use super::checked_tree::ZooKeeperStack;
 use super::server_changes::is_rejection;
-use super::session_clients::{PendingRequest, SessionClient, SessionOperation, predecessor};
+use super::session_clients::{PendingRequest, SessionClient, SessionClientsAndPorts, SessionOperation, predecessor};
+use super::{Zab, session_clients, session_safety};
+use crate::checker::SharedChecker;
 use crate::invariant::Invariant;
+use crate::members::Members;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::Position;
@@ -24,87 +26,62 @@ use zookeeper_wire::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, Repl
 /// A violation: the invariant and a description.
 pub(super) type CheckError = (Invariant, String);
 
-impl World<Zab<ZooKeeperStack>> {
-    /// Processes the frames in a client's inbox.
-    pub(super) fn read_frames(&mut self, client: usize) {
-        while let Some(connection) = &mut self.clients.session_clients[client].connection {
-            let next = frame(&mut connection.inbox, FRAME_LIMIT);
-            let Some(frame) = next.expect("the server sends valid frames") else { return };
-            if connection.is_open {
-                self.on_frame(client, &frame);
-            } else {
-                self.on_connect_response(client, &frame);
-            }
+/// Processes the frames in a client's inbox.
+pub(super) fn read_frames(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    while let Some(connection) = &mut world.clients.session_clients[client].connection {
+        let next = frame(&mut connection.inbox, FRAME_LIMIT);
+        let Some(frame) = next.expect("the server sends valid frames") else { return };
+        if connection.is_open {
+            on_frame(world, client, &frame);
+        } else {
+            on_connect_response(world, client, &frame);
         }
     }
+}
 
-    /// Checks that, when a transaction touches a node of a burst, the burst's previous persistent node exists.
-    pub(super) fn check_write_order(&mut self, member: usize, events: &[Event]) {
-        for event in events {
-            let (Event::Node { path, .. }, Some(process)) = (event, &self.members[member].process) else { continue };
-            let Some(earlier) = predecessor(path) else { continue };
-            *self.clients.check_counts.get_or_default("pipelined writes") += 1;
-            if process.replica.machine().tree().stat(&earlier).is_none() {
-                self.violate(Invariant::FifoClientOrder, format!("m{} has {path} without the earlier {earlier}", member + 1));
-            }
-        }
+/// Handles the first frame from the server.
+fn on_connect_response(world: &mut World<Zab<ZooKeeperStack>>, client: usize, frame: &Bytes) {
+    let response = ConnectResponse::decode(frame).expect("the first frame is a connect response");
+    if response.session == 0 {
+        // The session has expired.
+        return session_clients::reset_session(world, client);
     }
-
-    /// Handles the first frame from the server.
-    fn on_connect_response(&mut self, client: usize, frame: &Bytes) {
-        let response = ConnectResponse::decode(frame).expect("the first frame is a connect response");
-        if response.session == 0 {
-            // The session has expired.
-            return self.reset_session(client);
-        }
-        self.check_session_opened(client, &response);
-        let session_client = &mut self.clients.session_clients[client];
-        session_client.session = response.session;
-        if let Some(connection) = &mut session_client.connection {
-            connection.is_open = true;
-        }
+    world.clients.check_session_opened(&world.checker, client, &response);
+    let session_client = &mut world.clients.session_clients[client];
+    session_client.session = response.session;
+    if let Some(connection) = &mut session_client.connection {
+        connection.is_open = true;
     }
+}
 
-    /// Records the committed changes to the clients' registers. Tree events would miss those that a server applies with a snapshot.
-    fn record_register_changes(&mut self) {
-        let (checker, mut history) = (self.checker.borrow(), self.clients.tree_history.borrow_mut());
-        let last = checker.committed.last().map_or(Position::ZERO, |last| last.position);
-        while let Some(entry) = history.pending_set_data.first_entry().filter(|entry| *entry.key() <= last) {
-            let (position, path) = entry.remove_entry();
-            if checker.is_committed(position) {
-                for client in self.clients.session_clients.iter_mut().filter(|client| client.register == path) {
-                    client.changes.push(position.zxid() as i64);
-                }
-            }
-        }
+fn on_frame(world: &mut World<Zab<ZooKeeperStack>>, client: usize, frame: &Bytes) {
+    world.clients.record_register_changes(&world.checker);
+    let session_client = &mut world.clients.session_clients[client];
+    let op = session_client.pending.front().map(|pending| pending.op);
+    let decoded = decode(frame, |_| op).expect("the server sends valid responses");
+    let (hash_input, now) = (client as u64 ^ frame.len() as u64, world.time.now());
+    world.trace.record(now, hash_input << 8 | 17, || {
+        format!("client {client} receives in session {:x}: {decoded:?}", session_client.session)
+    });
+    if let FrameFromServer::Reply { zxid: zxid @ 1.., .. } = decoded {
+        session_safety::settle_writes_at_same_server(&mut world.clients, &world.members, client, zxid);
     }
-
-    fn on_frame(&mut self, client: usize, frame: &Bytes) {
-        self.record_register_changes();
-        let session_client = &mut self.clients.session_clients[client];
-        let op = session_client.pending.front().map(|pending| pending.op);
-        let decoded = decode(frame, |_| op).expect("the server sends valid responses");
-        let (hash_input, now) = (client as u64 ^ frame.len() as u64, self.time.now());
-        self.trace.record(now, hash_input << 8 | 17, || {
-            format!("client {client} receives in session {:x}: {decoded:?}", session_client.session)
-        });
-        if let FrameFromServer::Reply { zxid: zxid @ 1.., .. } = decoded {
-            self.settle_writes_at_same_server(client, zxid);
-        }
-        let session_client = &mut self.clients.session_clients[client];
-        let modeled = session_client.tree_client.is_some().then(|| decoded.clone());
-        let (detail, result) = match decoded {
-            FrameFromServer::Event { zxid, path, .. } => ("watch events", session_client.on_event(zxid, &path)),
-            FrameFromServer::Reply { xid, zxid, reply } => ("responses", session_client.on_reply(xid, zxid, reply)),
-        };
-        *self.clients.check_counts.get_or_default(detail) += 1;
-        let result =
-            result.and_then(|is_open| modeled.map_or(Ok(()), |frame| self.check_tree_frame(client, frame)).map(|()| is_open));
-        match result {
-            Ok(true) => {}
-            Ok(false) => self.reset_session(client),
-            Err((invariant, detail)) => self.violate(invariant, format!("client {client}: {detail}")),
-        }
+    let session_client = &mut world.clients.session_clients[client];
+    let modeled = session_client.tree_client.is_some().then(|| decoded.clone());
+    let (detail, result) = match decoded {
+        FrameFromServer::Event { zxid, path, .. } => ("watch events", session_client.on_event(zxid, &path)),
+        FrameFromServer::Reply { xid, zxid, reply } => ("responses", session_client.on_reply(xid, zxid, reply)),
+    };
+    *world.clients.check_counts.get_or_default(detail) += 1;
+    let result = result.and_then(|is_open| {
+        modeled
+            .map_or(Ok(()), |frame| world.clients.check_tree_frame(&world.checker, &world.plan, client, frame))
+            .map(|()| is_open)
+    });
+    match result {
+        Ok(true) => {}
+        Ok(false) => session_clients::reset_session(world, client),
+        Err((invariant, detail)) => world.violate(invariant, format!("client {client}: {detail}")),
     }
 }
 
@@ -263,4 +240,38 @@ pub(super) fn ends_session(code: i32) -> bool {
 
 fn op_ends_session(response: &MultiOpResult) -> bool {
     matches!(response, MultiOpResult::Failed { code } if ends_session(*code))
+}
+
+impl SessionClientsAndPorts {
+    /// Checks that, when a transaction touches a node of a burst, the burst's previous persistent node exists.
+    pub(super) fn check_write_order(
+        &mut self,
+        members: &Members<Zab<ZooKeeperStack>>,
+        checker: &SharedChecker<Zab<ZooKeeperStack>>,
+        member: usize,
+        events: &[Event],
+    ) {
+        for event in events {
+            let (Event::Node { path, .. }, Some(process)) = (event, &members[member].process) else { continue };
+            let Some(earlier) = predecessor(path) else { continue };
+            *self.check_counts.get_or_default("pipelined writes") += 1;
+            if process.replica.machine().tree().stat(&earlier).is_none() {
+                checker.violate(Invariant::FifoClientOrder, format!("m{} has {path} without the earlier {earlier}", member + 1));
+            }
+        }
+    }
+
+    /// Records the committed changes to the clients' registers. Tree events would miss those that a server applies with a snapshot.
+    fn record_register_changes(&mut self, checker: &SharedChecker<Zab<ZooKeeperStack>>) {
+        let (checker, mut history) = (checker.borrow(), self.tree_history.borrow_mut());
+        let last = checker.committed.last().map_or(Position::ZERO, |last| last.position);
+        while let Some(entry) = history.pending_set_data.first_entry().filter(|entry| *entry.key() <= last) {
+            let (position, path) = entry.remove_entry();
+            if checker.is_committed(position) {
+                for client in self.session_clients.iter_mut().filter(|client| client.register == path) {
+                    client.changes.push(position.zxid() as i64);
+                }
+            }
+        }
+    }
 }

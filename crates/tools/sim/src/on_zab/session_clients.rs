@@ -11,8 +11,10 @@ use super::session_kinds::ReadOnlyRecord;
 use super::session_safety::AbandonedWrite;
 use super::tree_clients::{TREE_CLIENTS, TreeClient};
 use super::tree_history::SharedTreeHistory;
-use super::{LinkOrClientEvent, Zab};
+use super::{LinkOrClientEvent, Zab, busy_clients, client_threads, session_checks, session_kinds, session_safety, tree_clients};
 use crate::feature::Feature;
+use crate::timeline::Timeline;
+use crate::trace::Trace;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Rng, SmallMap};
@@ -169,323 +171,377 @@ impl SessionClient {
     }
 }
 
-impl World<Zab<ZooKeeperStack>> {
-    pub(super) fn start_session_clients(&mut self) {
-        self.clients.rng = self.rng.fork();
-        let writers = 3 + self.clients.rng.below(4) as usize;
-        let count = writers + WATCHERS + if self.faults.is_active() { TREE_CLIENTS } else { 0 };
-        let keys = self.plan.workload.keys as usize;
-        let new_port = |member| ClientPort::new(member, 0, &self.plan, self.has_client_threads());
-        self.clients.ports = (0..self.members.len()).map(new_port).collect();
-        let new_client = |client: usize| SessionClient {
-            timeout: if client < writers { [1_000, 2_000, 4_000][client % 3] } else { [1_000, 10_000][client % 2] },
-            is_watcher: client >= writers,
-            preferred_server: self.plan.config.java_server.filter(|_| client == writers.next_multiple_of(2)),
-            tree_client: (client >= writers + WATCHERS).then(TreeClient::default),
-            lacks_ephemerals: self.plan.uses(Feature::LocalSessions) && !self.plan.uses(Feature::SessionUpgrades),
-            register: path((client % keys) as u16),
-            ..SessionClient::default()
-        };
-        let new_busy_client = |client: usize| SessionClient {
-            timeout: 1_000,
-            busy: Some(BusyClient::new(client)),
-            tree_client: None,
-            ..new_client(client)
-        };
-        let busy_count = if self.faults.is_active() { BUSY_CLIENTS } else { 0 };
-        self.clients.session_clients =
-            (0..count).map(new_client).chain((count..count + busy_count).map(new_busy_client)).collect();
-        (0..count + busy_count).for_each(|client| self.schedule_action(client));
-    }
+pub(super) fn start_session_clients(world: &mut World<Zab<ZooKeeperStack>>) {
+    world.clients.rng = world.rng.fork();
+    let writers = 3 + world.clients.rng.below(4) as usize;
+    let count = writers + WATCHERS + if world.faults.is_active() { TREE_CLIENTS } else { 0 };
+    let keys = world.plan.workload.keys as usize;
+    let new_port = |member| ClientPort::new(member, 0, &world.plan, client_threads::has_client_threads(&world.plan));
+    world.clients.ports = (0..world.members.len()).map(new_port).collect();
+    let new_client = |client: usize| SessionClient {
+        timeout: if client < writers { [1_000, 2_000, 4_000][client % 3] } else { [1_000, 10_000][client % 2] },
+        is_watcher: client >= writers,
+        preferred_server: world.plan.config.java_server.filter(|_| client == writers.next_multiple_of(2)),
+        tree_client: (client >= writers + WATCHERS).then(TreeClient::default),
+        lacks_ephemerals: world.plan.uses(Feature::LocalSessions) && !world.plan.uses(Feature::SessionUpgrades),
+        register: path((client % keys) as u16),
+        ..SessionClient::default()
+    };
+    let new_busy_client = |client: usize| SessionClient {
+        timeout: 1_000,
+        busy: Some(BusyClient::new(client)),
+        tree_client: None,
+        ..new_client(client)
+    };
+    let busy_count = if world.faults.is_active() { BUSY_CLIENTS } else { 0 };
+    world.clients.session_clients = (0..count).map(new_client).chain((count..count + busy_count).map(new_busy_client)).collect();
+    (0..count + busy_count).for_each(|client| world.clients.schedule_action(&mut world.time, client));
+}
 
-    fn schedule_action(&mut self, client: usize) {
-        let (min, max) = if (1..=8).contains(&self.clients.session_clients[client].quick_reads) { (1, 10) } else { (5, 400) };
-        let delay = self.clients.rng.between(Duration::from_millis(min), Duration::from_millis(max));
-        self.schedule_client(client, delay);
-    }
+pub(super) fn schedule_client(time: &mut Timeline<Zab<ZooKeeperStack>>, client: usize, delay: Duration) {
+    time.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientActs { client }));
+}
 
-    pub(super) fn schedule_client(&mut self, client: usize, delay: Duration) {
-        self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientActs { client }));
+pub(super) fn on_session_client(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    if world.workload.is_stopped {
+        return;
     }
-
-    pub(super) fn on_session_client(&mut self, client: usize) {
-        if self.workload.is_stopped {
-            return;
-        }
-        if self.clients.session_clients[client].busy.is_some() {
-            return self.on_busy_client(client);
-        }
-        // Relays serve repeated reads even while the server thread is stalled.
-        let quick_reads = self.clients.session_clients[client].quick_reads;
-        let is_tree_client = self.clients.session_clients[client].tree_client.is_some();
-        let begins_reading = quick_reads == 0 && !is_tree_client && self.has_client_threads() && self.clients.rng.one_in(1, 3);
-        self.clients.session_clients[client].quick_reads = if begins_reading { 8 } else { quick_reads.saturating_sub(1) };
-        self.schedule_action(client);
-        self.read_frames(client);
-        if begins_reading && self.clients.rng.one_in(1, 8) {
-            // Slower reads come first. They alone must keep the session alive.
-            self.clients.session_clients[client].quick_reads = 20;
-        }
-        let session_client = &self.clients.session_clients[client];
-        let Some(connection) = &session_client.connection else { return self.connect(client) };
-        let is_waiting = !connection.is_open || !session_client.pending.is_empty();
-        if connection.closed_by_server
-            || !self.is_running(connection.to.0, connection.to.1)
-            || is_waiting && self.time.now().since(session_client.last_sent) >= REQUEST_TIMEOUT
-        {
-            self.lose_connection(client);
-            self.connect(client);
-        } else if !is_waiting && is_tree_client {
-            self.send_tree_requests(client);
-        } else if !is_waiting && quick_reads > 0 {
-            self.read_again(client);
-        } else if !is_waiting && session_client.is_watcher {
-            self.send_as_watcher(client);
-        } else if !is_waiting {
-            self.send_requests(client);
-        }
+    if world.clients.session_clients[client].busy.is_some() {
+        return busy_clients::on_busy_client(world, client);
     }
-
-    fn read_again(&mut self, client: usize) {
-        let nodes = self.clients.session_clients[client].nodes.len();
-        let node_index = self.clients.rng.below(nodes as u64 + 1) as usize;
-        let read =
-            if node_index < nodes { SessionOperation::Read(node_index) } else { SessionOperation::ReadRegister { watch: false } };
-        self.send_all(client, &[read]);
+    // Relays serve repeated reads even while the server thread is stalled.
+    let quick_reads = world.clients.session_clients[client].quick_reads;
+    let is_tree_client = world.clients.session_clients[client].tree_client.is_some();
+    let begins_reading =
+        quick_reads == 0 && !is_tree_client && client_threads::has_client_threads(&world.plan) && world.clients.rng.one_in(1, 3);
+    world.clients.session_clients[client].quick_reads = if begins_reading { 8 } else { quick_reads.saturating_sub(1) };
+    world.clients.schedule_action(&mut world.time, client);
+    session_checks::read_frames(world, client);
+    if begins_reading && world.clients.rng.one_in(1, 8) {
+        // Slower reads come first. They alone must keep the session alive.
+        world.clients.session_clients[client].quick_reads = 20;
     }
-
-    /// Discards a session that has ended or is being abandoned.
-    pub(super) fn reset_session(&mut self, client: usize) {
-        self.close_connection(client);
-        let session_client = &mut self.clients.session_clients[client];
-        (session_client.session, session_client.watch_armed) = (0, false);
-        session_client.nodes.clear();
-        if let Some(tree_client) = &mut session_client.tree_client {
-            *tree_client = TreeClient::default();
-        }
-        session_client.abandoned_writes.clear();
-        session_client.pending.clear();
+    let session_client = &world.clients.session_clients[client];
+    let Some(connection) = &session_client.connection else { return connect(world, client) };
+    let is_waiting = !connection.is_open || !session_client.pending.is_empty();
+    if connection.closed_by_server
+        || !world.is_running(connection.to.0, connection.to.1)
+        || is_waiting && world.time.now().since(session_client.last_sent) >= REQUEST_TIMEOUT
+    {
+        lose_connection(world, client);
+        connect(world, client);
+    } else if !is_waiting && is_tree_client {
+        tree_clients::send_tree_requests(world, client);
+    } else if !is_waiting && quick_reads > 0 {
+        read_again(world, client);
+    } else if !is_waiting && session_client.is_watcher {
+        send_as_watcher(world, client);
+    } else if !is_waiting {
+        send_requests(world, client);
     }
+}
 
-    /// Drops the connection. A prefix of the in-flight data may still be received.
-    pub(super) fn lose_connection(&mut self, client: usize) {
-        if let Some(connection) = &mut self.clients.session_clients[client].connection {
-            let arrived = self.clients.rng.below(connection.inbox.len() as u64 + 1) as usize;
-            if !connection.closed_by_server {
-                connection.inbox.truncate(arrived);
-            }
-            self.read_frames(client);
+fn read_again(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    let nodes = world.clients.session_clients[client].nodes.len();
+    let node_index = world.clients.rng.below(nodes as u64 + 1) as usize;
+    let read =
+        if node_index < nodes { SessionOperation::Read(node_index) } else { SessionOperation::ReadRegister { watch: false } };
+    send_all(world, client, &[read]);
+}
+
+/// Discards a session that has ended or is being abandoned.
+pub(super) fn reset_session(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    close_connection(world, client);
+    let session_client = &mut world.clients.session_clients[client];
+    (session_client.session, session_client.watch_armed) = (0, false);
+    session_client.nodes.clear();
+    if let Some(tree_client) = &mut session_client.tree_client {
+        *tree_client = TreeClient::default();
+    }
+    session_client.abandoned_writes.clear();
+    session_client.pending.clear();
+}
+
+/// Drops the connection. A prefix of the in-flight data may still be received.
+pub(super) fn lose_connection(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    if let Some(connection) = &mut world.clients.session_clients[client].connection {
+        let arrived = world.clients.rng.below(connection.inbox.len() as u64 + 1) as usize;
+        if !connection.closed_by_server {
+            connection.inbox.truncate(arrived);
         }
-        self.close_connection(client);
-        let session_client = &mut self.clients.session_clients[client];
-        for PendingRequest { operation, .. } in std::mem::take(&mut session_client.pending) {
-            // The client never learns the result.
-            match operation {
-                SessionOperation::Set(node_index)
-                | SessionOperation::CheckAndSet(node_index)
-                | SessionOperation::Delete(node_index) => drop(session_client.nodes.swap_remove(node_index)),
-                _ => {}
-            }
+        session_checks::read_frames(world, client);
+    }
+    close_connection(world, client);
+    let session_client = &mut world.clients.session_clients[client];
+    for PendingRequest { operation, .. } in std::mem::take(&mut session_client.pending) {
+        // The client never learns the result.
+        match operation {
+            SessionOperation::Set(node_index)
+            | SessionOperation::CheckAndSet(node_index)
+            | SessionOperation::Delete(node_index) => drop(session_client.nodes.swap_remove(node_index)),
+            _ => {}
         }
     }
+}
 
-    fn close_connection(&mut self, client: usize) {
-        if let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
-            self.clients.session_clients[client].connection.take()
-        {
-            let delay = last_arrival.since(self.time.now()) + Duration::from_nanos(1);
-            self.send_to_port(delay, member, incarnation, ClientPortEvent::Close(id));
+fn close_connection(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    if let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
+        world.clients.session_clients[client].connection.take()
+    {
+        let delay = last_arrival.since(world.time.now()) + Duration::from_nanos(1);
+        world.send_to_port(delay, member, incarnation, ClientPortEvent::Close(id));
+    }
+}
+
+fn connect(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    let preferred = world.clients.session_clients[client].preferred_server.filter(|_| world.clients.rng.one_in(3, 4));
+    connect_to(world, client, preferred);
+}
+
+/// Connects to `member` or a random server, with the session if there is one, and renews the watch.
+pub(super) fn connect_to(world: &mut World<Zab<ZooKeeperStack>>, client: usize, member: Option<usize>) {
+    let clients = &mut world.clients;
+    let member = member.unwrap_or_else(|| clients.rng.below(world.members.len() as u64) as usize);
+    clients.count += 1;
+    let address = SocketAddr::from(([10, 0, 0, client as u8 + 1], 1_024 + (clients.count % 60_000) as u16));
+    let Some((incarnation, id)) = world.connect_to_port(member, client, address) else { return };
+    let reads_late = world.clients.rng.one_in(1, 4);
+    let session_client = &mut world.clients.session_clients[client];
+    if let Some(busy) = &mut session_client.busy {
+        busy.on_connect(world.time.now());
+    }
+    let (is_open, closed_by_server, inbox, last_arrival, newest_zxid) = (false, false, BytesMut::new(), world.time.now(), 0);
+    session_client.connection = Some(ClientConnection {
+        to: (member, incarnation, id),
+        is_open,
+        closed_by_server,
+        inbox,
+        reads_late,
+        last_arrival,
+        newest_zxid,
+        watched_since: None,
+    });
+    let mut bytes = BytesMut::new();
+    let request = ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen: session_client.last_zxid,
+        timeout: session_client.timeout,
+        session: session_client.session,
+        password: Bytes::copy_from_slice(&session::password(session_client.session)),
+        read_only: Some(session_client.tree_client.is_some()),
+    };
+    request.encode(&mut bytes);
+    if session_client.tree_client.is_some() {
+        world.clients.begin_tree_connection(&mut world.trace, world.time.now(), client, address.ip(), &mut bytes);
+    } else if session_client.watch_armed {
+        world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::SetWatches, &mut bytes);
+    }
+    send_bytes(world, client, bytes);
+}
+
+/// Sends data, preserving order.
+pub(super) fn send_bytes(world: &mut World<Zab<ZooKeeperStack>>, client: usize, bytes: BytesMut) {
+    let delay = world.clients.rng.between(Duration::from_micros(20), Duration::from_millis(2));
+    let session_client = &mut world.clients.session_clients[client];
+    session_client.last_sent = world.time.now();
+    let Some(connection) = &mut session_client.connection else { return };
+    connection.last_arrival = (world.time.now() + delay).max(connection.last_arrival + Duration::from_nanos(1));
+    let ((member, incarnation, id), delay) = (connection.to, connection.last_arrival.since(world.time.now()));
+    world.send_to_port(delay, member, incarnation, ClientPortEvent::Bytes(id, bytes.freeze()));
+}
+
+fn send_requests(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    let nodes = world.clients.session_clients[client].nodes.len();
+    let node_index = world.clients.rng.below(nodes.max(1) as u64) as usize;
+    let watch = world.clients.rng.one_in(2, 3);
+    if world.plan.config.reconfigures && world.clients.rng.one_in(1, 60) {
+        let change = RequestedReconfig::random(&mut world.clients.rng, world.members.len());
+        return send_all(world, client, &[SessionOperation::Reconfigure(change)]);
+    }
+    let operations: &[SessionOperation] = match world.clients.rng.below(100) {
+        0..2 => return disappear(world, client),
+        2..6 => {
+            lose_connection(world, client);
+            return connect(world, client);
         }
-    }
+        6..12 => return,
+        12..15 => return close_session(world, client),
+        15..20 => &[SessionOperation::Ping],
+        20..26 => &[SessionOperation::Create { ephemeral: true }],
+        26..32 => &[SessionOperation::Create { ephemeral: false }],
+        32..38 => &[SessionOperation::Sync, SessionOperation::ReadRegister { watch }],
+        38..60 => &[SessionOperation::ReadRegister { watch }],
+        _ if nodes == 0 => &[SessionOperation::Create { ephemeral: true }],
+        60..68 => &[SessionOperation::Set(node_index)],
+        // The client must see its own earlier writes, and not the later ones.
+        68..80 => &[
+            SessionOperation::Read(node_index),
+            SessionOperation::Set(node_index),
+            SessionOperation::Read(node_index),
+            SessionOperation::ReadRegister { watch },
+        ],
+        80..86 => &[SessionOperation::CheckAndSet(node_index), SessionOperation::Read(node_index)],
+        86..92 => &[SessionOperation::Delete(node_index)],
+        _ => &[SessionOperation::Read(node_index)],
+    };
+    send_all(world, client, operations);
+}
 
-    fn connect(&mut self, client: usize) {
-        let preferred = self.clients.session_clients[client].preferred_server.filter(|_| self.clients.rng.one_in(3, 4));
-        self.connect_to(client, preferred);
+fn send_as_watcher(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    let has_moved = world.clients.session_clients[client].abandoned_writes.last().is_some_and(|write| write.settled_at.is_none());
+    // The leader cannot distinguish the observers of one master, as in Java.
+    let may_move = !world.plan.config.observer_config.masters;
+    let SessionClient { preferred_server, connection, .. } = &world.clients.session_clients[client];
+    let may_move = may_move && *preferred_server != connection.as_ref().map(|connection| connection.to.0);
+    if has_moved {
+        let settles =
+            if world.clients.rng.one_in(1, 4) { SessionOperation::Create { ephemeral: true } } else { SessionOperation::Sync };
+        send_all(world, client, &[settles]);
+    } else if may_move && world.clients.rng.one_in(1, 12) {
+        abandon_write(world, client);
+    } else {
+        send_all(world, client, &[SessionOperation::ReadRegister { watch: true }]);
     }
+}
 
-    /// Connects to `member` or a random server, with the session if there is one, and renews the watch.
-    pub(super) fn connect_to(&mut self, client: usize, member: Option<usize>) {
-        let clients = &mut self.clients;
-        let member = member.unwrap_or_else(|| clients.rng.below(self.members.len() as u64) as usize);
-        clients.count += 1;
-        let address = SocketAddr::from(([10, 0, 0, client as u8 + 1], 1_024 + (clients.count % 60_000) as u16));
-        let Some((incarnation, id)) = self.connect_to_port(member, client, address) else { return };
-        let reads_late = self.clients.rng.one_in(1, 4);
-        let session_client = &mut self.clients.session_clients[client];
-        if let Some(busy) = &mut session_client.busy {
-            busy.on_connect(self.time.now());
-        }
-        let (is_open, closed_by_server, inbox, last_arrival, newest_zxid) = (false, false, BytesMut::new(), self.time.now(), 0);
-        session_client.connection = Some(ClientConnection {
-            to: (member, incarnation, id),
-            is_open,
-            closed_by_server,
-            inbox,
-            reads_late,
-            last_arrival,
-            newest_zxid,
-            watched_since: None,
-        });
-        let mut bytes = BytesMut::new();
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: session_client.last_zxid,
-            timeout: session_client.timeout,
-            session: session_client.session,
-            password: Bytes::copy_from_slice(&session::password(session_client.session)),
-            read_only: Some(session_client.tree_client.is_some()),
-        };
-        request.encode(&mut bytes);
-        if session_client.tree_client.is_some() {
-            self.begin_tree_connection(client, address.ip(), &mut bytes);
-        } else if session_client.watch_armed {
-            self.add_request(client, SessionOperation::SetWatches, &mut bytes);
-        }
-        self.send_bytes(client, bytes);
+pub(super) fn send_all(world: &mut World<Zab<ZooKeeperStack>>, client: usize, operations: &[SessionOperation]) {
+    let mut bytes = BytesMut::new();
+    operations
+        .iter()
+        .for_each(|&operation| world.clients.add_request(&mut world.trace, world.time.now(), client, operation, &mut bytes));
+    send_bytes(world, client, bytes);
+}
+
+/// Reconnects while the network delays a write on the old connection, or to the same server while the write is pending there.
+fn abandon_write(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    let mut bytes = BytesMut::new();
+    world.clients.add_request(
+        &mut world.trace,
+        world.time.now(),
+        client,
+        SessionOperation::CreateAndForget { index: 0 },
+        &mut bytes,
+    );
+    let stays = world.clients.rng.one_in(1, 4);
+    let delay = if stays { Duration::ZERO } else { world.clients.rng.between(Duration::ZERO, REQUEST_TIMEOUT) };
+    let Some(connection) = &mut world.clients.session_clients[client].connection else { return };
+    connection.last_arrival = connection.last_arrival.max(world.time.now() + delay);
+    let (member, path) = (connection.to.0, format!("/m{}-0", world.clients.count));
+    let write = AbandonedWrite {
+        path,
+        left_at: session_safety::serving_period(&world.clients, &world.members, member),
+        settled_at: None,
+    };
+    world.clients.session_clients[client].abandoned_writes.push(write);
+    send_bytes(world, client, bytes);
+    lose_connection(world, client);
+    connect_to(world, client, stays.then_some(member));
+}
+
+/// Abandons the client's session and pending requests.
+fn disappear(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    let mut bytes = BytesMut::new();
+    world.clients.add_burst(&mut world.trace, world.time.now(), client, &mut bytes);
+    send_bytes(world, client, bytes);
+    if world.clients.rng.one_in(1, 2) {
+        // Vanish without closing the connection.
+        world.clients.session_clients[client].connection = None;
     }
+    reset_session(world, client);
+}
 
-    /// Sends data, preserving order.
-    pub(super) fn send_bytes(&mut self, client: usize, bytes: BytesMut) {
-        let delay = self.clients.rng.between(Duration::from_micros(20), Duration::from_millis(2));
-        let session_client = &mut self.clients.session_clients[client];
-        session_client.last_sent = self.time.now();
-        let Some(connection) = &mut session_client.connection else { return };
-        connection.last_arrival = (self.time.now() + delay).max(connection.last_arrival + Duration::from_nanos(1));
-        let ((member, incarnation, id), delay) = (connection.to, connection.last_arrival.since(self.time.now()));
-        self.send_to_port(delay, member, incarnation, ClientPortEvent::Bytes(id, bytes.freeze()));
+/// Closes the session in the middle of a burst, as if other client threads were still sending.
+fn close_session(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    let mut bytes = BytesMut::new();
+    world.clients.add_burst(&mut world.trace, world.time.now(), client, &mut bytes);
+    world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::CloseSession, &mut bytes);
+    let count = [0, 3, 40][world.clients.rng.below(3) as usize];
+    let mut late_requests = Vec::new();
+    for _ in 0..count {
+        world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::AfterClose, &mut bytes);
+        let SessionClient { session, xid, .. } = world.clients.session_clients[client];
+        let (count, op) = (world.clients.count, create_burst_node(world.clients.count, 0));
+        late_requests.push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: xid, ids: Vec::new(), op }));
     }
-
-    fn send_requests(&mut self, client: usize) {
-        let nodes = self.clients.session_clients[client].nodes.len();
-        let node_index = self.clients.rng.below(nodes.max(1) as u64) as usize;
-        let watch = self.clients.rng.one_in(2, 3);
-        if self.plan.config.reconfigures && self.clients.rng.one_in(1, 60) {
-            let change = RequestedReconfig::random(&mut self.clients.rng, self.members.len());
-            return self.send_all(client, &[SessionOperation::Reconfigure(change)]);
-        }
-        let operations: &[SessionOperation] = match self.clients.rng.below(100) {
-            0..2 => return self.disappear(client),
-            2..6 => {
-                self.lose_connection(client);
-                return self.connect(client);
-            }
-            6..12 => return,
-            12..15 => return self.close_session(client),
-            15..20 => &[SessionOperation::Ping],
-            20..26 => &[SessionOperation::Create { ephemeral: true }],
-            26..32 => &[SessionOperation::Create { ephemeral: false }],
-            32..38 => &[SessionOperation::Sync, SessionOperation::ReadRegister { watch }],
-            38..60 => &[SessionOperation::ReadRegister { watch }],
-            _ if nodes == 0 => &[SessionOperation::Create { ephemeral: true }],
-            60..68 => &[SessionOperation::Set(node_index)],
-            // The client must see its own earlier writes, and not the later ones.
-            68..80 => &[
-                SessionOperation::Read(node_index),
-                SessionOperation::Set(node_index),
-                SessionOperation::Read(node_index),
-                SessionOperation::ReadRegister { watch },
-            ],
-            80..86 => &[SessionOperation::CheckAndSet(node_index), SessionOperation::Read(node_index)],
-            86..92 => &[SessionOperation::Delete(node_index)],
-            _ => &[SessionOperation::Read(node_index)],
-        };
-        self.send_all(client, operations);
+    send_bytes(world, client, bytes);
+    let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
+        world.clients.session_clients[client].connection
+    else {
+        return;
+    };
+    // The leader never learns that a local session was closed.
+    if session_kinds::is_global_session(&world.clients.tree_history, world.clients.session_clients[client].session) {
+        world.send_to_port(
+            last_arrival.since(world.time.now()),
+            member,
+            incarnation,
+            ClientPortEvent::AfterClose(id, late_requests),
+        );
     }
+}
 
-    fn send_as_watcher(&mut self, client: usize) {
-        let has_moved =
-            self.clients.session_clients[client].abandoned_writes.last().is_some_and(|write| write.settled_at.is_none());
-        // The leader cannot distinguish the observers of one master, as in Java.
-        let may_move = !self.plan.config.observer_config.masters;
-        let SessionClient { preferred_server, connection, .. } = &self.clients.session_clients[client];
-        let may_move = may_move && *preferred_server != connection.as_ref().map(|connection| connection.to.0);
-        if has_moved {
-            let settles =
-                if self.clients.rng.one_in(1, 4) { SessionOperation::Create { ephemeral: true } } else { SessionOperation::Sync };
-            self.send_all(client, &[settles]);
-        } else if may_move && self.clients.rng.one_in(1, 12) {
-            self.abandon_write(client);
-        } else {
-            self.send_all(client, &[SessionOperation::ReadRegister { watch: true }]);
-        }
+/// Delivers data to a client, unless it has disconnected.
+pub(super) fn receive(world: &mut World<Zab<ZooKeeperStack>>, client: usize, from: (usize, u64, ConnectionId), bytes: &[u8]) {
+    let SessionClient { connection, busy, .. } = &mut world.clients.session_clients[client];
+    let Some(connection) = connection.as_mut().filter(|connection| connection.to == from) else { return };
+    if let Some(busy) = busy {
+        return busy.in_transit.extend_from_slice(bytes);
     }
+    connection.inbox.extend_from_slice(bytes);
+    if !connection.reads_late {
+        session_checks::read_frames(world, client);
+    }
+}
 
-    pub(super) fn send_all(&mut self, client: usize, operations: &[SessionOperation]) {
-        let mut bytes = BytesMut::new();
-        operations.iter().for_each(|&operation| self.add_request(client, operation, &mut bytes));
-        self.send_bytes(client, bytes);
+/// The last persistent node requested before `path` in the same burst.
+pub(super) fn predecessor(path: &str) -> Option<String> {
+    let (burst, index) = path.strip_prefix("/m")?.split_once('-')?;
+    let (burst, index): (u64, u64) = (burst.parse().ok()?, index.parse().ok()?);
+    (0..index).rfind(|&earlier| is_persistent(burst, earlier)).map(|earlier| format!("/m{burst}-{earlier}"))
+}
+
+fn is_persistent(burst: u64, index: u64) -> bool {
+    (burst + index).is_multiple_of(3)
+}
+
+fn create_burst_node(burst: u64, index: u64) -> WriteOp {
+    let mode = if is_persistent(burst, index) {
+        CreateMode::Persistent { sequential: false }
+    } else {
+        CreateMode::Ephemeral { sequential: false }
+    };
+    WriteOp::Create { path: format!("/m{burst}-{index}"), data: None, acl: vec![open_acl()], mode, op: opcode::CREATE }
+}
+
+pub(super) fn open_acl() -> Acl {
+    Acl { permissions: Permissions::ALL, id: Id { scheme: "world".into(), id: "anyone".into() } }
+}
+
+impl SessionClientsAndPorts {
+    fn schedule_action(&mut self, time: &mut Timeline<Zab<ZooKeeperStack>>, client: usize) {
+        let (min, max) = if (1..=8).contains(&self.session_clients[client].quick_reads) { (1, 10) } else { (5, 400) };
+        let delay = self.rng.between(Duration::from_millis(min), Duration::from_millis(max));
+        schedule_client(time, client, delay);
     }
 
     /// Pipelines a burst of requests, as when a multithreaded client shuts down.
-    fn add_burst(&mut self, client: usize, bytes: &mut BytesMut) {
-        let count = [0, 3, 40][self.clients.rng.below(3) as usize];
-        (0..count).for_each(|index| self.add_request(client, SessionOperation::CreateAndForget { index }, bytes));
-    }
-
-    /// Reconnects while the network delays a write on the old connection, or to the same server while the write is pending there.
-    fn abandon_write(&mut self, client: usize) {
-        let mut bytes = BytesMut::new();
-        self.add_request(client, SessionOperation::CreateAndForget { index: 0 }, &mut bytes);
-        let stays = self.clients.rng.one_in(1, 4);
-        let delay = if stays { Duration::ZERO } else { self.clients.rng.between(Duration::ZERO, REQUEST_TIMEOUT) };
-        let Some(connection) = &mut self.clients.session_clients[client].connection else { return };
-        connection.last_arrival = connection.last_arrival.max(self.time.now() + delay);
-        let (member, path) = (connection.to.0, format!("/m{}-0", self.clients.count));
-        let write = AbandonedWrite { path, left_at: self.serving_period(member), settled_at: None };
-        self.clients.session_clients[client].abandoned_writes.push(write);
-        self.send_bytes(client, bytes);
-        self.lose_connection(client);
-        self.connect_to(client, stays.then_some(member));
-    }
-
-    /// Abandons the client's session and pending requests.
-    fn disappear(&mut self, client: usize) {
-        let mut bytes = BytesMut::new();
-        self.add_burst(client, &mut bytes);
-        self.send_bytes(client, bytes);
-        if self.clients.rng.one_in(1, 2) {
-            // Vanish without closing the connection.
-            self.clients.session_clients[client].connection = None;
-        }
-        self.reset_session(client);
-    }
-
-    /// Closes the session in the middle of a burst, as if other client threads were still sending.
-    fn close_session(&mut self, client: usize) {
-        let mut bytes = BytesMut::new();
-        self.add_burst(client, &mut bytes);
-        self.add_request(client, SessionOperation::CloseSession, &mut bytes);
-        let count = [0, 3, 40][self.clients.rng.below(3) as usize];
-        let mut late_requests = Vec::new();
-        for _ in 0..count {
-            self.add_request(client, SessionOperation::AfterClose, &mut bytes);
-            let SessionClient { session, xid, .. } = self.clients.session_clients[client];
-            let (count, op) = (self.clients.count, create_burst_node(self.clients.count, 0));
-            late_requests
-                .push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: xid, ids: Vec::new(), op }));
-        }
-        self.send_bytes(client, bytes);
-        let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
-            self.clients.session_clients[client].connection
-        else {
-            return;
-        };
-        // The leader never learns that a local session was closed.
-        if self.is_global_session(self.clients.session_clients[client].session) {
-            self.send_to_port(
-                last_arrival.since(self.time.now()),
-                member,
-                incarnation,
-                ClientPortEvent::AfterClose(id, late_requests),
-            );
-        }
+    fn add_burst(&mut self, trace: &mut Trace, now: Instant, client: usize, bytes: &mut BytesMut) {
+        let count = [0, 3, 40][self.rng.below(3) as usize];
+        (0..count).for_each(|index| self.add_request(trace, now, client, SessionOperation::CreateAndForget { index }, bytes));
     }
 
     /// Encodes a request and adds it to the pending queue.
-    pub(super) fn add_request(&mut self, client: usize, operation: SessionOperation, bytes: &mut BytesMut) {
-        self.clients.count += 1;
-        let count = self.clients.count;
-        let session_client = &mut self.clients.session_clients[client];
+    pub(super) fn add_request(
+        &mut self,
+        trace: &mut Trace,
+        now: Instant,
+        client: usize,
+        operation: SessionOperation,
+        bytes: &mut BytesMut,
+    ) {
+        self.count += 1;
+        let count = self.count;
+        let session_client = &mut self.session_clients[client];
         session_client.xid += 1;
         let number = session_client.xid;
         let node = |node_index: usize| session_client.nodes[node_index].0.clone();
@@ -540,55 +596,14 @@ impl World<Zab<ZooKeeperStack>> {
                 RequestWithHeader { xid: number, op: opcode::RECONFIG, request: RequestBody::Reconfig(change.request()) }
             }
         };
-        self.trace.record(self.time.now(), count << 8 | 16, || {
-            format!("client {client} in session {:x}: {request:?}", session_client.session)
-        });
+        trace.record(now, count << 8 | 16, || format!("client {client} in session {:x}: {request:?}", session_client.session));
         request.encode(bytes);
         session_client.pending.push_back(PendingRequest { xid: request.xid, op: request.op, operation });
     }
 
-    /// Delivers data to a client, unless it has disconnected.
-    pub(super) fn receive(&mut self, client: usize, from: (usize, u64, ConnectionId), bytes: &[u8]) {
-        let SessionClient { connection, busy, .. } = &mut self.clients.session_clients[client];
-        let Some(connection) = connection.as_mut().filter(|connection| connection.to == from) else { return };
-        if let Some(busy) = busy {
-            return busy.in_transit.extend_from_slice(bytes);
-        }
-        connection.inbox.extend_from_slice(bytes);
-        if !connection.reads_late {
-            self.read_frames(client);
-        }
-    }
-
     pub(super) fn on_closed_by_server(&mut self, client: usize, from: (usize, u64, ConnectionId)) {
-        if let Some(connection) =
-            self.clients.session_clients[client].connection.as_mut().filter(|connection| connection.to == from)
-        {
+        if let Some(connection) = self.session_clients[client].connection.as_mut().filter(|connection| connection.to == from) {
             connection.closed_by_server = true;
         }
     }
-}
-
-/// The last persistent node requested before `path` in the same burst.
-pub(super) fn predecessor(path: &str) -> Option<String> {
-    let (burst, index) = path.strip_prefix("/m")?.split_once('-')?;
-    let (burst, index): (u64, u64) = (burst.parse().ok()?, index.parse().ok()?);
-    (0..index).rfind(|&earlier| is_persistent(burst, earlier)).map(|earlier| format!("/m{burst}-{earlier}"))
-}
-
-fn is_persistent(burst: u64, index: u64) -> bool {
-    (burst + index).is_multiple_of(3)
-}
-
-fn create_burst_node(burst: u64, index: u64) -> WriteOp {
-    let mode = if is_persistent(burst, index) {
-        CreateMode::Persistent { sequential: false }
-    } else {
-        CreateMode::Ephemeral { sequential: false }
-    };
-    WriteOp::Create { path: format!("/m{burst}-{index}"), data: None, acl: vec![open_acl()], mode, op: opcode::CREATE }
-}
-
-pub(super) fn open_acl() -> Acl {
-    Acl { permissions: Permissions::ALL, id: Id { scheme: "world".into(), id: "anyone".into() } }
 }

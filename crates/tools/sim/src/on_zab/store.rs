@@ -2,6 +2,7 @@
 
 use crate::invariant::Invariant;
 use crate::invariant::durable::RecoveredState;
+use crate::log_thread;
 use crate::on_zab::snapshot_transfer::join;
 use crate::on_zab::{Stack, Zab};
 use crate::registers::{InMemoryMachine, RegisterMachine};
@@ -247,7 +248,7 @@ fn open_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, error: &OpenE
 pub(super) fn restore<S: Stack>(world: &mut World<Zab<S>>, member: usize, store: &ZabStore) -> Option<S::Machine> {
     let Some(newest) = &store.newest else { return Some(world.with_listener(member, S::Machine::empty())) };
     match read_all(newest) {
-        Ok(chunks) => world.restore(member, chunks),
+        Ok(chunks) => log_thread::restore(world, member, chunks),
         Err(error) => {
             match error {
                 SnapshotError::Disk(disk_error) => world.start_failed(member, &disk_error),
@@ -281,7 +282,7 @@ pub(super) fn install<S: Stack>(
             Some((Snapshot { position, configuration }, world.with_listener(member, machine)))
         }
         Err(MergeError::Disk(disk_error) | MergeError::Snapshot(SnapshotError::Disk(disk_error))) => {
-            world.disk_failed(member, &disk_error);
+            log_thread::disk_failed(world, member, &disk_error);
             None
         }
         Err(other) => {

@@ -6,10 +6,14 @@
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
 use super::session_checks::{CheckError, ends_session};
+use super::session_clients::SessionClientsAndPorts;
 use super::tree_clients::{TreeClient, WatchEvent, WatchKind, creates_ephemeral};
 use super::tree_history::{TreeHistory, permission_invariant};
 use super::tree_model::{ModelNode, TreeModel, Trigger, parent, permits};
+use crate::checker::SharedChecker;
 use crate::invariant::Invariant;
+use crate::liveness;
+use crate::plan::Plan;
 use crate::world::World;
 use consensus::Position;
 use std::time::Duration;
@@ -21,84 +25,33 @@ const EXPIRY_SECONDS_MAX: u32 = 60;
 
 type Reply = Result<ReplyBody, i32>;
 
-impl World<Zab<ZooKeeperStack>> {
-    pub(super) fn check_tree_frame(&mut self, client: usize, frame: FrameFromServer) -> Result<(), CheckError> {
-        let (xid, zxid, mut reply) = match frame {
-            FrameFromServer::Event { zxid, event, path } => {
-                self.count_check("modeled watch events");
-                self.tree_client(client).connection.events.push((zxid, event, path));
-                return Ok(());
-            }
-            FrameFromServer::Reply { xid, zxid, reply } => (xid, self.last_transaction(zxid), reply),
-        };
-        let request = self.tree_client(client).connection.requests.pop_front().expect("the reply's order is already checked");
-        if matches!(request, RequestBody::Auth { .. }) {
-            return compare(&request, zxid, &reply, &Ok(ReplyBody::Done));
+/// Waits until all nodes that can expire are gone.
+pub(super) fn await_node_expiry(world: &mut World<Zab<ZooKeeperStack>>, core: &[usize]) {
+    for waited in 0.. {
+        let zxid = world.checker.borrow().committed.last().map_or(0, |last| last.position.zxid() as i64);
+        let will_expire = |node: &ModelNode| node.is_due(i64::MAX) || node.stat.ephemeral_owner != 0;
+        let nodes = world.clients.tree_history.borrow().model_at(zxid).nodes.clone();
+        let Some((path, node)) = nodes.iter().find(|(_, node)| will_expire(node)) else { break };
+        if waited == EXPIRY_SECONDS_MAX {
+            return world.violate(Invariant::NodesExpireWhenDue, format!("{path} ({:?}) did not expire", node.mode));
         }
-        let error = reply.as_ref().err().copied();
-        self.check_session_kind(client, zxid, error)?;
-        if error.is_some_and(ends_session) {
-            return Ok(());
+        if !world.run_until(world.time.now() + Duration::from_secs(1)) {
+            return;
         }
-        self.count_check(if error == Some(ErrorCode::NoAuth.number()) { "requests denied" } else { "modeled replies" });
-        if let Ok(ReplyBody::Response(OpResponse::Children { children, .. })) = &mut reply {
-            children.sort_unstable();
-        }
-        let (history, session_client) = (self.clients.tree_history.clone(), &self.clients.session_clients[client]);
-        let (history, session) = (history.borrow(), session_client.session);
-        let rejection = match request {
-            RequestBody::Write(_) if session_client.is_read_only => Some(ErrorCode::NotReadOnly),
-            _ if creates_ephemeral(&request) && session_client.lacks_ephemerals => Some(ErrorCode::EphemeralOnLocalSession),
-            _ => None,
-        };
-        let tree_client = self.tree_client(client);
-        tree_client.check_events(&history, zxid, &request)?;
-        let expected = match (&request, rejection) {
-            (_, Some(rejection)) => Err(rejection),
-            (RequestBody::Write(op), None) => {
-                let sent = (session, xid, op, &tree_client.connection.ids);
-                let write =
-                    history.writes.get(&zxid).filter(|(write, _)| (write.session, write.cxid, &write.op, &write.ids) == sent);
-                let missing = || (Invariant::ResponsesAreDurable, format!("{sent:?} is not the write at 0x{zxid:x}: {reply:?}"));
-                write.ok_or_else(missing)?.1.clone().map(ReplyBody::Response)
-            }
-            _ => tree_client.serve(history.model_at(zxid), &request),
-        };
-        compare(&request, zxid, &reply, &expected.map_err(ErrorCode::number))
     }
+    liveness::await_convergence(world, core);
+}
 
-    /// Waits until all nodes that can expire are gone.
-    pub(super) fn await_node_expiry(&mut self, core: &[usize]) {
-        for waited in 0.. {
-            let zxid = self.checker.borrow().committed.last().map_or(0, |last| last.position.zxid() as i64);
-            let will_expire = |node: &ModelNode| node.is_due(i64::MAX) || node.stat.ephemeral_owner != 0;
-            let nodes = self.clients.tree_history.borrow().model_at(zxid).nodes.clone();
-            let Some((path, node)) = nodes.iter().find(|(_, node)| will_expire(node)) else { break };
-            if waited == EXPIRY_SECONDS_MAX {
-                return self.violate(Invariant::NodesExpireWhenDue, format!("{path} ({:?}) did not expire", node.mode));
-            }
-            if !self.run_until(self.time.now() + Duration::from_secs(1)) {
-                return;
-            }
-        }
-        self.await_convergence(core);
+/// A leader reports the start of its epoch in place of the last transaction before it.
+fn last_transaction(checker: &SharedChecker<Zab<ZooKeeperStack>>, zxid: i64) -> i64 {
+    let position = Position::from_zxid(zxid as u64);
+    if position.index > 0 {
+        return zxid;
     }
-
-    pub(super) fn count_check(&mut self, name: &'static str) {
-        *self.clients.check_counts.get_or_default(name) += 1;
-    }
-
-    /// A leader reports the start of its epoch in place of the last transaction before it.
-    fn last_transaction(&self, zxid: i64) -> i64 {
-        let position = Position::from_zxid(zxid as u64);
-        if position.index > 0 {
-            return zxid;
-        }
-        let committed = &self.checker.borrow().committed;
-        committed[..committed.partition_point(|entry| entry.position < position)]
-            .last()
-            .map_or(0, |entry| entry.position.zxid() as i64)
-    }
+    let committed = &checker.borrow().committed;
+    committed[..committed.partition_point(|entry| entry.position < position)]
+        .last()
+        .map_or(0, |entry| entry.position.zxid() as i64)
 }
 
 impl TreeClient {
@@ -180,4 +133,61 @@ fn compare(request: &RequestBody, zxid: i64, reply: &Reply, expected: &Reply) ->
         if matches!(request, RequestBody::Write(_)) { Invariant::ResponsesAreDurable } else { Invariant::ReadsMatchTheirZxid };
     let invariant = permission_invariant([reply, expected].map(|reply| reply.as_ref().err().copied())).unwrap_or(invariant);
     Err((invariant, format!("{request:?} at 0x{zxid:x} returned {reply:?}, expected {expected:?}")))
+}
+
+impl SessionClientsAndPorts {
+    pub(super) fn check_tree_frame(
+        &mut self,
+        checker: &SharedChecker<Zab<ZooKeeperStack>>,
+        plan: &Plan<Zab<ZooKeeperStack>>,
+        client: usize,
+        frame: FrameFromServer,
+    ) -> Result<(), CheckError> {
+        let (xid, zxid, mut reply) = match frame {
+            FrameFromServer::Event { zxid, event, path } => {
+                self.count_check("modeled watch events");
+                self.tree_client(client).connection.events.push((zxid, event, path));
+                return Ok(());
+            }
+            FrameFromServer::Reply { xid, zxid, reply } => (xid, last_transaction(checker, zxid), reply),
+        };
+        let request = self.tree_client(client).connection.requests.pop_front().expect("the reply's order is already checked");
+        if matches!(request, RequestBody::Auth { .. }) {
+            return compare(&request, zxid, &reply, &Ok(ReplyBody::Done));
+        }
+        let error = reply.as_ref().err().copied();
+        self.check_session_kind(plan, client, zxid, error)?;
+        if error.is_some_and(ends_session) {
+            return Ok(());
+        }
+        self.count_check(if error == Some(ErrorCode::NoAuth.number()) { "requests denied" } else { "modeled replies" });
+        if let Ok(ReplyBody::Response(OpResponse::Children { children, .. })) = &mut reply {
+            children.sort_unstable();
+        }
+        let (history, session_client) = (self.tree_history.clone(), &self.session_clients[client]);
+        let (history, session) = (history.borrow(), session_client.session);
+        let rejection = match request {
+            RequestBody::Write(_) if session_client.is_read_only => Some(ErrorCode::NotReadOnly),
+            _ if creates_ephemeral(&request) && session_client.lacks_ephemerals => Some(ErrorCode::EphemeralOnLocalSession),
+            _ => None,
+        };
+        let tree_client = self.tree_client(client);
+        tree_client.check_events(&history, zxid, &request)?;
+        let expected = match (&request, rejection) {
+            (_, Some(rejection)) => Err(rejection),
+            (RequestBody::Write(op), None) => {
+                let sent = (session, xid, op, &tree_client.connection.ids);
+                let write =
+                    history.writes.get(&zxid).filter(|(write, _)| (write.session, write.cxid, &write.op, &write.ids) == sent);
+                let missing = || (Invariant::ResponsesAreDurable, format!("{sent:?} is not the write at 0x{zxid:x}: {reply:?}"));
+                write.ok_or_else(missing)?.1.clone().map(ReplyBody::Response)
+            }
+            _ => tree_client.serve(history.model_at(zxid), &request),
+        };
+        compare(&request, zxid, &reply, &expected.map_err(ErrorCode::number))
+    }
+
+    pub(super) fn count_check(&mut self, name: &'static str) {
+        *self.check_counts.get_or_default(name) += 1;
+    }
 }

@@ -1,14 +1,17 @@
 //! Session clients that share a few nodes. They list children, change ACLs, create every kind of node, set child, persistent and
 //! recursive watches, and accept read-only servers. [`super::tree_checks`] checks their replies and events.
 
-use super::Zab;
 use super::checked_tree::ZooKeeperStack;
-use super::session_clients::{PendingRequest, SessionOperation, open_acl};
+use super::session_clients::{PendingRequest, SessionClientsAndPorts, SessionOperation, open_acl};
 use super::tree_model::{PATHS, parent};
+use super::{Zab, session_clients};
 use crate::feature::Feature;
+use crate::plan::Plan;
 use crate::topology::pick;
+use crate::trace::Trace;
 use crate::world::World;
 use bytes::BytesMut;
+use consensus::{Instant, Rng};
 use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use znodes::{Acl, AddMode, CreateMode, Id, Permissions, QueryOp, SetWatches, WatchEventKind, WatcherType, WriteOp};
@@ -52,11 +55,50 @@ pub(super) enum WatchKind {
     Recursive,
 }
 
-impl World<Zab<ZooKeeperStack>> {
+pub(super) fn send_tree_requests(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
+    match world.clients.rng.below(60) {
+        0 => session_clients::reset_session(world, client),
+        1..4 => session_clients::lose_connection(world, client),
+        _ => {
+            let mut bytes = BytesMut::new();
+            for _ in 0..=world.clients.rng.below(4) {
+                let request = world.clients.random_tree_request(&world.plan, client);
+                world.clients.add_tree_request(&mut world.trace, world.time.now(), client, request, &mut bytes);
+            }
+            session_clients::send_bytes(world, client, bytes);
+        }
+    }
+}
+
+fn random_create_mode(plan: &Plan<Zab<ZooKeeperStack>>, rng: &mut Rng) -> (CreateMode, i32) {
+    match rng.below(if plan.uses(Feature::ExpiringNodes) { 8 } else { 3 }) {
+        0 => (CreateMode::Ephemeral { sequential: false }, opcode::CREATE2),
+        1..3 => (CreateMode::Persistent { sequential: false }, opcode::CREATE2),
+        3..5 => (CreateMode::Container, opcode::CREATE_CONTAINER),
+        _ => (CreateMode::Ttl { ttl: pick(rng, &[100, 400, 2_000]), sequential: false }, opcode::CREATE_TTL),
+    }
+}
+
+pub(super) fn creates_ephemeral(request: &RequestBody) -> bool {
+    matches!(request, RequestBody::Write(WriteOp::Create { mode: CreateMode::Ephemeral { .. }, .. }))
+}
+
+fn identity(scheme: &str, id: &str) -> Id {
+    Id { scheme: scheme.to_owned(), id: id.to_owned() }
+}
+
+impl SessionClientsAndPorts {
     /// Authenticates a new connection as a random user or not at all, and restores the watches.
-    pub(super) fn begin_tree_connection(&mut self, client: usize, address: IpAddr, bytes: &mut BytesMut) {
-        let user = pick(&mut self.clients.rng, &[None, Some(USERS[0]), Some(USERS[0]), Some(USERS[1])]);
-        let relative_zxid = self.clients.session_clients[client].last_zxid;
+    pub(super) fn begin_tree_connection(
+        &mut self,
+        trace: &mut Trace,
+        now: Instant,
+        client: usize,
+        address: IpAddr,
+        bytes: &mut BytesMut,
+    ) {
+        let user = pick(&mut self.rng, &[None, Some(USERS[0]), Some(USERS[0]), Some(USERS[1])]);
+        let relative_zxid = self.session_clients[client].last_zxid;
         let tree_client = self.tree_client(client);
         let ids = [identity("ip", &address.to_string())].into_iter().chain(user.map(|(_, digest)| identity("digest", digest)));
         tree_client.connection = TreeConnection { ids: ids.collect(), ..TreeConnection::default() };
@@ -66,7 +108,7 @@ impl World<Zab<ZooKeeperStack>> {
             [WatchKind::Children, WatchKind::Persistent, WatchKind::Recursive].map(paths);
         if let Some((credentials, _)) = user {
             let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(credentials.into()) };
-            self.add_tree_request(client, RequestWithHeader { xid: xid::AUTH, op: opcode::AUTH, request }, bytes);
+            self.add_tree_request(trace, now, client, RequestWithHeader { xid: xid::AUTH, op: opcode::AUTH, request }, bytes);
         }
         let request = RequestBody::SetWatches(SetWatches {
             relative_zxid,
@@ -75,29 +117,20 @@ impl World<Zab<ZooKeeperStack>> {
             persistent_recursive,
             ..SetWatches::default()
         });
-        self.add_tree_request(client, RequestWithHeader { xid: xid::SET_WATCHES, op: opcode::SET_WATCHES2, request }, bytes);
+        self.add_tree_request(
+            trace,
+            now,
+            client,
+            RequestWithHeader { xid: xid::SET_WATCHES, op: opcode::SET_WATCHES2, request },
+            bytes,
+        );
     }
 
-    pub(super) fn send_tree_requests(&mut self, client: usize) {
-        match self.clients.rng.below(60) {
-            0 => self.reset_session(client),
-            1..4 => self.lose_connection(client),
-            _ => {
-                let mut bytes = BytesMut::new();
-                for _ in 0..=self.clients.rng.below(4) {
-                    let request = self.random_tree_request(client);
-                    self.add_tree_request(client, request, &mut bytes);
-                }
-                self.send_bytes(client, bytes);
-            }
-        }
-    }
-
-    fn random_tree_request(&mut self, client: usize) -> RequestWithHeader {
-        self.clients.session_clients[client].xid += 1;
-        let (xid, (path, exists)) = (self.clients.session_clients[client].xid, self.random_path());
+    fn random_tree_request(&mut self, plan: &Plan<Zab<ZooKeeperStack>>, client: usize) -> RequestWithHeader {
+        self.session_clients[client].xid += 1;
+        let (xid, (path, exists)) = (self.session_clients[client].xid, self.random_path());
         let last_read = self.tree_client(client).connection.last_read.clone();
-        let (has_watches, rng) = (self.plan.uses(Feature::PersistentWatches), &mut self.clients.rng);
+        let (has_watches, rng) = (plan.uses(Feature::PersistentWatches), &mut self.rng);
         let (data, version) = (Some(rng.draw().to_string().into()), pick(rng, &[-1, -1, -1, 0, 1]));
         let (mode, watcher_type) = pick(
             rng,
@@ -105,12 +138,12 @@ impl World<Zab<ZooKeeperStack>> {
         );
         match (rng.below(24), last_read) {
             (0..9, _) if !exists => {
-                let (mode, op) = self.random_create_mode();
-                RequestWithHeader::write(xid, WriteOp::Create { path, data, acl: self.random_acl(), mode, op })
+                let (mode, op) = random_create_mode(plan, &mut self.rng);
+                RequestWithHeader::write(xid, WriteOp::Create { path, data, acl: self.random_acl(plan), mode, op })
             }
             (0..4, _) => RequestWithHeader::write(xid, WriteOp::Delete { path, version }),
             (4..9, _) => RequestWithHeader::write(xid, WriteOp::SetData { path, data, version }),
-            (9..11, _) => RequestWithHeader::write(xid, WriteOp::SetAcl { path, acl: self.random_acl(), version }),
+            (9..11, _) => RequestWithHeader::write(xid, WriteOp::SetAcl { path, acl: self.random_acl(plan), version }),
             (11..13, _) if has_watches => {
                 RequestWithHeader { xid, op: opcode::ADD_WATCH, request: RequestBody::AddWatch { path, mode } }
             }
@@ -127,7 +160,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Draws a path, mostly with an existing parent. Also returns whether the node probably exists.
     fn random_path(&mut self) -> (String, bool) {
-        let (history, rng) = (self.clients.tree_history.borrow(), &mut self.clients.rng);
+        let (history, rng) = (self.tree_history.borrow(), &mut self.rng);
         let (nodes, mut path) = (&history.model_at(i64::MAX).nodes, pick(rng, &PATHS));
         while let Some(missing) = parent(path).filter(|&parent| !nodes.contains_key(parent) && rng.one_in(7, 8)) {
             path = missing;
@@ -135,23 +168,13 @@ impl World<Zab<ZooKeeperStack>> {
         (path.to_owned(), nodes.contains_key(path) != rng.one_in(1, 10))
     }
 
-    fn random_create_mode(&mut self) -> (CreateMode, i32) {
-        let rng = &mut self.clients.rng;
-        match rng.below(if self.plan.uses(Feature::ExpiringNodes) { 8 } else { 3 }) {
-            0 => (CreateMode::Ephemeral { sequential: false }, opcode::CREATE2),
-            1..3 => (CreateMode::Persistent { sequential: false }, opcode::CREATE2),
-            3..5 => (CreateMode::Container, opcode::CREATE_CONTAINER),
-            _ => (CreateMode::Ttl { ttl: pick(rng, &[100, 400, 2_000]), sequential: false }, opcode::CREATE_TTL),
-        }
-    }
-
     /// One user keeps all permissions, so that no node becomes inaccessible.
-    fn random_acl(&mut self) -> Vec<Acl> {
-        let rng = &mut self.clients.rng;
-        if !self.plan.uses(Feature::Acls) || rng.one_in(1, 3) {
+    fn random_acl(&mut self, plan: &Plan<Zab<ZooKeeperStack>>) -> Vec<Acl> {
+        let rng = &mut self.rng;
+        if !plan.uses(Feature::Acls) || rng.one_in(1, 3) {
             return vec![open_acl()];
         }
-        let address = format!("10.0.0.{}", self.clients.session_clients.len());
+        let address = format!("10.0.0.{}", self.session_clients.len());
         let (scheme, id) = pick(rng, &[("world", "anyone"), ("ip", address.as_str())]);
         vec![
             Acl { permissions: Permissions::ALL, id: identity("digest", pick(rng, &USERS).1) },
@@ -159,10 +182,16 @@ impl World<Zab<ZooKeeperStack>> {
         ]
     }
 
-    fn add_tree_request(&mut self, client: usize, request: RequestWithHeader, bytes: &mut BytesMut) {
-        let session_client = &mut self.clients.session_clients[client];
-        self.trace
-            .record(self.time.now(), 16, || format!("client {client} in session {:x}: {request:?}", session_client.session));
+    fn add_tree_request(
+        &mut self,
+        trace: &mut Trace,
+        now: Instant,
+        client: usize,
+        request: RequestWithHeader,
+        bytes: &mut BytesMut,
+    ) {
+        let session_client = &mut self.session_clients[client];
+        trace.record(now, 16, || format!("client {client} in session {:x}: {request:?}", session_client.session));
         request.encode(bytes);
         session_client.pending.push_back(PendingRequest {
             xid: request.xid,
@@ -178,14 +207,6 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     pub(super) fn tree_client(&mut self, client: usize) -> &mut TreeClient {
-        self.clients.session_clients[client].tree_client.as_mut().expect("the client uses the modeled nodes")
+        self.session_clients[client].tree_client.as_mut().expect("the client uses the modeled nodes")
     }
-}
-
-pub(super) fn creates_ephemeral(request: &RequestBody) -> bool {
-    matches!(request, RequestBody::Write(WriteOp::Create { mode: CreateMode::Ephemeral { .. }, .. }))
-}
-
-fn identity(scheme: &str, id: &str) -> Id {
-    Id { scheme: scheme.to_owned(), id: id.to_owned() }
 }

@@ -2,20 +2,25 @@
 
 use super::Zab;
 use super::checked_tree::{CheckedTree, ZooKeeperStack};
+use super::tree_history::SharedTreeHistory;
 use crate::feature::Feature;
+use crate::members::Members;
 use crate::plan::Plan;
-use crate::world::{World, id};
+use crate::world::id;
 use std::time::Duration;
 
-impl World<Zab<ZooKeeperStack>> {
-    /// Connects a newly restored tree to the model, and applies the run's settings.
-    pub(super) fn attach_tree(&mut self, member: usize) {
-        let Some(process) = &mut self.members[member].process else { return };
-        let machine = process.replica.machine_mut();
-        if machine.history.is_none() {
-            machine.history = Some(self.clients.tree_history.clone());
-            configure(machine, member, &self.plan);
-        }
+/// Connects a newly restored tree to the model, and applies the run's settings.
+pub(super) fn attach_tree(
+    tree_history: &SharedTreeHistory,
+    members: &mut Members<Zab<ZooKeeperStack>>,
+    plan: &Plan<Zab<ZooKeeperStack>>,
+    member: usize,
+) {
+    let Some(process) = &mut members[member].process else { return };
+    let machine = process.replica.machine_mut();
+    if machine.history.is_none() {
+        machine.history = Some(tree_history.clone());
+        configure(machine, member, plan);
     }
 }
 

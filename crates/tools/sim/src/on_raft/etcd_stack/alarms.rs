@@ -1,7 +1,7 @@
 //! A client that raises, lists and disarms alarms, and a reference model of their effect.
 
 use super::server::EtcdEvent;
-use super::{EtcdWorld, Requester};
+use super::{EtcdWorld, Requester, send_command};
 use crate::topology::pick;
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, KeyspaceError, Op};
 use std::collections::BTreeSet;
@@ -17,26 +17,24 @@ pub(super) struct AlarmModel {
     enforces_most_severe: bool,
 }
 
-impl EtcdWorld {
-    /// Alarms are short and infrequent, because they block the other clients. After the faults, all are disarmed.
-    pub(super) fn on_alarm_client(&mut self) {
-        self.schedule_soon(EtcdEvent::AlarmClientActs);
-        let Some(member) = self.random_member() else { return };
-        let active: Vec<Alarm> = self.clients.keyspace_checker.borrow().alarms.active.iter().copied().collect();
-        let (is_calm, rng) = (!self.faults.is_active() || self.workload.is_stopped, &mut self.clients.rng);
-        let request = |action, Alarm { alarm, member }| Command::Alarm(AlarmRequest { action, member, alarm });
-        let random = Alarm { alarm: pick(rng, &[AlarmKind::NoSpace, AlarmKind::Corrupt]), member: 1 + rng.below(2) };
-        let command = match rng.below(200) {
-            roll if !active.is_empty() && (is_calm || roll >= 160) => request(AlarmAction::Deactivate, pick(rng, &active)),
-            _ if is_calm => return,
-            0 => Command::ClusterVersion(SEVERITY_VERSION.to_owned()),
-            1..9 => request(AlarmAction::Activate, random),
-            9..20 if !active.is_empty() => request(AlarmAction::Activate, random),
-            20..30 => request(AlarmAction::Get, random),
-            _ => return,
-        };
-        self.send_command(member, Requester::Stateless, command);
-    }
+/// Alarms are short and infrequent, because they block the other clients. After the faults, all are disarmed.
+pub(super) fn on_alarm_client(world: &mut EtcdWorld) {
+    world.clients.schedule_soon(&mut world.time, EtcdEvent::AlarmClientActs);
+    let Some(member) = world.clients.random_member(&world.members) else { return };
+    let active: Vec<Alarm> = world.clients.keyspace_checker.borrow().alarms.active.iter().copied().collect();
+    let (is_calm, rng) = (!world.faults.is_active() || world.workload.is_stopped, &mut world.clients.rng);
+    let request = |action, Alarm { alarm, member }| Command::Alarm(AlarmRequest { action, member, alarm });
+    let random = Alarm { alarm: pick(rng, &[AlarmKind::NoSpace, AlarmKind::Corrupt]), member: 1 + rng.below(2) };
+    let command = match rng.below(200) {
+        roll if !active.is_empty() && (is_calm || roll >= 160) => request(AlarmAction::Deactivate, pick(rng, &active)),
+        _ if is_calm => return,
+        0 => Command::ClusterVersion(SEVERITY_VERSION.to_owned()),
+        1..9 => request(AlarmAction::Activate, random),
+        9..20 if !active.is_empty() => request(AlarmAction::Activate, random),
+        20..30 => request(AlarmAction::Get, random),
+        _ => return,
+    };
+    send_command(world, member, Requester::Stateless, command);
 }
 
 impl AlarmModel {

@@ -2,8 +2,10 @@
 
 use super::auth_model::{AuthModel, required_permissions};
 use super::server::EtcdEvent;
-use super::{EtcdWorld, Requester};
+use super::{EtcdClientsAndServers, EtcdStack, EtcdWorld, Requester, send_command};
 use crate::feature::Feature;
+use crate::on_raft::Raft;
+use crate::plan::Plan;
 use crate::topology::pick;
 use bytes::Bytes;
 use consensus::Rng;
@@ -14,49 +16,22 @@ const ROLES: [&str; 2] = ["dev", "ops"];
 /// Adjacent, overlapping, single-key and unbounded ranges.
 const RANGES: [(&str, &str); 6] = [("t/0", "t/4"), ("t/4", "t0"), ("t/2", "t/6"), ("t/6", ""), ("l/", "l0"), ("r", "\0")];
 
-impl EtcdWorld {
-    pub(super) fn on_auth_client(&mut self) {
-        if self.workload.is_stopped {
-            return;
-        }
-        self.schedule_soon(EtcdEvent::AuthClientActs);
-        let Some(member) = self.random_member() else { return };
-        let keyspace_checker = self.clients.keyspace_checker.borrow();
-        let (auth, lease) = (keyspace_checker.auth.clone(), keyspace_checker.model.leases.keys().next().copied());
-        drop(keyspace_checker);
-        let request = Command::Auth(next_request(&mut self.clients.rng, &auth));
-        let command = match (self.clients.rng.below(16), lease) {
-            (0, Some(id)) => self.as_random_user(Command::LeaseRevoke { id }),
-            (0..4, _) => self.as_random_user(request),
-            _ => request,
-        };
-        self.send_command(member, Requester::Stateless, command);
+pub(super) fn on_auth_client(world: &mut EtcdWorld) {
+    if world.workload.is_stopped {
+        return;
     }
-
-    /// Sends most commands as an ordinary user, if this run has users.
-    pub(super) fn as_random_user(&mut self, command: Command) -> Command {
-        let Some(caller) = self.random_caller() else { return command };
-        let required = required_permissions(&command, &self.clients.keyspace_checker.borrow().model);
-        let is_modeled = required.iter().all(|required| is_ordered(&required.key, &required.range_end));
-        if is_modeled { Command::AsUser(caller, Box::new(command)) } else { command }
-    }
-
-    /// Like [`Self::as_random_user`], for a read.
-    pub(super) fn read_as_random_user(&mut self, range: RangeRequest) -> Query {
-        let caller = self.random_caller().filter(|_| is_ordered(&range.key, &range.range_end));
-        let Some(Caller { user, revision }) = caller else { return Query::Range(range) };
-        Query::AsUser { user, revision: self.clients.rng.one_in(1, 2).then_some(revision), query: Box::new(Query::Range(range)) }
-    }
-
-    fn random_caller(&mut self) -> Option<Caller> {
-        let (revision, rng) = (self.clients.keyspace_checker.borrow().auth.revision(), &mut self.clients.rng);
-        match self.plan.uses(Feature::Auth).then(|| rng.below(16))? {
-            0..5 => None,
-            5 => Some(Caller::default()),
-            6 => Some(Caller { user: pick(rng, &USERS).into(), revision: revision - 1 }),
-            _ => Some(Caller { user: pick(rng, &USERS).into(), revision }),
-        }
-    }
+    world.clients.schedule_soon(&mut world.time, EtcdEvent::AuthClientActs);
+    let Some(member) = world.clients.random_member(&world.members) else { return };
+    let keyspace_checker = world.clients.keyspace_checker.borrow();
+    let (auth, lease) = (keyspace_checker.auth.clone(), keyspace_checker.model.leases.keys().next().copied());
+    drop(keyspace_checker);
+    let request = Command::Auth(next_request(&mut world.clients.rng, &auth));
+    let command = match (world.clients.rng.below(16), lease) {
+        (0, Some(id)) => world.clients.as_random_user(&world.plan, Command::LeaseRevoke { id }),
+        (0..4, _) => world.clients.as_random_user(&world.plan, request),
+        _ => request,
+    };
+    send_command(world, member, Requester::Stateless, command);
 }
 
 /// Makes `root` the caller, with a token that is never stale, unless the command has a caller.
@@ -99,6 +74,33 @@ fn next_request(rng: &mut Rng, auth: &AuthModel) -> AuthRequest {
         _ => {
             let kind = pick(rng, &[PermissionKind::Read, PermissionKind::Write, PermissionKind::ReadWrite]);
             AuthRequest::RoleGrantPermission { name: role, permission: Some(Permission { kind, key, range_end }) }
+        }
+    }
+}
+
+impl EtcdClientsAndServers {
+    /// Sends most commands as an ordinary user, if this run has users.
+    pub(super) fn as_random_user(&mut self, plan: &Plan<Raft<EtcdStack>>, command: Command) -> Command {
+        let Some(caller) = self.random_caller(plan) else { return command };
+        let required = required_permissions(&command, &self.keyspace_checker.borrow().model);
+        let is_modeled = required.iter().all(|required| is_ordered(&required.key, &required.range_end));
+        if is_modeled { Command::AsUser(caller, Box::new(command)) } else { command }
+    }
+
+    /// Like [`Self::as_random_user`], for a read.
+    pub(super) fn read_as_random_user(&mut self, plan: &Plan<Raft<EtcdStack>>, range: RangeRequest) -> Query {
+        let caller = self.random_caller(plan).filter(|_| is_ordered(&range.key, &range.range_end));
+        let Some(Caller { user, revision }) = caller else { return Query::Range(range) };
+        Query::AsUser { user, revision: self.rng.one_in(1, 2).then_some(revision), query: Box::new(Query::Range(range)) }
+    }
+
+    fn random_caller(&mut self, plan: &Plan<Raft<EtcdStack>>) -> Option<Caller> {
+        let (revision, rng) = (self.keyspace_checker.borrow().auth.revision(), &mut self.rng);
+        match plan.uses(Feature::Auth).then(|| rng.below(16))? {
+            0..5 => None,
+            5 => Some(Caller::default()),
+            6 => Some(Caller { user: pick(rng, &USERS).into(), revision: revision - 1 }),
+            _ => Some(Caller { user: pick(rng, &USERS).into(), revision }),
         }
     }
 }

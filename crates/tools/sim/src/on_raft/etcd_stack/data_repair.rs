@@ -1,14 +1,19 @@
 //! Corrupts data files, and fetches the snapshots that repair them as the etcd server does.
 
-use super::EtcdWorld;
+use super::keyspace_checker::SharedKeyspaceChecker;
 use super::server::EtcdEvent;
+use super::{EtcdStack, EtcdWorld};
 use crate::chaos::Phase;
+use crate::checker::SharedChecker;
 use crate::fault::Fault;
 use crate::invariant::Invariant;
+use crate::members::Members;
+use crate::network::Network;
 use crate::on_raft::machine_storage::{MachineStorage, OutgoingSnapshot};
 use crate::on_raft::snapshot_transfer::TRANSFER_MILLIS_MAX;
-use crate::topology;
+use crate::on_raft::{Raft, store};
 use crate::world::{id, member_index};
+use crate::{chaos, liveness, log_thread, topology};
 use consensus::{Configuration, Input, NodeId, Snapshot};
 use etcd_member::{SearchAction, SnapshotSearch};
 use etcd_storage::SealedData;
@@ -30,169 +35,181 @@ pub(super) enum RepairStep {
     Receive(usize, OutgoingSnapshot),
 }
 
-impl EtcdWorld {
-    /// Crashes a member, and corrupts or removes its data file. Unless `is_reported`, only a read can reveal the corruption.
-    pub(super) fn corrupt_data_file(&mut self, member: usize, is_reported: bool) {
-        self.crash(member, true);
-        self.members[member].disk.clear_faults();
-        let disk = self.members[member].disk.disk();
-        let _ = disk.remove(SET_ASIDE);
-        let is_removed = self.rng.one_in(1, 5);
-        if !(if is_removed { disk.rename(FILE, SET_ASIDE).is_ok() } else { self.members[member].disk.corrupt_in(FILE) }) {
+/// Crashes a member, and corrupts or removes its data file. Unless `is_reported`, only a read can reveal the corruption.
+pub(super) fn corrupt_data_file(world: &mut EtcdWorld, member: usize, is_reported: bool) {
+    world.crash(member, true);
+    world.members[member].disk.clear_faults();
+    let disk = world.members[member].disk.disk();
+    let _ = disk.remove(SET_ASIDE);
+    let is_removed = world.rng.one_in(1, 5);
+    if !(if is_removed { disk.rename(FILE, SET_ASIDE).is_ok() } else { world.members[member].disk.corrupt_in(FILE) }) {
+        return;
+    }
+    // Any finished repair in the history will be the one of this fault.
+    let _ = disk.remove(repair::FILE);
+    disk.sync_dir("").and_then(|()| disk.sync_dir("data")).expect("no disk fault is pending");
+    world.fault(Fault::CorruptDataFile, || format!("m{}{}", member + 1, if is_removed { ", removed" } else { "" }));
+    world.members[member].silently_corrupt = true;
+    if is_reported {
+        report_corruption(&world.members, member, "found by the scrub");
+    }
+}
+
+/// If the disk fails, the member finds the corruption again.
+pub(super) fn report_corruption(members: &Members<Raft<EtcdStack>>, member: usize, detail: &str) {
+    let damage = Damage::new(Component::DataFile, FILE, detail);
+    let _ = repair::report(&members[member].disk.disk(), &damage, Duration::ZERO);
+}
+
+/// Lets a corrupt member start on an older state, and notices when it has been repaired.
+pub(super) fn on_data_file_opened(
+    keyspace_checker: &SharedKeyspaceChecker,
+    members: &mut Members<Raft<EtcdStack>>,
+    checker: &SharedChecker<Raft<EtcdStack>>,
+    member: usize,
+) {
+    // If the WAL has lost its first segments, the data file is outdated and is replaced too.
+    let node = &mut members[member];
+    node.silently_corrupt |= node.corrupt && etcd_storage::ensure_no_data_repair(&node.disk.disk()).is_err();
+    if !node.silently_corrupt {
+        return;
+    }
+    checker.borrow_mut().members[member].snapshot = 0;
+    let disk = members[member].disk.disk();
+    let last = repair::history(&disk).into_iter().rfind(|record| record.damage.component == Component::DataFile);
+    if last.is_some_and(|record| record.state == State::Repaired) && disk.open(SET_ASIDE).is_ok() {
+        members[member].silently_corrupt = false;
+        keyspace_checker.borrow_mut().count("data files repaired");
+    }
+}
+
+pub(super) fn begin_snapshot_search(world: &mut EtcdWorld, member: usize) {
+    let step = if world.rng.one_in(1, 3) { RepairStep::Solicit(SnapshotSearch::default()) } else { RepairStep::Request };
+    schedule_repair_step(world, member, step);
+}
+
+fn schedule_repair_step(world: &mut EtcdWorld, member: usize, step: RepairStep) {
+    let delay = world.rng.between(Duration::from_millis(1), SnapshotSearch::interval(world.plan.config.election_timeout) * 2);
+    world.clients.schedule(
+        &mut world.time,
+        delay,
+        EtcdEvent::Repair { member, incarnation: world.members[member].incarnation, step: Box::new(step) },
+    );
+}
+
+pub(super) fn on_repair_step(world: &mut EtcdWorld, member: usize, step: RepairStep) {
+    let next = match step {
+        RepairStep::Request => request_snapshot(world, member),
+        RepairStep::Solicit(search) => solicit_snapshot(world, member, search),
+        RepairStep::Receive(from, OutgoingSnapshot { meta, chunks }) => {
+            let snapshot = Snapshot { position: meta.position, configuration: Configuration::default() };
+            match world.process(member).store.machine_storage.receive(id(from), snapshot, &chunks) {
+                Ok(sealed) => drop(repair_with(world, member, sealed)),
+                Err(failure) => store::storage_failed(world, member, &failure),
+            }
+            None
+        }
+    };
+    schedule_repair_step(world, member, next.unwrap_or(RepairStep::Request));
+}
+
+/// The reachable peers that have a data file.
+fn snapshot_sources(members: &Members<Raft<EtcdStack>>, network: &Network, member: usize) -> Vec<NodeId> {
+    let is_source = |&peer: &usize| {
+        let has_file = members[peer].process.as_ref().is_some_and(|process| process.store.machine_storage.awaited.is_none());
+        has_file && !members[peer].paused && network.can_send(member, peer) && network.can_send(peer, member)
+    };
+    (0..members.len()).filter(is_source).map(id).collect()
+}
+
+/// Any peer may respond, even with a snapshot that is too old.
+fn request_snapshot(world: &mut EtcdWorld, member: usize) -> Option<RepairStep> {
+    let sources = snapshot_sources(&world.members, &world.network, member);
+    let source = member_index(*sources.get(world.rng.below(sources.len().max(1) as u64) as usize)?);
+    let newest = world.process(source).store.machine_storage.newest();
+    let snapshot = newest.map_err(|failure| store::storage_failed(world, source, &failure)).ok()??;
+    Some(RepairStep::Receive(source, snapshot))
+}
+
+/// Returns `None` once an operator would have upgraded a peer.
+fn solicit_snapshot(world: &mut EtcdWorld, member: usize, mut search: SnapshotSearch) -> Option<RepairStep> {
+    let leader = world.process(member).protocol.consensus().core().leader();
+    let action = search.end_round(
+        &world.checker.borrow().protocol.newest().voters,
+        &snapshot_sources(&world.members, &world.network, member),
+        leader,
+    );
+    let action = if world.faults.is_active() { action } else { SearchAction::GiveUp };
+    world.process(member).protocol.consensus_mut().core_mut().solicit_snapshot(matches!(action, SearchAction::Solicit { .. }));
+    if let SearchAction::Solicit { transfer_to: to @ Some(_) } = action {
+        world.step(member, Input::TransferLeadership { to });
+    }
+    (action != SearchAction::GiveUp).then_some(RepairStep::Solicit(search))
+}
+
+/// Restarts a witness on a snapshot. Returns the snapshot if the member is not a witness.
+pub(super) fn repair_with(world: &mut EtcdWorld, member: usize, sealed: SealedData) -> Option<SealedData> {
+    let Some(awaited) = world.process(member).store.machine_storage.awaited.clone() else { return Some(sealed) };
+    let position = sealed.position();
+    if world.faults.is_active() && world.rng.one_in(1, 4) {
+        world.members[member].disk.crash_after(1 + world.rng.below(8));
+    }
+    match awaited.install(sealed) {
+        Ok(false) => return None,
+        Ok(true) => {
+            world.trace.record(world.time.now(), 28, || {
+                format!("m{} replaced its data file with the snapshot at {position}", member + 1)
+            });
+            world.clients.keyspace_checker.borrow_mut().count("data files fetched");
+            world.crash(member, false);
+        }
+        Err(error) => log_thread::disk_failed(world, member, &error),
+    }
+    // Only entries that conflict with the snapshot may be discarded.
+    let checker = &mut *world.checker.borrow_mut();
+    let record = &mut checker.members[member];
+    let covered = checker.committed.iter().take(position.index as usize);
+    if let Some(conflict) = record.log.iter().zip(covered).position(|(own, committed)| own != committed) {
+        record.synced = record.synced.min(conflict as u64);
+    }
+    None
+}
+
+/// Corrupts all data files of the healed core but one, whose member has fallen behind and cannot be elected.
+pub(super) fn check_repair_from_one_copy(world: &mut EtcdWorld) {
+    let Phase::Calm { core } = world.faults.phase.clone() else { return };
+    let Some(leader) = world.members.agreed_leader(&world.checker, &core) else { return };
+    let voters = world.checker.borrow().protocol.newest().voters.clone();
+    let Some(&intact) = core.iter().find(|&&member| member != leader && voters.contains(&id(member))) else { return };
+    let paths = topology::matching(world.members.len(), |from, to| from == leader && to == intact);
+    chaos::block(world, &paths);
+    let calls = world.workload.probe(world.time.now());
+    world.workload.call(&world.members, &mut world.rng, &mut world.time, leader, calls);
+    if !world.run_until(world.time.now() + Duration::from_millis(100)) {
+        return;
+    }
+    for &member in core.iter().filter(|&&member| member != intact) {
+        let base = world.process(member).protocol.consensus().core().base();
+        if base <= world.process(intact).protocol.consensus().core().last() {
+            corrupt_data_file(world, member, true);
+        }
+    }
+    chaos::unblock(&mut world.network, &mut world.trace, world.time.now(), &paths);
+    for _ in 0..REPAIR_TIMEOUTS_MAX {
+        if !world.run_until(world.time.now() + world.plan.liveness_timeout()) {
             return;
         }
-        // Any finished repair in the history will be the one of this fault.
-        let _ = disk.remove(repair::FILE);
-        disk.sync_dir("").and_then(|()| disk.sync_dir("data")).expect("no disk fault is pending");
-        self.fault(Fault::CorruptDataFile, || format!("m{}{}", member + 1, if is_removed { ", removed" } else { "" }));
-        self.members[member].silently_corrupt = true;
-        if is_reported {
-            self.report_corruption(member, "found by the scrub");
-        }
-    }
-
-    /// If the disk fails, the member finds the corruption again.
-    pub(super) fn report_corruption(&mut self, member: usize, detail: &str) {
-        let damage = Damage::new(Component::DataFile, FILE, detail);
-        let _ = repair::report(&self.members[member].disk.disk(), &damage, Duration::ZERO);
-    }
-
-    /// Lets a corrupt member start on an older state, and notices when it has been repaired.
-    pub(super) fn on_data_file_opened(&mut self, member: usize) {
-        // If the WAL has lost its first segments, the data file is outdated and is replaced too.
-        let node = &mut self.members[member];
-        node.silently_corrupt |= node.corrupt && etcd_storage::ensure_no_data_repair(&node.disk.disk()).is_err();
-        if !node.silently_corrupt {
+        core.iter().for_each(|&member| world.update_corrupt(member));
+        if core.iter().all(|&member| world.members[member].is_healthy())
+            && world.members.agreed_leader(&world.checker, &core).is_some()
+        {
+            // A member may need the new leader's snapshot, and shows no progress while that is in transit.
+            if world.run_until(world.time.now() + Duration::from_millis(TRANSFER_MILLIS_MAX)) {
+                liveness::await_convergence(world, &core);
+            }
             return;
         }
-        self.checker.borrow_mut().members[member].snapshot = 0;
-        let disk = self.members[member].disk.disk();
-        let last = repair::history(&disk).into_iter().rfind(|record| record.damage.component == Component::DataFile);
-        if last.is_some_and(|record| record.state == State::Repaired) && disk.open(SET_ASIDE).is_ok() {
-            self.members[member].silently_corrupt = false;
-            self.clients.keyspace_checker.borrow_mut().count("data files repaired");
-        }
     }
-
-    pub(super) fn begin_snapshot_search(&mut self, member: usize) {
-        let step = if self.rng.one_in(1, 3) { RepairStep::Solicit(SnapshotSearch::default()) } else { RepairStep::Request };
-        self.schedule_repair_step(member, step);
-    }
-
-    fn schedule_repair_step(&mut self, member: usize, step: RepairStep) {
-        let delay = self.rng.between(Duration::from_millis(1), SnapshotSearch::interval(self.plan.config.election_timeout) * 2);
-        self.schedule(delay, EtcdEvent::Repair { member, incarnation: self.members[member].incarnation, step: Box::new(step) });
-    }
-
-    pub(super) fn on_repair_step(&mut self, member: usize, step: RepairStep) {
-        let next = match step {
-            RepairStep::Request => self.request_snapshot(member),
-            RepairStep::Solicit(search) => self.solicit_snapshot(member, search),
-            RepairStep::Receive(from, OutgoingSnapshot { meta, chunks }) => {
-                let snapshot = Snapshot { position: meta.position, configuration: Configuration::default() };
-                match self.process(member).store.machine_storage.receive(id(from), snapshot, &chunks) {
-                    Ok(sealed) => drop(self.repair_with(member, sealed)),
-                    Err(failure) => self.storage_failed(member, &failure),
-                }
-                None
-            }
-        };
-        self.schedule_repair_step(member, next.unwrap_or(RepairStep::Request));
-    }
-
-    /// The reachable peers that have a data file.
-    fn snapshot_sources(&self, member: usize) -> Vec<NodeId> {
-        let is_source = |&peer: &usize| {
-            let has_file =
-                self.members[peer].process.as_ref().is_some_and(|process| process.store.machine_storage.awaited.is_none());
-            has_file && !self.members[peer].paused && self.network.can_send(member, peer) && self.network.can_send(peer, member)
-        };
-        (0..self.members.len()).filter(is_source).map(id).collect()
-    }
-
-    /// Any peer may respond, even with a snapshot that is too old.
-    fn request_snapshot(&mut self, member: usize) -> Option<RepairStep> {
-        let sources = self.snapshot_sources(member);
-        let source = member_index(*sources.get(self.rng.below(sources.len().max(1) as u64) as usize)?);
-        let newest = self.process(source).store.machine_storage.newest();
-        let snapshot = newest.map_err(|failure| self.storage_failed(source, &failure)).ok()??;
-        Some(RepairStep::Receive(source, snapshot))
-    }
-
-    /// Returns `None` once an operator would have upgraded a peer.
-    fn solicit_snapshot(&mut self, member: usize, mut search: SnapshotSearch) -> Option<RepairStep> {
-        let leader = self.process(member).protocol.consensus().core().leader();
-        let action = search.end_round(&self.checker.borrow().protocol.newest().voters, &self.snapshot_sources(member), leader);
-        let action = if self.faults.is_active() { action } else { SearchAction::GiveUp };
-        self.process(member).protocol.consensus_mut().core_mut().solicit_snapshot(matches!(action, SearchAction::Solicit { .. }));
-        if let SearchAction::Solicit { transfer_to: to @ Some(_) } = action {
-            self.step(member, Input::TransferLeadership { to });
-        }
-        (action != SearchAction::GiveUp).then_some(RepairStep::Solicit(search))
-    }
-
-    /// Restarts a witness on a snapshot. Returns the snapshot if the member is not a witness.
-    pub(super) fn repair_with(&mut self, member: usize, sealed: SealedData) -> Option<SealedData> {
-        let Some(awaited) = self.process(member).store.machine_storage.awaited.clone() else { return Some(sealed) };
-        let position = sealed.position();
-        if self.faults.is_active() && self.rng.one_in(1, 4) {
-            self.members[member].disk.crash_after(1 + self.rng.below(8));
-        }
-        match awaited.install(sealed) {
-            Ok(false) => return None,
-            Ok(true) => {
-                self.trace.record(self.time.now(), 28, || {
-                    format!("m{} replaced its data file with the snapshot at {position}", member + 1)
-                });
-                self.clients.keyspace_checker.borrow_mut().count("data files fetched");
-                self.crash(member, false);
-            }
-            Err(error) => self.disk_failed(member, &error),
-        }
-        // Only entries that conflict with the snapshot may be discarded.
-        let checker = &mut *self.checker.borrow_mut();
-        let record = &mut checker.members[member];
-        let covered = checker.committed.iter().take(position.index as usize);
-        if let Some(conflict) = record.log.iter().zip(covered).position(|(own, committed)| own != committed) {
-            record.synced = record.synced.min(conflict as u64);
-        }
-        None
-    }
-
-    /// Corrupts all data files of the healed core but one, whose member has fallen behind and cannot be elected.
-    pub(super) fn check_repair_from_one_copy(&mut self) {
-        let Phase::Calm { core } = self.faults.phase.clone() else { return };
-        let Some(leader) = self.agreed_leader(&core) else { return };
-        let voters = self.checker.borrow().protocol.newest().voters.clone();
-        let Some(&intact) = core.iter().find(|&&member| member != leader && voters.contains(&id(member))) else { return };
-        let paths = topology::matching(self.members.len(), |from, to| from == leader && to == intact);
-        self.block(&paths);
-        let calls = self.workload.probe(self.time.now());
-        self.call(leader, calls);
-        if !self.run_until(self.time.now() + Duration::from_millis(100)) {
-            return;
-        }
-        for &member in core.iter().filter(|&&member| member != intact) {
-            let base = self.process(member).protocol.consensus().core().base();
-            if base <= self.process(intact).protocol.consensus().core().last() {
-                self.corrupt_data_file(member, true);
-            }
-        }
-        self.unblock(&paths);
-        for _ in 0..REPAIR_TIMEOUTS_MAX {
-            if !self.run_until(self.time.now() + self.liveness_timeout()) {
-                return;
-            }
-            core.iter().for_each(|&member| self.update_corrupt(member));
-            if core.iter().all(|&member| self.members[member].is_healthy()) && self.agreed_leader(&core).is_some() {
-                // A member may need the new leader's snapshot, and shows no progress while that is in transit.
-                if self.run_until(self.time.now() + Duration::from_millis(TRANSFER_MILLIS_MAX)) {
-                    self.await_convergence(&core);
-                }
-                return;
-            }
-        }
-        let roles: Vec<String> = core.iter().map(|&member| self.describe(member)).collect();
-        self.violate(Invariant::Liveness, format!("m{} did not repair the other members: {}", intact + 1, roles.join("; ")));
-    }
+    let roles: Vec<String> = core.iter().map(|&member| world.checker.describe(member)).collect();
+    world.violate(Invariant::Liveness, format!("m{} did not repair the other members: {}", intact + 1, roles.join("; ")));
 }

@@ -2,7 +2,7 @@
 
 use super::model::ReadableRevisions;
 use super::server::EtcdEvent;
-use super::{EtcdWorld, Requester};
+use super::{EtcdClientsAndServers, EtcdWorld, Requester, send_command, send_query};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Instant, Rng};
 use keyspace::{
@@ -43,63 +43,51 @@ enum NextKvRequest {
     Read(RangeRequest),
 }
 
-impl EtcdWorld {
-    pub(super) fn on_kv_client(&mut self, client: usize) {
-        self.schedule_soon(EtcdEvent::KvClientActs(client));
-        let is_pending =
-            self.clients.kv_clients[client].pending.is_some_and(|(_, since)| self.time.now().since(since) < REQUEST_TIMEOUT);
-        if self.workload.is_stopped || is_pending {
-            return;
-        }
-        let Some(member) = self.random_member() else { return };
-        let known = {
-            let model = &self.clients.keyspace_checker.borrow().model;
-            let leases = model.leases.keys().copied().collect();
-            let ReadableRevisions { revision: head, compacted } = model.revisions;
-            KnownRevisionsAndLeases { seen: self.clients.kv_clients[client].seen, head, compacted, leases }
-        };
-        let mut operation = operation(&mut self.clients.rng, &known);
-        if let NextKvRequest::Write(Command::Compact(compaction)) = &mut operation
-            && self.clients.rng.one_in(1, 3)
-        {
-            // Pipeline writes and their compaction, so that one iteration applies them before any watcher is notified.
-            for _ in 0..3 {
-                let key = key(&mut self.clients.rng);
-                let command = Command::Put(put(&mut self.clients.rng, key, &[]));
-                self.send_command(member, Requester::KvClient(client), command);
-                if self.members[member].process.is_none() {
-                    return;
-                }
-            }
-            compaction.revision = known.head + 3;
-        }
-        let since = self.time.now();
-        // The response may arrive synchronously.
-        self.clients.kv_clients[client].pending = None;
-        let token = match operation {
-            NextKvRequest::Write(command) => {
-                let command = self.as_random_user(command);
-                self.send_command(member, Requester::KvClient(client), command)
-            }
-            NextKvRequest::Read(range) => {
-                let serializable = range.serializable;
-                let query = self.read_as_random_user(range);
-                self.send_query(member, Requester::KvClient(client), query, serializable)
-            }
-        };
-        if self.clients.pending.contains_key(&token) {
-            self.clients.kv_clients[client].pending = Some((token, since));
-        }
+pub(super) fn on_kv_client(world: &mut EtcdWorld, client: usize) {
+    world.clients.schedule_soon(&mut world.time, EtcdEvent::KvClientActs(client));
+    let is_pending =
+        world.clients.kv_clients[client].pending.is_some_and(|(_, since)| world.time.now().since(since) < REQUEST_TIMEOUT);
+    if world.workload.is_stopped || is_pending {
+        return;
     }
-
-    pub(super) fn on_kv_response(&mut self, client: usize, token: u64, response: &replica::RequestResult<KeyspaceResult>) {
-        let kv_client = &mut self.clients.kv_clients[client];
-        if kv_client.pending.is_some_and(|(pending_token, _)| pending_token == token) {
-            kv_client.pending = None;
+    let Some(member) = world.clients.random_member(&world.members) else { return };
+    let known = {
+        let model = &world.clients.keyspace_checker.borrow().model;
+        let leases = model.leases.keys().copied().collect();
+        let ReadableRevisions { revision: head, compacted } = model.revisions;
+        KnownRevisionsAndLeases { seen: world.clients.kv_clients[client].seen, head, compacted, leases }
+    };
+    let mut operation = operation(&mut world.clients.rng, &known);
+    if let NextKvRequest::Write(Command::Compact(compaction)) = &mut operation
+        && world.clients.rng.one_in(1, 3)
+    {
+        // Pipeline writes and their compaction, so that one iteration applies them before any watcher is notified.
+        for _ in 0..3 {
+            let key = key(&mut world.clients.rng);
+            let command = Command::Put(put(&mut world.clients.rng, key, &[]));
+            send_command(world, member, Requester::KvClient(client), command);
+            if world.members[member].process.is_none() {
+                return;
+            }
         }
-        if let replica::RequestResult::Applied(_, Ok(response)) | replica::RequestResult::Read(_, Ok(response)) = response {
-            kv_client.seen = kv_client.seen.max(revision(response));
+        compaction.revision = known.head + 3;
+    }
+    let since = world.time.now();
+    // The response may arrive synchronously.
+    world.clients.kv_clients[client].pending = None;
+    let token = match operation {
+        NextKvRequest::Write(command) => {
+            let command = world.clients.as_random_user(&world.plan, command);
+            send_command(world, member, Requester::KvClient(client), command)
         }
+        NextKvRequest::Read(range) => {
+            let serializable = range.serializable;
+            let query = world.clients.read_as_random_user(&world.plan, range);
+            send_query(world, member, Requester::KvClient(client), query, serializable)
+        }
+    };
+    if world.clients.pending.contains_key(&token) {
+        world.clients.kv_clients[client].pending = Some((token, since));
     }
 }
 
@@ -225,4 +213,16 @@ fn txn_ops(rng: &mut Rng, known: &KnownRevisionsAndLeases) -> Vec<Op> {
             }
         })
         .collect()
+}
+
+impl EtcdClientsAndServers {
+    pub(super) fn on_kv_response(&mut self, client: usize, token: u64, response: &replica::RequestResult<KeyspaceResult>) {
+        let kv_client = &mut self.kv_clients[client];
+        if kv_client.pending.is_some_and(|(pending_token, _)| pending_token == token) {
+            kv_client.pending = None;
+        }
+        if let replica::RequestResult::Applied(_, Ok(response)) | replica::RequestResult::Read(_, Ok(response)) = response {
+            kv_client.seen = kv_client.seen.max(revision(response));
+        }
+    }
 }

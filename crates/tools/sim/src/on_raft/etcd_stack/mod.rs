@@ -31,7 +31,9 @@ use crate::feature::Feature;
 use crate::invariant::Invariant;
 use crate::linear::ClientOperationRecord;
 use crate::member_change::MemberChange;
+use crate::members::Members;
 use crate::system_under_test::{FIRST_CLIENT_TOKEN, ResponseOf};
+use crate::timeline::Timeline;
 use crate::world::{SimEvent, World};
 use checked_keyspace::{CheckedKeyspace, KeyspaceRequest};
 use codec::EtcdCodec;
@@ -166,21 +168,21 @@ impl Stack for EtcdStack {
     }
 
     fn admit_change(world: &mut EtcdWorld, member: usize, change: MemberChange, request: &mut KeyspaceRequest) -> bool {
-        world.admit_change(member, change, request)
+        membership::admit_change(world, member, change, request)
     }
 
     fn start_clients(world: &mut EtcdWorld) {
-        world.start_etcd_clients();
+        start_etcd_clients(world);
     }
 
     fn respond_to_client(world: &mut EtcdWorld, member: usize, token: u64, outcome: RequestResult<ResponseOf<Raft<EtcdStack>>>) {
-        world.on_client_response(member, token, outcome);
+        read_index::on_client_response(world, member, token, outcome);
     }
 
     fn is_intact(world: &mut EtcdWorld, member: usize) -> bool {
         let is_intact = world.check_machine(member);
         if is_intact {
-            world.before_responses(member);
+            views::before_responses(world, member);
         }
         is_intact
     }
@@ -190,7 +192,7 @@ impl Stack for EtcdStack {
     }
 
     fn check_clients_in_calm(world: &mut EtcdWorld, core: &[usize]) {
-        world.await_clients_served(core);
+        await_clients_served(world, core);
     }
 
     fn completed_operations(world: &EtcdWorld) -> Vec<ClientOperationRecord> {
@@ -203,23 +205,23 @@ impl Stack for EtcdStack {
 
     fn corrupt_data_file(world: &mut EtcdWorld, member: usize) {
         let is_reported = world.rng.one_in(1, 2);
-        world.corrupt_data_file(member, is_reported);
+        data_repair::corrupt_data_file(world, member, is_reported);
     }
 
     fn report_corruption(world: &mut EtcdWorld, member: usize, detail: &str) {
-        world.report_corruption(member, detail);
+        data_repair::report_corruption(&world.members, member, detail);
     }
 
     fn on_opened(world: &mut EtcdWorld, member: usize) {
-        world.on_data_file_opened(member);
+        data_repair::on_data_file_opened(&world.clients.keyspace_checker, &mut world.members, &world.checker, member);
     }
 
     fn repair_with(world: &mut EtcdWorld, member: usize, snapshot: SealedData) -> Option<SealedData> {
-        world.repair_with(member, snapshot)
+        data_repair::repair_with(world, member, snapshot)
     }
 
     fn after_run(world: &mut EtcdWorld) {
-        world.check_repair_from_one_copy();
+        data_repair::check_repair_from_one_copy(world);
     }
 
     fn on_stack_event(world: &mut EtcdWorld, event: u64) {
@@ -237,177 +239,179 @@ const LEASE_EXPIRY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for a lagging watch client to make progress in the calm phase.
 const WATCH_PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl EtcdWorld {
-    fn start_etcd_clients(&mut self) {
-        let mut rng = self.rng.fork();
-        let clients = &mut self.clients;
-        {
-            let mut keyspace_checker = clients.keyspace_checker.borrow_mut();
-            keyspace_checker.clocks_are_faulty = CLOCK_FAULTS.iter().any(|fault| self.plan.enabled.contains(fault));
-            keyspace_checker.drift = 2 * self.plan.drift as u32 + 10;
+fn start_etcd_clients(world: &mut EtcdWorld) {
+    let mut rng = world.rng.fork();
+    let clients = &mut world.clients;
+    {
+        let mut keyspace_checker = clients.keyspace_checker.borrow_mut();
+        keyspace_checker.clocks_are_faulty = CLOCK_FAULTS.iter().any(|fault| world.plan.enabled.contains(fault));
+        keyspace_checker.drift = 2 * world.plan.drift as u32 + 10;
+    }
+    clients.servers = (0..world.plan.members_max())
+        .map(|_| SimEtcdServer::new(rng.draw(), 0, 1, Position::ZERO, etcd_member::Options::default()))
+        .collect();
+    clients.kv_clients = (0..1 + rng.below(4)).map(|_| KvClient::default()).collect();
+    clients.lease_clients = (0..1 + rng.below(4)).map(|_| LeaseClient::default()).collect();
+    clients.watch_clients = (0..1 + rng.below(5)).map(|_| WatchClient::new(&mut rng)).collect();
+    clients.rng = rng;
+    let (kv_clients, lease_clients, watch_clients) =
+        (clients.kv_clients.len(), clients.lease_clients.len(), clients.watch_clients.len());
+    (0..kv_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::KvClientActs(client)));
+    (0..lease_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::LeaseClientActs(client)));
+    (0..watch_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::WatchClientActs(client)));
+    if world.plan.uses(Feature::Auth) {
+        world.clients.schedule_soon(&mut world.time, EtcdEvent::AuthClientActs);
+    }
+    if world.plan.uses(Feature::Alarms) {
+        world.clients.schedule_soon(&mut world.time, EtcdEvent::AlarmClientActs);
+    }
+}
+
+/// Sends a command. Returns its token.
+fn send_command(world: &mut EtcdWorld, member: usize, client: Requester, command: Command) -> u64 {
+    let command = if world.plan.uses(Feature::Auth) { auth_clients::as_root(command) } else { command };
+    let number = world.clients.next_id();
+    let token = FIRST_CLIENT_TOKEN + number;
+    world
+        .trace
+        .record(world.time.now(), number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
+    world.clients.pending.insert(
+        token,
+        PendingRequest { client, invoked_at: world.time.now(), committed_before: 0, serializable: false, query: None },
+    );
+    world.feed(member, Event::Requests(vec![(RequestToken(token), KeyspaceRequest { id: EXTRA_REQUEST | number, command })]));
+    token
+}
+
+/// Sends a query. Returns its token.
+fn send_query(world: &mut EtcdWorld, member: usize, client: Requester, query: Query, serializable: bool) -> u64 {
+    let number = world.clients.next_id();
+    let token = FIRST_CLIENT_TOKEN + number;
+    world
+        .trace
+        .record(world.time.now(), number << 8 | 18, || format!("m{} receives request from {client}: {query:?}", member + 1));
+    let committed_before = world.checker.borrow().committed.len() as u64;
+    world.clients.pending.insert(
+        token,
+        PendingRequest { client, invoked_at: world.time.now(), committed_before, serializable, query: Some(query.clone()) },
+    );
+    if views::is_read_from_view(token, &query) {
+        // The replica provides only the read index.
+        if serializable {
+            views::begin_view_read(world, member, token, query);
+        } else {
+            read_index::await_read_index(world, member, token, query);
         }
-        clients.servers = (0..self.plan.members_max())
-            .map(|_| SimEtcdServer::new(rng.draw(), 0, 1, Position::ZERO, etcd_member::Options::default()))
-            .collect();
-        clients.kv_clients = (0..1 + rng.below(4)).map(|_| KvClient::default()).collect();
-        clients.lease_clients = (0..1 + rng.below(4)).map(|_| LeaseClient::default()).collect();
-        clients.watch_clients = (0..1 + rng.below(5)).map(|_| WatchClient::new(&mut rng)).collect();
-        clients.rng = rng;
-        let (kv_clients, lease_clients, watch_clients) =
-            (clients.kv_clients.len(), clients.lease_clients.len(), clients.watch_clients.len());
-        (0..kv_clients).for_each(|client| self.schedule_soon(EtcdEvent::KvClientActs(client)));
-        (0..lease_clients).for_each(|client| self.schedule_soon(EtcdEvent::LeaseClientActs(client)));
-        (0..watch_clients).for_each(|client| self.schedule_soon(EtcdEvent::WatchClientActs(client)));
-        if self.plan.uses(Feature::Auth) {
-            self.schedule_soon(EtcdEvent::AuthClientActs);
+    } else if serializable {
+        world.feed(member, Event::LocalQuery(RequestToken(token), query));
+    } else {
+        world.feed(member, Event::Queries(vec![(RequestToken(token), query)]));
+    }
+    token
+}
+
+fn deliver_response(world: &mut EtcdWorld, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
+    let Some(request) = world.clients.pending.remove(&token) else { return };
+    let completed = |ordinal, write: bool| ClientOperationRecord {
+        op: token,
+        key: u16::MAX,
+        change: write.then_some(crate::registers::Change::Put(token)),
+        invoked_at: request.invoked_at,
+        completed_at: world.time.now(),
+        observed: None,
+        version: None,
+        ordinal,
+    };
+    match &outcome {
+        RequestResult::Applied(position, response) => {
+            world.clients.keyspace_checker.borrow_mut().check_response(
+                EXTRA_REQUEST | (token - FIRST_CLIENT_TOKEN),
+                *position,
+                response,
+            );
+            world.clients.completed.push(completed(position.index, true));
         }
-        if self.plan.uses(Feature::Alarms) {
-            self.schedule_soon(EtcdEvent::AlarmClientActs);
+        RequestResult::Read(position, response) => {
+            if let Some(query) = &request.query {
+                world.clients.keyspace_checker.borrow_mut().check_read(query, *position, response);
+            }
+            if !request.serializable {
+                world.checker.borrow_mut().check_read(member, request.committed_before, *position);
+                world.clients.completed.push(completed(position.index, false));
+            }
+        }
+        RequestResult::Rejected(_) | RequestResult::Transferred => {}
+    }
+    match request.client {
+        Requester::KvClient(client) => world.clients.on_kv_response(client, token, &outcome),
+        Requester::LeaseClient(client) => lease_clients::on_lease_response(world, client, member, token, outcome),
+        Requester::Stateless => {}
+        Requester::Startup => startup::on_announce_response(world, member, &outcome),
+    }
+}
+
+/// Waits until all abandoned leases have expired and all watch clients have caught up. The wait is extended as long as the
+/// watches make progress.
+fn await_clients_served(world: &mut EtcdWorld, core: &[usize]) {
+    world.clients.core = Some(core.to_vec());
+    let started = world.time.now();
+    let watch_clients = world.clients.watch_clients.len();
+    // For each watch client: its progress, and when that last changed.
+    let mut reached: Vec<(i64, Instant)> = vec![(0, started); watch_clients];
+    loop {
+        if !world.run_until(world.time.now() + Duration::from_secs(2)) {
+            return;
+        }
+        let missing: Vec<Option<String>> = (0..watch_clients).map(|client| world.clients.missing_events(client)).collect();
+        let leases: Vec<i64> = world.clients.keyspace_checker.borrow().model.leases.keys().copied().collect();
+        let has_alarms = !world.clients.keyspace_checker.borrow().alarms.active.is_empty();
+        if has_alarms && world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
+            return world.violate(Invariant::Liveness, "the healed core does not disarm its alarms");
+        }
+        if !has_alarms && leases.is_empty() && missing.iter().all(Option::is_none) {
+            return;
+        }
+        if !leases.is_empty() && world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
+            let detail = format!("abandoned leases {leases:x?} did not expire within {LEASE_EXPIRY_TIMEOUT:?}");
+            return world.violate(Invariant::LeaseTtlPreserved, detail);
+        }
+        for (client, missing) in missing.into_iter().enumerate() {
+            let (progress, since) = &mut reached[client];
+            let now = world.clients.watch_clients[client].progress();
+            if now != *progress || missing.is_none() {
+                (*progress, *since) = (now, world.time.now());
+            } else if world.time.now().since(*since) > WATCH_PROGRESS_TIMEOUT {
+                return world.violate(Invariant::WatchesAreReliable, missing.unwrap_or_default());
+            }
         }
     }
+}
 
+impl EtcdClientsAndServers {
     /// Schedules an event after a short random delay.
-    fn schedule_soon(&mut self, event: EtcdEvent) {
-        let delay = self.clients.rng.between(Duration::from_millis(5), Duration::from_millis(300));
-        self.schedule(delay, event);
+    fn schedule_soon(&mut self, time: &mut Timeline<Raft<EtcdStack>>, event: EtcdEvent) {
+        let delay = self.rng.between(Duration::from_millis(5), Duration::from_millis(300));
+        self.schedule(time, delay, event);
     }
 
-    fn schedule(&mut self, delay: Duration, event: EtcdEvent) {
+    fn schedule(&mut self, time: &mut Timeline<Raft<EtcdStack>>, delay: Duration, event: EtcdEvent) {
         let number = self.next_id();
         let at = event.process();
-        self.clients.scheduled_events.insert(number, event);
-        self.schedule_after(delay, SimEvent::Link(super::RaftWorldEvent::StackEvent { event: number, member: at }));
+        self.scheduled_events.insert(number, event);
+        time.schedule_after(delay, SimEvent::Link(super::RaftWorldEvent::StackEvent { event: number, member: at }));
     }
 
     fn next_id(&mut self) -> u64 {
-        self.clients.last_id += 1;
-        self.clients.last_id
+        self.last_id += 1;
+        self.last_id
     }
 
     /// A random serving member.
-    fn random_member(&mut self) -> Option<usize> {
-        let member = match &self.clients.core {
-            Some(core) => core[self.clients.rng.below(core.len() as u64) as usize],
-            None => self.clients.rng.below(self.members.len() as u64) as usize,
+    fn random_member(&mut self, members: &Members<Raft<EtcdStack>>) -> Option<usize> {
+        let member = match &self.core {
+            Some(core) => core[self.rng.below(core.len() as u64) as usize],
+            None => self.rng.below(members.len() as u64) as usize,
         };
-        (self.serves_clients(member) && !self.members[member].paused).then_some(member)
-    }
-
-    /// Sends a command. Returns its token.
-    fn send_command(&mut self, member: usize, client: Requester, command: Command) -> u64 {
-        let command = if self.plan.uses(Feature::Auth) { auth_clients::as_root(command) } else { command };
-        let number = self.next_id();
-        let token = FIRST_CLIENT_TOKEN + number;
-        self.trace
-            .record(self.time.now(), number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
-        self.clients.pending.insert(
-            token,
-            PendingRequest { client, invoked_at: self.time.now(), committed_before: 0, serializable: false, query: None },
-        );
-        self.feed(member, Event::Requests(vec![(RequestToken(token), KeyspaceRequest { id: EXTRA_REQUEST | number, command })]));
-        token
-    }
-
-    /// Sends a query. Returns its token.
-    fn send_query(&mut self, member: usize, client: Requester, query: Query, serializable: bool) -> u64 {
-        let number = self.next_id();
-        let token = FIRST_CLIENT_TOKEN + number;
-        self.trace
-            .record(self.time.now(), number << 8 | 18, || format!("m{} receives request from {client}: {query:?}", member + 1));
-        let committed_before = self.checker.borrow().committed.len() as u64;
-        self.clients.pending.insert(
-            token,
-            PendingRequest { client, invoked_at: self.time.now(), committed_before, serializable, query: Some(query.clone()) },
-        );
-        if views::is_read_from_view(token, &query) {
-            // The replica provides only the read index.
-            if serializable {
-                self.begin_view_read(member, token, query);
-            } else {
-                self.await_read_index(member, token, query);
-            }
-        } else if serializable {
-            self.feed(member, Event::LocalQuery(RequestToken(token), query));
-        } else {
-            self.feed(member, Event::Queries(vec![(RequestToken(token), query)]));
-        }
-        token
-    }
-
-    fn deliver_response(&mut self, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
-        let Some(request) = self.clients.pending.remove(&token) else { return };
-        let completed = |ordinal, write: bool| ClientOperationRecord {
-            op: token,
-            key: u16::MAX,
-            change: write.then_some(crate::registers::Change::Put(token)),
-            invoked_at: request.invoked_at,
-            completed_at: self.time.now(),
-            observed: None,
-            version: None,
-            ordinal,
-        };
-        match &outcome {
-            RequestResult::Applied(position, response) => {
-                self.clients.keyspace_checker.borrow_mut().check_response(
-                    EXTRA_REQUEST | (token - FIRST_CLIENT_TOKEN),
-                    *position,
-                    response,
-                );
-                self.clients.completed.push(completed(position.index, true));
-            }
-            RequestResult::Read(position, response) => {
-                if let Some(query) = &request.query {
-                    self.clients.keyspace_checker.borrow_mut().check_read(query, *position, response);
-                }
-                if !request.serializable {
-                    self.checker.borrow_mut().check_read(member, request.committed_before, *position);
-                    self.clients.completed.push(completed(position.index, false));
-                }
-            }
-            RequestResult::Rejected(_) | RequestResult::Transferred => {}
-        }
-        match request.client {
-            Requester::KvClient(client) => self.on_kv_response(client, token, &outcome),
-            Requester::LeaseClient(client) => self.on_lease_response(client, member, token, outcome),
-            Requester::Stateless => {}
-            Requester::Startup => self.on_announce_response(member, &outcome),
-        }
-    }
-
-    /// Waits until all abandoned leases have expired and all watch clients have caught up. The wait is extended as long as the
-    /// watches make progress.
-    fn await_clients_served(&mut self, core: &[usize]) {
-        self.clients.core = Some(core.to_vec());
-        let started = self.time.now();
-        let watch_clients = self.clients.watch_clients.len();
-        // For each watch client: its progress, and when that last changed.
-        let mut reached: Vec<(i64, Instant)> = vec![(0, started); watch_clients];
-        loop {
-            if !self.run_until(self.time.now() + Duration::from_secs(2)) {
-                return;
-            }
-            let missing: Vec<Option<String>> = (0..watch_clients).map(|client| self.missing_events(client)).collect();
-            let leases: Vec<i64> = self.clients.keyspace_checker.borrow().model.leases.keys().copied().collect();
-            let has_alarms = !self.clients.keyspace_checker.borrow().alarms.active.is_empty();
-            if has_alarms && self.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
-                return self.violate(Invariant::Liveness, "the healed core does not disarm its alarms");
-            }
-            if !has_alarms && leases.is_empty() && missing.iter().all(Option::is_none) {
-                return;
-            }
-            if !leases.is_empty() && self.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
-                let detail = format!("abandoned leases {leases:x?} did not expire within {LEASE_EXPIRY_TIMEOUT:?}");
-                return self.violate(Invariant::LeaseTtlPreserved, detail);
-            }
-            for (client, missing) in missing.into_iter().enumerate() {
-                let (progress, since) = &mut reached[client];
-                let now = self.clients.watch_clients[client].progress();
-                if now != *progress || missing.is_none() {
-                    (*progress, *since) = (now, self.time.now());
-                } else if self.time.now().since(*since) > WATCH_PROGRESS_TIMEOUT {
-                    return self.violate(Invariant::WatchesAreReliable, missing.unwrap_or_default());
-                }
-            }
-        }
+        (startup::serves_clients(&self.servers, members, member) && !members[member].paused).then_some(member)
     }
 }

@@ -1,9 +1,9 @@
 //! Linearizable reads from views, which share read index requests as on the etcd server's client threads.
 
 use super::server::EtcdEvent;
-use super::{EtcdWorld, Requester};
+use super::{EtcdWorld, Requester, deliver_response, send_query, startup, views};
 use crate::topology::pick;
-use consensus::SmallMap;
+use consensus::{Rng, SmallMap};
 use etcd_member::{Options, ReadIndexRequest, SharedReadIndex};
 use keyspace::{KeyspaceResult, Query};
 use replica::{Event, RequestResult, RequestToken};
@@ -31,61 +31,59 @@ impl ReadIndexes {
     }
 }
 
-impl EtcdWorld {
-    pub(super) fn await_read_index(&mut self, member: usize, token: u64, query: Query) {
-        let (incarnation, mut enqueued) = (self.members[member].incarnation, None);
-        let round = self.clients.servers[member].read_indexes.shared.join(|request| {
-            enqueued = Some(request);
-            Rc::default()
-        });
-        if let Some(request) = enqueued {
-            self.clients.servers[member].read_indexes.pending.insert(token, round.clone());
-            let delay = self.queue_delay();
-            self.schedule(delay, EtcdEvent::StartReadIndex { member, incarnation, token, request });
-        } else {
-            self.clients.keyspace_checker.borrow_mut().count("shared read indexes");
-        }
-        // Another read arrives just before or after the replica dequeues the request.
-        if self.clients.rng.one_in(2, 3) {
-            let delay = self.queue_delay();
-            self.schedule(delay, EtcdEvent::RepeatRead { member, query: Box::new(query.clone()) });
-        }
-        round.borrow_mut().reads.push((token, query));
-        self.resume_reads(member, &round);
+pub(super) fn await_read_index(world: &mut EtcdWorld, member: usize, token: u64, query: Query) {
+    let (incarnation, mut enqueued) = (world.members[member].incarnation, None);
+    let round = world.clients.servers[member].read_indexes.shared.join(|request| {
+        enqueued = Some(request);
+        Rc::default()
+    });
+    if let Some(request) = enqueued {
+        world.clients.servers[member].read_indexes.pending.insert(token, round.clone());
+        let delay = queue_delay(&mut world.clients.rng);
+        world.clients.schedule(&mut world.time, delay, EtcdEvent::StartReadIndex { member, incarnation, token, request });
+    } else {
+        world.clients.keyspace_checker.borrow_mut().count("shared read indexes");
     }
-
-    pub(super) fn repeat_read(&mut self, member: usize, query: Query) {
-        if !self.workload.is_stopped && self.serves_clients(member) {
-            self.send_query(member, Requester::Stateless, query, false);
-        }
+    // Another read arrives just before or after the replica dequeues the request.
+    if world.clients.rng.one_in(2, 3) {
+        let delay = queue_delay(&mut world.clients.rng);
+        world.clients.schedule(&mut world.time, delay, EtcdEvent::RepeatRead { member, query: Box::new(query.clone()) });
     }
+    round.borrow_mut().reads.push((token, query));
+    resume_reads(world, member, &round);
+}
 
-    pub(super) fn start_read_index(&mut self, member: usize, token: u64, request: ReadIndexRequest) {
-        self.feed(member, Event::Queries(vec![(RequestToken(token), request.start())]));
+pub(super) fn repeat_read(world: &mut EtcdWorld, member: usize, query: Query) {
+    if !world.workload.is_stopped && startup::serves_clients(&world.clients.servers, &world.members, member) {
+        send_query(world, member, Requester::Stateless, query, false);
     }
+}
 
-    /// Handles a response from the replica, to a read index request or to a client.
-    pub(super) fn on_client_response(&mut self, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
-        self.check_published(member);
-        let Some(round) = self.clients.servers[member].read_indexes.pending.remove(&token) else {
-            return self.deliver_response(member, token, outcome);
-        };
-        round.borrow_mut().outcome = Some(outcome);
-        self.resume_reads(member, &round);
-    }
+pub(super) fn start_read_index(world: &mut EtcdWorld, member: usize, token: u64, request: ReadIndexRequest) {
+    world.feed(member, Event::Queries(vec![(RequestToken(token), request.start())]));
+}
 
-    fn resume_reads(&mut self, member: usize, round: &RefCell<ReadRound>) {
-        let ReadRound { reads, outcome: Some(outcome) } = &mut *round.borrow_mut() else { return };
-        for (token, query) in reads.drain(..) {
-            match outcome {
-                RequestResult::Read(..) => self.begin_view_read(member, token, query),
-                _ => self.deliver_response(member, token, outcome.clone()),
-            }
+/// Handles a response from the replica, to a read index request or to a client.
+pub(super) fn on_client_response(world: &mut EtcdWorld, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
+    views::check_published(&world.clients.servers, &world.members, &world.checker, member);
+    let Some(round) = world.clients.servers[member].read_indexes.pending.remove(&token) else {
+        return deliver_response(world, member, token, outcome);
+    };
+    round.borrow_mut().outcome = Some(outcome);
+    resume_reads(world, member, &round);
+}
+
+fn resume_reads(world: &mut EtcdWorld, member: usize, round: &RefCell<ReadRound>) {
+    let ReadRound { reads, outcome: Some(outcome) } = &mut *round.borrow_mut() else { return };
+    for (token, query) in reads.drain(..) {
+        match outcome {
+            RequestResult::Read(..) => views::begin_view_read(world, member, token, query),
+            _ => deliver_response(world, member, token, outcome.clone()),
         }
     }
+}
 
-    fn queue_delay(&mut self) -> Duration {
-        let micros_max = pick(&mut self.clients.rng, &[100, 2_000, 40_000]);
-        self.clients.rng.between(Duration::ZERO, Duration::from_micros(micros_max))
-    }
+fn queue_delay(rng: &mut Rng) -> Duration {
+    let micros_max = pick(rng, &[100, 2_000, 40_000]);
+    rng.between(Duration::ZERO, Duration::from_micros(micros_max))
 }

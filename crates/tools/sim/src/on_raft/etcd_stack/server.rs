@@ -7,10 +7,14 @@ use super::membership::SimMembership;
 use super::read_index::ReadIndexes;
 use super::startup::SimStartup;
 use super::views::{View, ViewRead};
-use super::{EtcdStack, EtcdWorld};
+use super::{
+    EtcdStack, EtcdWorld, alarms, auth_clients, data_repair, flushes, kv_clients, lease_clients, membership, read_index, startup,
+    views, watch_clients,
+};
+use crate::aimed_faults;
 use crate::invariant::Invariant;
 use crate::member::{LogJob, Process};
-use crate::on_raft::Raft;
+use crate::on_raft::{Raft, store};
 use crate::pacing::{FLUSH_INTERVAL, FlushPacer};
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Instant, Position, SmallMap};
@@ -253,7 +257,7 @@ impl EtcdWorld {
     /// Runs housekeeping immediately, or schedules it so that more events can intervene.
     pub(super) fn after_event(&mut self, member: usize) {
         self.update_server(member);
-        self.publish_view(member);
+        views::publish_view(&mut self.clients.servers, &mut self.members, member);
         let incarnation = self.members[member].incarnation;
         if self.clients.servers[member].housekeeping_scheduled {
             return;
@@ -261,7 +265,7 @@ impl EtcdWorld {
         if self.clients.rng.one_in(2, 3) {
             self.clients.servers[member].housekeeping_scheduled = true;
             let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(3));
-            self.schedule(delay, EtcdEvent::Housekeeping { member, incarnation });
+            self.clients.schedule(&mut self.time, delay, EtcdEvent::Housekeeping { member, incarnation });
         } else {
             self.run_housekeeping(member);
         }
@@ -301,8 +305,8 @@ impl EtcdWorld {
         if restarted {
             let seed = self.clients.servers[member].seed.wrapping_add(1);
             self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options.clone());
-            self.begin_startup(member, &options);
-            self.schedule_membership_sample(member);
+            startup::begin_startup(self, member, &options);
+            membership::schedule_membership_sample(self, member);
             self.clients.servers[member].flushes_hang = self.clients.rng.one_in(1, 3);
         }
         let server = &mut self.clients.servers[member];
@@ -326,7 +330,7 @@ impl EtcdWorld {
 
     fn run_housekeeping_unchecked(&mut self, member: usize) {
         let now = self.members[member].clock.read(self.time.now());
-        let read_fault = self.aim_read_fault(member);
+        let read_fault = aimed_faults::aim_read_fault(self, member);
         let steps = [0, 1, 3, 30][self.clients.rng.below(4) as usize];
         let mut collector = TaskCollector { steps, tasks: Vec::new(), unreadable: false };
         let server = &mut self.clients.servers[member];
@@ -355,10 +359,10 @@ impl EtcdWorld {
             *buffered = buffered.saturating_sub(bytes);
         }
         if self.check_machine(member) {
-            self.resume_hung_flush(member, false);
-            self.resume_paced_flush(member);
-            self.publish_view(member);
-            self.advance_startup(member);
+            flushes::resume_hung_flush(self, member, false);
+            flushes::resume_paced_flush(self, member);
+            views::publish_view(&mut self.clients.servers, &mut self.members, member);
+            startup::advance_startup(&mut self.clients.servers, &self.members, &self.checker, member);
             self.close_leaderless_streams(member, now);
             self.schedule_tick(member);
         }
@@ -381,14 +385,18 @@ impl EtcdWorld {
             }
             HousekeepingEffect::Read(file, request) => {
                 let delay = self.read_latency(5);
-                self.schedule(delay, EtcdEvent::ReadPage { member, incarnation, file, request });
+                self.clients.schedule(&mut self.time, delay, EtcdEvent::ReadPage { member, incarnation, file, request });
             }
             HousekeepingEffect::Flush(file, flush) => {
-                self.begin_flush(member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) })
+                flushes::begin_flush(self, member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) })
             }
             HousekeepingEffect::Hash(file, job) => {
                 let (delay, view) = (self.read_latency(50), self.process(member).replica.machine().inner.read_view().into());
-                self.schedule(delay, EtcdEvent::Hash { member, incarnation, file, job: Box::new(job), view });
+                self.clients.schedule(
+                    &mut self.time,
+                    delay,
+                    EtcdEvent::Hash { member, incarnation, file, job: Box::new(job), view },
+                );
             }
             HousekeepingEffect::Respond(..) => unreachable!("the simulator sends no housekeeping requests"),
         }
@@ -434,7 +442,7 @@ impl EtcdWorld {
         let arrival = (self.time.now() + latency).max(*last + Duration::from_nanos(1));
         *last = arrival;
         let (client, delay) = (*client, arrival.since(self.time.now()));
-        self.schedule(delay, EtcdEvent::DeliverResponse { client, stream, response });
+        self.clients.schedule(&mut self.time, delay, EtcdEvent::DeliverResponse { client, stream, response });
     }
 
     fn schedule_tick(&mut self, member: usize) {
@@ -449,7 +457,8 @@ impl EtcdWorld {
         if let Some(when) = when.filter(|&when| when < server.tick_at) {
             server.tick_at = when;
             let incarnation = server.incarnation;
-            self.schedule(when.since(self.time.now()), EtcdEvent::Tick { member, incarnation, when });
+            let delay = when.since(self.time.now());
+            self.clients.schedule(&mut self.time, delay, EtcdEvent::Tick { member, incarnation, when });
         }
     }
 
@@ -460,20 +469,20 @@ impl EtcdWorld {
             return;
         }
         match event {
-            EtcdEvent::KvClientActs(client) => self.on_kv_client(client),
-            EtcdEvent::LeaseClientActs(client) => self.on_lease_client(client),
-            EtcdEvent::WatchClientActs(client) => self.on_watch_client(client),
-            EtcdEvent::AuthClientActs => self.on_auth_client(),
-            EtcdEvent::AlarmClientActs => self.on_alarm_client(),
-            EtcdEvent::RepeatRead { member, query } => self.repeat_read(member, *query),
+            EtcdEvent::KvClientActs(client) => kv_clients::on_kv_client(self, client),
+            EtcdEvent::LeaseClientActs(client) => lease_clients::on_lease_client(self, client),
+            EtcdEvent::WatchClientActs(client) => watch_clients::on_watch_client(self, client),
+            EtcdEvent::AuthClientActs => auth_clients::on_auth_client(self),
+            EtcdEvent::AlarmClientActs => alarms::on_alarm_client(self),
+            EtcdEvent::RepeatRead { member, query } => read_index::repeat_read(self, member, *query),
             EtcdEvent::StartReadIndex { member, incarnation, token, request } if self.is_running(member, incarnation) => {
-                self.start_read_index(member, token, request)
+                read_index::start_read_index(self, member, token, request)
             }
             EtcdEvent::SampleMembership { member, incarnation } if self.is_running(member, incarnation) => {
-                self.on_membership_sample(member)
+                membership::on_membership_sample(self, member)
             }
-            EtcdEvent::Renew { client, member, keep_alive } => self.on_renew(client, member, keep_alive),
-            EtcdEvent::DeliverResponse { client, stream, response } => self.on_response(client, stream, response),
+            EtcdEvent::Renew { client, member, keep_alive } => lease_clients::on_renew(self, client, member, keep_alive),
+            EtcdEvent::DeliverResponse { client, stream, response } => self.clients.on_response(client, stream, response),
             EtcdEvent::Housekeeping { member, incarnation } if self.is_running(member, incarnation) => {
                 self.clients.servers[member].housekeeping_scheduled = false;
                 self.run_housekeeping(member);
@@ -492,10 +501,10 @@ impl EtcdWorld {
                 self.on_page_read(member, file, page)
             }
             EtcdEvent::Flush { member, incarnation, pending } if self.is_running(member, incarnation) => {
-                self.on_flush(member, pending)
+                flushes::on_flush(self, member, pending)
             }
             EtcdEvent::ReadView { member, incarnation, read } if self.is_running(member, incarnation) => {
-                self.on_view_read(member, *read)
+                views::on_view_read(self, member, *read)
             }
             EtcdEvent::Hash { member, incarnation, file, mut job, view } if self.is_running(member, incarnation) => {
                 self.update_server(member);
@@ -506,9 +515,11 @@ impl EtcdWorld {
                 self.run_housekeeping_unchecked(member);
             }
             EtcdEvent::Repair { member, incarnation, step } if self.is_running(member, incarnation) => {
-                self.on_repair_step(member, *step)
+                data_repair::on_repair_step(self, member, *step)
             }
-            EtcdEvent::Announce { member, incarnation } if self.is_running(member, incarnation) => self.announce(member),
+            EtcdEvent::Announce { member, incarnation } if self.is_running(member, incarnation) => {
+                startup::announce(self, member)
+            }
             EtcdEvent::Housekeeping { .. }
             | EtcdEvent::Announce { .. }
             | EtcdEvent::StartReadIndex { .. }
@@ -535,9 +546,9 @@ impl EtcdWorld {
                 self.clients.keyspace_checker.borrow_mut().count("pages read");
                 let incarnation = self.members[member].incarnation;
                 let delay = self.read_latency(20);
-                self.schedule(delay, EtcdEvent::SupplyPage { member, incarnation, file, page });
+                self.clients.schedule(&mut self.time, delay, EtcdEvent::SupplyPage { member, incarnation, file, page });
             }
-            Err(error) => self.storage_failed(member, &failure(error)),
+            Err(error) => store::storage_failed(self, member, &failure(error)),
         }
     }
 
@@ -561,7 +572,7 @@ impl EtcdWorld {
         match process.replica.machine_mut().inner.values_mut().take_error() {
             None => true,
             Some(error) => {
-                self.storage_failed(member, &failure(error));
+                store::storage_failed(self, member, &failure(error));
                 false
             }
         }

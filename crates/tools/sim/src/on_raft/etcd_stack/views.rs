@@ -4,9 +4,12 @@
 //! been replaced. The response is checked like any other. The published view must also never be older than the member's
 //! responses.
 
-use super::EtcdWorld;
-use super::server::EtcdEvent;
+use super::server::{EtcdEvent, SimEtcdServer};
+use super::{EtcdStack, EtcdWorld, deliver_response};
+use crate::checker::SharedChecker;
 use crate::invariant::Invariant;
+use crate::members::Members;
+use crate::on_raft::Raft;
 use consensus::Position;
 use etcd_storage::FrozenValues;
 use keyspace::{KeyspaceError, KeyspaceResponse, Query, RangeCursor, ReadView};
@@ -29,86 +32,95 @@ pub(super) fn is_read_from_view(token: u64, query: &Query) -> bool {
     query.is_kv_read() && !token.is_multiple_of(5)
 }
 
-impl EtcdWorld {
-    /// Called after the replica handles an event and before any response is sent.
-    pub(super) fn before_responses(&mut self, member: usize) {
-        self.update_server(member);
-        let (now, was_requested) = (self.members[member].clock.read(self.time.now()), self.clients.rng.one_in(1, 30));
-        let server = &mut self.clients.servers[member];
-        if server.publisher.should_withdraw(now, was_requested) {
-            server.view = None;
-        }
-        if server.publisher.should_publish_before_responses() {
-            self.publish_view(member);
-        }
+/// Called after the replica handles an event and before any response is sent.
+pub(super) fn before_responses(world: &mut EtcdWorld, member: usize) {
+    world.update_server(member);
+    let (now, was_requested) = (world.members[member].clock.read(world.time.now()), world.clients.rng.one_in(1, 30));
+    let server = &mut world.clients.servers[member];
+    if server.publisher.should_withdraw(now, was_requested) {
+        server.view = None;
     }
-
-    pub(super) fn publish_view(&mut self, member: usize) {
-        let view = self.process(member).replica.machine().inner.read_view();
-        self.clients.servers[member].view = Some(Rc::new(view));
+    if server.publisher.should_publish_before_responses() {
+        publish_view(&mut world.clients.servers, &mut world.members, member);
     }
+}
 
-    /// Checks, when a member sends a response, that the published view includes everything applied.
-    pub(super) fn check_published(&mut self, member: usize) {
-        let (Some(view), Some(process)) = (&self.clients.servers[member].view, &self.members[member].process) else { return };
-        let (published, revision) = (view.revision(), process.replica.machine().inner.revision());
-        if published < revision {
-            let detail = format!(
-                "member {} responded at revision {revision}, but its published view is at revision {published}",
-                member + 1
-            );
-            self.violate(Invariant::ReadsAreFresh, detail);
-        }
+pub(super) fn publish_view(servers: &mut [SimEtcdServer], members: &mut Members<Raft<EtcdStack>>, member: usize) {
+    let view = members.process(member).replica.machine().inner.read_view();
+    servers[member].view = Some(Rc::new(view));
+}
+
+/// Checks, when a member sends a response, that the published view includes everything applied.
+pub(super) fn check_published(
+    servers: &[SimEtcdServer],
+    members: &Members<Raft<EtcdStack>>,
+    checker: &SharedChecker<Raft<EtcdStack>>,
+    member: usize,
+) {
+    let (Some(view), Some(process)) = (&servers[member].view, &members[member].process) else { return };
+    let (published, revision) = (view.revision(), process.replica.machine().inner.revision());
+    if published < revision {
+        let detail =
+            format!("member {} responded at revision {revision}, but its published view is at revision {published}", member + 1);
+        checker.violate(Invariant::ReadsAreFresh, detail);
     }
+}
 
-    /// Starts a read on the published view or, if there is none, on the view as of the end of this iteration.
-    pub(super) fn begin_view_read(&mut self, member: usize, token: u64, query: Query) {
-        let view = self.current_view(member);
-        self.schedule_view_read(member, ViewRead { token, query, view, chunked: None });
+/// Starts a read on the published view or, if there is none, on the view as of the end of this iteration.
+pub(super) fn begin_view_read(world: &mut EtcdWorld, member: usize, token: u64, query: Query) {
+    let view = current_view(&world.clients.servers, &mut world.members, member);
+    schedule_view_read(world, member, ViewRead { token, query, view, chunked: None });
+}
+
+fn current_view(servers: &[SimEtcdServer], members: &mut Members<Raft<EtcdStack>>, member: usize) -> View {
+    let published = servers[member].view.clone();
+    published.unwrap_or_else(|| Rc::new(members.process(member).replica.machine().inner.read_view()))
+}
+
+fn schedule_view_read(world: &mut EtcdWorld, member: usize, read: ViewRead) {
+    let millis_max = if world.clients.rng.one_in(1, 8) { 300 } else { 2 };
+    let delay = world.clients.rng.between(Duration::ZERO, Duration::from_millis(millis_max));
+    let incarnation = world.members[member].incarnation;
+    world.clients.schedule(&mut world.time, delay, EtcdEvent::ReadView { member, incarnation, read: Box::new(read) });
+}
+
+pub(super) fn on_view_read(world: &mut EtcdWorld, member: usize, mut read: ViewRead) {
+    world.clients.keyspace_checker.borrow_mut().count("reads from views");
+    let applied = read.chunked.as_ref().map_or(read.view.applied(), |(applied, ..)| *applied);
+    let is_chunked = matches!(read.query.inner(), Query::Range(range) if !range.count_only) && read.token.is_multiple_of(2);
+    let response = if is_chunked {
+        next_chunk(&world.clients.servers, &mut world.members, member, &mut read).transpose()
+    } else {
+        Some(read.view.read(&read.query))
+    };
+    if !read.view.is_intact() {
+        world.check_machine(member);
+        return;
     }
-
-    fn current_view(&mut self, member: usize) -> View {
-        let published = self.clients.servers[member].view.clone();
-        published.unwrap_or_else(|| Rc::new(self.process(member).replica.machine().inner.read_view()))
+    match response {
+        Some(response) => deliver_response(world, member, read.token, replica::RequestResult::Read(applied, response)),
+        None => schedule_view_read(world, member, read),
     }
+}
 
-    fn schedule_view_read(&mut self, member: usize, read: ViewRead) {
-        let millis_max = if self.clients.rng.one_in(1, 8) { 300 } else { 2 };
-        let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(millis_max));
-        let incarnation = self.members[member].incarnation;
-        self.schedule(delay, EtcdEvent::ReadView { member, incarnation, read: Box::new(read) });
-    }
-
-    pub(super) fn on_view_read(&mut self, member: usize, mut read: ViewRead) {
-        self.clients.keyspace_checker.borrow_mut().count("reads from views");
-        let applied = read.chunked.as_ref().map_or(read.view.applied(), |(applied, ..)| *applied);
-        let is_chunked = matches!(read.query.inner(), Query::Range(range) if !range.count_only) && read.token.is_multiple_of(2);
-        let response =
-            if is_chunked { self.next_chunk(member, &mut read).transpose() } else { Some(read.view.read(&read.query)) };
-        if !read.view.is_intact() {
-            self.check_machine(member);
-            return;
-        }
-        match response {
-            Some(response) => self.deliver_response(member, read.token, replica::RequestResult::Read(applied, response)),
-            None => self.schedule_view_read(member, read),
-        }
-    }
-
-    /// Reads one chunk from the newest view that still has the range's revision. Returns the response once it is complete.
-    fn next_chunk(&mut self, member: usize, read: &mut ViewRead) -> Result<Option<KeyspaceResponse>, KeyspaceError> {
-        let Some((_, response, cursor)) = &mut read.chunked else {
-            let (KeyspaceResponse::Range(response), mut cursors) = read.view.begin_chunked(&read.query, 0)? else {
-                unreachable!("a range query returns a range response")
-            };
-            read.chunked = Some((read.view.applied(), response, cursors.remove(0)));
-            return Ok(None);
+/// Reads one chunk from the newest view that still has the range's revision. Returns the response once it is complete.
+fn next_chunk(
+    servers: &[SimEtcdServer],
+    members: &mut Members<Raft<EtcdStack>>,
+    member: usize,
+    read: &mut ViewRead,
+) -> Result<Option<KeyspaceResponse>, KeyspaceError> {
+    let Some((_, response, cursor)) = &mut read.chunked else {
+        let (KeyspaceResponse::Range(response), mut cursors) = read.view.begin_chunked(&read.query, 0)? else {
+            unreachable!("a range query returns a range response")
         };
-        let newest = self.current_view(member);
-        if newest.can_resume(cursor) {
-            read.view = newest;
-        }
-        response.kvs.extend(read.view.next_chunk(cursor, 1)?);
-        Ok(cursor.is_done().then(|| KeyspaceResponse::Range(std::mem::take(response))))
+        read.chunked = Some((read.view.applied(), response, cursors.remove(0)));
+        return Ok(None);
+    };
+    let newest = current_view(servers, members, member);
+    if newest.can_resume(cursor) {
+        read.view = newest;
     }
+    response.kvs.extend(read.view.next_chunk(cursor, 1)?);
+    Ok(cursor.is_done().then(|| KeyspaceResponse::Range(std::mem::take(response))))
 }

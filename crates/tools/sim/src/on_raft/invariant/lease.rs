@@ -1,9 +1,10 @@
 //! Invariants 12 and 16: there is only one leader while a lease is valid, and a leader that cannot reach a quorum steps down.
 
-use crate::checker::Checker;
+use crate::checker::{Checker, SharedChecker};
 use crate::invariant::Invariant;
+use crate::members::Members;
 use crate::on_raft::{Raft, Stack};
-use crate::world::{World, member_index};
+use crate::world::member_index;
 use consensus::Instant;
 
 impl<S: Stack> Checker<Raft<S>> {
@@ -81,22 +82,26 @@ impl<S: Stack> Checker<Raft<S>> {
     }
 }
 
-impl<S: Stack> World<Raft<S>> {
-    /// Checks, on election, that no other member still holds a read lease of an earlier term according to its local clock.
-    pub(crate) fn check_leases(&mut self, leader: usize, term: u64) {
-        for (other, node) in self.members.iter().enumerate().filter(|&(other, _)| other != leader) {
-            let Some(process) = &node.process else { continue };
-            let raft = process.protocol.consensus().core();
-            let has_lease = raft.lease_until().is_some_and(|until| until > node.clock.read(self.time.now()));
-            if has_lease && raft.term() < term && raft.role() == consensus::Role::Leader {
-                let detail = format!(
-                    "member {} is leader of term {term} while member {} still holds a lease from term {}",
-                    leader + 1,
-                    other + 1,
-                    raft.term()
-                );
-                self.checker.borrow_mut().violate(Invariant::LeaseHasOneLeader, detail);
-            }
+/// Checks, on election, that no other member still holds a read lease of an earlier term according to its local clock.
+pub(crate) fn check_leases<S: Stack>(
+    members: &Members<Raft<S>>,
+    checker: &SharedChecker<Raft<S>>,
+    now: Instant,
+    leader: usize,
+    term: u64,
+) {
+    for (other, node) in members.iter().enumerate().filter(|&(other, _)| other != leader) {
+        let Some(process) = &node.process else { continue };
+        let raft = process.protocol.consensus().core();
+        let has_lease = raft.lease_until().is_some_and(|until| until > node.clock.read(now));
+        if has_lease && raft.term() < term && raft.role() == consensus::Role::Leader {
+            let detail = format!(
+                "member {} is leader of term {term} while member {} still holds a lease from term {}",
+                leader + 1,
+                other + 1,
+                raft.term()
+            );
+            checker.borrow_mut().violate(Invariant::LeaseHasOneLeader, detail);
         }
     }
 }

@@ -3,7 +3,7 @@
 mod append;
 mod change_rules;
 mod election;
-mod lease;
+pub(super) mod lease;
 mod lost_entries;
 mod members;
 mod progress;
