@@ -10,6 +10,7 @@ use crate::rare_state::Coverage;
 use crate::registers::mix;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::World;
+use crate::{liveness, recording, recovery};
 use consensus::SmallMap;
 use script::RecordedStep;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -84,11 +85,11 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     let result = catch_unwind(AssertUnwindSafe(|| {
         let until = world.plan.chaos_until;
         if options.measures_recovery() {
-            if world.check_recovery().is_some() {
+            if recovery::check_recovery(&mut world).is_some() {
                 let other_operations = P::completed_operations(&world);
                 operations = world.workload.check(&mut world.checker.borrow_mut(), other_operations);
             }
-        } else if world.run_until(until) && !P::interrupts_run(&mut world, options) && world.check_liveness() {
+        } else if world.run_until(until) && !P::interrupts_run(&mut world, options) && liveness::check_liveness(&mut world) {
             let other_operations = P::completed_operations(&world);
             operations = world.workload.check(&mut world.checker.borrow_mut(), other_operations);
             P::after_run(&mut world, options);
@@ -100,8 +101,8 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
             panic.downcast_ref::<String>().cloned().or_else(|| panic.downcast_ref::<&str>().map(|message| (*message).to_owned()));
         world.violate(Invariant::NoCrash, format!("a member panicked: {}", message.unwrap_or_default()));
     }
-    let violation = world.violation();
-    let recorded_steps = world.finish_recording(violation.as_ref());
+    let violation = world.checker.violation();
+    let recorded_steps = recording::finish_recording(&mut world, violation.as_ref());
     let mut checks = P::check_counts(&world);
     if world.priorities.transfers > 0 {
         checks.insert("priority transfers", world.priorities.transfers);
@@ -118,13 +119,13 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
         violation,
         hash: world.trace.hash(),
         steps: checker.steps,
-        faults: world.faults.clone(),
+        faults: world.trace.faults.clone(),
         coverage,
         leader_changes: checker.leader_changes,
         operations,
         checks,
         trace: world.trace.take(),
-        events: world.events,
+        events: world.time.handled(),
         recorded_steps,
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! The other modules are protocol-independent: time, disks, processes, clients, and most faults and invariants.
 
+use crate::chaos;
 use crate::checked_core::CheckedCore;
 use crate::checker::Checker;
 use crate::fault::Fault;
@@ -195,7 +196,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Whether the cluster can tolerate losing one more member's data. Members with data loss must remain a minority of the
     /// voters.
     fn can_lose(world: &World<Self>, _member: usize) -> bool {
-        world.corrupted_members.len() < (world.members.len() - world.plan.observers - 1) / 2
+        world.faults.corrupted_members.len() < (world.members.len() - world.plan.observers - 1) / 2
     }
 
     /// The configuration after all changes are done.
@@ -259,7 +260,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     /// Injects [`Fault::CorruptLog`].
     fn damage_storage(world: &mut World<Self>) {
-        world.corrupt_one();
+        chaos::corrupt_one(world);
     }
     /// Whether injected damage explains a storage error, after which the member restarts.
     fn restarts_for_repair(_world: &World<Self>, _member: usize) -> bool {
