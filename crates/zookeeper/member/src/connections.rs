@@ -6,7 +6,7 @@ use crate::hold::ElectionHold;
 use crate::iteration::IterationOutput;
 use crate::lease::Confirmations;
 use crate::load::LoadObserver;
-use crate::publish::Publisher;
+use crate::publisher::Publisher;
 use crate::trace::{Trace, Tracer};
 use crate::window::RequestWindow;
 use crate::{

@@ -1,7 +1,7 @@
 //! Nodes that can be read without involving the server's thread.
 //!
 //! A node is published when a client reads it, and withdrawn when it changes. A write therefore has no overhead unless its node
-//! was read since the previous write. See [`crate::publish`] for the order of updates, and [`crate::relay`] for when reads are
+//! was read since the previous write. See [`crate::publisher`] for the order of updates, and [`crate::relay`] for when reads are
 //! permitted.
 //!
 //! Sessions, watches and write ordering stay on the replica's thread, and the tree exists only once. A second tree (left-right)

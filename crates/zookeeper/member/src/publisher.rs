@@ -10,7 +10,7 @@
 
 use crate::connection::ConnectionStage;
 use crate::login::LoginStage;
-use crate::published::{PublishedNode, UpdateKind};
+use crate::published_nodes::{PublishedNode, UpdateKind};
 use crate::read::SimpleRead;
 use crate::relay::BUFFER_BYTES;
 use crate::{ConnectionId, Connections, PublishedNodes, PublishedUpdate, ReadPermit, RelayedReads, ServerView, Sockets};
