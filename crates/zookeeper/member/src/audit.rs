@@ -3,8 +3,8 @@
 //! A write is reported by the server that received it, even if the client has disconnected since. The deletion of a closed
 //! session's ephemeral nodes is reported by every server.
 
-use crate::connection::host;
-use crate::{ConnectionId, Connections, Outcome};
+use crate::connection::{Connection, host};
+use crate::{Outcome, Settings};
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -76,76 +76,35 @@ struct PendingWrite {
     parts: Option<Vec<Option<AuditEvent>>>,
 }
 
-impl Connections {
-    /// Starts collecting audit events. Transactions up to `replayed` belong to an earlier run, and are not reported again.
-    pub fn enable_audit(&mut self, replayed: Position) {
-        self.audit = Some(AuditTrail { replayed, pending: BTreeMap::new(), events: Vec::new() });
+impl AuditTrail {
+    pub(crate) fn new(replayed: Position) -> AuditTrail {
+        AuditTrail { replayed, pending: BTreeMap::new(), events: Vec::new() }
     }
 
-    /// Takes the collected audit events.
-    pub fn take_audit_events(&mut self) -> Vec<AuditEvent> {
-        self.audit.as_mut().map(|audit| core::mem::take(&mut audit.events)).unwrap_or_default()
+    pub(crate) fn take_events(&mut self) -> Vec<AuditEvent> {
+        core::mem::take(&mut self.events)
     }
 
-    /// Stops collecting audit events, and returns the remaining ones, including those of writes in flight.
-    pub fn finish_audit(&mut self) -> Vec<AuditEvent> {
-        let Some(mut audit) = self.audit.take() else { return Vec::new() };
-        core::mem::take(&mut audit.pending).into_values().for_each(|write| audit.report_unknown(write));
-        audit.events
+    /// Returns the remaining events, including those of writes in flight.
+    pub(crate) fn finish(mut self) -> Vec<AuditEvent> {
+        core::mem::take(&mut self.pending).into_values().for_each(|write| self.report_unknown(write));
+        self.events
     }
 
     /// Remembers a write until its outcome is known.
-    pub(crate) fn audit_submitted(&mut self, id: ConnectionId, token: RequestToken, write: &WriteOp) {
-        if let (Some(write), Some(audit)) = (self.describe_write(id, write), &mut self.audit) {
-            audit.pending.insert(token, write);
+    pub(crate) fn on_submitted(&mut self, settings: &Settings, connection: &Connection, token: RequestToken, write: &WriteOp) {
+        if let Some(write) = describe_write(settings, connection, write) {
+            self.pending.insert(token, write);
         }
     }
 
     /// Reports a write that this server rejects without the leader.
-    pub(crate) fn audit_rejected(&mut self, id: ConnectionId, write: &WriteOp) {
-        if let (Some(write), Some(audit)) = (self.describe_write(id, write), &mut self.audit) {
-            audit.report_failure(write);
+    pub(crate) fn on_rejected(&mut self, settings: &Settings, connection: &Connection, write: &WriteOp) {
+        if let Some(write) = describe_write(settings, connection, write) {
+            self.report_failure(write);
         }
     }
 
-    fn describe_write(&self, id: ConnectionId, write: &WriteOp) -> Option<PendingWrite> {
-        self.audit.as_ref()?;
-        let connection = self.get(id)?;
-        let client =
-            Arc::new(AuditedClient { users: self.user_names(connection.ids.iter().collect()), ip: host(connection.address) });
-        let event = |write: &WriteOp| {
-            Some(AuditEvent { session: Some(connection.session), client: Some(client.clone()), ..describe(write)? })
-        };
-        let parts = if let WriteOp::Multi(writes) = write { Some(writes.iter().map(event).collect()) } else { None };
-        Some(PendingWrite { event: event(write)?, parts })
-    }
-
-    /// The comma-separated user names of these identities, without credentials and password hashes.
-    pub(crate) fn user_names(&self, mut ids: Vec<&Id>) -> String {
-        ids.sort_by_cached_key(|id| java_bucket(id));
-        let mut remaining_bytes = DIGEST_USERS_BYTES_MAX;
-        let mut users: Vec<&str> = Vec::new();
-        for id in ids {
-            let mut user = self.settings.tree.user(id);
-            if id.scheme == "digest" {
-                match remaining_bytes.checked_sub(user.len()) {
-                    Some(bytes) => remaining_bytes = bytes,
-                    None => user = "...",
-                }
-                // The check hashes the name, so it runs only on names that count against the length limit.
-                if !matches!(user, "" | "...") && self.settings.logins.digest_algorithm.reveals_credentials(&id.id) {
-                    continue;
-                }
-            }
-            if !user.trim().is_empty() {
-                users.push(user);
-            }
-        }
-        users.join(",")
-    }
-}
-
-impl AuditTrail {
     pub(crate) fn on_outcome(&mut self, token: RequestToken, outcome: &Outcome) {
         let Some(write) = self.pending.remove(&token) else { return };
         match outcome {
@@ -197,6 +156,45 @@ impl AuditTrail {
             None => self.events.push(write.event),
         }
     }
+}
+
+fn describe_write(settings: &Settings, connection: &Connection, write: &WriteOp) -> Option<PendingWrite> {
+    let client =
+        Arc::new(AuditedClient { users: user_names(settings, connection.ids.iter().collect()), ip: host(connection.address) });
+    let event = |write: &WriteOp| {
+        Some(AuditEvent { session: Some(connection.session), client: Some(client.clone()), ..describe(write)? })
+    };
+    let parts = if let WriteOp::Multi(writes) = write { Some(writes.iter().map(event).collect()) } else { None };
+    Some(PendingWrite { event: event(write)?, parts })
+}
+
+/// The user names of these identities, without addresses.
+pub(crate) fn authenticated_users(settings: &Settings, ids: &[Id]) -> String {
+    user_names(settings, ids.iter().filter(|id| id.scheme != "ip").collect())
+}
+
+/// The comma-separated user names of these identities, without credentials and password hashes.
+fn user_names(settings: &Settings, mut ids: Vec<&Id>) -> String {
+    ids.sort_by_cached_key(|id| java_bucket(id));
+    let mut remaining_bytes = DIGEST_USERS_BYTES_MAX;
+    let mut users: Vec<&str> = Vec::new();
+    for id in ids {
+        let mut user = settings.tree.user(id);
+        if id.scheme == "digest" {
+            match remaining_bytes.checked_sub(user.len()) {
+                Some(bytes) => remaining_bytes = bytes,
+                None => user = "...",
+            }
+            // The check hashes the name, so it runs only on names that count against the length limit.
+            if !matches!(user, "" | "...") && settings.logins.digest_algorithm.reveals_credentials(&id.id) {
+                continue;
+            }
+        }
+        if !user.trim().is_empty() {
+            users.push(user);
+        }
+    }
+    users.join(",")
 }
 
 /// Returns `None` for an operation that is not audited.

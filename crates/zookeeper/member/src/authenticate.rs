@@ -1,11 +1,14 @@
 //! Client authentication.
 
-use crate::connection::host;
-use crate::event::WARNING_INTERVAL;
-use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
+use crate::connection::{Connection, host};
+use crate::counters::Counters;
+use crate::event::EventLog;
+use crate::reply::EncodedReply;
+use crate::{ConnectionEventKind, Settings};
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 use alloc::{vec, vec::Vec};
+use consensus::Instant;
 use core::net::SocketAddr;
 use znodes::{ErrorCode, Id};
 use zookeeper_wire::client::encode_header;
@@ -13,90 +16,75 @@ use zookeeper_wire::client::encode_header;
 /// Maximum length of a wrong ensemble name in the log.
 const LOGGED_NAME_BYTES_MAX: usize = 256;
 
-impl Connections {
-    /// Adds the identity of a client that presented a valid certificate for `subject`, before its first request (Java:
-    /// `X509AuthenticationProvider`).
-    pub fn authenticate_x509(&mut self, id: ConnectionId, subject: String) {
-        let ids = self.settings.tree.x509_ids(subject);
-        self.log_event(id, ConnectionEventKind::Authenticated { scheme: "x509".to_owned() });
-        if let Some(connection) = self.get_mut(id) {
-            ids.into_iter().for_each(|id| connection.add_id(id));
-        }
-    }
+/// Authenticates one client. Its replies are returned, to be sent in order.
+pub(crate) struct Authenticator<'a> {
+    pub(crate) settings: &'a Settings,
+    pub(crate) connection: &'a mut Connection,
+    pub(crate) events: &'a mut EventLog,
+    pub(crate) counters: &'a mut Counters,
+}
 
-    /// Counts a client that was rejected because it failed to authenticate.
-    pub fn count_auth_failure(&mut self) {
-        self.totals.auth_failed += 1;
-    }
-
-    /// Returns the identities of a client at `address` with these credentials. Empty if the scheme is unsupported or the
-    /// credentials are missing.
-    pub fn identify(&self, address: SocketAddr, scheme: &str, credentials: Option<&[u8]>) -> Vec<Id> {
-        match (scheme, credentials) {
-            ("digest", Some(credentials)) if self.settings.tree.schemes.digest => {
-                self.settings.tree.digest_ids(self.settings.logins.digest_algorithm.digest(&String::from_utf8_lossy(credentials)))
-            }
-            ("ip", _) => vec![Id { scheme: "ip".to_owned(), id: host(address) }],
-            _ => Vec::new(),
-        }
-    }
-
+impl Authenticator<'_> {
     /// Handles an auth packet (Java: `ZooKeeperServer.processPacket`). Later requests carry the new identities in addition to the
-    /// existing ones.
-    pub(crate) fn authenticate(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        xid: i32,
-        scheme: &str,
-        credentials: Option<&[u8]>,
-    ) {
+    /// existing ones. Returns `None` if the client must be disconnected without a reply.
+    pub(crate) fn on_auth(&mut self, now: Instant, xid: i32, scheme: &str, credentials: Option<&[u8]>) -> Option<EncodedReply> {
+        let success = || EncodedReply::new(false, |out| encode_header(xid, 0, 0, out));
         if scheme == "ensemble" && self.settings.logins.ensemble_names.is_some() {
-            return self.check_ensemble_name(view, id, xid, credentials.unwrap_or_default());
+            return self.check_ensemble_name(now, credentials.unwrap_or_default()).then(success);
         }
-        let Some(connection) = self.get(id) else { return };
-        let address = connection.address;
-        let ids = self.identify(address, scheme, credentials);
+        let ids = identify(self.settings, self.connection.address, scheme, credentials);
         let failure = if ids.is_empty() {
             Some("unsupported scheme or missing credentials")
-        } else if !connection.can_add_ids(&ids) {
+        } else if !self.connection.can_add_ids(&ids) {
             Some("the connection's identities exceed the limit of 4096, or of 512 KiB")
         } else {
             None
         };
         if let Some(reason) = failure {
-            self.log_event(
-                id,
-                ConnectionEventKind::AuthenticationFailed { scheme: scheme.to_owned(), reason: reason.to_owned() },
-            );
-            self.totals.auth_failed += 1;
-            let error = ErrorCode::AuthFailed.number();
-            return self.reply_in_order(view, id, true, |out| encode_header(xid, 0, error, out));
+            self.record_failure(scheme, reason);
+            return Some(EncodedReply::new(true, |out| encode_header(xid, 0, ErrorCode::AuthFailed.number(), out)));
         }
-        self.log_event(id, ConnectionEventKind::Authenticated { scheme: scheme.to_owned() });
-        if let Some(connection) = self.get_mut(id) {
-            ids.into_iter().for_each(|id| connection.add_id(id));
-        }
-        self.reply_in_order(view, id, false, |out| encode_header(xid, 0, 0, out));
+        self.grant(scheme, ids);
+        Some(success())
     }
 
-    /// Disconnects a client that expects another ensemble. It gets no error, so it tries its next server (Java:
+    pub(crate) fn grant(&mut self, scheme: &str, ids: Vec<Id>) {
+        self.events.log(self.connection, ConnectionEventKind::Authenticated { scheme: scheme.to_owned() });
+        ids.into_iter().for_each(|id| self.connection.add_id(id));
+    }
+
+    pub(crate) fn record_failure(&mut self, scheme: &str, reason: &str) {
+        let (scheme, reason) = (scheme.to_owned(), reason.to_owned());
+        self.events.log(self.connection, ConnectionEventKind::AuthenticationFailed { scheme, reason });
+        self.counters.srvr.auth_failed += 1;
+    }
+
+    /// Returns `false` if the client expects another ensemble. It gets no error, so it tries its next server (Java:
     /// `EnsembleAuthenticationProvider`).
-    fn check_ensemble_name(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, name: &[u8]) {
+    fn check_ensemble_name(&mut self, now: Instant, name: &[u8]) -> bool {
         let names = self.settings.logins.ensemble_names.as_deref().unwrap_or_default();
         if name.is_empty() || names.is_empty() {
-            self.counters.ensemble_auth_skip += 1;
+            self.counters.mntr.ensemble_auth_skip += 1;
         } else if names.iter().any(|known| known.as_bytes() == name) {
-            self.counters.ensemble_auth_success += 1;
+            self.counters.mntr.ensemble_auth_success += 1;
         } else {
-            self.counters.ensemble_auth_fail += 1;
-            if view.now >= self.next_warning {
-                self.next_warning = view.now + WARNING_INTERVAL;
+            self.counters.mntr.ensemble_auth_fail += 1;
+            if self.events.admit_warning(now) {
                 let name = String::from_utf8_lossy(&name[..name.len().min(LOGGED_NAME_BYTES_MAX)]).into_owned();
-                self.log_event(id, ConnectionEventKind::UnexpectedEnsemble { name });
+                self.events.log(self.connection, ConnectionEventKind::UnexpectedEnsemble { name });
             }
-            return self.close(id);
+            return false;
         }
-        self.reply_in_order(view, id, false, |out| encode_header(xid, 0, 0, out));
+        true
+    }
+}
+
+pub(crate) fn identify(settings: &Settings, address: SocketAddr, scheme: &str, credentials: Option<&[u8]>) -> Vec<Id> {
+    match (scheme, credentials) {
+        ("digest", Some(credentials)) if settings.tree.schemes.digest => {
+            settings.tree.digest_ids(settings.logins.digest_algorithm.digest(&String::from_utf8_lossy(credentials)))
+        }
+        ("ip", _) => vec![Id { scheme: "ip".to_owned(), id: host(address) }],
+        _ => Vec::new(),
     }
 }

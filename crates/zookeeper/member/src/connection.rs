@@ -1,9 +1,10 @@
 //! One client's connection, without its socket.
 
+use crate::backpressure::OUTPUT_BYTES_HIGH;
 use crate::lease::SessionLease;
 use crate::login::LoginStage;
 use crate::order::Ownership;
-use crate::send::OUTPUT_BYTES_HIGH;
+use crate::reply::EncodedReply;
 use crate::stats::short_name;
 use crate::trace::ConnectionTraces;
 use crate::{ConnectionStats, DecodedWrites, Outcome};
@@ -13,7 +14,7 @@ use alloc::collections::VecDeque;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::{format, vec, vec::Vec};
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
 use replica::RequestToken;
@@ -63,7 +64,7 @@ pub(crate) enum WaitingRequest {
     /// Served from the local tree once it is at the head of the queue, so that a session reads its own writes.
     Local { request: Box<RequestWithHeader>, bytes: usize, received_at: Instant },
     /// An already encoded reply, sent once it is at the head of the queue.
-    Encoded { reply: Bytes, then_close: bool },
+    Encoded(EncodedReply),
 }
 
 /// One client's connection.
@@ -210,7 +211,7 @@ impl Connection {
         self.queue.iter().find_map(|waiting| match waiting {
             WaitingRequest::Submitted { op, received_at, .. } => Some((short_name(*op), *received_at)),
             WaitingRequest::Local { request, received_at, .. } => Some((short_name(request.op), *received_at)),
-            WaitingRequest::Encoded { .. } => None,
+            WaitingRequest::Encoded(_) => None,
         })
     }
 

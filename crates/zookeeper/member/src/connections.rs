@@ -1,27 +1,35 @@
-//! The connection table and the state shared between connections.
+//! The parts of [`Connections`], the opening and closing of a connection, and what the driver reads from the parts.
+//!
+//! Each part owns its invariants and borrows only what it needs. Only a step that spans several parts is a method of
+//! [`Connections`]: here and in `handshake`, `request`, `iteration`, `leadership` and `send`.
 
-use crate::audit::AuditTrail;
+use crate::audit::{AuditTrail, authenticated_users};
 use crate::connection::{Connection, ConnectionStage};
+use crate::counters::Counters;
+use crate::event::EventLog;
 use crate::hold::ElectionHold;
 use crate::iteration::IterationOutput;
 use crate::lease::Confirmations;
-use crate::load::LoadObserver;
+use crate::open_sockets::OpenSockets;
 use crate::publisher::Publisher;
+use crate::reply::Responder;
+use crate::session::Sessions;
+use crate::submissions::Submissions;
+use crate::table::ConnectionTable;
 use crate::trace::{Trace, Tracer};
-use crate::window::RequestWindow;
+use crate::watching::WatchTable;
 use crate::{
-    ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoginSettings, MntrCounters, QueuedReplicaRequests,
-    SessionTouch, SrvrTrafficStats,
+    AuditEvent, ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoadObserver, LoginSettings, MntrCounters,
+    QueuedReplicaRequests, RequestTrace, ServerView, SrvrTrafficStats,
 };
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use consensus::{Instant, WallTime};
-use core::net::{IpAddr, SocketAddr};
+use consensus::{Instant, Position, WallTime};
+use core::net::SocketAddr;
 use core::time::Duration;
 use replica::RequestToken;
-use znodes::{Query, SessionTracker, Watches};
+use znodes::{SessionTracker, Watches};
 use zookeeper_wire::words::FourLetterWord;
 
 /// Client-facing settings.
@@ -49,82 +57,36 @@ pub struct Settings {
     pub tree: znodes::Settings,
 }
 
-/// A write or query that is waiting for the replica's response.
-pub(crate) struct RequestAwaitingReplica {
-    pub(crate) connection: ConnectionId,
-    /// For writes, the session and cxid that identify the request in the log.
-    pub(crate) write_id: Option<(i64, i32)>,
-    /// For syncs, a copy to submit to the next leader.
-    pub(crate) sync: Option<Box<Query>>,
-    /// Bytes reserved in the [window](crate::window).
-    pub(crate) bytes: usize,
-    pub(crate) trace: Option<Trace>,
-}
-
 /// All client connections of a server.
 pub struct Connections {
     pub(crate) settings: Settings,
-    slots: Vec<Slot>,
-    free: Vec<u32>,
-    /// The number of open sockets, in total and per address. It includes those on which the server has already hung up.
-    count: usize,
-    per_address: BTreeMap<IpAddr, usize>,
-    /// The current connection of each session.
-    pub(crate) by_session: BTreeMap<i64, ConnectionId>,
-    /// Local sessions. They survive disconnects and leader changes.
-    pub(crate) local: SessionTracker,
-    /// Unreported session touches from closed connections.
-    pub(crate) pending_touches: Vec<SessionTouch>,
-    pub(crate) next_session: i64,
-    next_token: u64,
-    pub(crate) submitted: BTreeMap<RequestToken, RequestAwaitingReplica>,
-    /// Session and cxid of each in-flight write. The pair identifies a write in the log, so it must be unique.
-    pub(crate) in_flight: BTreeSet<(i64, i32)>,
-    /// Connections blocked until the in-flight write with the same id completes.
-    pub(crate) write_id_waiters: BTreeMap<(i64, i32), ConnectionId>,
-    /// Number of pending requests across all connections.
-    pub(crate) outstanding: usize,
-    pub(crate) window: RequestWindow,
-    pub(crate) watches: Watches<ConnectionId>,
-    /// Closed connections whose watches have yet to be removed.
-    pub(crate) sweep_queue: VecDeque<ConnectionId>,
-    /// Orphaned watches, to be freed in the background.
-    pub(crate) discarded: Option<Watches<ConnectionId>>,
-    /// Connections to process at the end of the iteration or on the next flush.
-    pub(crate) dirty: Vec<ConnectionId>,
+    pub(crate) table: ConnectionTable,
+    open_sockets: OpenSockets,
+    pub(crate) sessions: Sessions,
+    pub(crate) submissions: Submissions,
+    pub(crate) watches: WatchTable,
+    pub(crate) hold: ElectionHold,
+    pub(crate) confirmations: Confirmations,
+    /// `None`: connections have no relays.
+    pub(crate) publisher: Option<Publisher>,
     /// Results of the current iteration, buffered until it ends.
     pub(crate) outputs: Vec<IterationOutput>,
     words: Vec<(ConnectionId, FourLetterWord, i64)>,
     /// Kerberos tokens that the driver has yet to take.
     pub(crate) tokens: Vec<(ConnectionId, bytes::Bytes)>,
-    pub(crate) requests: QueuedReplicaRequests,
-    pub(crate) events: Vec<ConnectionEvent>,
-    /// Earliest time for the next warning that a client can cause repeatedly.
-    pub(crate) next_warning: Instant,
-    /// `None` without an audit log.
-    pub(crate) audit: Option<AuditTrail>,
-    pub(crate) tracer: Tracer,
     pub(crate) is_draining: bool,
-    pub(crate) hold: ElectionHold,
-    pub(crate) confirmations: Confirmations,
     /// The time of the last view.
     pub(crate) now: Instant,
     /// Whether the current clients were accepted in read-only mode.
     pub(crate) was_read_only: bool,
-    /// Bytes buffered across all connections.
-    pub(crate) buffered_bytes: usize,
-    /// `None`: connections have no relays.
-    pub(crate) publisher: Option<Publisher>,
+    pub(crate) events: EventLog,
+    /// `None` without an audit log.
+    pub(crate) audit: Option<AuditTrail>,
+    pub(crate) tracer: Tracer,
     pub(crate) load_observer: Option<Arc<dyn LoadObserver>>,
-    pub(crate) counters: MntrCounters,
-    pub(crate) totals: SrvrTrafficStats,
+    pub(crate) counters: Counters,
     #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<crate::Mutant>,
-}
-
-struct Slot {
-    generation: u32,
-    connection: Option<Connection>,
 }
 
 /// A connection, as `cons` reports it.
@@ -152,42 +114,25 @@ impl Connections {
     /// tokens at `first_token`.
     pub fn new(settings: Settings, first_session: i64, first_token: RequestToken) -> Connections {
         Connections {
-            slots: Vec::new(),
-            free: Vec::new(),
-            count: 0,
-            per_address: BTreeMap::new(),
-            by_session: BTreeMap::new(),
-            local: SessionTracker::new(settings.tree.tick),
-            pending_touches: Vec::new(),
-            next_session: first_session,
-            next_token: first_token.0,
-            submitted: BTreeMap::new(),
-            in_flight: BTreeSet::new(),
-            write_id_waiters: BTreeMap::new(),
-            outstanding: 0,
-            window: RequestWindow::default(),
-            watches: Watches::new(),
-            sweep_queue: VecDeque::new(),
-            discarded: None,
-            dirty: Vec::new(),
+            table: ConnectionTable::default(),
+            open_sockets: OpenSockets::default(),
+            sessions: Sessions::new(first_session, settings.tree.tick),
+            submissions: Submissions::new(first_token, settings.window_bytes),
+            watches: WatchTable::default(),
+            hold: ElectionHold::default(),
+            confirmations: Confirmations::NONE,
+            publisher: None,
             outputs: Vec::new(),
             words: Vec::new(),
             tokens: Vec::new(),
-            requests: QueuedReplicaRequests::default(),
-            events: Vec::new(),
-            next_warning: Instant::ZERO,
-            audit: None,
-            tracer: Tracer::default(),
             is_draining: false,
-            hold: ElectionHold::default(),
-            confirmations: Confirmations::NONE,
             now: Instant::ZERO,
             was_read_only: false,
-            buffered_bytes: 0,
-            publisher: None,
+            events: EventLog::default(),
+            audit: None,
+            tracer: Tracer::default(),
             load_observer: None,
-            counters: MntrCounters::default(),
-            totals: SrvrTrafficStats::default(),
+            counters: Counters::default(),
             settings,
             #[cfg(feature = "mutants")]
             mutant: None,
@@ -198,6 +143,7 @@ impl Connections {
     #[cfg(feature = "mutants")]
     pub fn inject_mutant(&mut self, mutant: crate::Mutant) {
         self.mutant = Some(mutant);
+        self.table.mutant = Some(mutant);
     }
 
     /// Accepts a connection at monotonic time `now` and wall-clock time `wall`. Returns `None` if a connection limit is reached.
@@ -205,72 +151,24 @@ impl Connections {
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
         let host = address.ip().to_canonical();
         let address = SocketAddr::new(host, address.port());
-        let per_address = self.per_address.get(&host).copied().unwrap_or(0);
-        let Settings { connections_max, connections_per_address_max, .. } = self.settings;
-        let rejection = if self.is_full() {
-            Some(ConnectionEventKind::TooManyConnections { limit: connections_max })
-        } else if connections_per_address_max > 0 && per_address >= connections_per_address_max {
-            Some(ConnectionEventKind::TooManyFromAddress { limit: connections_per_address_max })
-        } else {
-            None
-        };
-        if let Some(reason) = rejection {
+        if let Err(reason) = self.open_sockets.admit(host, &self.settings) {
             if self.count_rejection() {
                 self.events.push(ConnectionEvent { address, session: 0, reason });
             }
             return None;
         }
-        *self.per_address.entry(host).or_default() += 1;
-        self.count += 1;
-        let connection = Some(Connection::new(address, now, wall));
-        let slot = match self.free.pop() {
-            Some(slot) => {
-                self.slots[slot as usize].connection = connection;
-                slot
-            }
-            None => {
-                self.slots.push(Slot { generation: 0, connection });
-                (self.slots.len() - 1) as u32
-            }
-        };
-        Some(ConnectionId { slot, generation: self.slots[slot as usize].generation })
+        Some(self.table.insert(Connection::new(address, now, wall)))
     }
 
     /// Whether the limit on all connections is reached.
     pub fn is_full(&self) -> bool {
-        self.count >= self.settings.connections_max
+        self.open_sockets.is_full(&self.settings)
     }
 
     /// Counts a connection that a limit rejects. Returns whether to log it: rejected clients retry immediately.
     pub fn count_rejection(&mut self) -> bool {
-        self.counters.connection_rejected += 1;
-        self.counters.connection_rejected % 1000 == 1
-    }
-
-    pub(crate) fn get(&self, id: ConnectionId) -> Option<&Connection> {
-        self.slots.get(id.slot as usize).filter(|slot| slot.generation == id.generation)?.connection.as_ref()
-    }
-
-    pub(crate) fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Connection> {
-        self.slots.get_mut(id.slot as usize).filter(|slot| slot.generation == id.generation)?.connection.as_mut()
-    }
-
-    /// Iterates over all connections in slot order.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Connection> {
-        self.slots.iter().filter_map(|slot| slot.connection.as_ref())
-    }
-
-    pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
-        self.slots.iter_mut().filter_map(|slot| slot.connection.as_mut())
-    }
-
-    /// Returns all connection ids in slot order.
-    pub(crate) fn ids(&self) -> Vec<ConnectionId> {
-        let indexed = self.slots.iter().zip(0..);
-        indexed
-            .filter(|(entry, _)| entry.connection.is_some())
-            .map(|(entry, slot)| ConnectionId { slot, generation: entry.generation })
-            .collect()
+        self.counters.mntr.connection_rejected += 1;
+        self.counters.mntr.connection_rejected % 1000 == 1
     }
 
     /// Whether there are no connections.
@@ -280,22 +178,22 @@ impl Connections {
 
     /// Number of connections.
     pub fn len(&self) -> usize {
-        self.slots.len() - self.free.len()
+        self.table.len()
     }
 
     /// Number of pending requests.
     pub fn outstanding(&self) -> usize {
-        self.outstanding
+        self.table.outstanding()
     }
 
     /// The watches of all clients.
     pub fn watches(&self) -> &Watches<ConnectionId> {
-        &self.watches
+        &self.watches.live
     }
 
     /// Summarizes every connection, for `cons`.
     pub fn describe(&self) -> impl Iterator<Item = ConnectionSummary<'_>> {
-        self.all().map(|connection| ConnectionSummary {
+        self.table.all().map(|connection| ConnectionSummary {
             address: connection.address,
             session: connection.session,
             timeout: connection.timeout,
@@ -313,71 +211,45 @@ impl Connections {
 
     /// Counters across all connections.
     pub fn counters(&self) -> &MntrCounters {
-        &self.counters
+        &self.counters.mntr
     }
 
     /// Traffic totals, for `srvr`.
     pub fn totals(&self) -> &SrvrTrafficStats {
-        &self.totals
+        &self.counters.srvr
     }
 
     /// Resets the server-wide counters (`srst`).
     pub fn reset_counters(&mut self) {
-        self.counters = MntrCounters::default();
-        self.totals.reset();
+        self.counters.mntr = MntrCounters::default();
+        self.counters.srvr.reset();
     }
 
     /// Resets the statistics of every connection (`crst`).
     pub fn reset_connections(&mut self) {
-        for slot in &mut self.slots {
-            if let Some(connection) = &mut slot.connection {
-                connection.stats.reset();
-            }
-        }
-    }
-
-    /// Schedules a connection for processing at the end of the iteration.
-    pub(crate) fn mark_dirty(&mut self, id: ConnectionId) {
-        let Some(connection) = self.get_mut(id) else { return };
-        if !connection.is_dirty {
-            connection.is_dirty = true;
-            self.dirty.push(id);
-        }
+        self.table.all_mut().for_each(|connection| connection.stats.reset());
     }
 
     /// Starts closing a connection. Buffered output may still be sent, but no further input is read or output added.
     pub(crate) fn close(&mut self, id: ConnectionId) {
-        self.trace_close(id);
-        let Some(connection) = self.get_mut(id) else { return };
-        if connection.stage == ConnectionStage::Closing {
-            return;
+        self.tracer.on_close(&mut self.table, &self.settings, &mut self.submissions, id);
+        if self.table.begin_close(id) {
+            self.watches.unwatch(id);
+            self.submissions.forget_waiter(id);
+            self.log_event(id, ConnectionEventKind::Closed);
         }
-        connection.stage = ConnectionStage::Closing;
-        connection.input = bytes::BytesMut::new();
-        connection.decoded = crate::DecodedWrites::default();
-        connection.has_more_chunks = false;
-        let waiting = connection.clear_queue();
-        let session = connection.session;
-        self.outstanding -= waiting;
-        self.unwatch(id);
-        if self.by_session.get(&session) == Some(&id) {
-            self.by_session.remove(&session);
-        }
-        self.write_id_waiters.retain(|_, waiter| *waiter != id);
-        self.log_event(id, ConnectionEventKind::Closed);
-        self.mark_dirty(id);
     }
 
     /// Handles an unexpected disconnect.
     pub fn on_connection_lost(&mut self, id: ConnectionId) {
         self.abort(id);
         // Make the next flush close the socket.
-        self.mark_dirty(id);
+        self.table.mark_dirty(id);
     }
 
     /// Closes a connection so that its client notices at once, instead of after receiving everything that is in transit.
     pub(crate) fn reset(&mut self, id: ConnectionId) {
-        if let Some(connection) = self.get_mut(id) {
+        if let Some(connection) = self.table.get_mut(id) {
             connection.needs_reset = true;
         }
         self.on_connection_lost(id);
@@ -385,12 +257,12 @@ impl Connections {
 
     /// Closes a connection and discards its buffered output.
     pub(crate) fn abort(&mut self, id: ConnectionId) {
-        let Some(connection) = self.get_mut(id) else { return };
+        let Some(connection) = self.table.get_mut(id) else { return };
         connection.output.clear();
         connection.lease = None;
         connection.event_bytes = 0;
         if connection.stage != ConnectionStage::Closing {
-            self.counters.connection_drop_count += 1;
+            self.counters.mntr.connection_drop_count += 1;
         }
         self.close(id);
     }
@@ -398,50 +270,104 @@ impl Connections {
     /// Closes a connection and frees its slot. The socket counts toward the limits until [`Connections::on_socket_closed`].
     pub fn remove(&mut self, id: ConnectionId) {
         self.close(id);
-        self.trace_remove(id);
-        let Some(connection) = self.slots.get_mut(id.slot as usize).filter(|slot| slot.generation == id.generation) else {
-            return;
-        };
-        let Some(mut removed) = connection.connection.take() else { return };
-        connection.generation = connection.generation.wrapping_add(1);
-        self.free.push(id.slot);
-        self.buffered_bytes -= removed.buffered_bytes;
-        self.pending_touches.extend(removed.take_touch());
+        self.tracer.on_remove(&mut self.table, &self.settings, id);
+        if let Some(mut removed) = self.table.remove(id) {
+            self.sessions.on_removed(&mut removed);
+        }
     }
 
     /// Records that a socket connected from `address` was closed.
     pub fn on_socket_closed(&mut self, address: SocketAddr) {
-        self.count -= 1;
-        let host = address.ip().to_canonical();
-        if let Some(count) = self.per_address.get_mut(&host) {
-            *count -= 1;
-            if *count == 0 {
-                self.per_address.remove(&host);
-            }
-        }
+        self.open_sockets.release(address.ip().to_canonical());
     }
 
     /// Disconnects all clients when the server stops serving.
     pub(crate) fn close_all(&mut self) {
-        self.unwatch_all();
-        for id in self.ids() {
+        self.watches.unwatch_all();
+        for id in self.table.ids() {
             self.close(id);
         }
         // Discard the remaining session touches: they are not reported to the next leader.
-        self.take_touches();
+        self.sessions.take_touches(&mut self.table);
+    }
+
+    /// Closes idle connections. Call this twice per tick.
+    pub fn close_idle(&mut self, view: &ServerView<'_>) {
+        self.with_view(view, |this| {
+            this.touch_waiting(view.now);
+            for session in this.sessions.expire_local(&mut this.table, view.now) {
+                let Some(id) = this.table.of_session(session) else { continue };
+                let timeout = this.table.get(id).map_or(0, |connection| connection.timeout);
+                this.log_event(id, ConnectionEventKind::Expired { timeout });
+                this.close(id);
+            }
+            for id in this.table.ids() {
+                if this.table.get(id).is_some_and(|connection| connection.idle_deadline() < view.now) {
+                    this.expire(id);
+                }
+            }
+        });
+    }
+
+    fn expire(&mut self, id: ConnectionId) {
+        self.counters.mntr.sessionless_connections_expired += 1;
+        if let Some(connection) = self.table.get_mut(id) {
+            // The client is not reading its final output, so discard it.
+            if connection.stage == ConnectionStage::Closing {
+                connection.output.clear();
+            }
+        }
+        self.close(id);
+        self.table.mark_dirty(id);
+    }
+
+    /// Disconnects the client of a closed session, unless it requested the close and is still waiting for the reply.
+    pub(crate) fn session_closed(&mut self, session: i64) {
+        let Some(id) = self.table.of_session(session) else { return };
+        if self.table.get(id).is_some_and(|connection| !connection.is_closing_session()) {
+            self.close_without_backlog(id);
+        }
+    }
+
+    /// Closes a connection whose session is no longer kept alive. Its client would trust it for as long as it receives a backlog.
+    pub(crate) fn close_without_backlog(&mut self, id: ConnectionId) {
+        #[cfg(feature = "mutants")]
+        if self.mutant == Some(crate::Mutant::TouchesOnlyOnInput) {
+            return self.close(id);
+        }
+        if self.table.get(id).is_some_and(|connection| connection.is_socket_full) {
+            self.reset(id);
+        } else {
+            self.close(id);
+        }
+    }
+
+    /// Whether closed connections still have watches to [sweep](Connections::sweep).
+    pub fn has_orphaned_watches(&self) -> bool {
+        self.watches.has_orphaned_watches()
+    }
+
+    /// Takes a discarded watch table that is expensive to drop.
+    pub fn take_discarded(&mut self) -> Option<Watches<ConnectionId>> {
+        self.watches.take_discarded()
+    }
+
+    /// Removes a batch of watches of closed connections. Returns whether more remain.
+    pub fn sweep(&mut self) -> bool {
+        self.watches.sweep()
     }
 
     /// Starts a graceful shutdown. Each connection is closed as soon as it has no pending request.
     pub fn drain(&mut self) {
         self.is_draining = true;
-        for id in self.ids() {
-            self.mark_dirty(id);
+        for id in self.table.ids() {
+            self.table.mark_dirty(id);
         }
     }
 
     /// Queues a four-letter word for the driver.
     pub(crate) fn on_word(&mut self, id: ConnectionId, word: FourLetterWord, mask: i64) {
-        if let Some(connection) = self.get_mut(id) {
+        if let Some(connection) = self.table.get_mut(id) {
             connection.stage = ConnectionStage::FourLetterWord;
             self.words.push((id, word, mask));
         }
@@ -456,21 +382,21 @@ impl Connections {
     /// Sends the response to a four-letter word. If `has_more` is set, send the next chunk when [`Connections::poll_next_chunk`]
     /// returns true.
     pub fn reply_to_word(&mut self, id: ConnectionId, text: &str, has_more: bool) {
-        let Some(connection) = self.get_mut(id) else { return };
+        let Some(connection) = self.table.get_mut(id) else { return };
         connection.output.extend_from_slice(text.as_bytes());
         connection.has_more_chunks = has_more;
         if !has_more {
             connection.stats.sent += 1;
-            self.totals.sent += 1;
+            self.counters.srvr.sent += 1;
             self.close(id);
         }
-        self.mark_dirty(id);
+        self.table.mark_dirty(id);
     }
 
     /// Whether the client is ready for the next chunk of the response to a four-letter word.
     pub fn poll_next_chunk(&mut self, id: ConnectionId, now: Instant) -> bool {
         let Some(connection) =
-            self.get_mut(id).filter(|connection| connection.has_more_chunks && connection.has_output_capacity())
+            self.table.get_mut(id).filter(|connection| connection.has_more_chunks && connection.has_output_capacity())
         else {
             return false;
         };
@@ -481,27 +407,91 @@ impl Connections {
 
     /// Takes the requests queued for the replica.
     pub fn take_requests(&mut self) -> QueuedReplicaRequests {
-        core::mem::take(&mut self.requests)
+        core::mem::take(&mut self.submissions.queued)
     }
 
     /// Takes the queued connection events.
     pub fn take_events(&mut self) -> Vec<ConnectionEvent> {
-        core::mem::take(&mut self.events)
-    }
-
-    pub(crate) fn token(&mut self) -> RequestToken {
-        let token = RequestToken(self.next_token);
-        self.next_token += 1;
-        token
+        self.events.take()
     }
 
     /// Returns the address of a connection's client.
     pub fn address_of(&self, id: ConnectionId) -> Option<SocketAddr> {
-        self.get(id).map(|connection| connection.address)
+        self.table.get(id).map(|connection| connection.address)
     }
 
     /// Returns a connection's session id, or `None` if the connection is closed.
     pub fn session_of(&self, id: ConnectionId) -> Option<i64> {
-        self.get(id).filter(|connection| connection.stage != ConnectionStage::Closing).map(|connection| connection.session)
+        self.table.get(id).filter(|connection| connection.stage != ConnectionStage::Closing).map(|connection| connection.session)
+    }
+
+    /// Returns the tracker for local sessions.
+    pub fn local_sessions(&self) -> &SessionTracker {
+        &self.sessions.local
+    }
+
+    /// Sets the observer. Must precede [`Connections::begin_publishing`].
+    pub fn set_load_observer(&mut self, observer: Arc<dyn LoadObserver>) {
+        self.load_observer = Some(observer);
+    }
+
+    /// Starts collecting audit events. Transactions up to `replayed` belong to an earlier run, and are not reported again.
+    pub fn enable_audit(&mut self, replayed: Position) {
+        self.audit = Some(AuditTrail::new(replayed));
+    }
+
+    /// Takes the collected audit events.
+    pub fn take_audit_events(&mut self) -> Vec<AuditEvent> {
+        self.audit.as_mut().map(AuditTrail::take_events).unwrap_or_default()
+    }
+
+    /// Stops collecting audit events, and returns the remaining ones, including those of writes in flight.
+    pub fn finish_audit(&mut self) -> Vec<AuditEvent> {
+        self.audit.take().map(AuditTrail::finish).unwrap_or_default()
+    }
+
+    /// Starts tracing requests. The driver must then call [`Connections::finish_traces`].
+    pub fn enable_tracing(&mut self, slow_threshold: Duration) {
+        self.tracer.enable(slow_threshold);
+    }
+
+    /// Whether [`Connections::finish_traces`] has work.
+    pub fn has_traces(&self) -> bool {
+        self.tracer.has_traces()
+    }
+
+    /// Reports the slow ones among the requests that ended with a flush, which lasted from `flush_start` until `now`.
+    pub fn finish_traces(&mut self, flush_start: Instant, now: Instant, on_slow: impl FnMut(&RequestTrace)) {
+        self.tracer.finish(&mut self.table, &self.settings, flush_start, now, on_slow);
+    }
+
+    /// The number of requests other than pings, and the sum of their latencies. Reads without a trace count as immediate.
+    pub fn request_totals(&self) -> (u64, Duration) {
+        self.tracer.totals()
+    }
+
+    /// Takes the finished administrative writes, each with a description.
+    pub fn take_admin_writes(&mut self) -> Vec<(String, RequestTrace)> {
+        self.tracer.take_admin_writes()
+    }
+
+    /// The comma-separated user names of these identities, without credentials, password hashes and addresses.
+    pub fn authenticated_users(&self, ids: &[znodes::Id]) -> String {
+        authenticated_users(&self.settings, ids)
+    }
+
+    pub(crate) fn trace_reply(&mut self, trace: Option<Trace>) {
+        self.tracer.on_reply(&mut self.table, &self.settings, trace);
+    }
+
+    /// Queues an event for the driver to log.
+    pub(crate) fn log_event(&mut self, id: ConnectionId, reason: ConnectionEventKind) {
+        if let Some(connection) = self.table.get(id) {
+            self.events.log(connection, reason);
+        }
+    }
+
+    pub(crate) fn responder(&mut self) -> Responder<'_> {
+        Responder { table: &mut self.table, counters: &mut self.counters }
     }
 }

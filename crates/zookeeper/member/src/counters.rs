@@ -1,6 +1,13 @@
 //! Server-wide counters, named as in ZooKeeper.
 
-use crate::{AvgMinMax, Distribution, PacketSizes};
+use crate::{AvgMinMax, Distribution, PacketSizes, RelayedReads};
+
+/// The server-wide statistics.
+#[derive(Default)]
+pub(crate) struct Counters {
+    pub(crate) mntr: MntrCounters,
+    pub(crate) srvr: SrvrTrafficStats,
+}
 
 /// Counters since startup or `srst`.
 #[derive(Clone, Debug, Default)]
@@ -58,6 +65,18 @@ pub struct SrvrTrafficStats {
     pub auth_failed: u64,
     /// Bytes of replies and events.
     pub response_bytes: PacketSizes,
+}
+
+impl Counters {
+    pub(crate) fn record_relayed(&mut self, reads: &RelayedReads) {
+        self.mntr.bytes_received_count += reads.request_bytes;
+        self.mntr.response_bytes += reads.reply_bytes;
+        self.mntr.readlatency.add_zeros(reads.count);
+        self.srvr.received += reads.count;
+        self.srvr.sent += reads.count;
+        self.srvr.latency.add_zeros(reads.count);
+        self.srvr.response_bytes.append(reads.reply_sizes);
+    }
 }
 
 impl SrvrTrafficStats {

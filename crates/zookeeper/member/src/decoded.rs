@@ -4,8 +4,8 @@
 //! was decoded at exactly that offset, the connection uses it. Otherwise it decodes the frame itself, with the same result. That
 //! happens if the frame was split across reads, had to wait for an earlier request, or did not fit in the queue.
 
+use crate::connection::Connection;
 use crate::request::{decode_request, is_write, opcode_of};
-use crate::{ConnectionId, Connections};
 use alloc::collections::VecDeque;
 use znodes::WriteOp;
 use zookeeper_wire::client::{RequestBody, RequestWithHeader};
@@ -136,17 +136,13 @@ impl DecodedWrites {
     }
 }
 
-impl Connections {
-    /// Adds decoded writes from a connection's [relay](crate::ConnectionRelay::take_decoded). Call this before passing their
-    /// bytes to [`Connections::receive`].
-    pub fn add_decoded(&mut self, id: ConnectionId, writes: DecodedWrites) {
-        if let Some(connection) = self.get_mut(id) {
-            connection.traces.arrivals.relayed_at = writes.read_at;
-        }
-        match self.get_mut(id) {
-            Some(connection) if connection.decoded.writes.is_empty() => connection.decoded = writes,
-            Some(connection) => connection.decoded.append(writes, 0, 0),
-            None => {}
+impl Connection {
+    pub(crate) fn add_decoded(&mut self, writes: DecodedWrites) {
+        self.traces.arrivals.relayed_at = writes.read_at;
+        if self.decoded.writes.is_empty() {
+            self.decoded = writes;
+        } else {
+            self.decoded.append(writes, 0, 0);
         }
     }
 }

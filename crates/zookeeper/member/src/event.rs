@@ -1,14 +1,16 @@
 //! Connection events for the operator's log.
 
-use crate::{ConnectionId, Connections};
+use crate::connection::Connection;
 use alloc::string::String;
+use alloc::vec::Vec;
+use consensus::Instant;
 use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
 use replica::Rejection;
 
 /// Minimum interval between warnings that a client can cause repeatedly.
-pub(crate) const WARNING_INTERVAL: Duration = Duration::from_secs(1);
+const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An event on a client's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -242,17 +244,32 @@ impl fmt::Display for ConnectionEvent {
     }
 }
 
-impl Connections {
-    /// Queues an event for the driver to log.
-    pub(crate) fn log_event(&mut self, id: ConnectionId, reason: ConnectionEventKind) {
-        let session = self.get(id).map_or(0, |connection| connection.session);
-        self.log_session_event(id, session, reason);
+/// The events that the driver has yet to take.
+#[derive(Default)]
+pub(crate) struct EventLog {
+    events: Vec<ConnectionEvent>,
+    next_warning: Instant,
+}
+
+impl EventLog {
+    pub(crate) fn log(&mut self, connection: &Connection, reason: ConnectionEventKind) {
+        self.push(ConnectionEvent { address: connection.address, session: connection.session, reason });
     }
 
-    /// Like `log_event`, with the session id that the client supplied.
-    pub(crate) fn log_session_event(&mut self, id: ConnectionId, session: i64, reason: ConnectionEventKind) {
-        if let Some(address) = self.get(id).map(|connection| connection.address) {
-            self.events.push(ConnectionEvent { address, session, reason });
+    pub(crate) fn push(&mut self, event: ConnectionEvent) {
+        self.events.push(event);
+    }
+
+    /// Whether to log a warning that a client can cause repeatedly. If so, the next one has to wait.
+    pub(crate) fn admit_warning(&mut self, now: Instant) -> bool {
+        let is_due = now >= self.next_warning;
+        if is_due {
+            self.next_warning = now + WARNING_INTERVAL;
         }
+        is_due
+    }
+
+    pub(crate) fn take(&mut self) -> Vec<ConnectionEvent> {
+        core::mem::take(&mut self.events)
     }
 }

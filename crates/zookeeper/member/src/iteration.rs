@@ -17,13 +17,17 @@
 //! results are sent; otherwise a client could see a change before its watch event. No client input is handled between the first
 //! event of an iteration and its end.
 
-use crate::hold::TransferDrain;
+use crate::connection::{Connection, WaitingRequest};
 use crate::lease::CONFIRMATION_IDS;
-use crate::{ConnectionId, Connections, Outcome, ServerView};
+use crate::reply::{ReplyTarget, Responder};
+use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
 use alloc::vec::Vec;
-use consensus::{Consensus, Input, Instant, Position, Role, SessionNote};
-use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, RequestToken};
+use consensus::{Consensus, Entry, Input, Instant, Position, Role, SessionNote};
+use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, Rejection, RequestToken};
 use zab::{Message, Packet};
+use znodes::{ErrorCode, MultiOpResult, OpResponse, Response};
+use zookeeper_wire::client::encode_reply;
+use zookeeper_wire::opcode;
 
 /// Maximum capacity of the output queue that is retained between iterations.
 const OUTPUTS_CAPACITY_MAX: usize = 4096;
@@ -99,14 +103,24 @@ impl Connections {
         if is_due { self.report_touches(is_leader, now) } else { None }
     }
 
+    pub(crate) fn track_ownership(&mut self, entries: &[Entry]) {
+        let on_move_recorded = |id| self.outputs.push(IterationOutput::MoveRecorded(id));
+        self.table.track_ownership(&self.submissions, self.settings.tree.me, entries, on_move_recorded);
+    }
+
     pub(crate) fn report_touches(&mut self, is_leader: bool, now: Instant) -> Option<SessionNote> {
         self.touch_waiting(now);
-        let touches = self.take_touches();
-        let touched = touches
-            .iter()
-            .filter_map(|touch| Some((touch.session, if is_leader { touch.remaining_ms(now)? } else { touch.timeout })));
-        let touched: Vec<(i64, i32)> = touched.collect();
-        (!touched.is_empty()).then_some(SessionNote::Touched(touched))
+        self.sessions.report_touches(&mut self.table, is_leader, now)
+    }
+
+    /// Touches the sessions whose requests wait for this server.
+    pub(crate) fn touch_waiting(&mut self, now: Instant) {
+        #[cfg(feature = "mutants")]
+        if self.mutant == Some(crate::Mutant::TouchesOnlyOnInput) {
+            return;
+        }
+        let backpressure = self.backpressure();
+        self.table.all_mut().for_each(|connection| connection.touch_if_waiting(backpressure, now));
     }
 
     /// Buffers the events of an applied transaction: node changes and closed sessions.
@@ -161,23 +175,22 @@ impl Connections {
                     self.complete_confirmation(view.now, session, valid);
                 }
                 IterationOutput::Session(note) => self.on_revalidated(note),
-                IterationOutput::MoveRecorded(id) => self.mark_dirty(id),
+                IterationOutput::MoveRecorded(id) => self.table.mark_dirty(id),
                 IterationOutput::StoppedServing => self.on_stopped_serving(view.now),
                 IterationOutput::StartedServing => self.on_started_serving(view),
                 IterationOutput::TreeReplaced => self.abandon_hold(),
-                IterationOutput::TransferBegan => self.hold.drain = TransferDrain::Waiting,
+                IterationOutput::TransferBegan => self.hold.begin_drain(),
             }
         }
         if outputs.capacity() <= OUTPUTS_CAPACITY_MAX {
             self.outputs = outputs;
         }
         self.with_view(view, |this| {
-            for id in core::mem::take(&mut this.dirty) {
-                if let Some(connection) = this.get_mut(id) {
-                    connection.is_dirty = false;
+            for id in this.table.take_dirty() {
+                if this.table.unmark(id) {
                     this.reply_to_queued(view, id);
                     this.process_input(view, id);
-                    this.mark_dirty(id);
+                    this.table.mark_dirty(id);
                 }
             }
         });
@@ -200,9 +213,144 @@ impl Connections {
             self.finish_iteration(view);
         }
         self.now = view.now;
-        self.collect_changes(view);
-        let watch_count = self.watches.len();
+        if let Some(publisher) = &mut self.publisher {
+            publisher.collect_changes(view);
+        }
+        let watch_count = self.watches.live.len();
         work(self);
-        self.sweep_for_added(watch_count);
+        self.watches.sweep_for_added(watch_count);
+    }
+
+    /// Notifies watchers of an applied transaction, and disconnects the clients of closed sessions.
+    fn dispatch_events(&mut self, position: Position, events: &[znodes::Event]) {
+        for event in events {
+            match event {
+                znodes::Event::SessionClosed(session) => self.session_closed(*session),
+                znodes::Event::Node { .. } => {
+                    let out = Responder { table: &mut self.table, counters: &mut self.counters };
+                    self.watches.fire(out, &self.settings.tree, position, event);
+                }
+            }
+        }
+    }
+
+    /// Records the outcome of request `token`. Reads queued behind it are deferred to the end of the iteration.
+    fn complete_request(&mut self, view: &ServerView<'_>, token: RequestToken, outcome: Outcome) {
+        if self.complete_hold_sync(view.now, token, &outcome)
+            || (!self.settings.election_hold.is_zero() && self.hold.keep_sync(&self.submissions, token, &outcome))
+            || self.settle_timed_out_write(token, &outcome)
+        {
+            return;
+        }
+        let Some(request) = self.submissions.complete(&mut self.table, token) else { return };
+        let mut trace = request.trace;
+        if let Some(trace) = &mut trace {
+            trace.set_outcome(&outcome);
+        }
+        self.deliver_outcome(view, request.connection, token, outcome);
+        self.trace_reply(trace);
+    }
+
+    /// Keeps a write pending after its timeout, because it may still be applied. A sync settles it. Returns whether it did.
+    fn settle_timed_out_write(&mut self, token: RequestToken, outcome: &Outcome) -> bool {
+        let Outcome::Rejected(rejection @ Rejection::TimedOut) = *outcome else { return false };
+        let Some(request) = self.submissions.get_mut(token).filter(|request| request.is_write()) else { return false };
+        let (id, mut trace) = (request.connection, request.trace.take());
+        if let Some(trace) = &mut trace {
+            trace.set_outcome(outcome);
+        }
+        if let Some(op) = self.table.get(id).and_then(Connection::pending_write) {
+            self.log_event(id, ConnectionEventKind::OutcomeUnknown { op, rejection });
+        }
+        self.close(id);
+        self.trace_reply(trace);
+        self.submissions.submit_own_sync(token);
+        true
+    }
+
+    fn deliver_outcome(&mut self, view: &ServerView<'_>, id: ConnectionId, token: RequestToken, outcome: Outcome) {
+        let Some(connection) = self.table.get_mut(id) else { return };
+        let found = connection.queue.iter_mut().find_map(|waiting| match waiting {
+            WaitingRequest::Submitted { token: other, outcome, .. } if *other == token => Some(outcome),
+            _ => None,
+        });
+        // The queue is empty if the connection was closed in the meantime.
+        let Some(slot) = found else { return };
+        *slot = Some(match outcome {
+            // Keep the read's position: the client has not yet received the events of later transactions.
+            Outcome::Read(position, response) => Outcome::Read(position.max(view.leader_epoch_start), response),
+            other => other,
+        });
+        self.drain_ready(id, None, view.now);
+        self.table.mark_dirty(id);
+    }
+
+    /// Replies to queued requests in order, stopping at the first that is not ready.
+    pub(crate) fn reply_to_queued(&mut self, view: &ServerView<'_>, id: ConnectionId) {
+        self.drain_ready(id, Some(view).filter(|_| !self.is_holding()), view.now);
+    }
+
+    fn drain_ready(&mut self, id: ConnectionId, view: Option<&ServerView<'_>>, now: Instant) {
+        while let Some(next) = self.table.dequeue_ready(id, view.is_some_and(|view| !view.work.is_over_budget())) {
+            match (next, view) {
+                (WaitingRequest::Submitted { xid, op, received_at, outcome: Some(outcome), .. }, _) => {
+                    self.handle_outcome(ReplyTarget { id, xid, op, received_at }, now, outcome)
+                }
+                (WaitingRequest::Local { request, received_at, .. }, Some(view)) => {
+                    self.serve_delayed(view, id, *request, received_at)
+                }
+                (WaitingRequest::Encoded(reply), _) => {
+                    self.responder().append(id, None, |out| out.extend_from_slice(&reply.bytes));
+                    if reply.then_close {
+                        self.close(id);
+                    }
+                }
+                _ => unreachable!("the request was just checked to be ready"),
+            }
+        }
+    }
+
+    fn handle_outcome(&mut self, to: ReplyTarget, now: Instant, outcome: Outcome) {
+        match outcome {
+            Outcome::Applied(position, response) | Outcome::Read(position, response) => {
+                self.reply_applied(to, now, position.zxid() as i64, &response);
+            }
+            // The outcome is unknown. Connection loss signals that to the client.
+            Outcome::Rejected(rejection) => {
+                self.log_event(to.id, ConnectionEventKind::OutcomeUnknown { op: to.op, rejection });
+                self.close(to.id);
+            }
+            Outcome::Transferred => {}
+        }
+    }
+
+    fn reply_applied(&mut self, to: ReplyTarget, now: Instant, zxid: i64, response: &Response) {
+        let ReplyTarget { id, xid, op, received_at } = to;
+        if has_moved(response) {
+            // The session has moved to another server, so do not reply (ZOOKEEPER-710).
+            return self.close(id);
+        }
+        if op == opcode::CREATE_SESSION {
+            return self.on_session_created(id, received_at, now, zxid, response);
+        }
+        if matches!(response, Err(ErrorCode::MarshallingError)) && self.events.admit_warning(now) {
+            self.log_event(id, ConnectionEventKind::WriteNotLogged { limit: self.settings.tree.txn_bytes_max });
+        }
+        self.responder().reply(to, zxid, now, |out| encode_reply(xid, zxid, op, response, out));
+        if op == opcode::CLOSE_SESSION {
+            self.close(id);
+        }
+    }
+}
+
+/// Whether the session is served by another server now.
+fn has_moved(response: &Response) -> bool {
+    let moved = ErrorCode::SessionMoved;
+    match response {
+        Err(error) => *error == moved,
+        Ok(OpResponse::Multi(results)) => {
+            results.iter().any(|result| matches!(result, MultiOpResult::Failed { code } if *code == moved.number()))
+        }
+        Ok(_) => false,
     }
 }

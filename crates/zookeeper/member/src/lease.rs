@@ -28,8 +28,8 @@
 //!
 //! Local and read-only sessions own no ephemeral nodes, and need no lease.
 
+use crate::ServerView;
 use crate::connection::Connection;
-use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use consensus::{Instant, SessionNote};
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -74,6 +74,91 @@ impl Confirmations {
         self.leader == LeaderKind::Confirming
     }
 
+    /// Called when a connection requests a global session.
+    pub(crate) fn begin_lease(&mut self, view: &ServerView<'_>, connection: &mut Connection) {
+        // A new leader uses the timeout with which the session was created.
+        let timeout = connection.timeout.min(view.tree.session_timeout(connection.session).unwrap_or(i32::MAX));
+        let lease = SessionLease { timeout: Duration::from_millis(timeout.max(1) as u64), since: view.now };
+        connection.lease = Some(lease);
+        let due = if self.pending.is_some() { self.close_at(lease) } else { self.renew_at(lease) };
+        self.check_at = self.check_at.min(due);
+    }
+
+    /// The time from which the client must receive nothing, unless another confirmation succeeds.
+    pub(crate) fn lease_end(&self, connection: &Connection, is_holding: bool) -> Instant {
+        self.enforced_lease(connection, is_holding).map_or(Instant::NEVER, |lease| self.withhold_at(lease))
+    }
+
+    /// Whether the connection has waited too long for a confirmation.
+    pub(crate) fn is_unconfirmed(&self, connection: &Connection, is_holding: bool, now: Instant) -> bool {
+        self.enforced_lease(connection, is_holding).is_some_and(|lease| self.close_at(lease) <= now)
+    }
+
+    /// The time from which a closed connection must deliver nothing. No more confirmations cover it.
+    pub(crate) fn reset_at(&self, connection: &Connection, is_holding: bool) -> Instant {
+        match self.enforced_lease(connection, is_holding) {
+            _ if connection.needs_reset => Instant::ZERO,
+            // A client that has closed its session or failed to authenticate holds no lock.
+            Some(lease) if !connection.ignores_input => self.close_at(lease),
+            _ => Instant::NEVER,
+        }
+    }
+
+    pub(crate) fn check_at(&self) -> Instant {
+        self.check_at
+    }
+
+    pub(crate) fn schedule_check(&mut self, now: Instant) {
+        self.check_at = now;
+    }
+
+    /// Schedules the next check. Returns whether to begin a confirmation, which `is_urgent` asks for ahead of its time.
+    pub(crate) fn check(&mut self, view: &ServerView<'_>, leases: impl Iterator<Item = SessionLease>, is_urgent: bool) -> bool {
+        let (mut renew_at, mut check_at, mut timeout_max) = (Instant::NEVER, Instant::NEVER, Duration::ZERO);
+        for lease in leases {
+            renew_at = renew_at.min(self.renew_at(lease));
+            timeout_max = timeout_max.max(lease.timeout);
+            let close_at = self.close_at(lease);
+            if close_at > view.now {
+                check_at = check_at.min(close_at);
+            }
+        }
+        // The request may be lost, and its reply could no longer save any connection.
+        self.pending.take_if(|(_, began)| view.now.since(*began) >= timeout_max * 6 / 10);
+        let may_begin = view.serving && self.pending.is_none();
+        let is_due = is_urgent || renew_at <= view.now;
+        self.check_at = if may_begin && !is_due { check_at.min(renew_at) } else { check_at };
+        may_begin && is_due
+    }
+
+    /// Begins a confirmation, and returns the note for the leader.
+    pub(crate) fn begin(&mut self, now: Instant) -> SessionNote {
+        self.sequence = self.sequence.wrapping_add(1);
+        let session = CONFIRMATION_IDS.start() + i64::from(self.sequence);
+        self.pending = Some((session, now));
+        SessionNote::Revalidate { session, timeout: -1 }
+    }
+
+    /// Ignores the confirmation in flight because the leader has changed, and schedules a check.
+    pub(crate) fn cancel(&mut self, now: Instant) {
+        (self.pending, self.leader, self.check_at) = (None, LeaderKind::Unknown, now);
+    }
+
+    /// Takes the confirmation in flight if it has this id, and returns when it began.
+    pub(crate) fn take_pending(&mut self, session: i64) -> Option<Instant> {
+        self.pending.take_if(|(pending, _)| *pending == session).map(|(_, began)| began)
+    }
+
+    /// Renews all leases from the time at which the confirmation `began`.
+    pub(crate) fn renew(&mut self, began: Instant, has_quorum: bool, now: Instant) {
+        let leader = if has_quorum { LeaderKind::Confirming } else { LeaderKind::Legacy };
+        (self.last, self.leader, self.check_at) = (Some(began), leader, now);
+    }
+
+    fn enforced_lease(&self, connection: &Connection, is_holding: bool) -> Option<SessionLease> {
+        connection.lease.filter(|_| self.leader != LeaderKind::Legacy || is_holding)
+    }
+
     fn renew_at(&self, lease: SessionLease) -> Instant {
         self.last.filter(|_| self.leader != LeaderKind::Unknown).map_or(lease.since, |last| last + lease.timeout / 10)
     }
@@ -84,123 +169,5 @@ impl Confirmations {
 
     fn close_at(&self, lease: SessionLease) -> Instant {
         self.last.unwrap_or(Instant::ZERO).max(lease.since) + lease.timeout * 6 / 10
-    }
-}
-
-impl Connections {
-    /// When to call [`Connections::on_timeout`]. It moves earlier only in an iteration, or together with a request for one.
-    pub fn deadline(&self) -> Instant {
-        self.confirmations.check_at.min(self.hold.until.unwrap_or(Instant::NEVER))
-    }
-
-    /// Confirms the sessions, and closes the connections that have waited too long. Call this between iterations, after
-    /// [counting the relayed reads](Connections::count_relayed).
-    pub fn on_timeout(&mut self, view: &ServerView<'_>) {
-        self.check_hold(view);
-        self.close_unconfirmed(view.now);
-        let (mut renew_at, mut check_at, mut timeout_max) = (Instant::NEVER, Instant::NEVER, Duration::ZERO);
-        for lease in self.ids().into_iter().filter_map(|id| self.get(id)?.lease) {
-            renew_at = renew_at.min(self.confirmations.renew_at(lease));
-            timeout_max = timeout_max.max(lease.timeout);
-            let close_at = self.confirmations.close_at(lease);
-            if close_at > view.now {
-                check_at = check_at.min(close_at);
-            }
-        }
-        // The request may be lost, and its reply could no longer save any connection.
-        self.confirmations.pending.take_if(|(_, began)| view.now.since(*began) >= timeout_max * 6 / 10);
-        if view.serving && self.begin_hold_sync() {
-            renew_at = view.now;
-        }
-        if view.serving && self.confirmations.pending.is_none() {
-            if renew_at <= view.now {
-                self.begin_confirmation(view);
-            } else {
-                check_at = check_at.min(renew_at);
-            }
-        }
-        self.confirmations.check_at = check_at;
-        self.finish_iteration(view);
-    }
-
-    fn enforces_leases(&self) -> bool {
-        self.confirmations.leader != LeaderKind::Legacy || self.is_holding()
-    }
-
-    fn close_unconfirmed(&mut self, now: Instant) {
-        for id in self.ids() {
-            let lease = self.get(id).and_then(|connection| connection.lease);
-            if self.enforces_leases() && lease.is_some_and(|lease| self.confirmations.close_at(lease) <= now) {
-                self.log_event(id, ConnectionEventKind::Unconfirmed);
-                self.reset(id);
-            }
-        }
-    }
-
-    /// Called when a connection requests a global session.
-    pub(crate) fn begin_lease(&mut self, view: &ServerView<'_>, id: ConnectionId) {
-        let is_enabled = self.settings.session_leases;
-        #[cfg(feature = "mutants")]
-        let is_enabled = is_enabled && self.mutant != Some(crate::Mutant::RepliesWithoutLease);
-        let Some(connection) = self.get_mut(id).filter(|_| is_enabled) else { return };
-        // A new leader uses the timeout with which the session was created.
-        let timeout = connection.timeout.min(view.tree.session_timeout(connection.session).unwrap_or(i32::MAX));
-        let lease = SessionLease { timeout: Duration::from_millis(timeout.max(1) as u64), since: view.now };
-        connection.lease = Some(lease);
-        let confirmations = &mut self.confirmations;
-        let due = if confirmations.pending.is_some() { confirmations.close_at(lease) } else { confirmations.renew_at(lease) };
-        confirmations.check_at = confirmations.check_at.min(due);
-    }
-
-    /// The time from which the client must receive nothing, unless another confirmation succeeds.
-    pub(crate) fn lease_end(&self, connection: &Connection) -> Instant {
-        connection.lease.filter(|_| self.enforces_leases()).map_or(Instant::NEVER, |lease| self.confirmations.withhold_at(lease))
-    }
-
-    /// The time from which a closed connection must deliver nothing. No more confirmations cover it.
-    pub(crate) fn reset_at(&self, id: ConnectionId) -> Instant {
-        match self.get(id) {
-            Some(connection) if connection.needs_reset => Instant::ZERO,
-            // A client that has closed its session or failed to authenticate holds no lock.
-            Some(Connection { lease: Some(lease), ignores_input: false, .. }) if self.enforces_leases() => {
-                self.confirmations.close_at(*lease)
-            }
-            _ => Instant::NEVER,
-        }
-    }
-
-    fn begin_confirmation(&mut self, view: &ServerView<'_>) {
-        let touches = self.report_touches(view.is_leader(), view.now);
-        self.confirmations.sequence = self.confirmations.sequence.wrapping_add(1);
-        let session = CONFIRMATION_IDS.start() + i64::from(self.confirmations.sequence);
-        self.requests.notes.extend(touches.into_iter().chain([SessionNote::Revalidate { session, timeout: -1 }]));
-        self.confirmations.pending = Some((session, view.now));
-    }
-
-    /// Ignores the confirmation in flight because the leader has changed, and schedules a check.
-    pub(crate) fn cancel_confirmation(&mut self, now: Instant) {
-        self.confirmations = Confirmations { pending: None, leader: LeaderKind::Unknown, check_at: now, ..self.confirmations };
-    }
-
-    /// Schedules a call of [`Connections::on_timeout`].
-    pub(crate) fn schedule_check(&mut self, now: Instant) {
-        self.confirmations.check_at = now;
-    }
-
-    /// Handles the leader's reply to a confirmation.
-    pub(crate) fn complete_confirmation(&mut self, now: Instant, session: i64, has_quorum: bool) {
-        if !has_quorum {
-            self.on_legacy_leader();
-        }
-        let Some((_, began)) = self.confirmations.pending.take_if(|(pending, _)| *pending == session) else { return };
-        // After a pause, the reply may be handled before the timer, although the touches arrived too late.
-        self.close_unconfirmed(now);
-        let leader = if has_quorum { LeaderKind::Confirming } else { LeaderKind::Legacy };
-        self.confirmations = Confirmations { last: Some(began), leader, check_at: now, ..self.confirmations };
-        for id in self.ids() {
-            if self.get(id).is_some_and(|connection| !connection.output.is_empty()) {
-                self.mark_dirty(id);
-            }
-        }
     }
 }

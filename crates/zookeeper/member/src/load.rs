@@ -1,12 +1,9 @@
 //! Reports requests to the driver, which samples them to attribute the load to clients and paths.
 
-use crate::{ConnectionId, Connections, ServerView};
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use consensus::Instant;
 use core::net::SocketAddr;
-use znodes::{ErrorCode, Id, QueryOp, Tree};
-use zookeeper_wire::client::{RequestBody, RequestWithHeader};
+use znodes::{ErrorCode, Id, Tree};
 use zookeeper_wire::opcode;
 
 /// The driver's side of load accounting.
@@ -58,36 +55,5 @@ impl<'a> TrafficKind<'a> {
             _ => None,
         };
         (op, path.unwrap_or_default())
-    }
-}
-
-impl Connections {
-    /// Sets the observer. Must precede [`Connections::begin_publishing`].
-    pub fn set_load_observer(&mut self, observer: Arc<dyn LoadObserver>) {
-        self.load_observer = Some(observer);
-    }
-
-    pub(crate) fn observe_load(&self, now: Instant, id: ConnectionId, kind: TrafficKind<'_>, bytes: usize) {
-        if let Some((observer, connection)) = self.load_observer.as_ref().zip(self.get(id)) {
-            observer.observe(now, &Traffic { client: connection.address, ids: &connection.ids, bytes, kind });
-        }
-    }
-
-    /// Serves a request from the connection's queue, and reports the size of a read's reply.
-    pub(crate) fn serve_delayed(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        call: RequestWithHeader,
-        received_at: Instant,
-    ) {
-        let (op, before) = (call.op, self.counters.response_bytes);
-        let RequestBody::Read { op: QueryOp::GetData { path } | QueryOp::GetChildren { path }, watch } = &call.request else {
-            return self.serve_locally(view, id, call, received_at);
-        };
-        let (trace, reply_start) = (self.trace_local(id, &call, received_at), self.output_len(id));
-        self.read_node(view, id, call.xid, op, path, *watch, received_at);
-        self.trace_local_reply(trace, reply_start);
-        self.observe_load(view.now, id, TrafficKind::DelayedReply { op, path }, (self.counters.response_bytes - before) as usize);
     }
 }

@@ -3,8 +3,11 @@
 //! DIGEST-MD5 is verified here. Kerberos needs keytab files, so its tokens are passed to the driver, which returns a
 //! [`KerberosOutcome`].
 
-use crate::connection::{Connection, ConnectionStage};
-use crate::{ConnectionEventKind, ConnectionId, Connections, DigestAlgorithm, ServerView};
+use crate::authenticate::Authenticator;
+use crate::connection::ConnectionStage;
+use crate::read::header;
+use crate::reply::EncodedReply;
+use crate::{ConnectionId, DigestAlgorithm};
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -81,25 +84,24 @@ pub(crate) enum LoginStage {
     Finished,
 }
 
-impl Connections {
-    /// Handles one SASL step (Java: `ZooKeeperServer.processSasl`).
-    pub(crate) fn on_sasl(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, token: &Bytes) {
+impl Authenticator<'_> {
+    /// Handles one SASL step (Java: `ZooKeeperServer.processSasl`). Returns `None` if the driver must verify the token.
+    pub(crate) fn on_sasl(&mut self, id: ConnectionId, xid: i32, token: &Bytes) -> Option<EncodedReply> {
         let use_kerberos = self.settings.logins.use_kerberos;
         if self.settings.logins.users.is_none() && !use_kerberos {
             // Like a Java server without SASL configured: reply with no token, and add no identity.
-            return self.reply_in_order(view, id, false, |out| encode_sasl(xid, None, out));
+            return Some(EncodedReply::new(false, |out| encode_sasl(xid, None, out)));
         }
         let nonce = self.nonce(id);
-        let Some(connection) = self.get_mut(id) else { return };
-        let result = match core::mem::replace(&mut connection.login, LoginStage::Finished) {
+        let result = match core::mem::replace(&mut self.connection.login, LoginStage::Finished) {
             LoginStage::AwaitingToken if use_kerberos => {
-                connection.login = LoginStage::Verifying { xid };
-                return self.tokens.push((id, token.clone()));
+                self.connection.login = LoginStage::Verifying { xid };
+                return None;
             }
             LoginStage::AwaitingToken => {
                 let reply = CLIENTS.challenge(&nonce);
-                connection.login = LoginStage::Challenged(nonce);
-                return self.reply_in_order(view, id, false, |out| encode_sasl(xid, Some(reply.as_bytes()), out));
+                self.connection.login = LoginStage::Challenged(nonce);
+                return Some(EncodedReply::new(false, |out| encode_sasl(xid, Some(reply.as_bytes()), out)));
             }
             LoginStage::Challenged(nonce) => {
                 let users = self.settings.logins.users.as_ref();
@@ -108,98 +110,71 @@ impl Connections {
             LoginStage::Verifying { .. } => unreachable!("input is paused while a token is being verified"),
             LoginStage::Finished => Err("the SASL exchange has already finished"),
         };
-        match result {
-            Ok(verified) => self.accept_login(view, id, xid, verified.user, Some(verified.reply.as_bytes())),
-            Err(reason) => self.reject_login(view, id, xid, reason),
-        }
+        Some(match result {
+            Ok(verified) => self.accept_login(xid, verified.user, Some(verified.reply.as_bytes())),
+            Err(reason) => self.reject_login(xid, reason),
+        })
     }
 
-    /// Whether there are tokens to [take](Connections::take_tokens).
-    pub fn has_tokens(&self) -> bool {
-        !self.tokens.is_empty()
+    /// Returns the reply to a Kerberos token, unless the client no longer waits for one.
+    pub(crate) fn on_token_verified(&mut self, outcome: KerberosOutcome) -> Option<EncodedReply> {
+        let (ConnectionStage::Open, &LoginStage::Verifying { xid }) = (self.connection.stage, &self.connection.login) else {
+            return None;
+        };
+        self.connection.login =
+            if matches!(outcome, KerberosOutcome::Challenge(_)) { LoginStage::AwaitingToken } else { LoginStage::Finished };
+        Some(match outcome {
+            KerberosOutcome::Challenge(token) => EncodedReply::new(false, |out| encode_sasl(xid, Some(&token), out)),
+            // The Java client waits for this final reply, which has no token (`ZooKeeperSaslClient.respondToServer`).
+            KerberosOutcome::Authenticated(name) => self.accept_login(xid, name, None),
+            KerberosOutcome::Rejected(reason) => self.reject_login(xid, &reason),
+        })
     }
 
-    /// Takes the queued Kerberos tokens. Each client is paused until [`Connections::on_token_verified`] is called for it.
-    pub fn take_tokens(&mut self) -> Vec<(ConnectionId, Bytes)> {
-        core::mem::take(&mut self.tokens)
-    }
-
-    /// Replies to a client's token and resumes processing its input.
-    pub fn on_token_verified(&mut self, view: &ServerView<'_>, id: ConnectionId, outcome: KerberosOutcome) {
-        self.with_view(view, |this| {
-            let Some(connection) = this.get_mut(id).filter(|connection| connection.stage == ConnectionStage::Open) else {
-                return;
-            };
-            let LoginStage::Verifying { xid } = connection.login else { return };
-            connection.login =
-                if matches!(outcome, KerberosOutcome::Challenge(_)) { LoginStage::AwaitingToken } else { LoginStage::Finished };
-            match outcome {
-                KerberosOutcome::Challenge(token) => {
-                    this.reply_in_order(view, id, false, |out| encode_sasl(xid, Some(&token), out))
-                }
-                // The Java client waits for this final reply, which has no token (`ZooKeeperSaslClient.respondToServer`).
-                KerberosOutcome::Authenticated(name) => this.accept_login(view, id, xid, name, None),
-                KerberosOutcome::Rejected(reason) => this.reject_login(view, id, xid, &reason),
-            }
-            this.process_input(view, id);
-            this.mark_dirty(id);
-        });
-    }
-
-    fn accept_login(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, name: String, reply: Option<&[u8]>) {
+    fn accept_login(&mut self, xid: i32, name: String, reply: Option<&[u8]>) -> EncodedReply {
         let mut ids = vec![Id { scheme: SCHEME.to_owned(), id: name }];
         // Java: `ZooKeeperServer.isSaslSuperUser`.
         if self.settings.logins.super_users.contains(&ids[0].id) {
             ids.push(Id { scheme: "super".to_owned(), id: String::new() });
         }
-        if self.get(id).is_none_or(|connection| !connection.can_add_ids(&ids)) {
-            return self.reject_login(view, id, xid, "the connection's identities exceed the count or size limit");
+        if !self.connection.can_add_ids(&ids) {
+            return self.reject_login(xid, "the connection's identities exceed the count or size limit");
         }
-        self.log_event(id, ConnectionEventKind::Authenticated { scheme: SCHEME.to_owned() });
-        if let Some(connection) = self.get_mut(id) {
-            ids.into_iter().for_each(|id| connection.add_id(id));
-        }
-        self.reply_in_order(view, id, false, |out| encode_sasl(xid, reply, out));
+        self.grant(SCHEME, ids);
+        EncodedReply::new(false, |out| encode_sasl(xid, reply, out))
     }
 
-    fn reject_login(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, reason: &str) {
-        self.log_event(id, ConnectionEventKind::AuthenticationFailed { scheme: SCHEME.to_owned(), reason: reason.to_owned() });
-        self.totals.auth_failed += 1;
+    fn reject_login(&mut self, xid: i32, reason: &str) -> EncodedReply {
+        self.record_failure(SCHEME, reason);
         let is_required = self.settings.logins.required.iter().any(|scheme| scheme == SCHEME);
         if self.settings.logins.allow_failed_clients && !is_required {
-            return self.reply_in_order(view, id, false, |out| encode_sasl(xid, None, out));
+            return EncodedReply::new(false, |out| encode_sasl(xid, None, out));
         }
         let error = if is_required { ErrorCode::SessionClosedRequireSaslAuth } else { ErrorCode::AuthFailed };
-        self.reply_in_order(view, id, true, |out| encode_sasl_failure(xid, error.number(), out));
+        EncodedReply::new(true, |out| encode_sasl_failure(xid, error.number(), out))
     }
 
     /// Returns an unpredictable nonce that is unique to the connection.
     fn nonce(&self, id: ConnectionId) -> String {
         let id_bytes = [id.slot.to_be_bytes(), id.generation.to_be_bytes()].concat();
-        let session = self.get(id).map_or(0, |connection| connection.session).to_be_bytes();
+        let session = self.connection.session.to_be_bytes();
         STANDARD.encode(Sha1::digest([&self.settings.logins.secret[..], &id_bytes, &session].concat()))
     }
+}
 
-    /// Whether a client may send this request. If authentication is required, an unauthenticated client may only authenticate (Java:
-    /// `AuthenticationHelper.enforceAuthentication`). For any other request it gets an error and is disconnected.
-    pub(crate) fn enforce_authentication(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
-        if self.get(id).is_none_or(|connection| self.has_required_login(connection)) {
-            return true;
+impl LoginSettings {
+    /// Returns the error for a request that the client may not send. If authentication is required, an unauthenticated client may
+    /// only authenticate (Java: `AuthenticationHelper.enforceAuthentication`).
+    pub(crate) fn reject_unauthenticated(&self, ids: &[Id], frame: &[u8]) -> Option<EncodedReply> {
+        if self.is_satisfied_by(ids) {
+            return None;
         }
-        let Some((xid, rest)) = frame.split_first_chunk::<4>() else { return true };
-        let op = rest.first_chunk::<4>().map(|op| i32::from_be_bytes(*op));
-        if matches!(op, None | Some(opcode::AUTH | opcode::SASL)) {
-            return true;
-        }
-        self.log_event(id, ConnectionEventKind::AuthenticationRequired);
-        let (xid, error) = (i32::from_be_bytes(*xid), ErrorCode::SessionClosedRequireSaslAuth.number());
-        self.reply_in_order(view, id, true, |out| encode_header(xid, 0, error, out));
-        false
+        let (xid, ..) = header(frame).filter(|(_, op, _)| !matches!(*op, opcode::AUTH | opcode::SASL))?;
+        Some(EncodedReply::new(true, |out| encode_header(xid, 0, ErrorCode::SessionClosedRequireSaslAuth.number(), out)))
     }
 
     /// Whether the client has authenticated with a required scheme, or none is required.
-    pub(crate) fn has_required_login(&self, connection: &Connection) -> bool {
-        let required = &self.settings.logins.required;
-        required.is_empty() || connection.ids.iter().any(|id| required.contains(&id.scheme))
+    pub(crate) fn is_satisfied_by(&self, ids: &[Id]) -> bool {
+        self.required.is_empty() || ids.iter().any(|id| self.required.contains(&id.scheme))
     }
 }

@@ -1,13 +1,14 @@
 //! Serves reads from the tree.
 
-use crate::watching::WATCH_COST_BYTES;
-use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
+use crate::event::EventLog;
+use crate::reply::{ReplyTarget, Responder};
+use crate::watching::{WATCH_COST_BYTES, WatchTable};
+use crate::{ConnectionEventKind, LoadObserver, ServerView};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::BytesMut;
-use consensus::Instant;
 use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response, Stat};
-use zookeeper_wire::client::{encode_children, encode_data, encode_header, encode_reply, xid as reserved};
+use zookeeper_wire::client::{RequestBody, encode_added_watch, encode_children, encode_data, encode_header, encode_reply};
 use zookeeper_wire::opcode;
 
 /// Maximum reply size, unless `jute.maxbuffer` is larger. Java builds replies of up to 2 GB.
@@ -39,125 +40,120 @@ impl SimpleRead<'_> {
 }
 
 /// Splits a request into its xid, opcode and record.
-fn header(frame: &[u8]) -> Option<(i32, i32, &[u8])> {
+pub(crate) fn header(frame: &[u8]) -> Option<(i32, i32, &[u8])> {
     let (xid, rest) = frame.split_first_chunk::<4>()?;
     let (op, record) = rest.split_first_chunk::<4>()?;
     Some((i32::from_be_bytes(*xid), i32::from_be_bytes(*op), record))
 }
 
-impl Connections {
-    /// Fast path for pings and simple reads. Returns whether the frame was handled. The connection's queue must be empty.
-    pub(crate) fn try_fast_read(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
-        if let Some((xid, op @ opcode::PING, _)) = header(frame) {
-            let zxid = view.zxid;
-            self.reply(id, op, xid, zxid, view.now, view.now, |out| encode_header(reserved::PING, zxid, 0, out));
-            return true;
+/// Serves one request that does not need the replica: a read, a ping or a watch operation.
+pub(crate) struct Reader<'a> {
+    pub(crate) view: &'a ServerView<'a>,
+    pub(crate) to: ReplyTarget,
+    pub(crate) out: Responder<'a>,
+    pub(crate) watches: &'a mut WatchTable,
+    pub(crate) events: &'a mut EventLog,
+    pub(crate) load_observer: Option<&'a dyn LoadObserver>,
+    pub(crate) frame_bytes_max: usize,
+}
+
+impl Reader<'_> {
+    /// Returns whether the request is complete. If not, it is back at the head of the connection's queue.
+    pub(crate) fn serve(&mut self, request: RequestBody) -> bool {
+        let (ReplyTarget { id, xid, op, .. }, zxid) = (self.to, self.view.zxid);
+        let watch_code = |found| if found { 0 } else { ErrorCode::NoWatcher.number() };
+        match request {
+            RequestBody::Ping => self.reply_with_code(0),
+            RequestBody::Read { op: read, watch } => self.read(read, watch),
+            RequestBody::SetWatches(renewal) => return self.restore_watches(renewal),
+            RequestBody::AddWatch { path, mode } => {
+                self.watches.live.add(&path, id, mode);
+                self.reply(|out| encode_added_watch(xid, zxid, out));
+            }
+            RequestBody::RemoveWatches { path, watcher_type } => {
+                let found = self.watches.live.remove(&path, id, watcher_type);
+                self.reply_with_code(watch_code(found));
+            }
+            RequestBody::CheckWatches { path, watcher_type } => {
+                self.reply_with_code(watch_code(self.watches.live.contains(&path, id, watcher_type)));
+            }
+            RequestBody::Rejected(error) => self.reply_with_code(error.number()),
+            RequestBody::Write(_) | RequestBody::Auth { .. } | RequestBody::Sasl { .. } | RequestBody::Reconfig(_) => {
+                unreachable!("operation {} cannot be served locally", op)
+            }
         }
-        let Some(read) = SimpleRead::parse(frame) else { return false };
-        let reply_start = self.output_len(id);
-        self.read_node(view, id, read.xid, read.op, read.path, read.watch, view.now);
-        self.trace_fast_read(id, read.op, read.path, reply_start);
-        self.publish_node(view, id, &read);
         true
     }
 
-    #[expect(clippy::too_many_arguments, reason = "request header, arguments and arrival time")]
-    pub(crate) fn read(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        xid: i32,
-        op: i32,
-        read: QueryOp,
-        watch: bool,
-        received_at: Instant,
-    ) {
+    fn read(&mut self, read: QueryOp, watch: bool) {
         match read {
             QueryOp::GetData { path } | QueryOp::Exists { path } | QueryOp::GetChildren { path } => {
-                self.read_node(view, id, xid, op, &path, watch, received_at);
+                self.read_node(&path, watch);
             }
             QueryOp::MultiRead(ops) => {
-                let response = self.multi_read(view, id, ops);
-                self.send_response(view, id, xid, op, &response, received_at);
+                let response = self.multi_read(ops);
+                self.send_response(&response);
             }
             read => {
-                let response = self.query_tree(view, id, read);
-                self.send_response(view, id, xid, op, &response, received_at);
+                let response = self.query_tree(read);
+                self.send_response(&response);
             }
         }
     }
 
     /// Serves a read that may set a watch.
-    #[expect(clippy::too_many_arguments, reason = "request header, arguments and arrival time")]
-    pub(crate) fn read_node(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        xid: i32,
-        op: i32,
-        path: &str,
-        watch: bool,
-        received_at: Instant,
-    ) {
+    pub(crate) fn read_node(&mut self, path: &str, watch: bool) {
+        let (view, ReplyTarget { id, op, .. }) = (self.view, self.to);
         if watch {
             view.work.add(WATCH_COST_BYTES);
         }
-        let Some(connection) = self.get(id) else { return };
+        let Some(connection) = self.out.table.get(id) else { return };
         let response = match op {
-            opcode::GET_DATA => return self.read_data(view, id, xid, path, watch, received_at),
+            opcode::GET_DATA => return self.read_data(path, watch),
             opcode::EXISTS => view.tree.exists(path, &connection.ids),
-            _ => return self.list_children(view, id, xid, op, path, watch, received_at),
+            _ => return self.list_children(path, watch),
         };
         // A watch on a missing node fires when the node is created.
         if watch && matches!(response, Ok(_) | Err(ErrorCode::NoNode)) {
-            self.watches.watch_data(path, id);
+            self.watches.live.watch_data(path, id);
         }
-        self.send_response(view, id, xid, op, &response, received_at);
+        self.send_response(&response);
     }
 
     /// Serves getData, encoding directly from the tree.
-    fn read_data(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, path: &str, watch: bool, received_at: Instant) {
-        let op = opcode::GET_DATA;
-        let Some(connection) = self.get(id) else { return };
+    fn read_data(&mut self, path: &str, watch: bool) {
+        let (view, ReplyTarget { id, xid, .. }) = (self.view, self.to);
+        let Some(connection) = self.out.table.get(id) else { return };
         let (data, stat) = match view.tree.data(path, &connection.ids) {
             Ok(found) => found,
             Err(ErrorCode::NoNode) => {
-                let observer = self.load_observer.as_ref().ok_or(ErrorCode::NoNode);
+                let observer = self.load_observer.ok_or(ErrorCode::NoNode);
                 let report = observer.and_then(|observer| observer.read_report(view.tree, view.now, path, &connection.ids));
                 let response = report.map(|json| OpResponse::Data { data: Some(json.into()), stat: Stat::default() });
-                return self.send_response(view, id, xid, op, &response, received_at);
+                return self.send_response(&response);
             }
-            Err(error) => return self.send_response(view, id, xid, op, &Err(error), received_at),
+            Err(error) => return self.send_response(&Err(error)),
         };
         if watch {
-            self.watches.watch_data(path, id);
+            self.watches.live.watch_data(path, id);
         }
         let bytes = STAT_BYTES + data.map_or(0, <[u8]>::len);
-        self.reply_within_limit(view, id, xid, op, bytes, received_at, |out| encode_data(xid, view.zxid, data, &stat, out));
+        self.reply_within_limit(bytes, |out| encode_data(xid, view.zxid, data, &stat, out));
     }
 
     /// Serves getChildren, encoding directly from the tree because there may be hundreds of thousands of names.
-    #[expect(clippy::too_many_arguments, reason = "request header, arguments and arrival time")]
-    fn list_children(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        xid: i32,
-        op: i32,
-        path: &str,
-        watch: bool,
-        received_at: Instant,
-    ) {
-        let Some(connection) = self.get(id) else { return };
+    fn list_children(&mut self, path: &str, watch: bool) {
+        let (view, ReplyTarget { id, xid, op, .. }) = (self.view, self.to);
+        let Some(connection) = self.out.table.get(id) else { return };
         let (names, stat) = match view.tree.children(path, &connection.ids) {
             Ok(found) => found,
-            Err(error) => return self.send_response(view, id, xid, op, &Err(error), received_at),
+            Err(error) => return self.send_response(&Err(error)),
         };
         if watch {
-            self.watches.watch_children(path, id);
+            self.watches.live.watch_children(path, id);
         }
         let (mut bytes, limit) = (0, self.reply_limit(REPLY_BYTES_MAX));
-        self.reply(id, op, xid, view.zxid, received_at, view.now, |out| {
+        self.reply(|out| {
             let start = out.len();
             encode_children(xid, view.zxid, op, names, &stat, out);
             bytes = out.len() - start;
@@ -168,24 +164,24 @@ impl Connections {
         });
         view.work.add(bytes);
         if bytes > limit {
-            self.log_event(id, ConnectionEventKind::ReplyTooLong { bytes, limit });
+            self.log_too_long(bytes, limit);
         }
     }
 
     /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after each one.
-    fn multi_read(&mut self, view: &ServerView<'_>, id: ConnectionId, ops: Vec<QueryOp>) -> Response {
+    fn multi_read(&mut self, ops: Vec<QueryOp>) -> Response {
         let mut results = Vec::with_capacity(ops.len());
         let (mut bytes, limit) = (0, self.reply_limit(MULTI_READ_BYTES_MAX));
         for read in ops {
             let kind = if matches!(read, QueryOp::GetData { .. }) { opcode::GET_DATA } else { opcode::GET_CHILDREN };
-            let result = match self.query_tree(view, id, read) {
+            let result = match self.query_tree(read) {
                 Ok(response) => MultiOpResult::Done { kind, response },
                 Err(error) => MultiOpResult::Failed { code: error.number() },
             };
             bytes += result_size(&result);
             if bytes > limit {
-                view.work.add(bytes);
-                self.log_event(id, ConnectionEventKind::ReplyTooLong { bytes, limit });
+                self.view.work.add(bytes);
+                self.log_too_long(bytes, limit);
                 return Err(ErrorCode::MarshallingError);
             }
             results.push(result);
@@ -193,52 +189,51 @@ impl Connections {
         Ok(OpResponse::Multi(results))
     }
 
-    fn query_tree(&self, view: &ServerView<'_>, id: ConnectionId, op: QueryOp) -> Response {
-        let Some(connection) = self.get(id) else { return Err(ErrorCode::ConnectionLoss) };
-        view.tree.query(connection.session, &connection.ids, &op)
+    fn query_tree(&self, op: QueryOp) -> Response {
+        let Some(connection) = self.out.table.get(self.to.id) else { return Err(ErrorCode::ConnectionLoss) };
+        self.view.tree.query(connection.session, &connection.ids, &op)
     }
 
-    fn send_response(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        xid: i32,
-        op: i32,
-        response: &Response,
-        received_at: Instant,
-    ) {
+    fn send_response(&mut self, response: &Response) {
+        let (view, ReplyTarget { xid, op, .. }) = (self.view, self.to);
         let bytes = response.as_ref().map_or(0, response_size);
-        self.reply_within_limit(view, id, xid, op, bytes, received_at, |out| encode_reply(xid, view.zxid, op, response, out));
+        self.reply_within_limit(bytes, |out| encode_reply(xid, view.zxid, op, response, out));
     }
 
     /// Appends a reply with an estimated size of `bytes`, or an error if that exceeds the limit.
-    #[expect(clippy::too_many_arguments, reason = "request header, reply and arrival time")]
-    fn reply_within_limit(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        xid: i32,
-        op: i32,
-        bytes: usize,
-        received_at: Instant,
-        encode: impl FnOnce(&mut BytesMut),
-    ) {
-        let zxid = view.zxid;
-        view.work.add(bytes);
+    fn reply_within_limit(&mut self, bytes: usize, encode: impl FnOnce(&mut BytesMut)) {
+        let (xid, zxid) = (self.to.xid, self.view.zxid);
+        self.view.work.add(bytes);
         let limit = self.reply_limit(REPLY_BYTES_MAX);
         let is_too_long = bytes > limit;
         if is_too_long {
-            self.log_event(id, ConnectionEventKind::ReplyTooLong { bytes, limit });
+            self.log_too_long(bytes, limit);
         }
         let encode = |out: &mut BytesMut| match is_too_long {
             true => encode_header(xid, zxid, ErrorCode::MarshallingError.number(), out),
             false => encode(out),
         };
-        self.reply(id, op, xid, zxid, received_at, view.now, encode);
+        self.reply(encode);
     }
 
     fn reply_limit(&self, default: usize) -> usize {
-        default.max(self.settings.frame_bytes_max)
+        default.max(self.frame_bytes_max)
+    }
+
+    fn log_too_long(&mut self, bytes: usize, limit: usize) {
+        if let Some(connection) = self.out.table.get(self.to.id) {
+            self.events.log(connection, ConnectionEventKind::ReplyTooLong { bytes, limit });
+        }
+    }
+
+    /// Appends a reply without a body.
+    pub(crate) fn reply_with_code(&mut self, code: i32) {
+        let (xid, zxid) = (self.to.xid, self.view.zxid);
+        self.reply(|out| encode_header(xid, zxid, code, out));
+    }
+
+    fn reply(&mut self, encode: impl FnOnce(&mut BytesMut)) {
+        self.out.reply(self.to, self.view.zxid, self.view.now, encode);
     }
 }
 

@@ -8,7 +8,7 @@ use znodes::{ClientWriteRequest, Query};
 /// Client requests queued for the start of the replica's next iteration.
 #[derive(Debug, Default)]
 pub struct QueuedReplicaRequests {
-    /// Each completes exactly once, through [`crate::Connections::complete_request`].
+    /// Each completes exactly once, through [`crate::Connections::on_response`].
     pub(crate) writes: Vec<(RequestToken, ClientWriteRequest)>,
     /// `sync` requests, which must observe all earlier commits. Each completes exactly once.
     pub(crate) queries: Vec<(RequestToken, Query)>,

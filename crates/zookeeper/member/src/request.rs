@@ -1,14 +1,18 @@
-//! Handles a client's requests once it has a session.
+//! Takes a client's input, and routes each request to the tree, the replica or the authenticator.
 
-use crate::connection::WaitingRequest;
-use crate::connections::RequestAwaitingReplica;
-use crate::local::LocalWriteAction;
+use crate::connection::{ConnectionStage, WaitingRequest};
+use crate::frames::FrameStart;
+use crate::local::{LocalWriteAction, UPGRADE_XID};
 use crate::order::Admission;
-use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
+use crate::read::{Reader, SimpleRead, header};
+use crate::reply::{EncodedReply, ReplyTarget, Responder};
+use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, ServerView, Traffic, TrafficKind};
 use alloc::boxed::Box;
-use bytes::{Bytes, BytesMut};
+use alloc::vec::Vec;
+use bytes::Bytes;
+use consensus::Instant;
 use znodes::{ClientWriteRequest, ErrorCode, Query, QueryOp, WriteOp};
-use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_header};
+use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_header, encode_reply, xid as reserved};
 use zookeeper_wire::jute::length_limit;
 use zookeeper_wire::{Malformed, opcode};
 
@@ -16,29 +20,152 @@ use zookeeper_wire::{Malformed, opcode};
 const NO_ZXID: i64 = -1;
 
 impl Connections {
+    /// Adds decoded writes from a connection's [relay](crate::ConnectionRelay::take_decoded). Call this before passing their
+    /// bytes to [`Connections::receive`].
+    pub fn add_decoded(&mut self, id: ConnectionId, writes: DecodedWrites) {
+        if let Some(connection) = self.table.get_mut(id) {
+            connection.add_decoded(writes);
+        }
+    }
+
+    /// Processes bytes received from a client.
+    pub fn receive(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) {
+        self.with_view(view, |this| this.on_bytes(view, id, bytes));
+    }
+
+    fn on_bytes(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) {
+        self.counters.mntr.bytes_received_count += bytes.len() as u64;
+        let Some(connection) = self.table.get_mut(id) else { return };
+        if !bytes.is_empty() {
+            connection.traces.arrivals.record(connection.received_bytes, connection.input.len(), view.now);
+            connection.touch(view.now);
+        }
+        connection.received_bytes += bytes.len() as u64;
+        if connection.input.is_empty() {
+            let consumed = self.consume_frames(view, id, bytes);
+            if let Some(connection) = self.table.get_mut(id).filter(|_| consumed < bytes.len()) {
+                connection.input.extend_from_slice(&bytes[consumed..]);
+                self.account_memory(id);
+            }
+        } else {
+            connection.input.extend_from_slice(bytes);
+            self.process_input(view, id);
+            self.account_memory(id);
+        }
+    }
+
+    /// Resumes processing a connection's buffered input.
+    pub(crate) fn process_input(&mut self, view: &ServerView<'_>, id: ConnectionId) {
+        let Some(connection) = self.table.get_mut(id).filter(|connection| !connection.input.is_empty()) else { return };
+        let mut input = core::mem::take(&mut connection.input);
+        connection.is_blocked = false;
+        let consumed = self.consume_frames(view, id, &input);
+        if let Some(connection) = self.table.get_mut(id).filter(|_| consumed < input.len()) {
+            bytes::Buf::advance(&mut input, consumed);
+            connection.input = input;
+        }
+    }
+
+    /// Processes complete frames until one has to wait, and returns the number of bytes consumed. `bytes` must end at stream
+    /// offset `received_bytes`, from which frame offsets are computed.
+    fn consume_frames(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
+        let mut consumed = 0;
+        loop {
+            let Some(connection) = self.table.get(id) else { return bytes.len() };
+            let rest = &bytes[consumed..];
+            match connection.stage {
+                ConnectionStage::FourLetterWord | ConnectionStage::Closing => return bytes.len(),
+                _ if connection.ignores_input => return bytes.len(),
+                ConnectionStage::Opening => return consumed,
+                ConnectionStage::Open if self.backpressure().is_throttled(connection) => return consumed,
+                ConnectionStage::Open if view.work.is_over_budget() => {
+                    self.table.mark_dirty(id);
+                    return consumed;
+                }
+                ConnectionStage::Handshake | ConnectionStage::Open => {}
+            }
+            let is_handshake = connection.stage == ConnectionStage::Handshake;
+            let frame_len = match FrameStart::parse(rest, is_handshake, self.settings.frame_bytes_max) {
+                FrameStart::Incomplete => return consumed,
+                FrameStart::Word(word, mask) => {
+                    self.count_received(id);
+                    self.on_word(id, word, mask);
+                    return bytes.len();
+                }
+                FrameStart::InvalidLength(length) => {
+                    self.on_len_error(id, length);
+                    return bytes.len();
+                }
+                FrameStart::Length(frame_len) => frame_len,
+            };
+            if is_handshake && self.hold.awaits_next_leader() {
+                return consumed;
+            }
+            if !view.serving && !view.read_only {
+                self.counters.mntr.cnxn_closed_without_zk_server_running += 1;
+                self.close(id);
+                return bytes.len();
+            }
+            let Some(frame) = rest[4..].get(..frame_len) else { return consumed };
+            let frame_end = connection.received_bytes - (rest.len() - 4 - frame_len) as u64;
+            self.tracer.frame_arrived_at = connection.traces.arrivals.of(frame_end);
+            let decoded = self
+                .table
+                .get_mut(id)
+                .and_then(|connection| connection.decoded.take(connection.received_bytes - rest.len() as u64));
+            let response_bytes = self.counters.mntr.response_bytes;
+            if is_handshake {
+                self.on_connect_request(view, id, frame);
+            } else if self.request(view, id, frame, decoded) {
+                let reply_bytes = (self.counters.mntr.response_bytes - response_bytes) as usize;
+                self.observe_load(view.now, id, TrafficKind::Request(frame), frame_len + reply_bytes);
+            } else {
+                if let Some(connection) = self.table.get_mut(id) {
+                    connection.is_blocked = true;
+                }
+                return consumed;
+            }
+            self.count_received(id);
+            consumed += 4 + frame_len;
+        }
+    }
+
+    fn count_received(&mut self, id: ConnectionId) {
+        self.counters.srvr.received += 1;
+        if let Some(connection) = self.table.get_mut(id) {
+            connection.stats.received += 1;
+        }
+    }
+
+    fn on_len_error(&mut self, id: ConnectionId, length: i32) {
+        let limit = self.settings.frame_bytes_max;
+        self.log_event(id, ConnectionEventKind::FrameLength { length, limit });
+        self.counters.mntr.large_requests_rejected += 1;
+        self.close(id);
+    }
+
     /// Handles a request, which may already be `decoded`. Returns `false` if it must stay in the input buffer.
-    pub(crate) fn request(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        frame: &[u8],
-        decoded: Option<RequestWithHeader>,
-    ) -> bool {
-        if !self.enforce_authentication(view, id, frame) {
+    fn request(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8], decoded: Option<RequestWithHeader>) -> bool {
+        let Some(connection) = self.table.get(id) else { return true };
+        if let Some(reply) = self.settings.logins.reject_unauthenticated(&connection.ids, frame) {
+            self.log_event(id, ConnectionEventKind::AuthenticationRequired);
+            self.reply_in_order(view, id, reply);
             return true;
         }
-        match self.admit_in_order(view, id, frame) {
+        match connection.admit_in_order(view, frame) {
             Admission::Run => {}
             Admission::Wait => return false,
-            Admission::Closed => return true,
+            Admission::Fenced => {
+                self.close_fenced(id);
+                return true;
+            }
         }
-        let Some(connection) = self.get_mut(id) else { return true };
         // Common reads are served without copying the request.
         if connection.queue.is_empty() && self.try_fast_read(view, id, frame) {
             return true;
         }
         // Check before decoding, which copies the frame on every attempt.
-        if is_for_replica(frame) && (self.awaits_next_leader() || !self.admit_request(id)) {
+        if is_for_replica(frame) && (self.hold.awaits_next_leader() || !self.submissions.window.admit(&mut self.table, id)) {
             return false;
         }
         let call = match decoded.map_or_else(|| decode_request(frame, self.settings.frame_bytes_max), Ok) {
@@ -54,7 +181,7 @@ impl Connections {
             RequestBody::Reconfig(reconfig) if self.settings.reconfig_enabled => RequestBody::Write(WriteOp::Reconfig(reconfig)),
             request => request,
         };
-        let Some(connection) = self.get(id) else { return true };
+        let Some(connection) = self.table.get(id) else { return true };
         let session = connection.session;
         if connection.is_read_only && !is_read(&request) {
             self.reject_read_only_write(view, id, xid, &request);
@@ -65,16 +192,35 @@ impl Connections {
             if connection.queued_reads > 0 {
                 return false;
             }
-            match self.route_local_write(view, id, xid, op, write) {
+            match self.sessions.route_write(session, write, self.settings.tree.upgrade_local_sessions) {
                 LocalWriteAction::Forward => {}
-                LocalWriteAction::Wait => return false,
-                LocalWriteAction::Replied => return true,
+                LocalWriteAction::Closed => {
+                    self.reply_in_order(view, id, EncodedReply::new(true, |out| encode_header(xid, view.zxid, 0, out)));
+                    return true;
+                }
+                LocalWriteAction::Reject(response) => {
+                    self.audit_rejected(id, write);
+                    self.reply_in_order(
+                        view,
+                        id,
+                        EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)),
+                    );
+                    return true;
+                }
+                #[cfg(feature = "mutants")]
+                LocalWriteAction::Upgrade if self.mutant == Some(crate::Mutant::SkipsSessionUpgrade) => {}
+                LocalWriteAction::Upgrade => {
+                    if !self.submissions.poll_write_id(id, (session, UPGRADE_XID)) {
+                        return false;
+                    }
+                    self.upgrade_session(view, id, session);
+                }
             }
-            if !self.poll_write_id(id, (session, xid)) {
+            if !self.submissions.poll_write_id(id, (session, xid)) {
                 return false;
             }
         }
-        let Some(connection) = self.get_mut(id) else { return true };
+        let Some(connection) = self.table.get_mut(id) else { return true };
         match request {
             RequestBody::Write(write) => {
                 connection.ignores_input |= matches!(write, WriteOp::CloseSession);
@@ -83,22 +229,33 @@ impl Connections {
             }
             RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
-                let (token, bytes) = (self.token(), self.reserve_window(id, frame.len()));
-                let trace = self.trace_sync(id, &query.op, view.now);
-                let sync = Some(Box::new(query.clone()));
-                self.submitted.insert(token, RequestAwaitingReplica { connection: id, write_id: None, sync, bytes, trace });
-                self.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at: view.now, outcome: None });
-                self.requests.queries.push((token, query));
+                let (token, bytes) = (self.submissions.token(), frame.len() + connection.id_bytes());
+                let trace = self.tracer.begin_sync(&self.table, id, &query.op, view.now);
+                self.table.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at: view.now, outcome: None });
+                self.submissions.submit_sync(token, id, query, bytes, trace);
             }
-            RequestBody::Auth { scheme, auth } => self.authenticate(view, id, xid, &scheme, auth.as_deref()),
-            RequestBody::Sasl { token } => self.on_sasl(view, id, xid, &token),
+            RequestBody::Auth { scheme, auth } => {
+                match self
+                    .authenticator(id)
+                    .and_then(|mut authenticator| authenticator.on_auth(view.now, xid, &scheme, auth.as_deref()))
+                {
+                    Some(reply) => self.reply_in_order(view, id, reply),
+                    None => self.close(id),
+                }
+            }
+            RequestBody::Sasl { token } => {
+                match self.authenticator(id).and_then(|mut authenticator| authenticator.on_sasl(id, xid, &token)) {
+                    Some(reply) => self.reply_in_order(view, id, reply),
+                    None => self.tokens.push((id, token)),
+                }
+            }
             // Java: PrepRequestProcessor, without reconfigEnabled.
             RequestBody::Reconfig(reconfig) => {
                 let write = WriteOp::Reconfig(reconfig);
                 self.audit_rejected(id, &write);
                 let error = ErrorCode::ReconfigDisabled.number();
-                self.reply_in_order(view, id, false, |out| encode_header(xid, view.zxid, error, out));
-                if let Some(mut trace) = self.trace_write(id, op, &write, view.now) {
+                self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_header(xid, view.zxid, error, out)));
+                if let Some(mut trace) = self.tracer.begin_write(&self.table, id, op, &write, view.now) {
                     trace.code = Some(error);
                     self.trace_reply(Some(trace));
                 }
@@ -106,7 +263,7 @@ impl Connections {
             RequestBody::Rejected(error @ ErrorCode::Unimplemented) => {
                 // Java: `UnimplementedRequestProcessor`, which disconnects the client.
                 self.log_event(id, ConnectionEventKind::Unimplemented { op });
-                self.reply_in_order(view, id, true, |out| encode_header(xid, NO_ZXID, error.number(), out));
+                self.reply_in_order(view, id, EncodedReply::new(true, |out| encode_header(xid, NO_ZXID, error.number(), out)));
             }
             request => {
                 let call = RequestWithHeader { xid, op, request };
@@ -115,26 +272,69 @@ impl Connections {
                     self.serve_too_early(view, id, call);
                     return true;
                 }
-                let Some(connection) = self.get(id) else { return true };
+                let Some(connection) = self.table.get(id) else { return true };
                 let received_at = self.tracer.frame_arrived_at;
                 if connection.queue.is_empty() {
                     self.serve_locally(view, id, call, received_at);
                 } else {
-                    self.enqueue(id, WaitingRequest::Local { request: Box::new(call), bytes: frame.len(), received_at });
+                    self.table.enqueue(id, WaitingRequest::Local { request: Box::new(call), bytes: frame.len(), received_at });
                 }
             }
         }
         true
     }
 
-    /// Returns `true` if no write with this id is in flight. Otherwise registers the connection to resume when that write
-    /// completes.
-    pub(crate) fn poll_write_id(&mut self, id: ConnectionId, write_id: (i64, i32)) -> bool {
-        let poll_write_id = !self.in_flight.contains(&write_id);
-        if !poll_write_id {
-            self.write_id_waiters.insert(write_id, id);
+    /// Fast path for pings and simple reads. Returns whether the frame was handled. The connection's queue must be empty.
+    fn try_fast_read(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
+        let target = |xid, op| ReplyTarget { id, xid, op, received_at: view.now };
+        if let Some((xid, op @ opcode::PING, _)) = header(frame) {
+            self.responder().reply(target(xid, op), view.zxid, view.now, |out| encode_header(reserved::PING, view.zxid, 0, out));
+            return true;
         }
-        poll_write_id
+        let Some(read) = SimpleRead::parse(frame) else { return false };
+        let (to, reply_start) = (target(read.xid, read.op), self.table.output_len(id));
+        self.reader(view, to).read_node(read.path, read.watch);
+        self.tracer.on_fast_read(&self.table, to, read.path, reply_start);
+        if let Some(publisher) = &mut self.publisher {
+            publisher.on_read(&self.table, view, id, &read);
+        }
+        true
+    }
+
+    /// Makes a [local session](crate::local) global.
+    fn upgrade_session(&mut self, view: &ServerView<'_>, id: ConnectionId, session: i64) {
+        self.sessions.local.remove(session);
+        let timeout = self.table.get(id).map_or(0, |connection| connection.timeout);
+        let request = ClientWriteRequest { session, cxid: UPGRADE_XID, ids: Vec::new(), op: WriteOp::CreateSession { timeout } };
+        self.begin_lease(view, id);
+        self.submit_write(view, id, opcode::CREATE_SESSION, request, 0);
+    }
+
+    /// Submits a write to the replica, and queues its reply behind the connection's pending requests.
+    pub(crate) fn submit_write(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        op: i32,
+        request: ClientWriteRequest,
+        frame_bytes: usize,
+    ) {
+        let Some(connection) = self.table.get(id) else { return };
+        let (token, bytes) = (self.submissions.token(), frame_bytes + connection.id_bytes());
+        if let Some(audit) = &mut self.audit {
+            audit.on_submitted(&self.settings, connection, token, &request.op);
+        }
+        let trace = self.tracer.begin_write(&self.table, id, op, &request.op, view.now);
+        self.table.enqueue(id, WaitingRequest::Submitted { token, xid: request.cxid, op, received_at: view.now, outcome: None });
+        self.submissions.submit_write(token, id, request, bytes, trace);
+    }
+
+    fn audit_rejected(&mut self, id: ConnectionId, write: &WriteOp) {
+        if let Some(audit) = &mut self.audit
+            && let Some(connection) = self.table.get(id)
+        {
+            audit.on_rejected(&self.settings, connection, write);
+        }
     }
 
     /// Handles a write in read-only mode. Only closing a session created by this server succeeds (Java:
@@ -142,109 +342,72 @@ impl Connections {
     fn reject_read_only_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &RequestBody) {
         let is_close = matches!(request, RequestBody::Write(WriteOp::CloseSession));
         let error = if is_close { 0 } else { ErrorCode::NotReadOnly.number() };
-        self.reply_in_order(view, id, is_close, |out| encode_header(xid, view.zxid, error, out));
+        self.reply_in_order(view, id, EncodedReply::new(is_close, |out| encode_header(xid, view.zxid, error, out)));
     }
 
-    /// Encodes a reply now, and sends it after the replies to all earlier requests.
-    pub(crate) fn reply_in_order(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        then_close: bool,
-        encode: impl FnOnce(&mut BytesMut),
-    ) {
-        let mut reply = BytesMut::new();
-        encode(&mut reply);
-        let Some(connection) = self.get_mut(id) else { return };
-        connection.ignores_input |= then_close;
-        self.enqueue(id, WaitingRequest::Encoded { reply: reply.freeze(), then_close });
+    /// Sends a reply after the replies to all earlier requests.
+    pub(crate) fn reply_in_order(&mut self, view: &ServerView<'_>, id: ConnectionId, reply: EncodedReply) {
+        let Some(connection) = self.table.get_mut(id) else { return };
+        connection.ignores_input |= reply.then_close;
+        self.table.enqueue(id, WaitingRequest::Encoded(reply));
         self.reply_to_queued(view, id);
     }
 
     /// Executes a read ahead of earlier requests, but still sends the reply in order.
     #[cfg(feature = "mutants")]
     fn serve_too_early(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader) {
-        let before = self.get(id).map_or(0, |connection| connection.output.len());
+        let before = self.table.get(id).map_or(0, |connection| connection.output.len());
         self.serve_locally(view, id, call, view.now);
-        let Some(connection) = self.get_mut(id) else { return };
-        let reply = connection.output.split_off(before).freeze();
-        self.enqueue(id, WaitingRequest::Encoded { reply, then_close: false });
+        let Some(connection) = self.table.get_mut(id) else { return };
+        let bytes = connection.output.split_off(before).freeze();
+        self.table.enqueue(id, WaitingRequest::Encoded(EncodedReply { bytes, then_close: false }));
         self.reply_to_queued(view, id);
     }
 
-    /// Serves a request that does not need the replica: a read, a ping or a watch operation.
-    pub(crate) fn serve_locally(
+    /// Serves a request from the connection's queue, and reports the size of a read's reply.
+    pub(crate) fn serve_delayed(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
         call: RequestWithHeader,
-        received_at: consensus::Instant,
+        received_at: Instant,
     ) {
-        let (mut trace, reply_start) = (self.trace_local(id, &call, received_at), self.output_len(id));
+        let (op, before) = (call.op, self.counters.mntr.response_bytes);
+        let RequestBody::Read { op: QueryOp::GetData { path } | QueryOp::GetChildren { path }, watch } = &call.request else {
+            return self.serve_locally(view, id, call, received_at);
+        };
+        let (trace, reply_start) = (self.tracer.begin_local(&self.table, id, &call, received_at), self.table.output_len(id));
+        self.reader(view, ReplyTarget { id, xid: call.xid, op, received_at }).read_node(path, *watch);
+        self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);
+        let reply_bytes = (self.counters.mntr.response_bytes - before) as usize;
+        self.observe_load(view.now, id, TrafficKind::DelayedReply { op, path }, reply_bytes);
+    }
+
+    /// Serves a request that does not need the replica: a read, a ping or a watch operation.
+    fn serve_locally(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader, received_at: Instant) {
+        let (trace, reply_start) = (self.tracer.begin_local(&self.table, id, &call, received_at), self.table.output_len(id));
         let RequestWithHeader { xid, op, request } = call;
-        let encode_error = |error: ErrorCode, out: &mut BytesMut| encode_header(xid, view.zxid, error.number(), out);
-        match request {
-            RequestBody::Ping => {
-                self.reply(id, op, xid, view.zxid, received_at, view.now, |out| encode_header(xid, view.zxid, 0, out));
-            }
-            RequestBody::Read { op: read, watch } => self.read(view, id, xid, op, read, watch, received_at),
-            RequestBody::SetWatches(renewal) => {
-                let is_complete = self.restore_watches(view, id, xid, op, renewal, received_at);
-                trace = trace.filter(|_| is_complete);
-            }
-            RequestBody::AddWatch { path, mode } => self.add_watch(view, id, xid, &path, mode, received_at),
-            RequestBody::RemoveWatches { path, watcher_type: which } => {
-                self.remove_watches(view, id, xid, &path, which, received_at)
-            }
-            RequestBody::CheckWatches { path, watcher_type: which } => {
-                self.check_watches(view, id, xid, &path, which, received_at)
-            }
-            RequestBody::Rejected(error) => {
-                self.reply(id, op, xid, view.zxid, received_at, view.now, |out| encode_error(error, out));
-            }
-            RequestBody::Write(_) | RequestBody::Auth { .. } | RequestBody::Sasl { .. } | RequestBody::Reconfig(_) => {
-                unreachable!("operation {} cannot be served locally", op)
-            }
-        }
-        self.trace_local_reply(trace, reply_start);
-    }
-
-    /// Appends a reply and updates the statistics.
-    #[expect(clippy::too_many_arguments, reason = "reply header and timing")]
-    pub(crate) fn reply(
-        &mut self,
-        id: ConnectionId,
-        op: i32,
-        xid: i32,
-        zxid: i64,
-        received_at: consensus::Instant,
-        now: consensus::Instant,
-        encode: impl FnOnce(&mut BytesMut),
-    ) {
-        let Some(bytes) = self.append_reply(id, Some(op), encode) else { return };
-        self.counters.response_bytes += bytes as u64;
-        let latency = self.record_latency(id, op, xid, zxid, received_at, now);
-        if is_write(op) {
-            self.counters.updatelatency.add(latency);
-        } else {
-            self.counters.readlatency.add(latency);
+        if self.reader(view, ReplyTarget { id, xid, op, received_at }).serve(request) {
+            self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);
         }
     }
 
-    /// Records a reply in the latency statistics, and returns its latency in milliseconds.
-    pub(crate) fn record_latency(
-        &mut self,
-        id: ConnectionId,
-        op: i32,
-        xid: i32,
-        zxid: i64,
-        received_at: consensus::Instant,
-        now: consensus::Instant,
-    ) -> u64 {
-        let Some(connection) = self.get_mut(id) else { return 0 };
-        let latency = connection.stats.record_reply(crate::stats::short_name(op), xid, zxid, received_at, now);
-        self.totals.latency.add(latency);
-        latency
+    fn reader<'a>(&'a mut self, view: &'a ServerView<'a>, to: ReplyTarget) -> Reader<'a> {
+        Reader {
+            view,
+            to,
+            out: Responder { table: &mut self.table, counters: &mut self.counters },
+            watches: &mut self.watches,
+            events: &mut self.events,
+            load_observer: self.load_observer.as_deref(),
+            frame_bytes_max: self.settings.frame_bytes_max,
+        }
+    }
+
+    fn observe_load(&self, now: Instant, id: ConnectionId, kind: TrafficKind<'_>, bytes: usize) {
+        if let Some((observer, connection)) = self.load_observer.as_ref().zip(self.table.get(id)) {
+            observer.observe(now, &Traffic { client: connection.address, ids: &connection.ids, bytes, kind });
+        }
     }
 }
 

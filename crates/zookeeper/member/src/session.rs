@@ -6,18 +6,20 @@
 //!
 //! | Evidence | Covers |
 //! |---|---|
-//! | Input arrives, even if it cannot be processed yet | A client that pings, but reads slowly ([`Connections::wants_input`]) |
+//! | Input arrives, even if it cannot be processed yet | A client that pings, but reads slowly ([`crate::Connections::wants_input`]) |
 //! | The socket accepts output while the client waits for a reply | A deep pipeline, on a slow link or a slow disk |
 //! | A request waits for this server, and the socket has accepted all output | Overload and stalls |
 //!
 //! Watch events alone touch nothing: the kernel of a paused client accepts them too.
 
+use crate::backpressure::Backpressure;
 use crate::connection::{Connection, ConnectionStage};
 use crate::frames::has_complete_frame;
-use crate::{ConnectionId, Connections, ServerView};
+use crate::table::ConnectionTable;
 use alloc::vec::Vec;
-use consensus::Instant;
+use consensus::{Instant, SessionNote};
 use core::time::Duration;
+use znodes::SessionTracker;
 
 /// Idle timeout for connections without a session (`zookeeper.nio.sessionlessCnxnTimeout`). Other connections use the session
 /// timeout, with the deadline rounded up to a multiple of this value (Java: the `ExpiryQueue` of `NIOServerCnxnFactory`).
@@ -42,103 +44,54 @@ impl SessionTouch {
     }
 }
 
-impl Connections {
-    /// Closes idle connections. Call this twice per tick.
-    pub fn close_idle(&mut self, view: &ServerView<'_>) {
-        self.with_view(view, |this| {
-            this.touch_waiting(view.now);
-            this.expire_local(view.now);
-            for id in this.ids() {
-                if this.get(id).is_some_and(|connection| connection.idle_deadline() < view.now) {
-                    this.expire(id);
-                }
-            }
-        });
+/// Session ids, local sessions, and the touches that outlive their connections.
+pub(crate) struct Sessions {
+    next_id: i64,
+    /// Local sessions. They survive disconnects and leader changes.
+    pub(crate) local: SessionTracker,
+    /// Unreported session touches from closed connections.
+    pending_touches: Vec<SessionTouch>,
+}
+
+impl Sessions {
+    pub(crate) fn new(first_id: i64, tick: Duration) -> Sessions {
+        Sessions { next_id: first_id, local: SessionTracker::new(tick), pending_touches: Vec::new() }
     }
 
-    /// Touches the sessions whose requests wait for this server. While it can see the client's input, it does so only until a
-    /// silent client would have given up the connection.
-    pub(crate) fn touch_waiting(&mut self, now: Instant) {
-        if self.touches_only_on_input() {
-            return;
-        }
-        for id in self.ids() {
-            let is_waiting = |connection: &Connection| {
-                connection.stage == ConnectionStage::Open && connection.has_pending_requests() && !connection.is_socket_full
-            };
-            if !self.get(id).is_some_and(is_waiting) {
-                continue;
-            }
-            let is_reading = self.wants_input(id);
-            let Some(connection) = self.get_mut(id) else { continue };
-            if !is_reading {
-                connection.touch(now);
-            } else if now.since(connection.last_active) < connection.read_timeout() {
-                connection.touched_at = Some(now);
-            }
-        }
+    pub(crate) fn new_id(&mut self) -> i64 {
+        let id = self.next_id;
+        self.next_id = id.wrapping_add(1);
+        id
     }
 
-    /// Records that the socket has accepted `bytes` of the output.
-    pub(crate) fn on_sent(&mut self, id: ConnectionId, bytes: usize) {
-        let (now, is_evidence) = (self.now, bytes > 0 && !self.touches_only_on_input());
-        let Some(connection) = self.get_mut(id) else { return };
-        if is_evidence && (connection.reply_bytes > 0 || connection.has_pending_requests()) {
-            connection.touch(now);
-        }
-        connection.reply_bytes = connection.reply_bytes.saturating_sub(bytes);
-        if bytes > 0 || !connection.is_socket_full {
-            connection.drained_at = now;
-        }
-        connection.is_socket_full = !connection.output.is_empty();
+    /// Keeps the unreported touch of a removed connection.
+    pub(crate) fn on_removed(&mut self, connection: &mut Connection) {
+        self.pending_touches.extend(connection.take_touch());
     }
 
-    /// Whether the bug of this name is injected.
-    pub(crate) fn touches_only_on_input(&self) -> bool {
-        #[cfg(feature = "mutants")]
-        return self.mutant == Some(crate::Mutant::TouchesOnlyOnInput);
-        #[cfg(not(feature = "mutants"))]
-        false
+    /// Applies the touches of local sessions, and keeps the rest for the leader.
+    pub(crate) fn touch_local(&mut self, table: &mut ConnectionTable) {
+        self.pending_touches = self.take_touches(table);
+    }
+
+    pub(crate) fn report_touches(&mut self, table: &mut ConnectionTable, is_leader: bool, now: Instant) -> Option<SessionNote> {
+        let touches = self.take_touches(table);
+        let touched = touches
+            .iter()
+            .filter_map(|touch| Some((touch.session, if is_leader { touch.remaining_ms(now)? } else { touch.timeout })));
+        let touched: Vec<(i64, i32)> = touched.collect();
+        (!touched.is_empty()).then_some(SessionNote::Touched(touched))
     }
 
     /// Takes the touches of global sessions since the last call. Touches of local sessions are applied here.
-    pub(crate) fn take_touches(&mut self) -> Vec<SessionTouch> {
+    pub(crate) fn take_touches(&mut self, table: &mut ConnectionTable) -> Vec<SessionTouch> {
         let mut touches = core::mem::take(&mut self.pending_touches);
-        touches.extend(self.all_mut().filter_map(Connection::take_touch));
+        touches.extend(table.all_mut().filter_map(Connection::take_touch));
         touches.retain(|touch| {
             self.local.record_touch(touch.at, touch.session, touch.timeout);
             !self.local.contains(touch.session)
         });
         touches
-    }
-
-    fn expire(&mut self, id: ConnectionId) {
-        self.counters.sessionless_connections_expired += 1;
-        if let Some(connection) = self.get_mut(id) {
-            // The client is not reading its final output, so discard it.
-            if connection.stage == ConnectionStage::Closing {
-                connection.output.clear();
-            }
-        }
-        self.close(id);
-        self.mark_dirty(id);
-    }
-
-    /// Disconnects the client of a closed session, unless it requested the close and is still waiting for the reply.
-    pub(crate) fn session_closed(&mut self, session: i64) {
-        let Some(&id) = self.by_session.get(&session) else { return };
-        if self.get(id).is_some_and(|connection| !connection.is_closing_session()) {
-            self.close_without_backlog(id);
-        }
-    }
-
-    /// Closes a connection whose session is no longer kept alive. Its client would trust it for as long as it receives a backlog.
-    pub(crate) fn close_without_backlog(&mut self, id: ConnectionId) {
-        if self.get(id).is_some_and(|connection| connection.is_socket_full) && !self.touches_only_on_input() {
-            self.reset(id);
-        } else {
-            self.close(id);
-        }
     }
 }
 
@@ -147,6 +100,31 @@ impl Connection {
     pub(crate) fn touch(&mut self, at: Instant) {
         self.last_active = self.last_active.max(at);
         self.touched_at = self.touched_at.max(Some(at));
+    }
+
+    /// Touches the session if its requests wait for this server. While the server can see the client's input, it does so only
+    /// until a silent client would have given up the connection.
+    pub(crate) fn touch_if_waiting(&mut self, backpressure: Backpressure, now: Instant) {
+        if self.stage != ConnectionStage::Open || !self.has_pending_requests() || self.is_socket_full {
+            return;
+        }
+        if !backpressure.wants_input(self) {
+            self.touch(now);
+        } else if now.since(self.last_active) < self.read_timeout() {
+            self.touched_at = Some(now);
+        }
+    }
+
+    /// Records that the socket has accepted `bytes` of the output.
+    pub(crate) fn on_sent(&mut self, bytes: usize, now: Instant) {
+        if bytes > 0 && (self.reply_bytes > 0 || self.has_pending_requests()) {
+            self.touch(now);
+        }
+        self.reply_bytes = self.reply_bytes.saturating_sub(bytes);
+        if bytes > 0 || !self.is_socket_full {
+            self.drained_at = now;
+        }
+        self.is_socket_full = !self.output.is_empty();
     }
 
     fn has_pending_requests(&self) -> bool {

@@ -100,6 +100,10 @@ impl Harness {
         }
     }
 
+    fn take_touches(&mut self) -> Vec<crate::SessionTouch> {
+        self.connections.sessions.take_touches(&mut self.connections.table)
+    }
+
     fn with_view<T>(&mut self, action: impl FnOnce(&mut Connections, &ServerView<'_>) -> T) -> T {
         let zxid = self.tree.applied().zxid() as i64;
         let view = ServerView {
@@ -133,7 +137,7 @@ impl Harness {
 
     /// Removes the connection and closes its socket.
     fn disconnect(&mut self, id: ConnectionId) {
-        let address = self.connections.get(id).expect("connection exists").address;
+        let address = self.connections.table.get(id).expect("connection exists").address;
         self.connections.remove(id);
         self.connections.on_socket_closed(address);
     }
@@ -177,7 +181,7 @@ impl Harness {
     }
 
     fn deliver_notes(&mut self) {
-        for note in core::mem::take(&mut self.connections.requests.notes) {
+        for note in core::mem::take(&mut self.connections.submissions.queued.notes) {
             if let SessionNote::Revalidate { session, timeout: ..0 } = note
                 && !self.has_legacy_leader
             {
@@ -214,7 +218,7 @@ impl Harness {
         if let Some(relays) = &mut self.relays {
             return relays.output(id);
         }
-        let Some(connection) = self.connections.get_mut(id) else { return BytesMut::new() };
+        let Some(connection) = self.connections.table.get_mut(id) else { return BytesMut::new() };
         connection.is_socket_full = false;
         core::mem::take(&mut connection.output)
     }
@@ -239,7 +243,7 @@ impl Harness {
     }
 
     fn is_closed(&self, id: ConnectionId) -> bool {
-        self.connections.get(id).is_none_or(|connection| connection.stage == ConnectionStage::Closing)
+        self.connections.table.get(id).is_none_or(|connection| connection.stage == ConnectionStage::Closing)
     }
 
     /// Connects a client and creates its session.

@@ -14,9 +14,13 @@ mod describe;
 
 pub use describe::operation_name;
 
-use crate::connection::{ConnectionStage, WaitingRequest};
+use crate::audit::authenticated_users;
+use crate::connection::{Connection, ConnectionStage, WaitingRequest};
+use crate::reply::ReplyTarget;
 use crate::request::decode_request;
-use crate::{ConnectionId, Connections, Outcome};
+use crate::submissions::Submissions;
+use crate::table::ConnectionTable;
+use crate::{ConnectionId, Outcome, Settings};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -96,23 +100,28 @@ pub(crate) struct ConnectionTraces {
     named_ids: usize,
 }
 
-impl Connections {
-    /// Starts tracing requests. The driver must then call [`Connections::finish_traces`].
-    pub fn enable_tracing(&mut self, slow_threshold: Duration) {
-        self.tracer.slow_threshold = Some(slow_threshold);
+impl Tracer {
+    pub(crate) fn enable(&mut self, slow_threshold: Duration) {
+        self.slow_threshold = Some(slow_threshold);
     }
 
-    /// Whether [`Connections::finish_traces`] has work.
-    pub fn has_traces(&self) -> bool {
-        !self.tracer.replied.is_empty()
+    pub(crate) fn has_traces(&self) -> bool {
+        !self.replied.is_empty()
     }
 
     /// Reports the slow ones among the requests that ended with a flush, which lasted from `flush_start` until `now`.
-    pub fn finish_traces(&mut self, flush_start: Instant, now: Instant, mut on_slow: impl FnMut(&RequestTrace)) {
-        let mut replied = core::mem::take(&mut self.tracer.replied);
+    pub(crate) fn finish(
+        &mut self,
+        table: &mut ConnectionTable,
+        settings: &Settings,
+        flush_start: Instant,
+        now: Instant,
+        mut on_slow: impl FnMut(&RequestTrace),
+    ) {
+        let mut replied = core::mem::take(&mut self.replied);
         for mut trace in replied.drain(..) {
             trace.replied_at.get_or_insert(flush_start);
-            if let Some(connection) = self.get_mut(trace.connection)
+            if let Some(connection) = table.get_mut(trace.connection)
                 && !trace.is_abandoned
                 && connection.traces.sent_bytes < trace.reply_end
                 && connection.traces.unsent.len() < CONNECTION_TRACES_MAX
@@ -120,109 +129,134 @@ impl Connections {
                 connection.traces.unsent.push(trace);
                 continue;
             }
-            self.tracer.requests += 1;
-            self.tracer.latency += now.since(trace.arrived_at);
+            self.requests += 1;
+            self.latency += now.since(trace.arrived_at);
             if self.is_slow(trace.arrived_at, now) {
-                self.name_users(&mut trace);
+                trace.name_users(table, settings);
                 on_slow(&trace);
             }
-            if self.tracer.spare.len() < SPARE_TRACES_MAX {
-                self.tracer.spare.push(trace);
+            if self.spare.len() < SPARE_TRACES_MAX {
+                self.spare.push(trace);
             }
         }
-        self.tracer.replied = replied;
+        self.replied = replied;
     }
 
-    /// The number of requests other than pings, and the sum of their latencies. Reads without a trace count as immediate.
-    pub fn request_totals(&self) -> (u64, Duration) {
-        (self.tracer.requests, self.tracer.latency)
+    pub(crate) fn totals(&self) -> (u64, Duration) {
+        (self.requests, self.latency)
     }
 
-    /// Takes the finished administrative writes, each with a description.
-    pub fn take_admin_writes(&mut self) -> Vec<(String, RequestTrace)> {
-        core::mem::take(&mut self.tracer.admin_writes)
+    pub(crate) fn take_admin_writes(&mut self) -> Vec<(String, RequestTrace)> {
+        core::mem::take(&mut self.admin_writes)
     }
 
     /// Begins the trace of a write that is submitted at `now`.
-    pub(crate) fn trace_write(&mut self, id: ConnectionId, op: i32, write: &WriteOp, now: Instant) -> Option<Trace> {
+    pub(crate) fn begin_write(
+        &mut self,
+        table: &ConnectionTable,
+        id: ConnectionId,
+        op: i32,
+        write: &WriteOp,
+        now: Instant,
+    ) -> Option<Trace> {
         let admin_action = describe::admin_action(write);
         if admin_action.is_none() {
-            self.tracer.slow_threshold?;
+            self.slow_threshold?;
         }
-        let mut trace = self.new_trace(id, op, describe::write_path(write), self.tracer.frame_arrived_at)?;
+        let mut trace = self.new_trace(table, id, op, describe::write_path(write), self.frame_arrived_at)?;
         (trace.started_at, trace.is_replicated, trace.admin_action) = (Some(now), true, admin_action);
         Some(trace)
     }
 
     /// Begins the trace of a sync that is submitted at `now`.
-    pub(crate) fn trace_sync(&mut self, id: ConnectionId, sync: &znodes::QueryOp, now: Instant) -> Option<Trace> {
-        self.tracer.slow_threshold?;
-        let mut trace = self.new_trace(id, opcode::SYNC, describe::query_path(sync), self.tracer.frame_arrived_at)?;
+    pub(crate) fn begin_sync(
+        &mut self,
+        table: &ConnectionTable,
+        id: ConnectionId,
+        sync: &znodes::QueryOp,
+        now: Instant,
+    ) -> Option<Trace> {
+        self.slow_threshold?;
+        let mut trace = self.new_trace(table, id, opcode::SYNC, describe::query_path(sync), self.frame_arrived_at)?;
         (trace.started_at, trace.is_replicated) = (Some(now), true);
         Some(trace)
     }
 
     /// Begins the trace of a request that does not need the replica.
-    pub(crate) fn trace_local(&mut self, id: ConnectionId, call: &RequestWithHeader, arrived_at: Instant) -> Option<Trace> {
-        self.tracer.slow_threshold.filter(|_| call.op != opcode::PING)?;
-        self.new_trace(id, call.op, describe::request_path(&call.request), arrived_at)
+    pub(crate) fn begin_local(
+        &mut self,
+        table: &ConnectionTable,
+        id: ConnectionId,
+        call: &RequestWithHeader,
+        arrived_at: Instant,
+    ) -> Option<Trace> {
+        self.slow_threshold.filter(|_| call.op != opcode::PING)?;
+        self.new_trace(table, id, call.op, describe::request_path(&call.request), arrived_at)
     }
 
-    /// Traces a simple read, whose reply begins at `reply_start` in the output.
-    pub(crate) fn trace_fast_read(&mut self, id: ConnectionId, op: i32, path: &str, reply_start: usize) {
-        let arrived_at = self.tracer.frame_arrived_at;
-        let is_represented = self.tracer.replied.last().is_some_and(|last| last.connection == id)
-            && self.output_len(id) < reply_start + LARGE_REPLY_BYTES
-            && (arrived_at == self.now || !self.is_slow(arrived_at, self.now));
+    /// Traces a simple read that was served without waiting, and whose reply begins at `reply_start` in the output.
+    pub(crate) fn on_fast_read(&mut self, table: &ConnectionTable, to: ReplyTarget, path: &str, reply_start: usize) {
+        let ReplyTarget { id, op, received_at: now, .. } = to;
+        let arrived_at = self.frame_arrived_at;
+        let is_represented = self.replied.last().is_some_and(|last| last.connection == id)
+            && table.output_len(id) < reply_start + LARGE_REPLY_BYTES
+            && (arrived_at == now || !self.is_slow(arrived_at, now));
         if is_represented {
-            self.tracer.requests += 1;
-        } else if self.tracer.slow_threshold.is_some() {
-            let trace = self.new_trace(id, op, path, arrived_at);
-            self.trace_local_reply(trace, reply_start);
+            self.requests += 1;
+        } else if self.slow_threshold.is_some() {
+            let trace = self.new_trace(table, id, op, path, arrived_at);
+            self.on_local_reply(table, trace, reply_start, now);
         }
     }
 
     /// Records the reply that begins at `reply_start` in the output, unless the request continues in a later step.
-    pub(crate) fn trace_local_reply(&mut self, trace: Option<Trace>, reply_start: usize) {
+    pub(crate) fn on_local_reply(&mut self, table: &ConnectionTable, trace: Option<Trace>, reply_start: usize, now: Instant) {
         let Some(mut trace) = trace else { return };
         // │ length: int │ xid: int │ zxid: long │ error: int │
-        let code = self.get(trace.connection).and_then(|connection| connection.output.get(reply_start + 16..)?.first_chunk());
-        if let Some(code) = code {
-            (trace.started_at, trace.code) = (Some(self.now), Some(i32::from_be_bytes(*code)));
-            self.trace_reply(Some(trace));
+        if let Some(connection) = table.get(trace.connection)
+            && let Some(code) = connection.output.get(reply_start + 16..).and_then(<[u8]>::first_chunk)
+        {
+            (trace.started_at, trace.code) = (Some(now), Some(i32::from_be_bytes(*code)));
+            trace.reply_end = output_end(connection);
+            self.replied.push(trace);
         }
     }
 
     /// Records that a request has ended, and that its reply, if any, is the last one in the output.
-    pub(crate) fn trace_reply(&mut self, trace: Option<Trace>) {
+    pub(crate) fn on_reply(&mut self, table: &mut ConnectionTable, settings: &Settings, trace: Option<Trace>) {
         let Some(mut trace) = trace else { return };
-        if let Some(connection) = self.get(trace.connection) {
-            trace.reply_end = connection.traces.sent_bytes + connection.output.len() as u64;
+        if let Some(connection) = table.get(trace.connection) {
+            trace.reply_end = output_end(connection);
         }
         if let Some(action) = trace.admin_action.take() {
             // A client without any permission can send a multi with thousands of actions.
             let action = if trace.code.is_some_and(|code| code != 0) { describe::truncated(&action) } else { action };
-            self.name_users(&mut trace);
-            self.tracer.admin_writes.push((action, (*trace).clone()));
+            trace.name_users(table, settings);
+            self.admin_writes.push((action, (*trace).clone()));
         }
-        if self.tracer.slow_threshold.is_some() {
-            self.tracer.replied.push(trace);
+        if self.slow_threshold.is_some() {
+            self.replied.push(trace);
         }
     }
 
     /// Records that the socket has accepted `bytes`.
-    pub(crate) fn trace_sent(&mut self, id: ConnectionId, bytes: usize) {
-        let Some(connection) = self.get_mut(id) else { return };
+    pub(crate) fn on_sent(&mut self, connection: &mut Connection, bytes: usize) {
         connection.traces.sent_bytes += bytes as u64;
         if bytes > 0 && !connection.traces.unsent.is_empty() {
             let unsent = core::mem::take(&mut connection.traces.unsent);
-            self.tracer.replied.splice(..0, unsent);
+            self.replied.splice(..0, unsent);
         }
     }
 
     /// Ends the requests that a closing connection has not started. Those at the replica end with their outcome.
-    pub(crate) fn trace_close(&mut self, id: ConnectionId) {
-        let Some(connection) = self.get(id) else { return };
+    pub(crate) fn on_close(
+        &mut self,
+        table: &mut ConnectionTable,
+        settings: &Settings,
+        submissions: &mut Submissions,
+        id: ConnectionId,
+    ) {
+        let Some(connection) = table.get(id) else { return };
         let (mut tokens, mut waiting) = (Vec::new(), Vec::new());
         for request in &connection.queue {
             match request {
@@ -238,42 +272,45 @@ impl Connections {
             && waiting.len() < CONNECTION_TRACES_MAX
             && let Some((length, rest)) = input.split_first_chunk()
             && let Some((frame, rest)) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)
-            && let Ok(call) = decode_request(frame, self.settings.frame_bytes_max)
+            && let Ok(call) = decode_request(frame, settings.frame_bytes_max)
         {
             waiting.push((call, connection.traces.arrivals.of(connection.received_bytes - rest.len() as u64)));
             input = rest;
         }
         for token in tokens {
-            let users = self.users_of(id).unwrap_or_default();
-            if let Some(trace) = self.submitted.get_mut(&token).and_then(|request| request.trace.as_mut()) {
+            let users = users_of(table, settings, id).unwrap_or_default();
+            if let Some(trace) = submissions.get_mut(token).and_then(|request| request.trace.as_mut()) {
                 (trace.users, trace.is_abandoned) = (users, true);
             }
         }
         for (call, arrived_at) in waiting {
-            if let Some(trace) = self.trace_local(id, &call, arrived_at) {
-                self.abandon(trace);
+            if let Some(trace) = self.begin_local(table, id, &call, arrived_at) {
+                self.abandon(table, settings, trace);
             }
         }
     }
 
     /// Ends the requests whose replies are discarded with their connection.
-    pub(crate) fn trace_remove(&mut self, id: ConnectionId) {
-        let Some(connection) = self.get_mut(id) else { return };
-        core::mem::take(&mut connection.traces.unsent).into_iter().for_each(|trace| self.abandon(trace));
+    pub(crate) fn on_remove(&mut self, table: &mut ConnectionTable, settings: &Settings, id: ConnectionId) {
+        let Some(connection) = table.get_mut(id) else { return };
+        core::mem::take(&mut connection.traces.unsent).into_iter().for_each(|trace| self.abandon(table, settings, trace));
     }
 
-    pub(crate) fn output_len(&self, id: ConnectionId) -> usize {
-        self.get(id).map_or(0, |connection| connection.output.len())
-    }
-
-    fn abandon(&mut self, mut trace: Trace) {
+    fn abandon(&mut self, table: &mut ConnectionTable, settings: &Settings, mut trace: Trace) {
         trace.is_abandoned = true;
-        self.name_users(&mut trace);
-        self.tracer.replied.push(trace);
+        trace.name_users(table, settings);
+        self.replied.push(trace);
     }
 
-    fn new_trace(&mut self, id: ConnectionId, op: i32, path: &str, arrived_at: Instant) -> Option<Trace> {
-        let (address, session) = self.get(id).map(|connection| (connection.address, connection.session))?;
+    fn new_trace(
+        &mut self,
+        table: &ConnectionTable,
+        id: ConnectionId,
+        op: i32,
+        path: &str,
+        arrived_at: Instant,
+    ) -> Option<Trace> {
+        let (address, session) = table.get(id).map(|connection| (connection.address, connection.session))?;
         let new = RequestTrace {
             op,
             path: String::new(),
@@ -291,7 +328,7 @@ impl Connections {
             reply_end: 0,
             admin_action: None,
         };
-        let mut trace = match self.tracer.spare.pop() {
+        let mut trace = match self.spare.pop() {
             Some(mut spare) => {
                 *spare = RequestTrace { path: core::mem::take(&mut spare.path), ..new };
                 spare.path.clear();
@@ -304,33 +341,17 @@ impl Connections {
     }
 
     fn is_slow(&self, arrived_at: Instant, now: Instant) -> bool {
-        self.tracer.slow_threshold.is_some_and(|threshold| now.since(arrived_at) >= threshold)
-    }
-
-    fn name_users(&mut self, trace: &mut RequestTrace) {
-        if let Some(users) = self.users_of(trace.connection) {
-            trace.users = users;
-        }
-    }
-
-    fn users_of(&mut self, id: ConnectionId) -> Option<String> {
-        let connection = self.get(id)?;
-        // A connection never loses an identity.
-        if connection.traces.named_ids != connection.ids.len() {
-            let (users, named_ids) = (self.authenticated_users(&connection.ids), connection.ids.len());
-            let traces = &mut self.get_mut(id)?.traces;
-            (traces.users, traces.named_ids) = (users, named_ids);
-        }
-        Some(self.get(id)?.traces.users.clone())
-    }
-
-    /// The comma-separated user names of these identities, without credentials, password hashes and addresses.
-    pub fn authenticated_users(&self, ids: &[znodes::Id]) -> String {
-        self.user_names(ids.iter().filter(|id| id.scheme != "ip").collect())
+        self.slow_threshold.is_some_and(|threshold| now.since(arrived_at) >= threshold)
     }
 }
 
 impl RequestTrace {
+    fn name_users(&mut self, table: &mut ConnectionTable, settings: &Settings) {
+        if let Some(users) = users_of(table, settings, self.connection) {
+            self.users = users;
+        }
+    }
+
     pub(crate) fn set_outcome(&mut self, outcome: &Outcome) {
         if let Outcome::Applied(position, _) = outcome {
             self.position = Some(*position);
@@ -349,4 +370,18 @@ impl RequestTrace {
             Err(error) => error.number(),
         });
     }
+}
+
+fn users_of(table: &mut ConnectionTable, settings: &Settings, id: ConnectionId) -> Option<String> {
+    let Connection { traces, ids, .. } = table.get_mut(id)?;
+    // A connection never loses an identity.
+    if traces.named_ids != ids.len() {
+        (traces.users, traces.named_ids) = (authenticated_users(settings, ids), ids.len());
+    }
+    Some(traces.users.clone())
+}
+
+/// The offset of the end of the connection's output stream.
+fn output_end(connection: &Connection) -> u64 {
+    connection.traces.sent_bytes + connection.output.len() as u64
 }

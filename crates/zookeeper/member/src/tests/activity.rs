@@ -18,7 +18,7 @@ impl Harness {
         self.advance(1_000);
         self.deliver_notes();
         self.finish_iteration();
-        self.connections.take_touches();
+        self.take_touches();
         action(self);
         self.connections.report_touches(false, self.now).is_some()
     }

@@ -117,7 +117,7 @@ fn hold_ends_on_timeout_snapshot_read_only_mode_or_leading_without_clients() {
         end(&mut harness);
         harness.finish_iteration();
         harness.advance(0);
-        assert!(harness.is_closed(id) && harness.connections.submitted.is_empty());
+        assert!(harness.is_closed(id) && harness.connections.submissions.is_empty());
     }
 }
 

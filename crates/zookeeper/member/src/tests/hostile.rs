@@ -58,7 +58,7 @@ fn unread_watch_events_are_buffered() {
         harness.run_iteration();
         harness.output(writer);
     }
-    let buffered = harness.connections.get(watcher).expect("connection is still open").output.len();
+    let buffered = harness.connections.table.get(watcher).expect("connection is still open").output.len();
     assert!(buffered > 30_000, "only {buffered} bytes buffered: events must not be throttled");
 }
 
@@ -81,11 +81,11 @@ fn burst_of_events_disconnects_only_a_watcher_that_reads_nothing() {
     let mut harness = Harness::new();
     let watcher = harness.client();
     let connections = &mut harness.connections;
-    let connection = connections.get_mut(watcher).unwrap();
+    let connection = connections.table.get_mut(watcher).unwrap();
     (connection.output, connection.event_bytes, connection.lease) = (BytesMut::zeroed(70 << 20), 70 << 20, None);
     for (accepted, stalled, is_open) in [(1, 0, true), (1, 0, true), (0, 1, true), (0, 0, false)] {
         connections.now = connections.now + Duration::from_secs(3);
-        connections.mark_dirty(watcher);
+        connections.table.mark_dirty(watcher);
         connections.flush(&mut Slow(accepted));
         assert_eq!(connections.stalled_watchers(connections.now, Duration::from_secs(3)).count(), stalled);
         assert_eq!(connections.session_of(watcher).is_some(), is_open);

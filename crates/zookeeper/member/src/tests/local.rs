@@ -39,7 +39,7 @@ fn local_session_does_not_involve_leader() {
     harness.call(id, &RequestWithHeader::read(2, get("/a"), false));
     harness.run_iteration();
     assert_eq!(harness.received(id), ["1 ok", "2 x"]);
-    assert!(harness.connections.take_touches().is_empty() && harness.tree.sessions().is_empty());
+    assert!(harness.take_touches().is_empty() && harness.tree.sessions().is_empty());
 
     let reconnected = reconnect(&mut harness, session);
     assert_eq!(harness.connect_response(reconnected).session, session);
@@ -83,7 +83,7 @@ fn session_is_upgraded_before_ephemeral_create() {
         assert_eq!(harness.received(id), ["1 ok", "2 ok", "3 ok"]);
         assert_eq!(harness.tree.stat("/e").expect("node exists").ephemeral_owner, session);
         assert_eq!(harness.tree.sessions().len(), 1);
-        assert_eq!(harness.connections.take_touches().len(), 1, "an upgraded session is reported to the leader");
+        assert_eq!(harness.take_touches().len(), 1, "an upgraded session is reported to the leader");
         reconnect(&mut harness, session);
         let notes = harness.connections.take_requests().notes;
         assert_eq!(notes, [SessionNote::Revalidate { session, timeout: 10_000 }]);

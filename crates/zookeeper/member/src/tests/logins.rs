@@ -34,7 +34,12 @@ fn authenticate(harness: &mut Harness, id: crate::ConnectionId, user: &str, pass
 }
 
 fn auth_schemes(harness: &Harness, id: crate::ConnectionId) -> vec::Vec<String> {
-    harness.connections.get(id).map(|connection| connection.ids.iter().map(|id| id.scheme.clone()).collect()).unwrap_or_default()
+    harness
+        .connections
+        .table
+        .get(id)
+        .map(|connection| connection.ids.iter().map(|id| id.scheme.clone()).collect())
+        .unwrap_or_default()
 }
 
 #[test]

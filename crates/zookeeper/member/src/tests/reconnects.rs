@@ -83,7 +83,7 @@ fn write_that_timed_out_is_still_awaited() {
     harness.apply(write).1.expect("the write succeeds");
     harness.run_iteration();
     assert_eq!(harness.received(new), ["3 two"]);
-    assert!(harness.connections.submitted.is_empty());
+    assert!(harness.connections.submissions.is_empty());
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn sync_on_the_leader_waits_for_the_move_record() {
     harness.leader_epoch_start = Position::new(1, 0);
     let new = harness.resume(harness.session(old));
     harness.call(new, &sync(2));
-    assert!(harness.connections.requests.queries.is_empty());
+    assert!(harness.connections.submissions.queued.queries.is_empty());
     harness.run_iteration();
     harness.run_iteration();
     assert_eq!(harness.received(new), ["2 ok"]);

@@ -2,7 +2,7 @@
 //! steps.
 
 use super::*;
-use crate::published::{NODES_MAX, PublishedNode, UpdateKind};
+use crate::published_nodes::{NODES_MAX, PublishedNode, UpdateKind};
 use crate::{ConnectionRelay, DecodedWrites, PublishedNodes, WriteDecoder};
 use znodes::PublishableNode;
 use zookeeper_wire::client::RequestBody;
@@ -287,7 +287,7 @@ fn relayed_reads_update_stats_and_touch_session() {
     let counted = |has_relays: bool| {
         let (mut harness, client) = Harness::with_relays();
         harness.publish(client, "/a");
-        harness.connections.take_touches();
+        harness.take_touches();
         if !has_relays {
             harness.relays.as_mut().expect("relays are enabled").relays.values_mut().for_each(ConnectionRelay::revoke_permit);
         }
@@ -303,9 +303,9 @@ fn relayed_reads_update_stats_and_touch_session() {
         harness.send(client, &bytes);
         assert_eq!(count(&mut harness), has_relays);
         let it = &mut harness.connections;
-        let touches = it.take_touches();
+        let touches = it.sessions.take_touches(&mut it.table);
         assert_eq!(touches.iter().map(|touch| touch.at).collect::<Vec<_>>(), [harness.now]);
-        format!("{:?} {:?} {:?}", it.counters(), it.totals(), it.get(client).map(|it| (&it.stats, it.last_active)))
+        format!("{:?} {:?} {:?}", it.counters(), it.totals(), it.table.get(client).map(|it| (&it.stats, it.last_active)))
     };
     assert_eq!(counted(true), counted(false));
 }
@@ -329,7 +329,7 @@ fn predecoded_write_is_not_decoded_again() {
     harness.connections.add_decoded(client, decoded);
     harness.with_view(|connections, view| connections.receive(view, client, &bytes));
     assert_eq!(harness.connections.take_requests().writes[0].1.op, set("/a", "decoded"));
-    assert_eq!(harness.connections.get(client).expect("connection exists").decoded.bytes(), 0);
+    assert_eq!(harness.connections.table.get(client).expect("connection exists").decoded.bytes(), 0);
 }
 
 #[test]
@@ -375,7 +375,9 @@ fn decoded_writes_are_kept_unless_memory_is_low() {
         let relay = relays.relays.entry(client).or_default();
         relay.receive(&relays.published, harness.now, &requests("the raw"), WriteDecoder::new(1000).decode(&requests("decoded")));
         let (first, decoded, rest) = (relay.take_input(10), relay.take_decoded(), relay.take_input(usize::MAX));
-        harness.connections.buffered_bytes += others_bytes;
+        let other = harness.connections.connect(([10, 0, 0, 9], 1).into(), harness.now, WallTime::default()).expect("accepted");
+        harness.connections.table.get_mut(other).expect("connection exists").output = BytesMut::zeroed(others_bytes);
+        harness.connections.table.account_memory(other);
         harness.connections.add_decoded(client, decoded);
         for bytes in [first, rest] {
             harness.with_view(|connections, view| connections.receive(view, client, &bytes));

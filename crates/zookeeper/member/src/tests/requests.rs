@@ -13,7 +13,7 @@ fn read_sees_earlier_writes_but_not_later_ones() {
     harness.call(id, &RequestWithHeader::write(4, set("/a", "two")));
     harness.call(id, &RequestWithHeader::read(5, get("/a"), false));
     assert_eq!(harness.received(id), ["1 error -101"], "the read before the write is served immediately");
-    assert_eq!(harness.connections.requests.writes.len(), 1, "the second write waits for the read before it");
+    assert_eq!(harness.connections.submissions.queued.writes.len(), 1, "the second write waits for the read before it");
     assert!(!harness.connections.wants_input(id));
     harness.run_iteration();
     assert_eq!(harness.received(id), ["2 ok", "3 one"]);
@@ -32,7 +32,7 @@ fn pipelined_writes_are_batched_and_complete_in_order() {
         RequestWithHeader::write(xid, create(&format!("/{xid}"), "")).encode(&mut bytes);
     }
     harness.send(id, &bytes);
-    assert_eq!(harness.connections.requests.writes.len(), 10);
+    assert_eq!(harness.connections.submissions.queued.writes.len(), 10);
     harness.run_iteration();
     let expected: Vec<String> = (1..=10).map(|xid| format!("{xid} ok")).collect();
     assert_eq!(harness.received(id), expected);
@@ -67,7 +67,7 @@ fn duplicate_xid_blocks_until_first_write_completes() {
     harness.call(id, &RequestWithHeader::write(7, create("/a", "one")));
     harness.call(id, &RequestWithHeader::write(7, create("/a", "two")));
     harness.call(id, &RequestWithHeader::read(8, get("/a"), false));
-    assert_eq!(harness.connections.requests.writes.len(), 1);
+    assert_eq!(harness.connections.submissions.queued.writes.len(), 1);
     harness.run_iteration();
     assert_eq!(harness.received(id), ["7 ok"]);
     harness.run_iteration();
@@ -104,7 +104,7 @@ fn oversized_frame_closes_connection() {
     let other = harness.connect();
     harness.send(other, &[0xff, 0xff, 0xff, 0xff]);
     assert!(harness.is_closed(other));
-    assert_eq!(harness.connections.counters.large_requests_rejected, 2);
+    assert_eq!(harness.connections.counters().large_requests_rejected, 2);
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn slow_reader_is_throttled() {
     for xid in 2..100 {
         harness.call(id, &RequestWithHeader::read(xid, get("/big"), false));
     }
-    let buffered = harness.connections.get(id).expect("connection exists").output.len();
+    let buffered = harness.connections.table.get(id).expect("connection exists").output.len();
     assert!(buffered < 500_000, "{buffered} bytes buffered");
     // As the client reads, it receives the remaining replies in batches.
     let mut replies = 0;
@@ -140,7 +140,7 @@ fn outstanding_limit_throttles_busy_connections() {
     for xid in 1..=100 {
         harness.call(id, &RequestWithHeader::write(xid, create(&format!("/{xid}"), "")));
     }
-    assert!(harness.connections.requests.writes.len() <= 12, "{}", harness.connections.requests.writes.len());
+    assert!(harness.connections.submissions.queued.writes.len() <= 12, "{}", harness.connections.submissions.queued.writes.len());
     assert!(!harness.connections.wants_input(id));
     let other = harness.connect();
     assert!(harness.connections.wants_input(other), "a client without pending requests is not throttled");
@@ -169,7 +169,7 @@ fn pipelining_client_leaves_half_of_window_free() {
     let mut harness = Harness::with(|settings| settings.window_bytes = 4_000);
     let (id, other) = (harness.client(), harness.client());
     (1..=20).for_each(|xid| harness.call(id, &RequestWithHeader::write(xid, create(&format!("/{xid}"), ""))));
-    assert_eq!(harness.connections.requests.writes.len(), 4);
+    assert_eq!(harness.connections.submissions.queued.writes.len(), 4);
     assert!(!harness.connections.wants_input(id));
     harness.call(other, &RequestWithHeader::write(1, create("/other", "")));
     harness.run_iteration();
@@ -275,7 +275,7 @@ fn auth_adds_identities_or_closes_connection() {
     harness.call(id, &auth("digest", "super:superpw"));
     assert_eq!(harness.received(id), ["-4 ok"]);
     let schemes: Vec<&str> =
-        harness.connections.get(id).expect("connection exists").ids.iter().map(|id| id.scheme.as_str()).collect();
+        harness.connections.table.get(id).expect("connection exists").ids.iter().map(|id| id.scheme.as_str()).collect();
     assert_eq!(schemes, ["ip", "super", "digest"]);
     harness.call(id, &auth("kerberos", "me"));
     assert_eq!(harness.received(id), ["-4 error -115"]);

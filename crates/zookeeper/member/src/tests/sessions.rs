@@ -93,13 +93,13 @@ fn touch_is_reported_once_with_timestamp() {
     let id = harness.client();
     let session = harness.connections.session_of(id).expect("connection is open");
     let touch = |at| SessionTouch { session, timeout: 10_000, at };
-    assert_eq!(harness.connections.take_touches(), [touch(harness.now)]);
-    assert!(harness.connections.take_touches().is_empty(), "no activity since the last touch");
+    assert_eq!(harness.take_touches(), [touch(harness.now)]);
+    assert!(harness.take_touches().is_empty(), "no activity since the last touch");
     harness.now = harness.now + Duration::from_secs(3);
     let sent_at = harness.now;
     harness.call(id, &RequestWithHeader::read(1, get("/"), false));
     harness.now = harness.now + Duration::from_secs(1);
-    assert_eq!(harness.connections.take_touches(), [touch(sent_at)]);
+    assert_eq!(harness.take_touches(), [touch(sent_at)]);
     assert_eq!(
         (touch(sent_at).remaining_ms(harness.now), touch(sent_at).remaining_ms(sent_at + Duration::from_secs(11))),
         (Some(9_000), None)
@@ -131,11 +131,11 @@ fn touches_are_collected_on_leader_timer_and_follower_ping() {
 fn touch_survives_connection_loss() {
     let mut harness = Harness::new();
     let id = harness.client();
-    harness.connections.take_touches();
+    harness.take_touches();
     harness.call(id, &RequestWithHeader::read(1, get("/"), false));
     harness.connections.on_connection_lost(id);
     harness.disconnect(id);
-    assert_eq!(harness.connections.take_touches().len(), 1);
+    assert_eq!(harness.take_touches().len(), 1);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn leaderless_server_serves_read_only_clients() {
     harness.call(id, &RequestWithHeader::read(1, get("/a"), false));
     harness.call(id, &RequestWithHeader::write(2, set("/a", "y")));
     harness.call(id, &RequestWithHeader::read(3, QueryOp::Sync { path: None }, false));
-    assert!(harness.connections.take_touches().is_empty(), "read-only sessions are not reported");
+    assert!(harness.take_touches().is_empty(), "read-only sessions are not reported");
     harness.call(id, &RequestWithHeader::write(4, WriteOp::CloseSession));
     assert_eq!(harness.received(id), ["1 x", "2 error -119", "3 error -119", "4 ok"]);
     assert!(harness.is_closed(id));

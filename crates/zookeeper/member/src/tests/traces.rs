@@ -32,7 +32,7 @@ fn traced_client() -> (Harness, ConnectionId) {
 
 /// Lets the client read its replies, and returns the slow requests.
 fn slow_requests(harness: &mut Harness, id: ConnectionId) -> Vec<RequestTrace> {
-    harness.connections.mark_dirty(id);
+    harness.connections.table.mark_dirty(id);
     harness.connections.flush(&mut OpenSockets);
     let mut slow = Vec::new();
     harness.connections.finish_traces(harness.now, harness.now, |trace| slow.push(trace.clone()));

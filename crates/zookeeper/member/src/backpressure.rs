@@ -1,0 +1,92 @@
+//! Decides when a client's input is read and served, and limits how much is buffered.
+
+use crate::connection::{Connection, ConnectionStage, WaitingRequest};
+use crate::frames::has_complete_frame;
+use crate::hold::HELD_INPUT_BYTES_HIGH;
+use crate::login::LoginStage;
+
+/// High-water mark for a connection's output. Above it, no requests are served until the client reads.
+pub(crate) const OUTPUT_BYTES_HIGH: usize = 256 << 10;
+/// High-water mark for a connection's queued requests.
+const QUEUE_BYTES_HIGH: usize = 1 << 20;
+/// The limit on buffered input and output of all clients together, unless `jute.maxbuffer` is larger than half of it. Above it,
+/// clients with more than a small buffer are disconnected.
+pub(crate) const BUFFERED_BYTES_MAX: usize = 512 << 20;
+/// Input after which a connection with a full socket is no longer read. Below it, the client's pings arrive.
+const READ_AHEAD_BYTES_HIGH: usize = 4 << 20;
+/// Total buffered bytes above which decoded writes are dropped, and little is read ahead. This is well below the memory limit,
+/// because clients are served without either.
+pub(crate) const OPTIONAL_BYTES_MAX: usize = 64 << 20;
+/// Connections that buffer no more than this are exempt from `BUFFERED_BYTES_MAX`.
+pub(crate) const SMALL_BUFFER_BYTES: usize = 64 << 10;
+
+/// The server-wide conditions that slow down clients.
+#[derive(Clone, Copy)]
+pub(crate) struct Backpressure {
+    pub(crate) is_holding: bool,
+    /// Whether connections with a pending request must wait.
+    pub(crate) is_overloaded: bool,
+    /// Bytes buffered across all connections.
+    pub(crate) buffered_bytes: usize,
+    #[cfg(feature = "mutants")]
+    pub(crate) touches_only_on_input: bool,
+}
+
+impl Backpressure {
+    /// Whether the connection has requests that can be served now, after being paused for output backpressure or fairness.
+    pub(crate) fn has_more(&self, connection: &Connection) -> bool {
+        match connection.stage {
+            ConnectionStage::FourLetterWord => connection.has_more_chunks && connection.has_output_capacity(),
+            ConnectionStage::Open if self.is_holding => false,
+            ConnectionStage::Open if matches!(connection.queue.front(), Some(WaitingRequest::Local { .. })) => {
+                connection.has_output_capacity()
+            }
+            ConnectionStage::Open => {
+                has_complete_frame(&connection.input) && !connection.is_blocked && !self.is_throttled(connection)
+            }
+            ConnectionStage::Handshake | ConnectionStage::Opening | ConnectionStage::Closing => false,
+        }
+    }
+
+    /// Whether the driver should read from this client now.
+    pub(crate) fn wants_input(&self, connection: &Connection) -> bool {
+        match connection.stage {
+            // After a four-letter word, the client sends nothing more and may have half-closed the socket.
+            ConnectionStage::FourLetterWord | ConnectionStage::Closing => false,
+            ConnectionStage::Handshake => connection.input.len() < HELD_INPUT_BYTES_HIGH,
+            ConnectionStage::Open if self.reads_ahead(connection) => true,
+            ConnectionStage::Open if self.is_holding => connection.input.len() < HELD_INPUT_BYTES_HIGH,
+            ConnectionStage::Opening => connection.input.len() < OUTPUT_BYTES_HIGH,
+            // Keep reading to detect a disconnect, which makes verifying the token unnecessary.
+            ConnectionStage::Open if matches!(connection.login, LoginStage::Verifying { .. }) => {
+                connection.input.len() < OUTPUT_BYTES_HIGH && !has_complete_frame(&connection.input)
+            }
+            ConnectionStage::Open => {
+                !connection.is_blocked && !self.is_throttled(connection) && !has_complete_frame(&connection.input)
+            }
+        }
+    }
+
+    /// Whether to read requests that cannot be served yet. If the socket is full, only input shows that the client is alive.
+    fn reads_ahead(&self, connection: &Connection) -> bool {
+        #[cfg(feature = "mutants")]
+        if self.touches_only_on_input {
+            return false;
+        }
+        let limit = if self.buffered_bytes < OPTIONAL_BYTES_MAX { READ_AHEAD_BYTES_HIGH } else { SMALL_BUFFER_BYTES };
+        connection.is_socket_full && connection.input.len() < limit
+    }
+
+    /// Whether the client's next request must wait for pending requests to complete, for the client to read its replies, for an
+    /// election, or for its token to be verified.
+    ///
+    /// Java stops reading from a connection with an outstanding request while the total exceeds globalOutstandingLimit
+    /// (`ServerCnxn.incrOutstandingAndCheckThrottle`).
+    pub(crate) fn is_throttled(&self, connection: &Connection) -> bool {
+        !connection.has_output_capacity()
+            || self.is_holding
+            || matches!(connection.login, LoginStage::Verifying { .. })
+            || connection.queue_bytes > QUEUE_BYTES_HIGH
+            || (self.is_overloaded && !connection.queue.is_empty())
+    }
+}

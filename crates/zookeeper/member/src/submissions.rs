@@ -1,0 +1,159 @@
+//! Writes and syncs, from their submission to the replica until its response.
+
+use crate::table::ConnectionTable;
+use crate::trace::Trace;
+use crate::window::RequestWindow;
+use crate::{ConnectionId, QueuedReplicaRequests};
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use replica::RequestToken;
+use znodes::{ClientWriteRequest, Query, QueryOp};
+
+/// The requests that await the replica. Each holds its share of the window, and a write its id, until it completes.
+pub(crate) struct Submissions {
+    next_token: u64,
+    awaiting: BTreeMap<RequestToken, RequestAwaitingReplica>,
+    /// Session and cxid of each in-flight write. The pair identifies a write in the log, so it must be unique.
+    in_flight: BTreeSet<(i64, i32)>,
+    /// Connections blocked until the in-flight write with the same id completes.
+    write_id_waiters: BTreeMap<(i64, i32), ConnectionId>,
+    pub(crate) window: RequestWindow,
+    pub(crate) queued: QueuedReplicaRequests,
+}
+
+/// A write or query that is waiting for the replica's response.
+pub(crate) struct RequestAwaitingReplica {
+    pub(crate) connection: ConnectionId,
+    /// For writes, the session and cxid that identify the request in the log.
+    write_id: Option<(i64, i32)>,
+    /// For syncs, a copy to submit to the next leader.
+    sync: Option<Box<Query>>,
+    /// Bytes reserved in the [window](crate::window).
+    bytes: usize,
+    pub(crate) trace: Option<Trace>,
+}
+
+impl RequestAwaitingReplica {
+    pub(crate) fn is_write(&self) -> bool {
+        self.write_id.is_some()
+    }
+}
+
+impl Submissions {
+    pub(crate) fn new(first_token: RequestToken, window_bytes: usize) -> Submissions {
+        Submissions {
+            next_token: first_token.0,
+            awaiting: BTreeMap::new(),
+            in_flight: BTreeSet::new(),
+            write_id_waiters: BTreeMap::new(),
+            window: RequestWindow::new(window_bytes),
+            queued: QueuedReplicaRequests::default(),
+        }
+    }
+
+    pub(crate) fn token(&mut self) -> RequestToken {
+        let token = RequestToken(self.next_token);
+        self.next_token += 1;
+        token
+    }
+
+    /// Submits a write of `bytes`, including its client's identities.
+    pub(crate) fn submit_write(
+        &mut self,
+        token: RequestToken,
+        id: ConnectionId,
+        write: ClientWriteRequest,
+        bytes: usize,
+        trace: Option<Trace>,
+    ) {
+        let (write_id, bytes) = ((write.session, write.cxid), self.window.reserve(bytes));
+        self.awaiting
+            .insert(token, RequestAwaitingReplica { connection: id, write_id: Some(write_id), sync: None, bytes, trace });
+        self.in_flight.insert(write_id);
+        self.queued.writes.push((token, write));
+    }
+
+    /// Submits a client's sync of `bytes`, including the identities.
+    pub(crate) fn submit_sync(
+        &mut self,
+        token: RequestToken,
+        id: ConnectionId,
+        query: Query,
+        bytes: usize,
+        trace: Option<Trace>,
+    ) {
+        let (sync, bytes) = (Some(Box::new(query.clone())), self.window.reserve(bytes));
+        self.awaiting.insert(token, RequestAwaitingReplica { connection: id, write_id: None, sync, bytes, trace });
+        self.queued.queries.push((token, query));
+    }
+
+    /// Submits a client's sync again, for the next leader.
+    pub(crate) fn resubmit_sync(&mut self, token: RequestToken) {
+        let sync = self.awaiting.get(&token).and_then(|request| request.sync.as_deref());
+        self.queued.queries.extend(sync.map(|sync| (token, sync.clone())));
+    }
+
+    /// Submits a sync for the server itself.
+    pub(crate) fn submit_own_sync(&mut self, token: RequestToken) {
+        self.queued.queries.push((token, Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } }));
+    }
+
+    /// Removes a request, and resumes the connections that waited for it.
+    pub(crate) fn complete(&mut self, table: &mut ConnectionTable, token: RequestToken) -> Option<RequestAwaitingReplica> {
+        let request = self.awaiting.remove(&token)?;
+        self.window.release(table, request.bytes);
+        if let Some(write_id) = request.write_id {
+            self.on_write_completed(table, write_id);
+        }
+        Some(request)
+    }
+
+    fn on_write_completed(&mut self, table: &mut ConnectionTable, write_id: (i64, i32)) {
+        self.in_flight.remove(&write_id);
+        if let Some(waiter) = self.write_id_waiters.remove(&write_id) {
+            table.mark_dirty(waiter);
+        }
+        if !self.has_pending_writes(write_id.0)
+            && let Some(id) = table.of_session(write_id.0)
+            && table.get_mut(id).is_some_and(|connection| core::mem::take(&mut connection.awaits_earlier_writes))
+        {
+            table.mark_dirty(id);
+        }
+    }
+
+    /// Returns `true` if no write with this id is in flight. Otherwise registers the connection to resume when that write
+    /// completes.
+    pub(crate) fn poll_write_id(&mut self, id: ConnectionId, write_id: (i64, i32)) -> bool {
+        let is_free = !self.in_flight.contains(&write_id);
+        if !is_free {
+            self.write_id_waiters.insert(write_id, id);
+        }
+        is_free
+    }
+
+    /// Forgets that a closed connection waits for a write id.
+    pub(crate) fn forget_waiter(&mut self, id: ConnectionId) {
+        self.write_id_waiters.retain(|_, waiter| *waiter != id);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.awaiting.is_empty()
+    }
+
+    pub(crate) fn is_in_flight(&self, write_id: (i64, i32)) -> bool {
+        self.in_flight.contains(&write_id)
+    }
+
+    pub(crate) fn has_pending_writes(&self, session: i64) -> bool {
+        self.in_flight.range((session, i32::MIN)..=(session, i32::MAX)).next().is_some()
+    }
+
+    pub(crate) fn is_sync(&self, token: RequestToken) -> bool {
+        self.awaiting.get(&token).is_some_and(|request| request.sync.is_some())
+    }
+
+    pub(crate) fn get_mut(&mut self, token: RequestToken) -> Option<&mut RequestAwaitingReplica> {
+        self.awaiting.get_mut(&token)
+    }
+}
