@@ -12,7 +12,7 @@ use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths};
 use crate::trace::{Trace, TraceLine};
 use crate::world::{FaultEnd, SimEvent, World, id};
-use crate::{compound_faults, hosts, liveness, member, wal_corruption};
+use crate::{compound_faults, hosts, liveness, member, shutdown, wal_corruption};
 use consensus::{Instant, Rng};
 use replica::Event;
 use std::time::Duration;
@@ -97,6 +97,7 @@ pub(crate) fn on_chaos<P: SystemUnderTest>(world: &mut World<P>) {
         Fault::FailedRead => inject_disk_fault(world, DiskFault::Read),
         Fault::SlowDisk | Fault::StuckSync => slow_disk(world, fault),
         Fault::ClockDrift | Fault::ClockJump | Fault::ClockFreeze => inject_clock_fault(world, fault),
+        Fault::Transfer if P::begin_restore(world) => {}
         Fault::Transfer => {
             let times = [0, 3, 12][world.rng.below(3) as usize];
             on_fault_ends(world, FaultEnd::TransferAgain(times));
@@ -173,6 +174,10 @@ fn reset<P: SystemUnderTest>(world: &mut World<P>) {
 
 fn crash_one<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
     let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else { return };
+    if fault == Fault::Kill && world.rng.one_in(1, 3) {
+        world.fault(fault, || format!("m{}, with a graceful shutdown", member + 1));
+        return shutdown::begin(world, member);
+    }
     world.fault(fault, || format!("m{}", member + 1));
     if fault == Fault::CrashLoop {
         world.members[member].crash_loop = 2 + world.rng.below(6) as u32;
@@ -402,7 +407,7 @@ impl<P: SystemUnderTest> Members<P> {
         }
     }
 
-    fn pick_running_member(&self, checker: &SharedChecker<P>, rng: &mut Rng) -> Option<usize> {
+    pub(crate) fn pick_running_member(&self, checker: &SharedChecker<P>, rng: &mut Rng) -> Option<usize> {
         let member = self.pick_member(checker, rng);
         self[member].process.is_some().then_some(member)
     }

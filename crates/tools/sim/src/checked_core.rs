@@ -106,6 +106,14 @@ impl<P: SystemUnderTest> Consensus for CheckedCore<P> {
         self.inner.keeps_sessions_alive()
     }
 
+    fn needs_backpressure(&self) -> bool {
+        self.inner.needs_backpressure()
+    }
+
+    fn set_backpressure(&mut self, has_backpressure: bool) {
+        self.inner.set_backpressure(has_backpressure);
+    }
+
     fn serving(&self) -> bool {
         self.inner.serving()
     }

@@ -57,7 +57,7 @@ pub(crate) fn think_time<P: SystemUnderTest>(world: &mut World<P>) -> Duration {
 }
 
 pub(crate) fn on_calls_arrive<P: SystemUnderTest>(world: &mut World<P>, member: usize, incarnation: u64, calls: Vec<ClientCall>) {
-    if !world.is_running(member, incarnation) {
+    if !world.is_running(member, incarnation) || crate::shutdown::is_draining(world, member) {
         return;
     }
     if P::SESSIONS && !world.workload.accepts_calls(&world.members, &world.checker, member, &calls) {

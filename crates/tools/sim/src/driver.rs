@@ -1,19 +1,19 @@
-//! Simulates the server's driver: feeds inputs to the protocol and the replica, and executes their effects in order.
+//! Feeds inputs and timers to a member's protocol and replica, and executes the replica's effects.
 
-use crate::checked_core::CheckedCore;
 use crate::invariant::Invariant;
 use crate::member::{DiskEvent, LogJob, LogThreadState, Member};
-use crate::system_under_test::{Decision, FIRST_CLIENT_TOKEN, Machine, Message, ResponseOf, Store, SystemUnderTest};
+use crate::protocol_io::{Exited, PeerEvent, run_protocol};
+use crate::system_under_test::{FIRST_CLIENT_TOKEN, Machine, Message, ResponseOf, SystemUnderTest};
 use crate::trace::TraceLine;
-use crate::world::{SimEvent, World, member_index};
-use crate::{client_calls, hosts, log_thread, priority, recording};
+use crate::world::{SimEvent, World};
+use crate::{client_calls, recording};
 use consensus::{Input, Instant, StateMachine, WallTime};
-use replica::{Effect, Event, ProtocolEffect, ProtocolEffects, ProtocolRunner, RequestResult};
+use replica::{Effect, Event, RequestResult};
 use std::time::Duration;
 
 /// An event for a simulated replica.
 pub(crate) type ReplicaEvent<P> = Event<Machine<P>, <Machine<P> as StateMachine>::Request, <Machine<P> as StateMachine>::Query>;
-type ReplicaEffect<P> = Effect<ResponseOf<P>, <Machine<P> as StateMachine>::Event>;
+pub(crate) type ReplicaEffect<P> = Effect<ResponseOf<P>, <Machine<P> as StateMachine>::Event>;
 
 /// Maximum number of back-to-back timeouts before a member is considered to be busy-looping.
 const SPINS_MAX: u32 = 10_000;
@@ -26,7 +26,10 @@ impl<P: SystemUnderTest> World<P> {
         {
             recording::record_arrival(self, from.0, member as u64 + 1, message);
         }
-        self.run_protocol(member, |protocol, now, effects| P::pass_to_protocol(protocol, now, input, effects));
+        run_protocol(self, member, |batch| match input {
+            Input::Persisted { .. } => batch.disk.push(input),
+            _ => batch.peers.push(PeerEvent::Input(input)),
+        });
         self.exchange(member, false);
     }
 
@@ -36,39 +39,32 @@ impl<P: SystemUnderTest> World<P> {
         self.exchange(member, true);
     }
 
-    /// Runs `work` on the protocol and executes the effects. Reports for the replica are queued.
-    pub(crate) fn run_protocol(
-        &mut self,
-        member: usize,
-        work: impl FnOnce(&mut ProtocolRunner<CheckedCore<P>>, Instant, &mut ProtocolEffects<CheckedCore<P>>),
-    ) {
-        let Member { process: Some(process), clock, .. } = &mut self.members[member] else { return };
-        work(&mut process.protocol, clock.read(self.time.now()), &mut self.driver.protocol_effects);
-        priority::poll_priority(self, member);
-        P::after_protocol(self, member);
-        if !self.driver.protocol_effects.is_empty() {
-            self.execute_protocol_effects(member);
+    /// Runs one iteration of the replica. Commands for the protocol are queued.
+    pub(crate) fn run_replica(&mut self, member: usize, event: ReplicaEvent<P>) {
+        if self.members[member].process.is_some() {
+            let mut effects = std::mem::take(&mut self.driver.effects);
+            let _ = P::run_replica(self, member, event, &mut effects);
+            effects.clear();
+            self.driver.effects = effects;
         }
     }
 
-    /// Passes an event to the replica and executes the effects. Commands for the protocol are queued.
-    pub(crate) fn run_replica(&mut self, member: usize, event: ReplicaEvent<P>) {
-        P::before_event(self, member, &event);
+    /// Passes an event to the replica of a running process.
+    pub(crate) fn step_replica(&mut self, member: usize, event: ReplicaEvent<P>, effects: &mut Vec<ReplicaEffect<P>>) {
         let now = self.members[member].clock.read(self.time.now());
-        let Some(process) = &mut self.members[member].process else { return };
-        let mut effects = std::mem::take(&mut self.driver.effects);
-        let wall = WallTime(now.since(Instant::ZERO));
-        process.replica.handle(now, wall, event, &mut effects);
-        if !P::is_intact(self, member) {
-            effects.clear();
-        }
-        for effect in effects.drain(..) {
-            if self.members[member].process.is_none() {
-                break;
-            }
+        self.process(member).replica.handle(now, WallTime(now.since(Instant::ZERO)), event, effects);
+    }
+
+    pub(crate) fn execute_effects(
+        &mut self,
+        member: usize,
+        effects: impl Iterator<Item = ReplicaEffect<P>>,
+    ) -> Result<(), Exited> {
+        for effect in effects {
+            self.members[member].process.as_ref().ok_or(Exited)?;
             self.execute_effect(member, effect);
         }
-        self.driver.effects = effects;
+        self.members[member].process.as_ref().map(drop).ok_or(Exited)
     }
 
     fn execute_effect(&mut self, member: usize, effect: ReplicaEffect<P>) {
@@ -80,81 +76,6 @@ impl<P: SystemUnderTest> World<P> {
             Effect::Serving(serving) => P::on_serving(self, member, serving),
             Effect::Reconfigured(_) => {}
             Effect::Stop(reason) => self.violate(Invariant::NoCrash, format!("member {} stopped: {reason}", member + 1)),
-        }
-    }
-
-    fn execute_protocol_effects(&mut self, member: usize) {
-        let mut effects = std::mem::take(&mut self.driver.protocol_effects);
-        for effect in effects.drain(..) {
-            if self.members[member].process.is_none() {
-                break;
-            }
-            self.execute_protocol_effect(member, effect);
-        }
-        self.driver.protocol_effects = effects;
-    }
-
-    fn execute_protocol_effect(&mut self, member: usize, effect: ProtocolEffect<Message<P>, Decision<P>>) {
-        match effect {
-            ProtocolEffect::Report(report) => self.process(member).queues.reports.push_back(report),
-            ProtocolEffect::Persist(persist) => self.submit_log_job(member, LogJob::Persist(persist)),
-            ProtocolEffect::Send { to, message } => P::send(self, member, member_index(to), message),
-            ProtocolEffect::Fetch(fetch) => self.fetch(member, &fetch),
-            ProtocolEffect::SaveSnapshot { snapshot, chunks } => log_thread::write_snapshot_chunk(self, member, snapshot, chunks),
-            ProtocolEffect::CompactLog { upto } => self.submit_log_job(member, LogJob::Compact(upto)),
-            ProtocolEffect::SendSnapshot { to, message } => P::send_snapshot(self, member, member_index(to), message),
-            ProtocolEffect::InstallSnapshot { entries, .. } => {
-                self.process(member).saving = None;
-                log_thread::install(self, member, entries);
-            }
-            ProtocolEffect::DiscardSnapshot => P::discard_received_snapshot(self, member),
-            ProtocolEffect::ChangeRole { epoch, role } => {
-                if role == consensus::Role::Leader {
-                    P::on_leadership(self, member, epoch);
-                }
-                let hash_input = (member as u64) << 8 | role_number(role);
-                self.trace.record(self.time.now(), hash_input ^ epoch << 16, || {
-                    format!("m{} is {role} in {} {epoch}{}", member + 1, P::EPOCH, leader_suffix(role))
-                });
-            }
-            ProtocolEffect::Explain(decision) => {
-                self.trace.record(self.time.now(), 7, || TraceLine::Decision {
-                    member: member as u64 + 1,
-                    event: Box::new(<P::Script as script::Protocol>::event(&decision)),
-                    text: decision.to_string(),
-                });
-            }
-            ProtocolEffect::AnnouncePriority(announcement) => self.members.announce_priority(&self.network, member, announcement),
-            ProtocolEffect::PriorityTransfer(transfer) => {
-                self.priorities.transfers += 1;
-                self.trace.record(self.time.now(), 8, || format!("m{} {transfer}", member + 1));
-            }
-            ProtocolEffect::ReplicaUnresponsive(elapsed) => {
-                self.trace.record(self.time.now(), 8, || {
-                    format!("m{} transfers leadership: replica unresponsive for {elapsed:?}", member + 1)
-                });
-            }
-            ProtocolEffect::ProbeHost(probe) => hosts::probe_host(self, member, probe),
-            ProtocolEffect::LeaderSuspected(suspicion) => {
-                self.trace.record(self.time.now(), 41, || TraceLine::Disconnect(format!("m{} {suspicion}", member + 1)));
-            }
-            ProtocolEffect::ApplyStalled(waited) => {
-                self.trace.record(self.time.now(), 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
-            }
-            ProtocolEffect::Connect { peer, link } => P::connect(self, member, member_index(peer), link),
-            ProtocolEffect::Disconnect { peer, link } => P::disconnect(self, member, member_index(peer), link),
-        }
-    }
-
-    fn fetch(&mut self, member: usize, fetch: &consensus::Fetch) {
-        match self.process(member).store.fetch(fetch) {
-            Ok(entries) => {
-                self.checker.borrow_mut().check_fetched(member, &entries);
-                let latency = self.rng.between(Duration::from_micros(20), self.plan.read_latency_max)
-                    + std::mem::take(&mut self.members[member].next_read_delay);
-                self.schedule_disk_event(member, latency, DiskEvent::Fetched(fetch.reader, entries));
-            }
-            Err(error) => log_thread::disk_failed(self, member, &error),
         }
     }
 
@@ -197,7 +118,12 @@ impl<P: SystemUnderTest> World<P> {
                 return self
                     .violate(Invariant::NoCrash, format!("member {} is busy-looping: its deadline never advances", member + 1));
             }
-            if protocol_due { self.step(member, Input::Timeout) } else { self.feed(member, Event::Timeout) }
+            if protocol_due {
+                run_protocol(self, member, |batch| batch.timeout = true);
+                self.exchange(member, false);
+            } else {
+                self.feed(member, Event::Timeout);
+            }
         } else {
             self.schedule_wake(member);
         }
@@ -233,24 +159,5 @@ impl<P: SystemUnderTest> World<P> {
             process.log_thread = LogThreadState::Waking;
             self.schedule_disk_event(member, Duration::from_micros(5), DiskEvent::Wake);
         }
-    }
-}
-
-fn role_number(role: consensus::Role) -> u64 {
-    match role {
-        consensus::Role::Follower { leader } => leader.map_or(1, |leader| leader.0 << 3 | 1),
-        consensus::Role::PreCandidate => 2,
-        consensus::Role::Candidate => 3,
-        consensus::Role::Leader => 4,
-        consensus::Role::Learner { .. } => 5,
-    }
-}
-
-fn leader_suffix(role: consensus::Role) -> String {
-    match role {
-        consensus::Role::Follower { leader: Some(leader) } | consensus::Role::Learner { leader: Some(leader) } => {
-            format!(" of m{leader}")
-        }
-        _ => String::new(),
     }
 }

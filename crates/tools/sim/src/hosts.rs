@@ -5,6 +5,7 @@ use crate::members::Members;
 use crate::network::Network;
 use crate::options::{SimOptions, SwitchableMechanism};
 use crate::plan::Plan;
+use crate::protocol_io::{PeerEvent, run_protocol};
 use crate::system_under_test::SystemUnderTest;
 use crate::tcp::RtoLimits;
 use crate::trace::Trace;
@@ -107,7 +108,7 @@ pub(crate) fn on_host_probed<P: SystemUnderTest>(
         world.trace.record(world.time.now(), (member as u64) << 8 | 40, || {
             format!("m{} probed m{}: {outcome:?}", member + 1, probe.peer)
         });
-        world.run_protocol(member, |protocol, now, effects| protocol.on_host_probed(now, probe, outcome, effects));
+        run_protocol(world, member, |batch| batch.peers.push(PeerEvent::HostProbed(probe, outcome)));
         world.exchange(member, false);
     }
 }

@@ -11,7 +11,7 @@ use crate::registers::RegisterMachine;
 use crate::system_under_test::{LinkEvent, Machine, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
 use consensus::{Consensus, Instant, StateMachine};
-use replica::{ProtocolRunner, Replica};
+use replica::{ProtocolLoop, ProtocolRunner, Replica};
 use std::collections::VecDeque;
 use std::time::Duration;
 use storage::LogSchedule;
@@ -63,7 +63,10 @@ impl<P: SystemUnderTest> World<P> {
         let protocol = ProtocolRunner::new(id(member), checked, options);
         let replica = Replica::new(id(member), protocol.state(), machine, P::codec(), configuration, self.plan.replica.clone());
         self.members[member].process = Some(Process {
-            protocol,
+            protocol: ProtocolLoop::new(protocol, now),
+            has_backpressure: false,
+            unread: VecDeque::new(),
+            shutdown: None,
             replica,
             queues: MemberQueues::default(),
             store,
@@ -107,7 +110,8 @@ impl<P: SystemUnderTest> World<P> {
     /// Crashes a process. With `power_loss`, unsynced writes may be lost.
     pub(crate) fn crash(&mut self, member: usize, power_loss: bool) {
         self.update_corrupt(member);
-        let was_running = self.members[member].process.take().is_some();
+        let unread = self.members[member].process.take().map(|process| process.unread);
+        let was_running = unread.is_some();
         self.checker.borrow_mut().count_hit(member);
         self.checker.borrow_mut().on_exit(member);
         let losses = self.members[member].disk.crash(power_loss);
@@ -121,7 +125,7 @@ impl<P: SystemUnderTest> World<P> {
         node.paused = false;
         // Some queued events affect other members: a sender must learn that its snapshot was not delivered.
         let outlives = |event: &SimEvent<P>| matches!(event, SimEvent::Link(link_event) if link_event.outlives_process());
-        let waiting = std::mem::take(&mut node.backlog).into_iter().filter(outlives);
+        let waiting = unread.into_iter().flatten().chain(std::mem::take(&mut node.backlog)).filter(outlives);
         for link_event in waiting.collect::<Vec<_>>() {
             self.schedule_after(Duration::from_millis(1), link_event);
         }

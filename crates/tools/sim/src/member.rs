@@ -5,8 +5,9 @@ use crate::clock::Clock;
 use crate::disk::SimDisk;
 use crate::member_queues::MemberQueues;
 use crate::system_under_test::{Machine, ReceivedSnapshot, SystemUnderTest};
+use crate::world::SimEvent;
 use consensus::{Entry, FetchRecipient, Instant, Position, Rng, Snapshot, Ticket};
-use replica::{ProtocolRunner, Replica};
+use replica::{ProtocolLoop, Replica, Shutdown};
 use std::collections::VecDeque;
 use std::time::Duration;
 use storage::LogSchedule;
@@ -24,7 +25,7 @@ pub(crate) struct Member<P: SystemUnderTest> {
     /// While the process is paused, its events are queued in `backlog`.
     pub(crate) paused: bool,
     pub(crate) paused_until: Instant,
-    pub(crate) backlog: VecDeque<crate::world::SimEvent<P>>,
+    pub(crate) backlog: VecDeque<SimEvent<P>>,
     /// Time of the next timer event.
     pub(crate) wake_at: Instant,
     /// Minimum and maximum sync latency.
@@ -54,6 +55,11 @@ impl<P: SystemUnderTest> Member<P> {
     pub(crate) fn is_healthy(&self) -> bool {
         !self.wiped && !self.corrupt && !self.silently_corrupt && self.restart_policy == RestartPolicy::Restart
     }
+
+    /// Takes the oldest event that backpressure has delayed, if the process reads it now.
+    pub(crate) fn next_unread(&mut self) -> Option<SimEvent<P>> {
+        self.process.as_mut().filter(|process| !process.has_backpressure && !self.paused)?.unread.pop_front()
+    }
 }
 
 /// Whether a stopped member is started again.
@@ -65,7 +71,11 @@ pub(crate) enum RestartPolicy {
 
 /// A running process: the protocol, the replica and their storage, as in the server.
 pub(crate) struct Process<P: SystemUnderTest> {
-    pub(crate) protocol: ProtocolRunner<CheckedCore<P>>,
+    pub(crate) protocol: ProtocolLoop<CheckedCore<P>>,
+    /// While the protocol reads nothing from its peers, their events wait in `unread`.
+    pub(crate) has_backpressure: bool,
+    pub(crate) unread: VecDeque<SimEvent<P>>,
+    pub(crate) shutdown: Option<Shutdown>,
     pub(crate) replica: Replica<Machine<P>, P::Codec>,
     pub(crate) queues: MemberQueues,
     pub(crate) store: P::Store,

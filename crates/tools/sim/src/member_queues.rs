@@ -4,6 +4,7 @@
 //! delayed, and a queue occasionally stalls for longer than an election takes.
 
 use crate::fault::Fault;
+use crate::protocol_io::run_protocol;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::{SimEvent, World};
 use consensus::{Instant, Rng};
@@ -62,8 +63,9 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn drain_commands(&mut self, member: usize) {
-        while let Some(command) = self.members[member].process.as_mut().and_then(|process| process.queues.commands.pop_front()) {
-            self.run_protocol(member, |protocol, now, effects| protocol.on_command(now, command, effects));
+        while let Some(process) = self.members[member].process.as_mut().filter(|process| !process.queues.commands.is_empty()) {
+            let commands = std::mem::take(&mut process.queues.commands);
+            run_protocol(self, member, |batch| batch.replica.extend(commands));
         }
     }
 

@@ -51,13 +51,8 @@ pub(crate) fn poll_priority<P: SystemUnderTest>(world: &mut World<P>, member: us
         (0..world.members.len()).filter(|&peer| P::LINK != LinkKind::Peer && world.members.reaches(&world.network, member, peer));
     let election_links = peers.map(id).collect();
     let keeps_leadership = !world.faults.is_active() && !world.priorities.in_final_trial;
-    let now = world.members[member].clock.read(world.time.now());
-    let Some(process) = &mut world.members[member].process else { return };
-    process.protocol.poll_priority(
-        now,
-        |checked| PriorityView { election_links, keeps_leadership, ..P::priority_view(checked.core()) },
-        &mut world.driver.protocol_effects,
-    );
+    let protocol = &mut world.process(member).protocol;
+    protocol.poll_priority(|checked| PriorityView { election_links, keeps_leadership, ..P::priority_view(checked.core()) });
 }
 
 /// Checks that a voter with the core's highest priority becomes the leader and remains it.

@@ -3,7 +3,7 @@
 use crate::checker::{Checker, MemberRecord};
 use crate::options::SimTarget;
 use crate::system_under_test::{CoreOutput, Message, SystemUnderTest};
-use consensus::{Dropped, Input, Output, Ticket};
+use consensus::{Consensus, Dropped, Input, Output, Ticket};
 use std::fmt;
 
 macro_rules! rare_states {
@@ -68,6 +68,12 @@ rare_states! {
     NewLeaderReceived => "after NEWLEADER",
     /// Zab: a learner has acknowledged NEWLEADER.
     NewLeaderAcked => "before UPTODATE",
+    /// A member reads nothing from its peers, because its state machine or its disk lags.
+    Backpressure => "backpressure",
+    /// A member shuts down gracefully.
+    Shutdown => "shutdown",
+    /// Zab: a server has installed an uploaded snapshot, and is not serving yet.
+    Restore => "restore",
 }
 
 impl RareState {
@@ -75,6 +81,7 @@ impl RareState {
         let is_raft = matches!(target, SimTarget::Raft | SimTarget::Etcd);
         match self {
             RareState::UnappliedChange | RareState::Learner | RareState::Candidate => is_raft,
+            RareState::Restore => target == SimTarget::Zab,
             state => !is_raft || !StateSet::ZAB_SYNC.contains(state),
         }
     }
@@ -188,10 +195,22 @@ impl<P: SystemUnderTest> Checker<P> {
             }
         }
         P::track_states(self, member, outputs, core, &mut current);
-        let record = &mut self.members[member];
+        let record = &self.members[member];
         current.set(RareState::Transfer, current.contains(RareState::Transfer) && record.is_leader());
-        let states = &mut record.states;
-        current.set(RareState::Truncation, states.truncation.is_some());
+        current.set(RareState::Truncation, record.states.truncation.is_some());
+        current.set(RareState::Restore, current.contains(RareState::Restore) && !core.serving());
+        self.set_states(member, current);
+    }
+
+    /// Starts or ends a state that lies outside the protocol core.
+    pub(crate) fn set_state(&mut self, member: usize, state: RareState, holds: bool) {
+        let mut current = self.members[member].states.current;
+        current.set(state, holds);
+        self.set_states(member, current);
+    }
+
+    fn set_states(&mut self, member: usize, current: StateSet) {
+        let states = &mut self.members[member].states;
         states.current = current;
         if current == states.reached {
             return;

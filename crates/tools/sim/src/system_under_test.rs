@@ -5,12 +5,14 @@
 use crate::chaos;
 use crate::checked_core::CheckedCore;
 use crate::checker::Checker;
+use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::fault::Fault;
 use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
 use crate::linear::ClientOperationRecord;
 use crate::options::SimOptions;
 use crate::plan::Plan;
+use crate::protocol_io::Exited;
 use crate::rare_state::StateSet;
 use crate::registers::RegisterMachine;
 use crate::world::World;
@@ -19,7 +21,7 @@ use consensus::{
     Configuration, Consensus, Entry, Fetch, HardState, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Rng,
     SessionNote, SmallMap, Snapshot, StateMachine,
 };
-use replica::{ProtocolEffects, ProtocolRunner, RequestResult};
+use replica::{ProtocolEffects, ProtocolRunner, RequestResult, ShutdownPlan};
 use std::fmt;
 use std::time::Duration;
 
@@ -222,8 +224,19 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     /// Starts the clients.
     fn start_clients(_world: &mut World<Self>) {}
-    /// Called before a replica handles an event.
-    fn before_event(_world: &mut World<Self>, _member: usize, _event: &crate::driver::ReplicaEvent<Self>) {}
+    /// Runs one iteration of the replica's loop, as the server does. `effects` is an empty buffer.
+    fn run_replica(
+        world: &mut World<Self>,
+        member: usize,
+        event: ReplicaEvent<Self>,
+        effects: &mut Vec<ReplicaEffect<Self>>,
+    ) -> Result<(), Exited>;
+    /// The server's timeouts for a graceful shutdown.
+    fn shutdown_plan() -> ShutdownPlan;
+    /// May start to restore a snapshot. Returns whether it did.
+    fn begin_restore(_world: &mut World<Self>) -> bool {
+        false
+    }
     /// Passes an input to the protocol the way the real server does.
     fn pass_to_protocol(
         protocol: &mut ProtocolRunner<CheckedCore<Self>>,
@@ -244,11 +257,6 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     /// Called after the protocol has run, before its effects are executed.
     fn after_protocol(_world: &mut World<Self>, _member: usize) {}
-    /// Checks the state machine after a replica has handled an event. Returns false if the process exited because of a read
-    /// error.
-    fn is_intact(_world: &mut World<Self>, _member: usize) -> bool {
-        true
-    }
     /// Called after a replica has handled an event and its effects were executed.
     fn after_event(_world: &mut World<Self>, _member: usize) {}
     /// Checks that a healed core serves these clients. The register clients have stopped by then.
@@ -370,6 +378,8 @@ pub(crate) type ReceivedSnapshot<P> = <<P as SystemUnderTest>::Store as Store>::
 pub(crate) trait LinkEvent: fmt::Debug {
     /// The member that must be running to handle this event. The event is queued while that member is paused.
     fn process(&self) -> Option<usize>;
+    /// Whether the process learns of this event by reading from a peer.
+    fn is_from_peer(&self) -> bool;
     /// Whether another member still needs this event if that process dies.
     fn outlives_process(&self) -> bool;
 }

@@ -2,7 +2,6 @@
 
 use crate::aimed_faults::AimedFault;
 use crate::chaos::{FaultInjector, Phase};
-use crate::checked_core::CheckedCore;
 use crate::checker::{Checker, SharedChecker};
 use crate::client_calls::OperatorTokens;
 use crate::fault::Fault;
@@ -15,13 +14,14 @@ use crate::network::Network;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::priority::Priorities;
+use crate::protocol_io::ProtocolBatch;
 use crate::recording::Recording;
 use crate::system_under_test::{LinkEvent, Machine, SystemUnderTest};
 use crate::timeline::Timeline;
 use crate::topology::BlockedPaths;
 use crate::trace::Trace;
 use crate::workload::{ClientCall, Workload};
-use crate::{aimed_faults, chaos, client_calls, hosts, log_thread, member_copy, recording};
+use crate::{aimed_faults, chaos, client_calls, hosts, log_thread, member_copy, recording, shutdown};
 use consensus::{HostProbe, Instant, NodeId, ProbeOutcome, Rng};
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ pub(crate) struct World<P: SystemUnderTest> {
 pub(crate) struct DriverState<P: SystemUnderTest> {
     /// Reused for every event.
     pub(crate) effects: replica::Effects<Machine<P>>,
-    pub(crate) protocol_effects: replica::ProtocolEffects<CheckedCore<P>>,
+    pub(crate) batch: ProtocolBatch<P>,
     /// `Some` if each member's protocol and replica run on separate threads.
     pub(crate) thread_delays: Option<Rng>,
 }
@@ -86,6 +86,8 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
     FaultEnds(FaultEnd),
     /// A paused process resumes.
     Resume { member: usize },
+    /// A process continues its graceful shutdown.
+    Shutdown { member: usize, incarnation: u64 },
     /// A process crashes.
     Crash { member: usize, incarnation: u64, power: bool },
 }
@@ -122,7 +124,7 @@ impl<P: SystemUnderTest> World<P> {
             members,
             driver: DriverState {
                 effects: Vec::new(),
-                protocol_effects: Vec::new(),
+                batch: ProtocolBatch::<P>::default(),
                 thread_delays: thread_delay_rng(options.seed),
             },
             priorities: Priorities::new(options, plan.members_max()),
@@ -197,12 +199,22 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     pub(crate) fn handle(&mut self, event: SimEvent<P>) {
-        if let Some(member) = event.process()
-            && self.members[member].paused
-        {
-            self.members[member].backlog.push_back(event);
-            return;
+        let Some(member) = event.process() else { return self.dispatch(event) };
+        let is_from_peer = matches!(&event, SimEvent::Link(link_event) if link_event.is_from_peer());
+        let node = &mut self.members[member];
+        match &mut node.process {
+            _ if node.paused => return node.backlog.push_back(event),
+            Some(process) if is_from_peer && (process.has_backpressure || !process.unread.is_empty()) => {
+                process.unread.push_back(event);
+            }
+            _ => self.dispatch(event),
         }
+        while let Some(event) = self.members[member].next_unread() {
+            self.dispatch(event);
+        }
+    }
+
+    fn dispatch(&mut self, event: SimEvent<P>) {
         match event {
             SimEvent::Start { member } => self.start(member),
             SimEvent::Wake { member, incarnation } => self.on_wake(member, incarnation),
@@ -226,6 +238,7 @@ impl<P: SystemUnderTest> World<P> {
             // Stale event from an earlier pause that ended early.
             SimEvent::Resume { member } if self.time.now() < self.members[member].paused_until => {}
             SimEvent::Resume { member } => self.resume(member),
+            SimEvent::Shutdown { member, incarnation } => shutdown::poll(self, member, incarnation),
             SimEvent::Crash { member, incarnation, power } => self.on_crash(member, incarnation, power),
         }
     }
@@ -262,6 +275,7 @@ impl<P: SystemUnderTest> SimEvent<P> {
             | SimEvent::ThreadWakes { member, .. }
             | SimEvent::HostProbed { member, .. }
             | SimEvent::Disk { member, .. }
+            | SimEvent::Shutdown { member, .. }
             | SimEvent::CallsArrive { member, .. } => Some(*member),
             SimEvent::Link(link_event) => link_event.process(),
             SimEvent::Copy { event, .. } => event.process(),

@@ -16,7 +16,7 @@ use consensus::{HardState, NodeId, Position};
 use zab::{Message, Notification, State, Vote, Zab};
 
 /// Number of zxids reserved for transactions that arrive while the snapshot is written. The snapshot's zxid comes after them.
-const ZXID_GAP: u64 = 1 << 24;
+pub const ZXID_GAP: u64 = 1 << 24;
 /// Maximum number of epochs that a snapshot may be ahead. Peers reject much larger epoch jumps.
 const EPOCHS_AHEAD_MAX: u64 = 1 << 20;
 
@@ -42,9 +42,10 @@ pub fn grants_leadership(zab: &Zab, peer: NodeId, message: &Message, is_restorin
     (vote.leader == peer.0 as i64).then(|| !is_restoring && zab.established().is_some_and(|epoch| epoch as i64 == vote.epoch))
 }
 
-/// The zxid that the leader of `epoch`, whose log ends at `last`, assigns to a tree whose last transaction is `latest`.
-pub fn assign_position(epoch: u64, last: Position, latest: Position, is_standalone: bool) -> Position {
-    let index = last.max(Position::new(epoch, 0)).index + ZXID_GAP;
+/// The zxid that the leader of `epoch`, whose log ends at `last`, assigns to a tree whose last transaction is `latest`. It leaves
+/// `gap` zxids for other proposals.
+pub fn assign_position(epoch: u64, last: Position, gap: u64, latest: Position, is_standalone: bool) -> Position {
+    let index = last.max(Position::new(epoch, 0)).index + gap;
     let local = Position::new(epoch, index.min(u64::from(u32::MAX) - 1));
     // No other server uses a standalone server's epoch, so it can continue from the snapshot's zxid, as Java does.
     if is_standalone { local.max(latest) } else { local }

@@ -27,7 +27,7 @@ pub(super) async fn shut_down_gracefully(
                 watches.send(WatchCommand::Stop);
                 listeners.drained().await;
             }
-            ShutdownStep::Flush => drop(handle.flush().await),
+            ShutdownStep::Flush => handle.flush().await,
             ShutdownStep::Exit => {}
         }
     };

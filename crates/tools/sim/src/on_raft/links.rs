@@ -101,6 +101,10 @@ impl system_under_test::LinkEvent for RaftWorldEvent {
         }
     }
 
+    fn is_from_peer(&self) -> bool {
+        !matches!(self, RaftWorldEvent::StackEvent { .. })
+    }
+
     fn outlives_process(&self) -> bool {
         matches!(self, RaftWorldEvent::SnapshotTransfer(_))
     }

@@ -23,6 +23,7 @@ mod streams;
 
 use crate::checker::Checker;
 use crate::codec::RegisterMapCodec;
+use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::fault::Fault;
 use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
@@ -31,6 +32,7 @@ use crate::member_change::MemberChange;
 use crate::on_raft::invariant::lease;
 use crate::options::SimOptions;
 use crate::plan::Plan;
+use crate::protocol_io::Exited;
 use crate::rare_state::StateSet;
 use crate::registers::{PlainFormat, RegisterMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, ResponseOf, SystemUnderTest};
@@ -104,9 +106,15 @@ pub(crate) trait Stack: Sized + 'static {
     fn check_counts(_world: &World<Raft<Self>>) -> SmallMap<&'static str, u64> {
         SmallMap::new()
     }
-    /// See [`SystemUnderTest::is_intact`].
-    fn is_intact(_world: &mut World<Raft<Self>>, _member: usize) -> bool {
-        true
+    /// See [`SystemUnderTest::run_replica`].
+    fn run_replica(
+        world: &mut World<Raft<Self>>,
+        member: usize,
+        event: ReplicaEvent<Raft<Self>>,
+        effects: &mut Vec<ReplicaEffect<Raft<Self>>>,
+    ) -> Result<(), Exited> {
+        world.step_replica(member, event, effects);
+        world.execute_effects(member, effects.drain(..))
     }
     /// See [`SystemUnderTest::adjust_replica_options`].
     fn adjust_replica_options(_options: &mut replica::Options) {}
@@ -251,8 +259,17 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         counts
     }
 
-    fn is_intact(world: &mut World<Raft<S>>, member: usize) -> bool {
-        S::is_intact(world, member)
+    fn run_replica(
+        world: &mut World<Raft<S>>,
+        member: usize,
+        event: ReplicaEvent<Raft<S>>,
+        effects: &mut Vec<ReplicaEffect<Raft<S>>>,
+    ) -> Result<(), Exited> {
+        S::run_replica(world, member, event, effects)
+    }
+
+    fn shutdown_plan() -> replica::ShutdownPlan {
+        etcd_member::iteration::shutdown_plan(std::time::Duration::from_secs(1), S::HAS_DATA_FILE)
     }
 
     fn adjust_replica_options(options: &mut replica::Options) {

@@ -10,8 +10,9 @@ use super::snapshot_format::{RegistersAsZnodesFormat, node};
 use super::tree_history::SharedTreeHistory;
 use super::tree_model::is_modeled;
 use super::{Stack, Zab, session_clients, tree_checks};
-use crate::driver::ReplicaEvent;
+use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::history::mix_bytes;
+use crate::protocol_io::Exited;
 use crate::registers::{
     ApplyListener, Change, Command, InMemoryMachine, RegisterMachine, RegisterObservation, SnapshotFormat, SnapshotWriteCursor,
     mix, restore_error,
@@ -93,8 +94,13 @@ impl Stack for ZooKeeperStack {
         world.on_serving(member, serving);
     }
 
-    fn before_event(world: &mut World<Zab<ZooKeeperStack>>, member: usize, event: &ReplicaEvent<Zab<ZooKeeperStack>>) {
-        world.before_event(member, event);
+    fn run_replica(
+        world: &mut World<Zab<ZooKeeperStack>>,
+        member: usize,
+        event: ReplicaEvent<Zab<ZooKeeperStack>>,
+        effects: &mut Vec<ReplicaEffect<Zab<ZooKeeperStack>>>,
+    ) -> Result<(), Exited> {
+        super::replica_loop::apply(world, member, Some(event), effects)
     }
 
     fn after_protocol(world: &mut World<Zab<ZooKeeperStack>>, member: usize) {

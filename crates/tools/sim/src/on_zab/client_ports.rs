@@ -6,16 +6,13 @@
 //! ```
 //!
 //! As in the server, a loop iteration ends either immediately or after a few more events, and client input is read between
-//! iterations. The order follows [`zookeeper_member::iteration`]. In half of the runs, [`super::client_threads`] sit between the
+//! iterations. The order is that of [`super::replica_loop`]. In half of the runs, [`super::client_threads`] sit between the
 //! network and the connections.
 
 use super::busy_clients::{SOCKET_BYTES, SlowSocket};
 use super::checked_tree::ZooKeeperStack;
 use super::client_threads::{ClientThreadCommand, ClientThreads};
-use super::{
-    LinkOrClientEvent, Zab, busy_clients, client_threads, server_changes, session_clients, session_kinds, session_safety,
-    tree_settings,
-};
+use super::{LinkOrClientEvent, Zab, busy_clients, client_threads, replica_loop, session_clients, session_kinds, session_safety};
 use crate::driver::ReplicaEvent;
 use crate::invariant::Invariant;
 use crate::plan::Plan;
@@ -23,11 +20,10 @@ use crate::system_under_test::FIRST_CLIENT_TOKEN;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Input, Instant, Position, SessionNote, SmallMap, WallTime};
-use replica::{Event, ProtocolReport, RequestResult, RequestToken};
+use replica::{Event, RequestResult, RequestToken};
 use std::net::SocketAddr;
 use std::time::Duration;
 use znodes::{ClientWriteRequest, Response};
-use zookeeper_member::iteration::needs_session_touches;
 use zookeeper_member::{
     ConnectionEventKind, ConnectionId, Connections, LoginSettings, PublishedUpdate, QueuedReplicaRequests, ReadPermit,
     SendResult, ServerView, Settings, Sockets,
@@ -179,7 +175,18 @@ impl ClientPort {
         (!unread.is_empty() && self.connections.wants_input(id)).then(|| ClientPortEvent::Bytes(id, unread.split().freeze()))
     }
 
-    fn count_relayed(&mut self) {
+    /// Takes the queued requests as events for the replica.
+    pub(super) fn take_requests(&mut self) -> impl Iterator<Item = ReplicaEvent<Zab<ZooKeeperStack>>> + use<> {
+        let mut after_close = std::mem::take(&mut self.after_close);
+        std::mem::take(&mut self.requests).into_events().map(move |mut event| {
+            if let Event::Requests(writes) = &mut event {
+                writes.append(&mut after_close);
+            }
+            event
+        })
+    }
+
+    pub(super) fn count_relayed(&mut self) {
         if let Some(threads) = &mut self.threads {
             threads.count_reads(&mut self.connections);
         }
@@ -204,7 +211,7 @@ impl World<Zab<ZooKeeperStack>> {
     /// Connects a client. Returns `None` if the server is unavailable.
     pub(super) fn connect_to_port(&mut self, member: usize, client: usize, address: SocketAddr) -> Option<(u64, ConnectionId)> {
         let node = &self.members[member];
-        if node.paused || node.process.is_none() {
+        if node.paused || node.process.is_none() || crate::shutdown::is_draining(self, member) {
             return None;
         }
         let now = node.clock.read(self.time.now());
@@ -244,7 +251,7 @@ impl World<Zab<ZooKeeperStack>> {
             _ => {}
         }
         if !self.port(member).connections.is_iteration_finished() {
-            self.with_view(member, Connections::finish_iteration);
+            replica_loop::finish(self, member);
         }
         match event {
             ClientPortEvent::Bytes(id, bytes) => self.on_bytes(member, id, &bytes),
@@ -334,32 +341,6 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    /// Called before the replica handles an event.
-    pub(super) fn before_event(&mut self, member: usize, event: &ReplicaEvent<Zab<ZooKeeperStack>>) {
-        tree_settings::attach_tree(&self.clients.tree_history, &mut self.members, &self.plan, member);
-        // Like the server, submit queued requests before any report. The order matters if the report makes the server stop
-        // serving.
-        if matches!(event, Event::Report(ProtocolReport::Role { .. })) && self.members[member].process.is_some() {
-            for event in std::mem::take(&mut self.port(member).requests).into_events() {
-                self.run_replica(member, event);
-            }
-            self.port(member).after_close.clear();
-        }
-        server_changes::update_ensemble_state(&self.faults, &mut self.members, &self.plan, member);
-        if matches!(event, Event::Installed { .. }) {
-            session_safety::check_hold_ended(self, member);
-        }
-        let node = &self.members[member];
-        let Some(process) = &node.process else { return };
-        let (role, now) = (process.replica.status().role, node.clock.read(self.time.now()));
-        if needs_session_touches(event, role) {
-            self.port(member).count_relayed();
-        }
-        if let Some(note) = self.port(member).connections.before_event(event, role, now) {
-            self.run_replica(member, Event::SendSessionMessage(note));
-        }
-    }
-
     pub(super) fn on_tree_events(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
         self.clients.record_events(&self.checker, position, events);
         self.clients.check_write_order(&self.members, &self.checker, member, events);
@@ -411,7 +392,7 @@ impl World<Zab<ZooKeeperStack>> {
         if self.clients.rng.one_in(1, 2) {
             self.schedule_iteration_end(member);
         } else {
-            self.with_view(member, Connections::finish_iteration);
+            replica_loop::finish(self, member);
         }
     }
 
@@ -441,20 +422,15 @@ impl World<Zab<ZooKeeperStack>> {
     fn end_iteration(&mut self, member: usize) {
         let port = self.port(member);
         let incarnation = port.incarnation;
-        let requests = std::mem::take(&mut port.requests);
-        let mut after_close = std::mem::take(&mut port.after_close);
         let unfinished = std::mem::take(&mut port.unfinished);
-        for mut event in requests.into_events() {
-            if let Event::Requests(writes) = &mut event {
-                writes.append(&mut after_close);
-            }
-            self.feed(member, event);
+        if !port.requests.is_empty() && replica_loop::apply(self, member, None, &mut Vec::new()).is_ok() {
+            self.exchange(member, true);
         }
         if !self.is_running(member, incarnation) {
             return;
         }
         self.port(member).iteration_scheduled = false;
-        self.with_view(member, Connections::finish_iteration);
+        replica_loop::finish(self, member);
         for id in unfinished {
             self.with_view(member, |connections, view| connections.resume(view, id));
         }
@@ -464,7 +440,7 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     /// Runs `act` on the connections with the current server state, then sends their output.
-    fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
+    pub(super) fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
         let is_read_only = session_kinds::check_read_only_mode(self, member);
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
@@ -472,14 +448,11 @@ impl World<Zab<ZooKeeperStack>> {
         let view = ServerView::new(replica.machine().tree(), &replica.status(), false, replica.serving(), now);
         let view = if is_read_only { view.read_only() } else { view };
         let port = &mut self.clients.ports[member];
-        let (was_holding, incarnation) = (port.connections.is_holding(), port.incarnation);
+        let was_holding = port.connections.is_holding();
         act(&mut port.connections, &view);
         if was_holding && !port.connections.is_holding() {
             let held = port.clients.keys().filter(|&&id| port.connections.session_of(id).is_some_and(|session| session != 0));
             *self.clients.check_counts.get_or_default("held connections") += held.count() as u64;
-        }
-        if port.connections.take_transfer_drained() {
-            self.send_to_port(Duration::from_micros(50), member, incarnation, ClientPortEvent::Drained);
         }
         self.schedule_port_timeout(member);
         self.send_output(member);

@@ -93,6 +93,8 @@ pub(crate) enum LinkOrClientEvent {
     ClientActs { client: usize },
     /// An event at a server's client port.
     ClientPort { member: usize, incarnation: u64, event: ClientPortEvent },
+    /// A server continues a restore.
+    Restore { member: usize, incarnation: u64, step: super::restore::RestoreStep },
     /// The next server is restarted with the new membership.
     RestartNextServer,
     /// A client requests a reconfig.
@@ -122,6 +124,7 @@ impl system_under_test::LinkEvent for LinkOrClientEvent {
             | LinkOrClientEvent::RestartNextServer
             | LinkOrClientEvent::ClientReconfigures => None,
             LinkOrClientEvent::ClientPort { member, .. }
+            | LinkOrClientEvent::Restore { member, .. }
             | LinkOrClientEvent::Dialed { member, .. }
             | LinkOrClientEvent::ConnectionRequest { member, .. }
             | LinkOrClientEvent::Closed { member, .. } => Some(*member),
@@ -131,6 +134,10 @@ impl system_under_test::LinkEvent for LinkOrClientEvent {
             | LinkOrClientEvent::SnapshotSynced { member, .. }
             | LinkOrClientEvent::SnapshotSent { member, .. } => Some(*member),
         }
+    }
+
+    fn is_from_peer(&self) -> bool {
+        !matches!(self, LinkOrClientEvent::ClientPort { .. } | LinkOrClientEvent::Restore { .. })
     }
 
     fn outlives_process(&self) -> bool {

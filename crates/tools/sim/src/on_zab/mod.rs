@@ -17,6 +17,8 @@ mod observe;
 mod rare_states;
 mod reconfigure;
 mod record;
+mod replica_loop;
+mod restore;
 mod rollout;
 mod server_changes;
 mod session_checks;
@@ -34,13 +36,14 @@ mod tree_settings;
 
 use crate::checked_core::CheckedCore;
 use crate::checker::Checker;
-use crate::driver::ReplicaEvent;
+use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::fault::Fault;
 use crate::feature::Feature;
 use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
 use crate::options::SimOptions;
 use crate::plan::Plan;
+use crate::protocol_io::Exited;
 use crate::rare_state::StateSet;
 use crate::registers::{InMemoryMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, MachineEventOf, ResponseOf, SystemUnderTest};
@@ -112,8 +115,16 @@ pub(crate) trait Stack: Sized + 'static {
     fn on_session_note(_world: &mut World<Zab<Self>>, _member: usize, _note: SessionNote) {}
     /// See [`SystemUnderTest::on_serving`].
     fn on_serving(_world: &mut World<Zab<Self>>, _member: usize, _serving: bool) {}
-    /// See [`SystemUnderTest::before_event`].
-    fn before_event(_world: &mut World<Zab<Self>>, _member: usize, _event: &ReplicaEvent<Zab<Self>>) {}
+    /// See [`SystemUnderTest::run_replica`].
+    fn run_replica(
+        world: &mut World<Zab<Self>>,
+        member: usize,
+        event: ReplicaEvent<Zab<Self>>,
+        effects: &mut Vec<ReplicaEffect<Zab<Self>>>,
+    ) -> Result<(), Exited> {
+        world.step_replica(member, event, effects);
+        world.execute_effects(member, effects.drain(..))
+    }
     /// See [`SystemUnderTest::after_protocol`].
     fn after_protocol(_world: &mut World<Zab<Self>>, _member: usize) {}
     /// See [`SystemUnderTest::after_event`].
@@ -250,8 +261,21 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         S::on_serving(world, member, serving);
     }
 
-    fn before_event(world: &mut World<Zab<S>>, member: usize, event: &ReplicaEvent<Zab<S>>) {
-        S::before_event(world, member, event);
+    fn run_replica(
+        world: &mut World<Zab<S>>,
+        member: usize,
+        event: ReplicaEvent<Zab<S>>,
+        effects: &mut Vec<ReplicaEffect<Zab<S>>>,
+    ) -> Result<(), Exited> {
+        S::run_replica(world, member, event, effects)
+    }
+
+    fn shutdown_plan() -> replica::ShutdownPlan {
+        zookeeper_member::replica_loop::shutdown_plan(false)
+    }
+
+    fn begin_restore(world: &mut World<Zab<S>>) -> bool {
+        restore::begin(world)
     }
 
     fn pass_to_protocol(
@@ -422,6 +446,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         match link_event {
             LinkOrClientEvent::ClientActs { client } => S::on_stack_event(world, client),
             LinkOrClientEvent::ClientPort { member, incarnation, event } => S::on_port(world, member, incarnation, event),
+            LinkOrClientEvent::Restore { member, incarnation, step } => restore::on_step(world, member, incarnation, step),
             LinkOrClientEvent::RestartNextServer => rollout::restart_next_server(world),
             LinkOrClientEvent::ClientReconfigures => reconfigure::on_reconfiguring_client(world),
             LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt, number } => {

@@ -9,6 +9,7 @@ use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::rollout::{MembershipRollout, VOTERS_MIN};
+use crate::on_zab::server_changes::ensemble;
 use crate::on_zab::{Stack, Zab};
 use crate::plan::Plan;
 use crate::registers::{Change, Command, RegisterMachine, ServerList};
@@ -18,6 +19,8 @@ use consensus::{Configuration, Entry, Position, Rng};
 use replica::Event;
 use std::time::Duration;
 use zab::{Membership, ReconfigSetup};
+use zookeeper_member::stored_membership;
+use zookeeper_wire::config::Ensemble;
 
 /// Number of random memberships tried to find one with a quorum.
 const CANDIDATE_COUNT: u32 = 8;
@@ -94,8 +97,15 @@ impl MembershipRollout {
             let configuration = plan.configuration();
             Membership { version: Position::ZERO, text: S::encode_membership(&configuration), configuration }
         };
-        let mut stored = self.members[member].memberships.iter().cloned();
-        let present = stored.next().unwrap_or_else(first);
+        // zoo.cfg is regenerated from a template with the initial membership.
+        let stored = &self.members[member].memberships;
+        let versioned = |known: &Membership| Ensemble { version: known.version.zxid(), ..ensemble(&known.configuration) };
+        let template = ensemble(&plan.configuration());
+        let chosen = stored_membership::choose(&template, None, stored.iter().map(versioned).collect(), &mut Vec::new())
+            .expect("the data directory belongs to this ensemble");
+        let find = |chosen: Ensemble| stored.iter().find(|known| known.version.zxid() == chosen.version).cloned();
+        let present = find(chosen.active).unwrap_or_else(first);
+        let stored = chosen.pending.and_then(find).into_iter();
         let mut pending: Vec<Membership> = stored.chain(logged.iter().filter_map(S::read_membership)).collect();
         pending.sort_by_key(|membership| membership.version);
         #[cfg(feature = "mutants")]

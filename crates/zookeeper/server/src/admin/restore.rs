@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use zookeeper_member::restore::{assign_position, is_too_far_ahead};
+use zookeeper_member::restore::{ZXID_GAP, assign_position, is_too_far_ahead};
 
 /// Maximum number of chunks buffered between the network and the disk.
 const BUFFERED_CHUNKS_MAX: usize = 4;
@@ -103,7 +103,7 @@ async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64
     let leader_epoch = protocol.established;
     let leader_epoch = leader_epoch
         .ok_or_else(|| unavailable("this server did not become the leader: send the snapshot to the current leader"))?;
-    Ok((leader_epoch, assign_position(leader_epoch, protocol.last, latest, core.config().is_standalone())))
+    Ok((leader_epoch, assign_position(leader_epoch, protocol.last, ZXID_GAP, latest, core.config().is_standalone())))
 }
 
 /// Requests leadership transfers until this server is the leader or `initLimit` expires.

@@ -13,6 +13,7 @@ mod codec;
 mod data_file_storage;
 mod data_repair;
 mod flushes;
+mod iteration;
 mod keyspace_checker;
 mod kv_clients;
 mod lease_audit;
@@ -26,12 +27,14 @@ mod views;
 mod watch_clients;
 
 use super::{Raft, Stack};
+use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::fault::Fault;
 use crate::feature::Feature;
 use crate::invariant::Invariant;
 use crate::linear::ClientOperationRecord;
 use crate::member_change::MemberChange;
 use crate::members::Members;
+use crate::protocol_io::Exited;
 use crate::system_under_test::{FIRST_CLIENT_TOKEN, ResponseOf};
 use crate::timeline::Timeline;
 use crate::world::{SimEvent, World};
@@ -179,12 +182,13 @@ impl Stack for EtcdStack {
         read_index::on_client_response(world, member, token, outcome);
     }
 
-    fn is_intact(world: &mut EtcdWorld, member: usize) -> bool {
-        let is_intact = world.check_machine(member);
-        if is_intact {
-            views::before_responses(world, member);
-        }
-        is_intact
+    fn run_replica(
+        world: &mut World<Raft<EtcdStack>>,
+        member: usize,
+        event: ReplicaEvent<Raft<EtcdStack>>,
+        effects: &mut Vec<ReplicaEffect<Raft<EtcdStack>>>,
+    ) -> Result<(), Exited> {
+        iteration::serve(world, member, event, effects)
     }
 
     fn after_event(world: &mut EtcdWorld, member: usize) {

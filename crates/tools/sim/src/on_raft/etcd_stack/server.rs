@@ -8,14 +8,15 @@ use super::read_index::ReadIndexes;
 use super::startup::SimStartup;
 use super::views::{View, ViewRead};
 use super::{
-    EtcdStack, EtcdWorld, alarms, auth_clients, data_repair, flushes, kv_clients, lease_clients, membership, read_index, startup,
-    views, watch_clients,
+    EtcdStack, EtcdWorld, alarms, auth_clients, data_repair, flushes, iteration, kv_clients, lease_clients, membership,
+    read_index, startup, views, watch_clients,
 };
 use crate::aimed_faults;
 use crate::invariant::Invariant;
 use crate::member::{LogJob, Process};
 use crate::on_raft::{Raft, store};
 use crate::pacing::{FLUSH_INTERVAL, FlushPacer};
+use crate::protocol_io::Exited;
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Instant, Position, SmallMap};
 use etcd_member::{
@@ -329,12 +330,21 @@ impl EtcdWorld {
     }
 
     fn run_housekeeping_unchecked(&mut self, member: usize) {
+        if iteration::finish(self, member).is_ok() {
+            flushes::resume_hung_flush(self, member, false);
+            flushes::resume_paced_flush(self, member);
+            self.close_leaderless_streams(member, self.members[member].clock.read(self.time.now()));
+            self.schedule_tick(member);
+        }
+    }
+
+    pub(super) fn run_housekeeping_tasks(&mut self, member: usize) -> Result<(), Exited> {
         let now = self.members[member].clock.read(self.time.now());
         let read_fault = aimed_faults::aim_read_fault(self, member);
         let steps = [0, 1, 3, 30][self.clients.rng.below(4) as usize];
         let mut collector = TaskCollector { steps, tasks: Vec::new(), unreadable: false };
         let server = &mut self.clients.servers[member];
-        let Some(Process { replica, store, .. }) = &mut self.members[member].process else { return };
+        let Process { replica, store, .. } = self.members[member].process.as_mut().ok_or(Exited)?;
         let _ = server.housekeeping.run_iteration(now, true, replica, &mut collector);
         if let Some(disk) = read_fault {
             disk.clear_faults();
@@ -348,7 +358,8 @@ impl EtcdWorld {
         let data = store.machine_storage.file.clone();
         if collector.unreadable {
             let detail = format!("member {} served data from an unreadable data file", member + 1);
-            return self.violate(Invariant::WatchesAreReliable, detail);
+            self.violate(Invariant::WatchesAreReliable, detail);
+            return Err(Exited);
         }
         for task in collector.tasks {
             self.execute_task(member, task, &data, were_synced);
@@ -358,14 +369,7 @@ impl EtcdWorld {
             let buffered = buffered_bytes.get_or_default(stream);
             *buffered = buffered.saturating_sub(bytes);
         }
-        if self.check_machine(member) {
-            flushes::resume_hung_flush(self, member, false);
-            flushes::resume_paced_flush(self, member);
-            views::publish_view(&mut self.clients.servers, &mut self.members, member);
-            startup::advance_startup(&mut self.clients.servers, &self.members, &self.checker, member);
-            self.close_leaderless_streams(member, now);
-            self.schedule_tick(member);
-        }
+        Ok(())
     }
 
     fn execute_task(&mut self, member: usize, task: HousekeepingEffect, data: &DataFile, were_synced: bool) {

@@ -32,19 +32,6 @@ pub(super) fn is_read_from_view(token: u64, query: &Query) -> bool {
     query.is_kv_read() && !token.is_multiple_of(5)
 }
 
-/// Called after the replica handles an event and before any response is sent.
-pub(super) fn before_responses(world: &mut EtcdWorld, member: usize) {
-    world.update_server(member);
-    let (now, was_requested) = (world.members[member].clock.read(world.time.now()), world.clients.rng.one_in(1, 30));
-    let server = &mut world.clients.servers[member];
-    if server.publisher.should_withdraw(now, was_requested) {
-        server.view = None;
-    }
-    if server.publisher.should_publish_before_responses() {
-        publish_view(&mut world.clients.servers, &mut world.members, member);
-    }
-}
-
 pub(super) fn publish_view(servers: &mut [SimEtcdServer], members: &mut Members<Raft<EtcdStack>>, member: usize) {
     let view = members.process(member).replica.machine().inner.read_view();
     servers[member].view = Some(Rc::new(view));
