@@ -1,7 +1,5 @@
 //! A rustc wrapper that compiles workspace crates with Clippy, so that one pass both lints and builds them for the tests.
 //!
-//! If nothing will be run, it skips code generation.
-//!
 //! Test binaries are never optimized, regardless of the profile: that takes four times as long, and the crates they use are
 //! already optimized.
 
@@ -11,10 +9,6 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
-
-/// Skips code generation for workspace libraries. Dependencies are reused from the test build, whereas `cargo check` would
-/// process them again.
-pub(crate) const METADATA_ONLY: (&str, &str) = ("QUORATE_READS_ONLY", "1");
 
 /// Returns the environment that makes cargo use this wrapper and denies warnings. `cargo clippy` sets the same variables, but
 /// only checks.
@@ -32,12 +26,7 @@ pub(crate) fn exec_if_wrapper(arguments: &[OsString]) -> Option<String> {
 
 fn command(arguments: &[OsString]) -> Command {
     let mut clippy = Command::new("clippy-driver");
-    let metadata_only = env::var_os(METADATA_ONLY.0).is_some();
-    let is_emit = |argument: &OsString| argument.as_encoded_bytes().starts_with(b"--emit=");
-    clippy.args(arguments.iter().filter(|argument| !(metadata_only && is_emit(argument))));
-    if metadata_only {
-        clippy.arg("--emit=dep-info,metadata");
-    }
+    clippy.args(arguments);
     if arguments.iter().any(|argument| argument == "--test") {
         clippy.args(["-C", "opt-level=0"]); // the last flag wins
     }

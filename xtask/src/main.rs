@@ -1,6 +1,7 @@
 //! Project automation: `cargo xtask <command>`.
 //!
-//! Written in Rust, so that a fresh clone needs only cargo. `test` and `prove` never modify tracked files; `fix` and `bench` do.
+//! Written in Rust, so that a fresh clone needs only cargo. `test` and `prove` never modify tracked files; `fix`, `bench` and
+//! `mutants save` do.
 
 mod bench;
 mod compiler;
@@ -12,6 +13,7 @@ mod image;
 mod incidents;
 mod lint;
 mod messages;
+mod mutants;
 mod peers;
 mod prove;
 mod release_config;
@@ -36,8 +38,8 @@ usage: cargo xtask <command>
   test --all
            run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
            and half a minute of simulation
-  prove    run `test --all` with an hour of simulation, plus the Rust client tests, per-sector corruption tests,
-           Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
+  prove    run `test --all` with an hour of simulation, plus the mutants, the Rust client tests,
+           per-sector corruption tests, Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
   prove [kubernetes | clickhouse | flink]…
            run only these applications on Quorate; needs root, and micromamba for Kubernetes
   prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--files all|data] [--binary FILE]
@@ -45,6 +47,10 @@ usage: cargo xtask <command>
            go-etcd and java-zookeeper
   prove diagnosis
            stage incidents that `quorate status` and the status page must name; needs root, iproute2 and nftables
+  prove mutants
+           apply mutants/*.patch to a copy of the source, and check that the tests find each deliberate bug
+  mutants check | apply | save
+           check that the patches apply; apply them to a copy in target/mutants/edit; regenerate them from that copy
   incidents [SEED]
            inject realistic failures into real clusters and show how `quorate why` diagnoses them; SEED varies
            the members and durations, and adds load
@@ -78,6 +84,7 @@ fn main() -> ExitCode {
     let result = match arguments.first().map(String::as_str) {
         Some("test") => test::test(&arguments[1..]),
         Some("prove") => prove::prove(&arguments[1..]),
+        Some("mutants") => mutants::mutants(&arguments[1..]),
         Some("incidents") => all_incidents(arguments.get(1).map(String::as_str)),
         Some("bench") => bench::bench(&arguments[1..]),
         Some("fuzz") => fuzz::fuzz(),

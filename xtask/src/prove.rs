@@ -1,13 +1,12 @@
 //! Release qualification.
 
-use crate::corruption;
 use crate::fuzz::fuzz;
 use crate::incidents::incidents;
-use crate::peers;
 use crate::search::Effort;
 use crate::shell::{cargo, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{all, cargo_test};
+use crate::{corruption, mutants, peers};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Failover benchmarks for etcd, then ZooKeeper: the original, Quorate with a killed leader, and Quorate with a hung leader.
@@ -41,7 +40,7 @@ struct Application {
     tests: &'static str,
 }
 
-/// Runs all release checks, or only the corruption trials, the diagnosis or the applications that `arguments` names.
+/// Runs all release checks, or only the check or the applications that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     if arguments.first().is_some_and(|argument| argument == "corruption") {
         let mut stages = Stages::default();
@@ -53,10 +52,15 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
         stages.run("diagnosis", diagnosis);
         return stages.report();
     }
+    if arguments == ["mutants"] {
+        let mut stages = Stages::default();
+        stages.run("mutants", mutants::prove);
+        return stages.report();
+    }
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or corruption, or diagnosis, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or one of corruption, diagnosis and mutants, or no argument",
             names.join(", ")
         ));
     }
@@ -69,10 +73,11 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     stages.report()
 }
 
-/// Runs the pre-merge checks at release effort, then the Rust client tests, incidents, per-sector corruption of large logs,
-/// libFuzzer, and the benchmarks that the README quotes.
+/// Runs the pre-merge checks at release effort, then the mutants, the Rust client tests, incidents,
+/// per-sector corruption of large logs, libFuzzer, and the benchmarks that the README quotes.
 fn release_checks() -> Stages {
     let mut stages = all(&Effort::RELEASE);
+    stages.run("mutants", mutants::prove);
     stages.run("build Rust clients", peers::client::build);
     let clients = ["--workspace", "--test", "processes"];
     stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));

@@ -1,12 +1,10 @@
-//! Checks that the release configuration compiles. Test builds differ from it: dev-dependencies enable extra features, and the
-//! simulator's mutants are compiled in.
+//! Checks that the release configuration compiles. Test builds differ from it, because dev-dependencies enable extra features.
 
 use crate::shell::{PROFILE, cargo, metadata, read, run};
-use crate::{compiler, lint};
 use std::collections::BTreeSet;
 
-/// Checks that direct dependencies have the same features in both builds, and that workspace crates compile without mutants. A
-/// full second build would prove no more and take four times as long.
+/// Checks that direct dependencies have the same features in both builds, and that `storage` compiles without its test hooks.
+/// A full second build would prove no more and take four times as long.
 pub(crate) fn check() -> Result<(), String> {
     let metadata = metadata()?;
     let packages = metadata["packages"].as_array().ok_or("cargo metadata has no packages")?;
@@ -25,10 +23,8 @@ pub(crate) fn check() -> Result<(), String> {
             differing.join("\n    ")
         ));
     }
-    // The simulator depends on every crate that has mutants. A single job takes no more CPU from the concurrent tests than one
-    // test does.
-    let library = ["--package", "sim", "--lib", "--jobs", "1"];
-    run(cargo("build").args(PROFILE).args(library).envs(lint::clippy_env()?).envs([compiler::METADATA_ONLY]))
+    // A single job takes no more CPU from the concurrent tests than one test does.
+    run(cargo("clippy").args(PROFILE).args(["--package", "storage", "--lib", "--jobs", "1", "--", "--deny", "warnings"]))
 }
 
 /// Returns one line per crate, with its name, version and features.

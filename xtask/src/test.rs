@@ -5,7 +5,7 @@
 use crate::search::{Effort, search};
 use crate::shell::{PROFILE, cargo, exists, format_command, is_ci, is_root, run};
 use crate::stages::{Stages, TestResults};
-use crate::{deny, dist, lint, messages, peers, release_config, script_lint, tidy};
+use crate::{deny, dist, lint, messages, mutants, peers, release_config, script_lint, tidy};
 use std::io::{BufRead, BufReader};
 use std::num::NonZero;
 use std::path::Path;
@@ -61,6 +61,7 @@ pub(crate) fn all(effort: &Effort) -> Stages {
     let mut stages = Stages::default();
     stages.run("format", lint::format);
     stages.run("tidy", tidy::tidy);
+    stages.run("mutant patches", mutants::check);
     let clippy_env = lint::clippy_env();
     // Fetch and compile concurrently.
     std::thread::scope(|scope| {

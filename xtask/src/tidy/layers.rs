@@ -8,8 +8,8 @@ use std::path::Path;
 /// Crates without the standard library, and therefore without I/O.
 const PURE: [&str; 8] = ["consensus", "raft", "zab", "keyspace", "znodes", "replica", "etcd-member", "zookeeper-member"];
 
-/// Features that only a dev-dependency may enable.
-const TEST_FEATURES: [&str; 2] = ["mutants", "test-hooks"];
+/// The feature that only a dev-dependency may enable.
+const TEST_FEATURE: &str = "test-hooks";
 
 pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
     let metadata = metadata()?;
@@ -64,7 +64,7 @@ fn is_io_free(name: &str) -> bool {
 }
 
 fn test_feature(features: &Value) -> Option<&str> {
-    items(features).filter_map(Value::as_str).find(|feature| TEST_FEATURES.iter().any(|test| feature.ends_with(test)))
+    items(features).filter_map(Value::as_str).find(|feature| feature.ends_with(TEST_FEATURE))
 }
 
 fn items(array: &Value) -> impl Iterator<Item = &Value> {
