@@ -37,7 +37,7 @@ usage: cargo xtask <command>
            run the tests that need only Rust and a C compiler, or those whose names contain NAME
   test --all
            run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
-           and half a minute of simulation
+           and three minutes of simulation
   prove    run `test --all` with an hour of simulation, plus the mutants, the Rust client tests,
            per-sector corruption tests, Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
   prove [kubernetes | clickhouse | flink]…

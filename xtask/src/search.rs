@@ -16,7 +16,7 @@ pub(crate) struct Effort {
 
 impl Effort {
     pub(crate) const CI: Effort = Effort {
-        cluster_seconds: 6,
+        cluster_seconds: 30,
         requires_coverage: false,
         variables: [
             ("QUORATE_NOISE_SECONDS", "1"),
