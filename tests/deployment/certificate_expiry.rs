@@ -2,7 +2,7 @@
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
 use crate::support::zookeeper::{self, Ensemble, Setup};
-use crate::support::{Cluster, Kind, free_ports, http_get, stderr_text};
+use crate::support::{Cluster, Kind, free_ports, http_get, quorate_binary, stderr_text};
 use std::fs;
 use std::process::Command;
 use std::time::UNIX_EPOCH;
@@ -18,7 +18,7 @@ fn issue(pki: &Pki, days: i64) -> String {
 }
 
 fn check(arguments: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("check").args(arguments).output().unwrap();
+    let output = Command::new(quorate_binary()).arg("check").args(arguments).output().unwrap();
     assert!(output.status.success(), "{}", stderr_text(&output));
     String::from_utf8(output.stdout).unwrap()
 }

@@ -2,7 +2,7 @@
 //! running servers.
 
 use crate::support::zookeeper::{Ensemble, Kind as Server};
-use crate::support::{Cluster, Kind, http_get, wait};
+use crate::support::{Cluster, Kind, http_get, quorate_binary, wait};
 use etcd_wire::pb::etcdserverpb::StatusRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -79,8 +79,7 @@ fn every_documented_rpc_is_implemented() {
 #[test]
 fn reference_pages_are_up_to_date() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let status =
-        Command::new(env!("CARGO_BIN_EXE_quorate")).arg("reference").arg(dir.path()).status().expect("run quorate reference");
+    let status = Command::new(quorate_binary()).arg("reference").arg(dir.path()).status().expect("run quorate reference");
     assert!(status.success());
     let pages = |dir: &Path| -> BTreeMap<String, String> {
         let files = fs::read_dir(dir).expect("read directory").flatten();
@@ -94,7 +93,7 @@ fn reference_pages_are_up_to_date() {
         assert!(found[name] == *text, "docs/reference/{name} is out of date; run `cargo xtask fix`");
     }
     for (command, page) in [("flag-table", "etcd-flags.md"), ("key-table", "zookeeper-keys.md")] {
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg(command).output().expect("run quorate");
+        let output = Command::new(quorate_binary()).arg(command).output().expect("run quorate");
         let table = String::from_utf8(output.stdout).expect("valid UTF-8");
         assert!(
             table.contains("| supported |") && found[page].ends_with(&table),
@@ -108,7 +107,7 @@ fn etcd_metrics_match_reference() {
     let cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--metrics=extensive", "--quota-backend-bytes=1000000000"], &[]);
     let member = &cluster.members[0].client;
     http_get(member, "/readyz").expect("GET /readyz");
-    let get_output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["get", "key", "--endpoints", member]).output();
+    let get_output = Command::new(quorate_binary()).args(["get", "key", "--endpoints", member]).output();
     get_output.expect("run quorate get");
     let documented = rows("etcd-metrics.md");
     let mut exported = BTreeMap::new();

@@ -4,7 +4,7 @@
 //! used as written.
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
-use crate::support::{free_ports, http_get, signal, wait};
+use crate::support::{free_ports, http_get, quorate_binary, signal, wait};
 use regex::Regex;
 use rustix::process::Signal;
 use saphyr::{LoadableYamlNode, Yaml};
@@ -137,7 +137,7 @@ impl Hosts {
         // ZooKeeper servers drop privileges when started as root.
         std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("set permissions");
         for name in COMMAND_NAMES {
-            symlink(env!("CARGO_BIN_EXE_quorate"), root.path().join(name)).expect("create symlink");
+            symlink(quorate_binary(), root.path().join(name)).expect("create symlink");
         }
         // The image ships `nc`, but the test machine may lack it.
         let nc = root.path().join("nc");

@@ -2,7 +2,7 @@
 //! need the upstream clients are tested in `originals`.
 
 use crate::support::pages::{Shell, commands, page, pages};
-use crate::support::{free_base_port, stderr_text, wait};
+use crate::support::{free_base_port, quorate_binary, stderr_text, wait};
 use regex::Regex;
 use serde_json::Value;
 use std::process::Command;
@@ -114,7 +114,7 @@ fn all_documented_commands_exist() {
             let line = &captures[1];
             count += 1;
             let args: Vec<&str> = line.split_whitespace().chain(["--help"]).collect();
-            let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(&args).output().expect("run quorate");
+            let output = Command::new(quorate_binary()).args(&args).output().expect("run quorate");
             if !output.status.success() {
                 failures.push(format!("{name}: quorate {line}: {}", stderr_text(&output)));
             }

@@ -1,6 +1,6 @@
 //! Checks that the units in packaging/systemd restart a server only after transient startup errors.
 
-use crate::support::{free_ports, stderr_text};
+use crate::support::{free_ports, quorate_binary, stderr_text};
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
@@ -22,7 +22,7 @@ fn fatal_code(unit: &str) -> i32 {
 
 /// Runs a server with `code` as the fatal exit code. Returns its exit code and output.
 fn run_to_exit(args: &[&str], code: i32) -> (Option<i32>, String) {
-    let mut server = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut server = Command::new(quorate_binary());
     let output = server.args(args).env(FATAL_EXIT_CODE_VAR, code.to_string()).output().expect("run quorate");
     (output.status.code(), stderr_text(&output))
 }

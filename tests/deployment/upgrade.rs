@@ -3,7 +3,7 @@
 //! The test clients never retry, so every avoidable failure is counted.
 
 use crate::support::zookeeper::{Ensemble, Kind as Server, Setup};
-use crate::support::{Addresses, Cluster, Kind, free_ports, signal, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, quorate_binary, signal, stderr_text, wait};
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use rustix::process::Signal;
@@ -195,7 +195,7 @@ fn unpack(archive_name: &str, dir: &Path) {
 
 /// Runs the binary with `name` as `argv[0]` and returns its stdout.
 fn run_as(name: &str, args: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg0(name).args(args).output().expect("run quorate");
+    let output = Command::new(quorate_binary()).arg0(name).args(args).output().expect("run quorate");
     assert!(output.status.success(), "{args:?}: {}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }

@@ -1,7 +1,7 @@
 //! Opens more client connections than the member's file descriptor limit allows.
 
 use crate::etcd::under_load::hostile::{clients, raw};
-use crate::support::{Cluster, Kind};
+use crate::support::{Cluster, Kind, quorate_binary};
 use std::fs::File;
 use std::process::{Command, Stdio};
 
@@ -14,7 +14,9 @@ async fn excess_clients_are_rejected_but_monitoring_works() {
     let member = &cluster.members[0];
     let log = member.data_dir().with_extension("crowd");
     let mut process = Command::new("sh")
-        .args(["-c", "ulimit -n 300; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_quorate"), "etcd"])
+        .args(["-c", "ulimit -n 300; exec \"$@\"", "sh"])
+        .arg(quorate_binary())
+        .arg("etcd")
         .args(member.flags())
         .stdout(Stdio::null())
         .stderr(File::create(&log).expect("create log file"))

@@ -1,6 +1,6 @@
 //! Runbooks that treat `<data-dir>/member` as all of the data, and the data directories of earlier releases.
 
-use crate::support::{Cluster, Kind, Member, signal, stderr_text, wait};
+use crate::support::{Cluster, Kind, Member, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::process::{Command, Output};
 
@@ -9,7 +9,7 @@ fn try_shell(member: &Member, script: &str) -> Output {
     Command::new("sh")
         .args(["-ec", &format!("quorate() {{ \"$Q\" \"$@\"; }}\n{script}")])
         .current_dir(member.data_dir().parent().unwrap())
-        .env("Q", env!("CARGO_BIN_EXE_quorate"))
+        .env("Q", quorate_binary())
         .env("RELEASES", concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases"))
         .env("ETCDCTL_ENDPOINTS", &member.client)
         .output()

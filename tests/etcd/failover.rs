@@ -1,7 +1,7 @@
 //! Leader failover as seen by clients of the surviving members. `quorate bench failover` measures the latency; these tests check
 //! only the mechanism, with margins wide enough for slow machines.
 
-use crate::support::{Cluster, Kind, count, signal};
+use crate::support::{Cluster, Kind, count, quorate_binary, signal};
 use etcd_wire::pb::etcdserverpb::MemberPromoteRequest;
 use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
 use rustix::process::Signal;
@@ -10,7 +10,7 @@ use std::process::Command;
 use tonic::transport::Channel;
 
 fn measure(kills: u32, extra_args: &[&str]) -> Value {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.args(["bench", "failover", "--json", "--kills", &kills.to_string()]).args(extra_args);
     let output = command.output().expect("run quorate");
     let stderr = String::from_utf8_lossy(&output.stderr);

@@ -1,6 +1,6 @@
 //! An etcd cluster as it is deployed: one host per member, default ports, and host names in all advertised URLs.
 
-use crate::support::{Addresses, Cluster, Kind, Member, network, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, Member, network, quorate_binary, stderr_text, wait};
 use std::path::Path;
 use std::process::Command;
 
@@ -10,7 +10,7 @@ const HOSTS: [&str; 4] = ["m1", "m2", "m3", "m4"];
 fn client(host: &str, line: &str) -> String {
     let mut stdout = String::new();
     wait(line, || {
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
+        let output = Command::new(quorate_binary())
             .args(line.split(' '))
             .args(["--timeout=30s", &format!("--endpoints=http://{host}:2379")])
             .output()

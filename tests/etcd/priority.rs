@@ -1,6 +1,6 @@
 //! Leadership follows `--leader-priority`.
 
-use crate::support::{Cluster, Kind, Member, wait};
+use crate::support::{Cluster, Kind, Member, quorate_binary, wait};
 use std::path::Path;
 use std::process::Command;
 
@@ -10,7 +10,7 @@ fn leadership_moves_to_the_highest_priority() {
     let preferred = (cluster.leader() + 1) % 3;
     restart_with_priority(&mut cluster.members[preferred], "100");
     wait("the preferred member to lead", || cluster.leader() == preferred);
-    let mut why = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut why = Command::new(quorate_binary());
     why.arg("why").args(cluster.members.iter().map(Member::data_dir));
     wait("quorate why to name the cause", || {
         String::from_utf8_lossy(&why.output().expect("run quorate").stdout).contains("priority")

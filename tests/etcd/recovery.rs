@@ -1,13 +1,13 @@
 //! Recovery from quorum loss with one surviving member: `quorate recover` and `--force-new-cluster`.
 
-use crate::support::{Cluster, Kind, Member, stderr_text, wait};
+use crate::support::{Cluster, Kind, Member, quorate_binary, stderr_text, wait};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::SystemTime;
 
 fn quorate(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate")).args(args).output().expect("run quorate")
+    Command::new(quorate_binary()).args(args).output().expect("run quorate")
 }
 
 /// Runs a client command that must succeed, and returns its stdout.

@@ -1,7 +1,7 @@
 //! `quorate restore` creates a new cluster from a snapshot or from the data directories of stopped members.
 
 use crate::support::watching::{WatchStream, connect};
-use crate::support::{Addresses, Cluster, Kind, Member, free_ports, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, Member, free_ports, quorate_binary, stderr_text, wait};
 use etcd_wire::pb::etcdserverpb::HashKvRequest;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use serde_json::Value;
@@ -15,7 +15,7 @@ const RESTORE_FLAGS: [&str; 5] =
     ["--name=", "--data-dir=", "--initial-cluster=", "--initial-cluster-token=", "--initial-advertise-peer-urls="];
 
 fn quorate(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate")).args(args).output().expect("run quorate")
+    Command::new(quorate_binary()).args(args).output().expect("run quorate")
 }
 
 /// Runs a client command that must succeed, and returns its stdout.
@@ -26,7 +26,7 @@ fn client(member: &Member, line: &str) -> String {
 }
 
 fn restore(member: &Member, copies: &[PathBuf], extra_args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.arg("restore").args(copies).args(extra_args);
     command.args(member.flags().iter().filter(|flag| RESTORE_FLAGS.iter().any(|name| flag.starts_with(name))));
     command.output().expect("run quorate")

@@ -1,6 +1,6 @@
 //! `etcd gateway start`.
 
-use crate::support::{Cluster, Kind, free_ports, http_get, wait};
+use crate::support::{Cluster, Kind, free_ports, http_get, quorate_binary, wait};
 use std::io::read_to_string;
 use std::process::{Child, Command, Stdio};
 
@@ -8,7 +8,7 @@ struct Gateway(Child);
 
 impl Gateway {
     fn start(port: u16, endpoints: &[&str]) -> Gateway {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(quorate_binary());
         command.args(["etcd", "gateway", "start", "--retry-delay=1h", &format!("--listen-addr=127.0.0.1:{port}")]);
         command.args(endpoints.iter().map(|endpoint| format!("--endpoints={endpoint}")));
         Gateway(command.stderr(Stdio::piped()).spawn().expect("spawn gateway"))

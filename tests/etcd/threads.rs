@@ -1,15 +1,13 @@
 //! An etcd member serves the Kubernetes workload with any number of threads.
 
-use crate::support::{Cluster, Kind, stderr_text};
+use crate::support::{Cluster, Kind, quorate_binary, stderr_text};
 use serde_json::Value;
 use std::fs;
 use std::process::Command;
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
-
 /// The workload fails if a transaction's comparison fails or a watcher misses an event.
 fn run_kubernetes_bench(total: u64, arguments: &[&str]) -> Value {
-    let mut bench = Command::new(QUORATE);
+    let mut bench = Command::new(quorate_binary());
     bench.args(["bench", "etcd", "kubernetes", "--json", "--clients=12", &format!("--total={total}")]).args(arguments);
     let output = bench.output().expect("run quorate");
     assert!(output.status.success(), "{}", stderr_text(&output));
@@ -38,7 +36,7 @@ fn paginated_lists_and_compaction_work_over_multithreaded_tls() {
     let program = dir.path().join("quorate");
     // Write the script from a subprocess. Otherwise a concurrent fork could inherit the writable descriptor, and exec would fail.
     let write = r#"printf '#!/bin/sh\nexec "%s" "$@" --threads=4\n' "$0" >"$1" && chmod +x "$1""#;
-    assert!(Command::new("sh").args(["-c", write, QUORATE]).arg(&program).status().expect("run shell").success());
+    assert!(Command::new("sh").args(["-c", write]).arg(quorate_binary()).arg(&program).status().expect("run shell").success());
     let binary = format!("--binary={}", program.display());
     let report = run_kubernetes_bench(1100, &["--objects=1200", "--compact-every=1000", "--members=1", "--tls", &binary]);
     assert_eq!(report["compactions"], 1);

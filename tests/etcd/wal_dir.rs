@@ -1,6 +1,6 @@
 //! `--wal-dir`: members whose WAL is in a separate directory, as on a dedicated disk.
 
-use crate::support::{Addresses, Cluster, Kind, Member, free_ports, stderr_text};
+use crate::support::{Addresses, Cluster, Kind, Member, free_ports, quorate_binary, stderr_text};
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -28,7 +28,7 @@ fn cluster(count: usize, environment: &[(&str, &str)]) -> (Cluster, TempDir) {
 }
 
 fn quorate(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate")).args(args).output().expect("run quorate")
+    Command::new(quorate_binary()).args(args).output().expect("run quorate")
 }
 
 fn client(member: &Member, line: &str) -> String {

@@ -5,7 +5,7 @@
 
 pub mod https;
 
-use super::{network, peer, stderr_text, tail, wait_with_timeout};
+use super::{network, peer, quorate_binary, stderr_text, tail, wait_with_timeout};
 use https::Client;
 use saphyr::{LoadableYamlNode, Yaml};
 use serde_json::{Value, json};
@@ -18,7 +18,6 @@ use std::time::Duration;
 
 const VERSION: &str = "1.34.3";
 const CRI_SOCKET: &str = "unix:///absent.sock";
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
 /// Polls `condition`, with a timeout that allows for the backoffs of Kubernetes.
 pub fn wait(what: &str, condition: impl FnMut() -> bool) {
@@ -123,7 +122,7 @@ impl Node {
 
     /// Starts a static pod.
     pub fn start(&mut self, pod: &'static str) {
-        let mut command = network::command(self.name, if pod == "etcd" { QUORATE.into() } else { program(pod) });
+        let mut command = network::command(self.name, if pod == "etcd" { quorate_binary() } else { program(pod) });
         command.args((pod == "etcd").then_some(pod)).args(self.flags(pod));
         self.spawn(pod, &mut command);
     }
@@ -179,7 +178,7 @@ impl Node {
 
     /// Runs a `quorate` command whose paths refer to this host.
     pub fn quorate(&self, line: &str) -> String {
-        stdout_of(network::command(self.name, QUORATE).args(line.split(' ').map(|word| self.resolve(word))))
+        stdout_of(network::command(self.name, quorate_binary()).args(line.split(' ').map(|word| self.resolve(word))))
     }
 
     /// A client of this host's API server.

@@ -41,9 +41,15 @@ pub enum Kind {
     OldGo,
 }
 
-/// The binary that Quorate members run.
+/// The binary under test.
 pub fn quorate_binary() -> PathBuf {
     std::env::var_os("QUORATE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from)
+}
+
+/// The binary for a server with this environment. Only the test build has test hooks; others would silently ignore them.
+pub fn server_binary(environment: &[(String, String)]) -> PathBuf {
+    let needs_hooks = environment.iter().any(|(name, _)| name == "QUORATE_TEST_DISK");
+    if needs_hooks { env!("CARGO_BIN_EXE_quorate").into() } else { quorate_binary() }
 }
 
 /// Version and path of both etcdctl binaries.
@@ -257,7 +263,7 @@ impl Member {
 
     pub fn spawn(&mut self) {
         let program = match self.kind {
-            Kind::Quorate => quorate_binary(),
+            Kind::Quorate => server_binary(&self.environment),
             Kind::Go => std::env::var_os("QUORATE_GO_ETCD")
                 .map(PathBuf::from)
                 .or_else(|| peer("etcd-3.5.16/etcd"))
@@ -324,7 +330,7 @@ impl Member {
     }
 
     pub fn status(&self) -> Option<MemberStatus> {
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
+        let output = Command::new(quorate_binary())
             .args(["status", "--endpoints", &self.client, "--timeout=2s", "-w", "json"])
             .output()
             .expect("run quorate status");

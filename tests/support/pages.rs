@@ -4,7 +4,7 @@
 //! runs a page from top to bottom in one directory and one shell, as a reader would. It substitutes ports and `<placeholders>`,
 //! and must list each skipped command with a reason.
 
-use super::{free_base_port, tail, wait};
+use super::{free_base_port, quorate_binary, tail, wait};
 use regex::Regex;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,7 +143,7 @@ impl Shell {
             variables: Vec::new(),
             background: BTreeMap::new(),
         };
-        shell.program("quorate", Path::new(env!("CARGO_BIN_EXE_quorate")));
+        shell.program("quorate", &quorate_binary());
         shell
     }
 

@@ -1,6 +1,6 @@
 //! Tests Quorate's web pages in Chromium. `tests/tools/browser` has one script per page.
 
-use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, stderr_text, wait};
 use crate::tools::dev::{Dev, base_port_of};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -38,7 +38,7 @@ struct Lab {
 
 impl Lab {
     fn start() -> Lab {
-        let mut lab = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut lab = Command::new(quorate_binary());
         let mut process = lab.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
         let mut line = String::new();
         BufReader::new(process.stdout.take().expect("stdout is piped")).read_line(&mut line).expect("read listen address");
@@ -87,7 +87,7 @@ fn member_name_is_html_escaped() {
     let [client, peer] =
         free_ports(2).try_into().map(|ports: [u16; 2]| ports.map(|port| format!("http://127.0.0.1:{port}"))).expect("two ports");
     let name = "<b>one</b>";
-    let mut member = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut member = Command::new(quorate_binary());
     member.args(["etcd", "--name", name, "--data-dir"]).arg(dir.path().join("one"));
     for (flag, value) in [
         ("--listen-client-urls", &client),

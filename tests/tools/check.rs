@@ -1,12 +1,13 @@
 //! `quorate check` reports what an existing etcd or ZooKeeper configuration would do.
 
+use crate::support::quorate_binary;
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Output};
 
 fn check(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
-    let mut check = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut check = Command::new(quorate_binary());
     check.arg("check").args(arguments).envs(variables.iter().copied()).output().expect("run quorate")
 }
 

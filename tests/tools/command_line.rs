@@ -1,12 +1,12 @@
 //! Command-line errors, and invocation under alternative program names.
 
-use crate::support::{free_ports, signal, stderr_text, wait};
+use crate::support::{free_ports, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Output, Stdio};
 
 fn quorate(arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.args(arguments).output().expect("run quorate")
 }
 
@@ -46,7 +46,7 @@ fn unresolvable_peer_name_is_retried() {
         "--initial-cluster",
         "a=http://long.invalid:1",
     ];
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.arg("etcd").args(names).current_dir(&dir).stderr(Stdio::piped());
     let mut member = command.spawn().expect("spawn member");
     let mut line = String::new();
@@ -60,7 +60,7 @@ fn unresolvable_peer_name_is_retried() {
 fn etcd_symlink_is_drop_in_replacement() {
     let dir = tempfile::tempdir().expect("create temp dir");
     let link = dir.path().join("etcd");
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &link).expect("create symlink");
+    std::os::unix::fs::symlink(quorate_binary(), &link).expect("create symlink");
     let version = Command::new(&link).arg("--version").output().expect("run etcd symlink");
     // Container images and start scripts parse the first line.
     let version = String::from_utf8_lossy(&version.stdout).into_owned();
@@ -150,7 +150,7 @@ fn sigterm_stops_member_waiting_for_bootstrap() {
     let dir = tempfile::tempdir().expect("create temp dir");
     let ports = free_ports(3);
     let [client, peer, other] = [0, 1, 2].map(|i: usize| format!("http://127.0.0.1:{}", ports[i]));
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.args(["etcd", "--name", "a", "--data-dir"]).arg(dir.path());
     command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
     command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
@@ -173,7 +173,7 @@ fn sigterm_stops_server_loading_snapshot() {
     let (config, port) = (dir.path().join("zoo.cfg"), free_ports(1)[0]);
     let text = format!("dataDir={}\nclientPort={port}\nadmin.enableServer=false\n", dir.path().display());
     std::fs::write(&config, text).expect("write zoo.cfg");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     let server = command.arg("zookeeper").arg(&config).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("spawn server");
     let files = format!("/proc/{}/fd", server.id());
     let is_snapshot = |file: std::fs::DirEntry| std::fs::read_link(file.path()).is_ok_and(|path| path.ends_with("snapshot.1"));
@@ -184,7 +184,7 @@ fn sigterm_stops_server_loading_snapshot() {
 #[test]
 fn bash_completes_subcommands() {
     let script = "source <(\"$0\" completion bash) && COMP_WORDS=(quorate snap) COMP_CWORD=1 && _quorate quorate snap quorate && echo \"${COMPREPLY[@]}\"";
-    let output = Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_quorate")]).output().expect("run bash");
+    let output = Command::new("bash").args(["-c", script]).arg(quorate_binary()).output().expect("run bash");
     assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), "snapshot", "{}", String::from_utf8_lossy(&output.stderr));
 }
 
@@ -195,7 +195,7 @@ fn broken_stdout_pipe_is_not_an_error() {
     {
         let (reader, writer) = std::io::pipe().expect("create pipe");
         drop(reader);
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(arguments).stdout(writer).output().expect("run quorate");
+        let output = Command::new(quorate_binary()).args(arguments).stdout(writer).output().expect("run quorate");
         assert_eq!((output.status.code(), stderr_text(&output).as_str()), (Some(0), ""), "{arguments:?}");
     }
 }
@@ -207,7 +207,7 @@ fn the_watchdog_kills_a_member_when_its_supervisor_exits() {
 
     let mut supervisor = Command::new("sleep").arg("30").spawn().expect("spawn supervisor");
     let script = format!("\"$0\" leashed --watchdog {} $$ & exec sleep 30", supervisor.id());
-    let mut member = Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_quorate")]).spawn().expect("spawn member");
+    let mut member = Command::new("sh").args(["-c", &script]).arg(quorate_binary()).spawn().expect("spawn member");
     std::thread::sleep(std::time::Duration::from_millis(300));
     let early_exit = member.try_wait().expect("poll member");
     supervisor.kill().expect("kill supervisor");

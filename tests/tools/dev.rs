@@ -1,6 +1,6 @@
 //! Tests `quorate dev` through its `--json` output and the built-in client.
 
-use crate::support::{free_base_port, signal, stderr_text, wait};
+use crate::support::{free_base_port, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -83,7 +83,7 @@ impl Drop for Dev {
 }
 
 fn command(dir: &Path, base_port: u16, extra_args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     // Use a private runtime directory to avoid interfering with a developer's running `quorate dev`.
     command
         .args(["dev", "--json", "--base-port", &base_port.to_string(), "--dir"])
@@ -114,7 +114,7 @@ fn is_running(pid: u64) -> bool {
 }
 
 fn client(arguments: &[&str], runtime_dir: &Path) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.args(arguments).env("XDG_RUNTIME_DIR", runtime_dir).env_remove("ETCDCTL_ENDPOINTS");
     command.output().expect("run quorate")
 }
@@ -229,7 +229,7 @@ fn no_restart_allows_manual_restart() {
     kill(dev.leader()["pid"].as_u64().expect("`pid` is set"));
     dev.wait_for_role("down", |member| member == killed);
     dev.wait_for_role("leader", |member| member != killed);
-    let mut manual = Command::new(env!("CARGO_BIN_EXE_quorate"))
+    let mut manual = Command::new(quorate_binary())
         .args(["etcd", "--config-file"])
         .arg(dir.join(format!("{killed}.yml")))
         .stdout(Stdio::null())

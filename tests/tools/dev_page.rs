@@ -2,7 +2,7 @@
 //! `crates/common/runtime/src/page/browser`.
 
 use crate::support::zookeeper::{self, Ensemble, Setup};
-use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, stderr_text, wait};
 use crate::tools::dev::{Dev, base_port, base_port_of};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -127,8 +127,7 @@ fn added_member_omits_earlier_changes_and_stays_removed() {
     }
     // Remove the member through the CLI instead of the page.
     let endpoints = dev.endpoints();
-    let removal =
-        Command::new(env!("CARGO_BIN_EXE_quorate")).args(["member", "remove", "m5", "--endpoints", &endpoints]).output();
+    let removal = Command::new(quorate_binary()).args(["member", "remove", "m5", "--endpoints", &endpoints]).output();
     let removal = removal.expect("run quorate");
     assert!(removal.status.success(), "{}", stderr_text(&removal));
     let is_down = |view: &Value| view["story"].to_string().contains("m5 is down");
@@ -237,7 +236,7 @@ fn status_page_shows_cluster_but_no_keys() {
     // Include a Go member if Go etcd is installed.
     let third = if peer("etcd-3.5.16/etcd").is_some() { Kind::Go } else { Kind::Quorate };
     let cluster = Cluster::start_with(&[Kind::Quorate, Kind::Quorate, third], &[], &[]);
-    let put = Command::new(env!("CARGO_BIN_EXE_quorate"))
+    let put = Command::new(quorate_binary())
         .args(["put", "secret-key", "secret-value", "--endpoints", &cluster.members[0].client])
         .output()
         .expect("run quorate");

@@ -3,7 +3,7 @@
 mod failover;
 mod offline;
 
-use crate::support::{Cluster, Kind, signal, stderr_text, wait};
+use crate::support::{Cluster, Kind, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ impl Shell {
     fn new(endpoints: &[String]) -> Shell {
         let dir = tempfile::tempdir().expect("create temp dir");
         for name in ["etcdctl", "etcdutl", "quorate"] {
-            std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), dir.path().join(name)).expect("create symlink");
+            std::os::unix::fs::symlink(quorate_binary(), dir.path().join(name)).expect("create symlink");
         }
         Shell { dir, endpoints: endpoints.join(",") }
     }

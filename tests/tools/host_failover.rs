@@ -1,11 +1,11 @@
 //! `quorate bench failover --hosts`. These tests check that its faults take effect; `cargo xtask prove` runs all scenarios.
 
-use crate::support::{network, stderr_text};
+use crate::support::{network, quorate_binary, stderr_text};
 use serde_json::Value;
 use std::process::Command;
 
 fn bench() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.args(["bench", "failover", "--hosts", "--json", "--duration=1"]);
     command
 }

@@ -20,7 +20,7 @@ pub mod network;
 pub mod variation;
 pub mod zookeeper;
 
-use crate::support::{stderr_text, wait};
+use crate::support::{quorate_binary, stderr_text, wait};
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
@@ -114,7 +114,7 @@ fn incident_name() -> String {
 
 /// Returns the output of `quorate why --all` for `dirs`.
 pub fn run_why(dirs: &[PathBuf]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["why", "--all"]).args(dirs).output().expect("run quorate");
+    let output = Command::new(quorate_binary()).args(["why", "--all"]).args(dirs).output().expect("run quorate");
     assert!(output.status.success(), "{}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }

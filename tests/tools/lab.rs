@@ -1,5 +1,6 @@
 //! HTTP-level tests of `quorate lab`, including cross-origin requests. The browser code is in `crates/tools/lab/src/browser`.
 
+use crate::support::quorate_binary;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -22,7 +23,7 @@ impl Drop for Lab {
 
 impl Lab {
     pub fn start() -> Lab {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(quorate_binary());
         let mut process = command.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
         let mut line = String::new();
         BufReader::new(process.stdout.take().expect("stdout is piped")).read_line(&mut line).expect("read first line");

@@ -1,6 +1,6 @@
 //! `quorate why` explains leader changes from the journals of real members.
 
-use crate::support::{signal, stderr_text, wait};
+use crate::support::{quorate_binary, signal, stderr_text, wait};
 use crate::tools::dev::{Dev, base_port, base_port_of};
 use rustix::process::Signal;
 use std::path::Path;
@@ -9,8 +9,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 fn run_why(sources: &[&Path], extra_args: &[&str]) -> String {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_quorate")).arg("why").args(sources).args(extra_args).output().expect("run quorate");
+    let output = Command::new(quorate_binary()).arg("why").args(sources).args(extra_args).output().expect("run quorate");
     assert!(output.status.success(), "{}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
@@ -104,7 +103,7 @@ fn non_journal_input_is_rejected() {
         (root.path(), "no journal found in"),
         (Path::new("/absent"), "cannot read /absent"),
     ] {
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("why").arg(source).output().expect("run quorate");
+        let output = Command::new(quorate_binary()).arg("why").arg(source).output().expect("run quorate");
         assert!(!output.status.success() && stderr_text(&output).contains(expected), "{}", stderr_text(&output));
     }
 }

@@ -3,7 +3,7 @@
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
 use crate::support::zookeeper::client::{Client, acl};
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
-use crate::support::{free_ports, stderr_text};
+use crate::support::{free_ports, quorate_binary, stderr_text};
 use std::fs;
 use std::net::TcpStream;
 use std::process::Command;
@@ -56,7 +56,7 @@ pub fn check_client_certificates(kind: Kind) {
         assert!(response.starts_with(&format!("http/1.1 {status}")), "{name}: {response}");
     }
     if !kind.is_java() {
-        let mut why = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut why = Command::new(quorate_binary());
         why.args(["why", &format!("https://127.0.0.1:{}", server.admin)]).current_dir(admin.servers.path(""));
         assert!(stderr_text(&why.output().expect("run quorate")).contains("--cacert"));
         let output = why.args(["--cacert=ca.crt", "--cert=alice.crt", "--key=alice.key"]).output().expect("run quorate");

@@ -1,6 +1,6 @@
 //! Black-box tests of `quorate zookeeper`: configuration errors, exit codes and alternative program names.
 
-use crate::support::{free_ports, signal, stderr_text, wait};
+use crate::support::{free_ports, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -8,13 +8,11 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
-
 /// Runs a server that is expected to exit, with `text` as its zoo.cfg in a temporary directory.
 fn run(text: &str) -> Output {
     let dir = tempfile::tempdir().expect("create temp dir");
     let file = write_config(dir.path(), text);
-    Command::new(QUORATE).arg("zookeeper").arg(file).output().expect("run server")
+    Command::new(quorate_binary()).arg("zookeeper").arg(file).output().expect("run server")
 }
 
 fn write_config(dir: &Path, text: &str) -> String {
@@ -35,7 +33,7 @@ fn invalid_config_reports_line_and_uses_java_exit_codes() {
         assert!(stderr_text(&output).contains(expected), "{text}: {}", stderr_text(&output));
         assert_eq!(stderr_text(&output).lines().count(), 1, "{text}: {}", stderr_text(&output));
     }
-    let output = Command::new(QUORATE).arg("zookeeper").output().expect("run server");
+    let output = Command::new(quorate_binary()).arg("zookeeper").output().expect("run server");
     assert_eq!(output.status.code(), Some(2));
     assert!(stderr_text(&output).contains("usage: quorate zookeeper ZOO.CFG"), "{}", stderr_text(&output));
 }
@@ -57,7 +55,7 @@ fn bind_failure_exit_code_identifies_port() {
         std::fs::create_dir(dir.path().join("data")).expect("create data directory");
         std::fs::write(dir.path().join("data/myid"), "1\n").expect("write myid");
         let file = write_config(dir.path(), &text.replace("127.0.0.1:1:", &format!("127.0.0.1:{}:", free_ports(1)[0])));
-        let output = Command::new(QUORATE).arg("zookeeper").arg(file).output().expect("run server");
+        let output = Command::new(quorate_binary()).arg("zookeeper").arg(file).output().expect("run server");
         assert_eq!(output.status.code(), Some(code), "{text}: {}", stderr_text(&output));
         assert!(stderr_text(&output).contains(&format!("cannot listen on 127.0.0.1:{port}")), "{text}: {}", stderr_text(&output));
     }
@@ -74,7 +72,8 @@ fn unresolvable_name_is_retried_then_exits_like_java() {
     let dir = tempfile::tempdir().expect("create temp dir");
     std::fs::create_dir(dir.path().join("data")).expect("create data directory");
     std::fs::write(dir.path().join("data/myid"), "1\n").expect("write myid");
-    let output = Command::new(QUORATE).arg("zookeeper").arg(write_config(dir.path(), &text)).output().expect("run server");
+    let output =
+        Command::new(quorate_binary()).arg("zookeeper").arg(write_config(dir.path(), &text)).output().expect("run server");
     assert_eq!(output.status.code(), Some(14), "{}", stderr_text(&output));
     let retry_offset = stderr_text(&output).find("failed to bind the peer ports, retrying").expect("retry is logged");
     assert!(
@@ -90,7 +89,7 @@ fn zkserver_symlink_is_drop_in_replacement() {
     let port = free_ports(1)[0];
     write_config(dir.path(), &format!("clientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false"));
     let link = dir.path().join("zkServer.sh");
-    symlink(QUORATE, &link).expect("create symlink");
+    symlink(quorate_binary(), &link).expect("create symlink");
     let mut server = Command::new(&link)
         .arg("start-foreground")
         .env("ZOOCFGDIR", dir.path())
@@ -112,14 +111,14 @@ fn zkserver_symlink_is_drop_in_replacement() {
     assert!(stderr_text(&down).contains("It is probably not running."), "{}", stderr_text(&down));
 
     let plain = dir.path().join("zookeeper");
-    symlink(QUORATE, &plain).expect("create symlink");
+    symlink(quorate_binary(), &plain).expect("create symlink");
     let help = Command::new(&plain).arg("--help").output().expect("run zookeeper symlink");
     assert!(String::from_utf8_lossy(&help.stdout).contains("start-foreground [ZOO.CFG]"));
 }
 
 /// Starts a server and returns it with its log up to the point where it is ready or exits.
 fn serve(file: &str, flags: &str) -> (Child, String) {
-    let mut command = Command::new(QUORATE);
+    let mut command = Command::new(quorate_binary());
     let mut server =
         command.args(["zookeeper", file]).env("JVMFLAGS", flags).stderr(Stdio::piped()).spawn().expect("spawn server");
     let mut output = String::new();
@@ -148,7 +147,7 @@ fn log_timestamps_follow_tz() {
     std::fs::write(dir.path().join("Test/Place"), tzif_utc_minus_5()).expect("write TZif file");
     let file = write_config(dir.path(), "clientPort=0\nadmin.enableServer=false\npreAllocSize=64");
     let hour = |zone: &str| {
-        let mut command = Command::new(QUORATE);
+        let mut command = Command::new(quorate_binary());
         command.args(["zookeeper", &file]).env("TZ", zone).env("TZDIR", dir.path()).stderr(Stdio::piped());
         let mut server = command.spawn().expect("spawn server");
         let mut line = String::new();
@@ -172,7 +171,7 @@ fn ttl_nodes_require_extended_types_at_startup() {
     let flag = "-Xmx1g -Dzookeeper.extendedTypesEnabled=true";
     let zk = |arguments: &[&str]| {
         let servers = format!("127.0.0.1:{port}");
-        let output = Command::new(QUORATE).arg("zk").args(arguments).args(["--servers", &servers]).output();
+        let output = Command::new(quorate_binary()).arg("zk").args(arguments).args(["--servers", &servers]).output();
         let output = output.expect("run quorate");
         assert!(output.status.success(), "{arguments:?}: {}", stderr_text(&output));
     };
@@ -212,7 +211,7 @@ fn log_format_defaults_to_zookeeper_layout() {
     let log = dir.path().join("server.log");
     let json = format!("{standalone}\ntickTime=100\nquorate.log.format=json\nquorate.log.file={}", log.display());
     let file = write_config(dir.path(), &json);
-    let server = Command::new(QUORATE).args(["zookeeper", &file]).stderr(Stdio::null()).spawn().expect("spawn server");
+    let server = Command::new(quorate_binary()).args(["zookeeper", &file]).stderr(Stdio::null()).spawn().expect("spawn server");
     let written = || std::fs::read_to_string(&log).unwrap_or_default();
     wait("the ready message in the log file", || written().contains("ready to serve client requests"));
     // Open a session with an empty password and a 200 ms timeout, then stay idle.
@@ -228,7 +227,7 @@ fn log_format_defaults_to_zookeeper_layout() {
     stop(server);
 
     let file = write_config(dir.path(), &format!("{standalone}\nquorate.log.level=error"));
-    let server = Command::new(QUORATE).args(["zookeeper", &file]).stderr(Stdio::piped()).spawn().expect("spawn server");
+    let server = Command::new(quorate_binary()).args(["zookeeper", &file]).stderr(Stdio::piped()).spawn().expect("spawn server");
     wait("the client port to open", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
     signal(server.id(), Signal::TERM);
     let output = server.wait_with_output().expect("wait for server");
@@ -241,7 +240,7 @@ fn node_data_is_escaped_on_a_terminal_and_exact_in_a_pipe() {
     let port = free_ports(1)[0];
     let config = format!("clientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\npreAllocSize=64");
     let (mut server, _) = serve(&write_config(directory.path(), &config), "");
-    let zk = |arguments: &str| format!("'{QUORATE}' zk {arguments} --servers 127.0.0.1:{port}");
+    let zk = |arguments: &str| format!("'{}' zk {arguments} --servers 127.0.0.1:{port}", quorate_binary().display());
     let created = Command::new("sh").args(["-c", &zk("create /a '\x1b[2J'")]).output();
     let piped = Command::new("sh").args(["-c", &zk("get /a")]).output();
     let on_terminal = Command::new("script").args(["-qc", &zk("get /a"), "/dev/null"]).env("SHELL", "/bin/sh").output();

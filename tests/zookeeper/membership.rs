@@ -1,8 +1,8 @@
 //! Static membership changes by editing zoo.cfg and restarting one server at a time. No step may split the ensemble or lose an
 //! acknowledged write.
 
-use crate::support::stderr_text;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
+use crate::support::{quorate_binary, stderr_text};
 use std::process::Command;
 
 /// Returns the `server.N` lines for `ids`.
@@ -11,7 +11,7 @@ pub fn server_lines(ensemble: &Ensemble, ids: &[usize]) -> Vec<String> {
 }
 
 fn zk(ensemble: &Ensemble, id: usize, arguments: &[&str]) -> Result<String, String> {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
+    let output = Command::new(quorate_binary())
         .args(["zk", "--timeout=20", "--servers", &ensemble.servers[id - 1].address()])
         .args(arguments)
         .output()

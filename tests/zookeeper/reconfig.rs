@@ -1,7 +1,7 @@
 //! `reconfigEnabled=true` as Kubernetes operators use it: one host per server, default ports, and zoo.cfg from a template.
 
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
-use crate::support::{network, stderr_text, wait};
+use crate::support::{network, quorate_binary, stderr_text, wait};
 use std::fs;
 use std::process::Command;
 
@@ -26,7 +26,7 @@ fn start_from_template(server: &mut Server, lines: &[String]) {
 fn zk(server: &Server, line: &str) -> String {
     let mut stdout = String::new();
     wait(line, || {
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
+        let output = Command::new(quorate_binary())
             .args(["zk", "--timeout=20", "--servers", &server.address()])
             .args(line.split(' '))
             .output()

@@ -3,7 +3,7 @@
 
 use crate::support::zookeeper::admin::{Reply, SUPER, request, upload};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
-use crate::support::{free_ports, signal, stderr_text, wait};
+use crate::support::{free_ports, quorate_binary, signal, stderr_text, wait};
 use bytes::{Bytes, BytesMut};
 use rustix::process::Signal;
 use std::fs;
@@ -292,7 +292,7 @@ fn restore_works_after_version_2_dir_is_moved() {
 fn restore_keeps_reconfigured_membership() {
     let mut ensemble = start(4, &["reconfigEnabled=true"]);
     let zk = |server: &Server, arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(quorate_binary());
         command.args(["zk", "--timeout=20", "--digest=super:super", "--servers", &server.address()]);
         let output = command.args(arguments).output().expect("run quorate");
         assert!(output.status.success(), "{}", stderr_text(&output));

@@ -2,7 +2,7 @@
 
 use crate::support::certificates::secure_client_port;
 use crate::support::zookeeper::{Ensemble, Kind, peers};
-use crate::support::{free_ports, signal, stderr_text, wait};
+use crate::support::{free_ports, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -23,7 +23,7 @@ impl Installation {
             fs::create_dir(home.path(dir)).expect("create directory");
         }
         for name in ["quorate", "zkServer.sh", "zkCleanup.sh", "zkServer-initialize.sh"] {
-            symlink(env!("CARGO_BIN_EXE_quorate"), home.path("bin").join(name)).expect("create symlink");
+            symlink(quorate_binary(), home.path("bin").join(name)).expect("create symlink");
         }
         home.configure(&format!("clientPort={}\nclientPortAddress=127.0.0.1\n{settings}", home.port));
         home

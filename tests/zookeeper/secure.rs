@@ -2,7 +2,7 @@
 
 use crate::support::certificates::secure_client_port;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
-use crate::support::{free_ports, stderr_text};
+use crate::support::{free_ports, quorate_binary, stderr_text};
 use std::process::Command;
 
 #[test]
@@ -13,7 +13,7 @@ fn client_supports_tls_and_copies_between_tls_and_plaintext() {
     let old = Ensemble::start(&[Kind::Quorate]);
     let (plain, secure) = (old.hosts(), format!("127.0.0.1:{port}"));
     let zk = |args: String, succeeds: bool, expected: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(quorate_binary());
         let output = command.arg("zk").args(args.split(' ')).current_dir(pki.path("")).output().expect("run quorate");
         let all = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_text(&output);
         assert!(output.status.success() == succeeds && all.contains(expected), "{args:.200}: {all:.500}");

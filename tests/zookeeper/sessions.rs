@@ -1,6 +1,6 @@
 //! Session timeouts shorter than `tickTime`.
 
-use crate::support::{free_ports, signal};
+use crate::support::{free_ports, quorate_binary, signal};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -46,7 +46,7 @@ fn pings_keep_short_session_alive() {
         dir.path().join("data").display()
     );
     std::fs::write(&file, text).expect("write zoo.cfg");
-    let mut server = Command::new(env!("CARGO_BIN_EXE_quorate"))
+    let mut server = Command::new(quorate_binary())
         .arg("zookeeper")
         .arg(file)
         .stdout(Stdio::null())

@@ -3,7 +3,7 @@
 use crate::support::certificates::secure_client_port;
 use crate::support::zookeeper::client::{CLIENT_TIMEOUT, Client, PERSISTENT, acl, create, get, set, version};
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers};
-use crate::support::{free_ports, signal, wait};
+use crate::support::{free_ports, quorate_binary, signal, wait};
 use bytes::Bytes;
 use rustix::process::Signal;
 use std::fs;
@@ -261,8 +261,7 @@ fn server_stops_serving_reads_after_quorum_loss() {
 #[test]
 fn bench_reports_the_workload_apart_from_its_warm_up_and_the_writer() {
     let arguments = "bench zookeeper set --members=1 --threads=4 --connections=2 --warm-up=70 --total=200 --writer --json";
-    let output =
-        std::process::Command::new(env!("CARGO_BIN_EXE_quorate")).args(arguments.split(' ')).output().expect("run quorate");
+    let output = std::process::Command::new(quorate_binary()).args(arguments.split(' ')).output().expect("run quorate");
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     assert!(report["requests"] == 200 && report["writer"]["requests"].as_u64() > Some(0), "{report}");
 }

@@ -1,18 +1,13 @@
 //! `quorate zk watch` across a server failure.
 
-use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind};
+use crate::support::{quorate_binary, wait};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 fn zk(hosts: &str, args: &[&str]) {
-    let status = Command::new(env!("CARGO_BIN_EXE_quorate"))
-        .arg("zk")
-        .args(args)
-        .args(["--servers", hosts])
-        .stdout(Stdio::null())
-        .status();
+    let status = Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", hosts]).stdout(Stdio::null()).status();
     assert!(status.expect("run quorate").success(), "{args:?}");
 }
 
@@ -23,7 +18,7 @@ fn watch_fails_over_and_reports_missed_changes() {
     for path in ["/w", "/w/changes", "/w/goes", "/w/stays"] {
         zk(&others, &["create", path, "1"]);
     }
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.args(["zk", "watch", "/w", "--recursive", "--servers", &ensemble.hosts()]);
     let mut watch = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk watch");
     let mut errors = BufReader::new(watch.stderr.take().expect("piped"));

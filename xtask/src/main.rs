@@ -17,6 +17,7 @@ mod mutants;
 mod peers;
 mod prove;
 mod release_config;
+mod release_tests;
 mod screenshots;
 mod script_lint;
 mod search;
@@ -38,7 +39,7 @@ usage: cargo xtask <command>
   test --all
            run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
            and three minutes of simulation
-  prove    run `test --all` with an hour of simulation, plus the mutants, the Rust client tests,
+  prove    run `test --all` with an hour of simulation, plus the mutants, the release binary, the Rust client tests,
            per-sector corruption tests, Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
   prove [kubernetes | clickhouse | flink]…
            run only these applications on Quorate; needs root, and micromamba for Kubernetes
@@ -47,6 +48,8 @@ usage: cargo xtask <command>
            go-etcd and java-zookeeper
   prove diagnosis
            stage incidents that `quorate status` and the status page must name; needs root, iproute2 and nftables
+  prove release [--binary FILE]
+           run the process tests on the binary that `dist` builds from HEAD, or on FILE
   prove mutants
            apply mutants/*.patch to a copy of the source, and check that the tests find each deliberate bug
   mutants check | apply | save

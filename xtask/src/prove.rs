@@ -6,7 +6,7 @@ use crate::search::Effort;
 use crate::shell::{cargo, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{all, cargo_test};
-use crate::{corruption, mutants, peers};
+use crate::{corruption, mutants, peers, release_tests};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Failover benchmarks for etcd, then ZooKeeper: the original, Quorate with a killed leader, and Quorate with a hung leader.
@@ -47,6 +47,9 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
         stages.run("corruption trials", || corruption::trials(&arguments[1..]));
         return stages.report();
     }
+    if arguments.first().is_some_and(|argument| argument == "release") {
+        return release_tests::run(release_tests::binary_option(&arguments[1..])?).report();
+    }
     if arguments == ["diagnosis"] {
         let mut stages = Stages::default();
         stages.run("diagnosis", diagnosis);
@@ -60,7 +63,7 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or one of corruption, diagnosis and mutants, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or one of corruption, diagnosis, mutants and release, or no argument",
             names.join(", ")
         ));
     }
@@ -73,11 +76,12 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     stages.report()
 }
 
-/// Runs the pre-merge checks at release effort, then the mutants, the Rust client tests, incidents,
+/// Runs the pre-merge checks at release effort, then the mutants, the release binary, the Rust client tests, incidents,
 /// per-sector corruption of large logs, libFuzzer, and the benchmarks that the README quotes.
 fn release_checks() -> Stages {
     let mut stages = all(&Effort::RELEASE);
     stages.run("mutants", mutants::prove);
+    stages.append(release_tests::run(None));
     stages.run("build Rust clients", peers::client::build);
     let clients = ["--workspace", "--test", "processes"];
     stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));

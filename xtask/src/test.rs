@@ -20,11 +20,11 @@ const ALL_TESTS: [&str; 2] = ["--workspace", "--tests"];
 const ORIGINALS: &str = "originals::";
 
 /// Filter for the tests that must run serially.
-const UNDER_LOAD: &str = "under_load::";
+pub(crate) const UNDER_LOAD: &str = "under_load::";
 
 const ALL_FLAG: &str = "--all";
 
-const TEST_THREADS_ENV: &str = "RUST_TEST_THREADS";
+pub(crate) const TEST_THREADS_ENV: &str = "RUST_TEST_THREADS";
 
 /// Runs the tests that need only Rust and a C compiler, optionally filtered by `names`. With `--all`, runs all pre-merge checks.
 pub(crate) fn test(names: &[String]) -> Result<(), String> {

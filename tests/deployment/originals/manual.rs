@@ -3,7 +3,7 @@
 use crate::deployment::manual::is_skipped;
 use crate::support::pages::{Shell, commands, file, guide, page};
 use crate::support::zookeeper::{Ensemble, Kind as Server, java, peers, succeeded};
-use crate::support::{Cluster, Kind, Member, http_get, peer, wait};
+use crate::support::{Cluster, Kind, Member, http_get, peer, quorate_binary, wait};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::{HashKvRequest, PutRequest, RangeRequest};
@@ -127,7 +127,7 @@ impl EtcdOperator {
         let mut shell = Shell::open(&page);
         shell.program("etcdctl", etcdctl);
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
-        shell.replace("target/release/quorate", env!("CARGO_BIN_EXE_quorate"));
+        shell.replace("target/release/quorate", &quorate_binary().display().to_string());
         std::fs::create_dir(shell.path("installed")).expect("create directory");
         let members = ["2379", "2479", "2579"].map(|port| shell.substituted(&format!("http://127.0.0.1:{port}")));
         EtcdOperator { page, shell, data: edge_case_data(), members }
@@ -344,9 +344,9 @@ impl ZookeeperOperator {
         let page = guide("zookeeper");
         let mut shell = Shell::open(&page);
         install_zk_cli(&shell);
-        shell.program("zkServer.sh", Path::new(env!("CARGO_BIN_EXE_quorate")));
+        shell.program("zkServer.sh", &quorate_binary());
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
-        shell.replace("target/release/quorate", env!("CARGO_BIN_EXE_quorate"));
+        shell.replace("target/release/quorate", &quorate_binary().display().to_string());
         std::fs::create_dir(shell.path("installed")).expect("create directory");
         ZookeeperOperator { page, shell }
     }
@@ -441,7 +441,7 @@ fn documented_migration_replaces_java_servers() {
     let hosts = ensemble.hosts();
     // Bypass the guide's shell, which remaps ports.
     let zk = |args: &[&str]| {
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(args).args(["--servers", &hosts]).output();
+        let output = Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", &hosts]).output();
         succeeded("quorate zk", &output.expect("run quorate"))
     };
     zk(&["create", "/greeting", "hello"]);

@@ -1,7 +1,7 @@
 //! Leases survive leader changes and keys expire with their lease, in Quorate, Go and mixed clusters.
 
 use crate::support::compare::{etcdctl, mask};
-use crate::support::{Cluster, Kind, etcdctls, peer, wait};
+use crate::support::{Cluster, Kind, etcdctls, peer, quorate_binary, wait};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -84,7 +84,7 @@ fn keep_alives_are_forwarded_in_mixed_cluster() {
     for (leader, follower) in [(0, 1), (1, 0), (1, 2)] {
         fixture.move_leader(leader);
         // Concurrent keep-alives form batches. A Go leader's 404 for a batch must not be taken for an unknown lease.
-        let mut bench = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut bench = Command::new(quorate_binary());
         bench.args("bench etcd lease --leases=8 --clients=8 --total=200 --json --endpoints".split(' '));
         let output = bench.arg(&fixture.cluster.members[follower].client).output().expect("run quorate");
         let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("valid JSON");

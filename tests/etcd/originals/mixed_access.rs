@@ -1,7 +1,7 @@
 //! In a mixed cluster, Go etcd and Quorate members must agree on users, roles and authorization decisions.
 
 use crate::support::compare::{CommandOutput, etcdctl};
-use crate::support::{Cluster, Kind, Member, peer, wait};
+use crate::support::{Cluster, Kind, Member, peer, quorate_binary, wait};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
@@ -92,7 +92,7 @@ fn mixed_cluster_agrees_on_users_and_permissions() {
     // Quorate's client prints the same output as etcdctl.
     let ours = |line: &str| {
         let args = ["--user=root:root", "--endpoints", &fixture.cluster.members[1].client];
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(line.split(' ')).args(args).output().expect("run quorate");
+        let output = Command::new(quorate_binary()).args(line.split(' ')).args(args).output().expect("run quorate");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     for line in ["user list", "user get alice", "user get alice --detail", "role get owner", "role list", "auth status"] {

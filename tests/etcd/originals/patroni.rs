@@ -2,7 +2,7 @@
 //! gateway.
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
-use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, stderr_text, wait};
 use rustix::process::{Pid, Signal, geteuid, kill_process, kill_process_group};
 use std::fs;
 use std::os::unix::process::CommandExt;
@@ -162,7 +162,7 @@ fn patroni_fails_over_when_primary_dies() {
     let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &flags, &[]);
     cluster.members[0].spawn();
     let quorate = |line: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(quorate_binary());
         command.args(line.split(' ')).env("ETCDCTL_ENDPOINTS", &cluster.members[0].client).env("ETCDCTL_CACERT", &ca_file);
         command.output().expect("run quorate")
     };

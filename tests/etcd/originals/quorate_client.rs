@@ -1,6 +1,6 @@
 //! The built-in client must work against both Go etcd and Quorate, and match etcdctl's output.
 
-use crate::support::{Cluster, Kind, peer, stderr_text, wait};
+use crate::support::{Cluster, Kind, peer, quorate_binary, stderr_text, wait};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
@@ -13,7 +13,7 @@ struct Client {
 
 impl Client {
     fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(quorate_binary());
         command.args(arguments.split(' ')).args(["--endpoints", &self.endpoints]);
         command
     }
@@ -274,7 +274,7 @@ fn memory_and_startup_benches_spawn_members() {
     for (kind, cluster) in clusters(1) {
         let server = if kind == Kind::Go { "go" } else { "quorate" };
         for workload in ["memory", "startup"] {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+            let mut command = Command::new(quorate_binary());
             command.args(["bench", "etcd", workload, "--keys", "2500", "--peer", server, "--json"]);
             if kind == Kind::Go {
                 command.arg("--binary").arg(peer("etcd-3.5.16/etcd").expect("Go etcd is installed"));

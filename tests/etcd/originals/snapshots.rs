@@ -1,7 +1,7 @@
 //! Snapshot compatibility between Quorate and Go etcd, in both directions.
 
 use crate::support::compare::{CommandOutput, etcdctl};
-use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer, quorate_binary, stderr_text, wait};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -155,7 +155,7 @@ fn go_leader_repairs_a_corrupt_data_file() {
 #[test]
 fn quorate_restores_go_snapshot() {
     let Some(go) = GoTools::find() else { return };
-    let quorate = Path::new(env!("CARGO_BIN_EXE_quorate"));
+    let quorate = &quorate_binary();
     let mut old = Cluster::start(&[Kind::Go]);
     let member = &old.members[0];
     populate(&go, member);
@@ -236,7 +236,7 @@ fn snapshots_preserve_users_and_roles_both_ways() {
         }
     };
     let mut new = restore_target(Kind::Quorate);
-    let binary = Path::new(env!("CARGO_BIN_EXE_quorate"));
+    let binary = &quorate_binary();
     run(binary, &["snapshot", "restore", &go_snapshot], &restore_flags(&new.members[0]));
     new.members[0].spawn();
     new.members[0].wait_healthy();

@@ -2,7 +2,7 @@
 
 use crate::support::compare::{CommandOutput, etcdctl};
 use crate::support::load::{BackgroundEtcdctl, Writer};
-use crate::support::{Cluster, Kind, Member, peer, stderr_text, wait};
+use crate::support::{Cluster, Kind, Member, peer, quorate_binary, stderr_text, wait};
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
@@ -130,7 +130,7 @@ fn rolling_migration_and_rollback_lose_no_writes() {
         wait("a write", || client.try_run(&cluster.members[(index + 1) % 3], &put).code == Some(0));
         let dir = cluster.members[index].data_dir();
         if kind == Kind::Go {
-            let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("to-etcd").arg(&dir).output().expect("run quorate");
+            let output = Command::new(quorate_binary()).arg("to-etcd").arg(&dir).output().expect("run quorate");
             assert!(output.status.success(), "{}", stderr_text(&output));
         }
         cluster.members[index].kind = kind;

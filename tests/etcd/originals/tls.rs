@@ -2,7 +2,7 @@
 
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki, RSA};
 use crate::support::compare::{CommandOutput, command};
-use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, wait};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -97,7 +97,7 @@ fn kubeadm_setup_requires_client_certificates() {
     assert_eq!(etcdctl.run(&through_localhost, "apiserver-etcd-client", &["put", "a", "b"]).stdout, "OK\n");
 
     // Both ports reject a client without a certificate, and report the reason.
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
+    let output = Command::new(quorate_binary())
         .args(["get", "key", "--endpoints", &addresses[0].client, "--cacert"])
         .arg(pki.path("ca.crt"))
         .output()

@@ -1,7 +1,7 @@
 //! Members that listen on Unix domain sockets.
 
 use crate::support::compare::etcdctl;
-use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, wait};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -56,7 +56,7 @@ fn peers_connect_over_relative_unix_sockets() {
             format!("--initial-advertise-peer-urls={peer}"),
             "--initial-cluster=m0=unix://localhost:0,m1=unix://localhost:1,m2=unix://localhost:2".to_owned(),
         ];
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(quorate_binary());
         command.arg("etcd").args(flags).current_dir(dir.path()).stdout(Stdio::null()).stderr(Stdio::null());
         command.spawn().expect("spawn member")
     };

@@ -1,12 +1,12 @@
 //! Go etcd 3.5 can return to a cluster until the operator upgrades it, and again after a downgrade.
 
-use crate::support::{Cluster, Kind, Member, http_get, peer, stderr_text, wait};
+use crate::support::{Cluster, Kind, Member, http_get, peer, quorate_binary, stderr_text, wait};
 use std::path::Path;
 use std::process::Command;
 
 /// Runs a `quorate` command. Returns its output, or its error message.
 fn quorate(line: &str) -> Result<String, String> {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(line.split(' ')).output().expect("run quorate");
+    let output = Command::new(quorate_binary()).args(line.split(' ')).output().expect("run quorate");
     if output.status.success() { Ok(String::from_utf8_lossy(&output.stdout).into_owned()) } else { Err(stderr_text(&output)) }
 }
 

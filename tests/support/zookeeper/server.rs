@@ -95,7 +95,7 @@ impl Server {
         self.starts += 1;
         let command = match self.kind {
             Kind::Quorate => {
-                let mut command = Command::new(support::quorate_binary());
+                let mut command = Command::new(support::server_binary(&self.environment));
                 command.arg("zookeeper");
                 command
             }

@@ -5,7 +5,7 @@ use super::network::{self, Direction, partition};
 use super::variation::{BackgroundWrites, choose};
 use super::{Cause, assert_causes, assert_leader_loss_causes, assert_subsets_consistent, hold_fault, run_why};
 use crate::etcd::under_load::chaos::proxy::{Flow, MEMBERS, OPEN};
-use crate::support::{Cluster, Kind, signal, stderr_text, wait};
+use crate::support::{Cluster, Kind, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::fs;
 use std::os::unix::process::CommandExt;
@@ -44,7 +44,7 @@ fn choose_leader(cluster: &Cluster) -> usize {
 }
 
 pub fn quorate(args: &[&str]) {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(args).output().expect("run quorate");
+    let output = Command::new(quorate_binary()).args(args).output().expect("run quorate");
     assert!(output.status.success(), "{args:?}: {}", stderr_text(&output));
 }
 
@@ -56,7 +56,7 @@ pub fn move_leader(cluster: &Cluster, leader: usize, to: usize) {
 /// Like [`move_leader`], but tolerates failure, since the leader may have changed.
 pub fn try_move_leader(cluster: &Cluster, leader: usize, to: usize) -> Output {
     let target = format!("{:x}", cluster.members[to].status().expect("member reports status").id);
-    let mut etcdctl = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut etcdctl = Command::new(quorate_binary());
     etcdctl.arg0("etcdctl").args(["move-leader", &target, "--endpoints", &cluster.members[leader].client]);
     etcdctl.output().expect("run etcdctl")
 }
@@ -201,7 +201,7 @@ fn leader_removed() {
     check_incident(&mut Cluster::start(&ALL_QUORATE), &[Cause::Removed], |cluster, leader| {
         let member = &cluster.members[leader];
         let id = format!("{:x}", member.status().expect("member reports status").id);
-        let mut etcdctl = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut etcdctl = Command::new(quorate_binary());
         let other = &cluster.members[(leader + 1) % 3].client;
         etcdctl.arg0("etcdctl").args(["member", "remove", &id, "--endpoints", other]);
         // As in etcd, removal requires all members to have been connected for 5 s.
@@ -221,7 +221,7 @@ fn leader_disk_full() {
         let (other, value) = (cluster.members[(leader + 1) % 3].client.clone(), "x".repeat(4_000));
         wait("the leader to run out of disk space", || {
             // A put that is in flight when the leader exits may fail.
-            let put = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["put", "key", &value, "--endpoints", &other]).output();
+            let put = Command::new(quorate_binary()).args(["put", "key", &value, "--endpoints", &other]).output();
             put.expect("run quorate");
             cluster.members[leader].has_exited()
         });

@@ -2,6 +2,7 @@
 //!
 //! The choices derive from `QUORATE_INCIDENTS_SEED` and the test name. Without a seed, tests run as written.
 
+use crate::support::quorate_binary;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -34,7 +35,7 @@ impl BackgroundWrites {
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
             while !stopped.load(Ordering::Relaxed) {
-                let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+                let mut command = Command::new(quorate_binary());
                 // Writes fail while there is no leader.
                 let _ = command.args(&args).stdout(Stdio::null()).stderr(Stdio::null()).status();
                 std::thread::sleep(Duration::from_millis(50)); // rate limit

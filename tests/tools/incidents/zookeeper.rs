@@ -6,8 +6,8 @@ use super::network::{self, Direction, partition};
 use super::variation::{BackgroundWrites, choose};
 use super::{Cause, assert_causes, assert_leader_loss_causes, assert_subsets_consistent, hold_fault, run_why};
 use crate::etcd::under_load::chaos::proxy::OPEN;
-use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
+use crate::support::{quorate_binary, wait};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -80,7 +80,7 @@ fn leader_disk_stalled() {
         injector.stall_disk(ensemble.servers[leader].pid());
         let other = ensemble.servers[(leader + 1) % 3].address();
         // The stall is detected only on a write, which need not succeed.
-        let written = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["zk", "create", "/node", "--servers", &other]).output();
+        let written = Command::new(quorate_binary()).args(["zk", "create", "/node", "--servers", &other]).output();
         written.expect("run quorate");
         hold_fault(5);
         injector.release_disks();

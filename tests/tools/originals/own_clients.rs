@@ -3,6 +3,7 @@
 use crate::etcd::originals::etcdctl::side::{Differences, Side, Step, compare_clusters_with, grant, step, with_stdin};
 use crate::etcd::originals::etcdctl::{leases, maintenance};
 use crate::support::compare::CommandOutput;
+use crate::support::quorate_binary;
 use crate::support::zookeeper::{Ensemble, Kind, java, peers};
 use regex::Regex;
 use std::io::Write;
@@ -11,7 +12,7 @@ use std::process::{Command, Stdio};
 
 fn symlink_as(dir: &Path, name: &str) -> std::path::PathBuf {
     let link = dir.join(name);
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &link).expect("create symlink");
+    std::os::unix::fs::symlink(quorate_binary(), &link).expect("create symlink");
     link
 }
 

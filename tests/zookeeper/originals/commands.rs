@@ -1,13 +1,13 @@
 //! Advanced `quorate zk` commands: ACLs, quotas, multi and reconfig. The output must be the same against Java and Quorate
 //! servers.
 
-use crate::support::stderr_text;
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers};
+use crate::support::{quorate_binary, stderr_text};
 use std::process::Command;
 
 /// Runs `quorate zk` and returns its exit code, stdout and stderr.
 fn zk(hosts: &str, args: &[&str]) -> (Option<i32>, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(args).args(["--servers", hosts]).output();
+    let output = Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", hosts]).output();
     let output = output.expect("run quorate");
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned(), stderr_text(&output))
 }

@@ -2,14 +2,14 @@
 
 use crate::support::zookeeper::client::{Client, create};
 use crate::support::zookeeper::{Ensemble, Kind, Setup, Workload, peers, run_python};
-use crate::support::{signal, stderr_text};
+use crate::support::{quorate_binary, signal, stderr_text};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 use znodes::CreateMode;
 
 fn copy(from: &str, to: &str, options: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(quorate_binary());
     command.args(["zk", "copy", from, to, "--timeout=60"]).args(options);
     command
 }
@@ -19,7 +19,7 @@ fn run(from: &str, to: &str, options: &[&str]) -> Output {
 }
 
 fn zk(hosts: &str, args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate")).arg("zk").args(args).args(["--servers", hosts]).output().expect("run quorate")
+    Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", hosts]).output().expect("run quorate")
 }
 
 /// Asserts success and returns stdout.

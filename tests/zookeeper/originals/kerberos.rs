@@ -3,8 +3,8 @@
 
 use super::differential::differences;
 use crate::support::realm::{Realm, section};
-use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, assert_equal_trees, java, peers, python, run_python, succeeded};
+use crate::support::{quorate_binary, wait};
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -217,7 +217,7 @@ fn only_principals_of_member_hosts_may_join() {
     wait("the ticket to be rejected", || ensemble.servers[2].log().lines().any(is_rejection));
 
     let line = format!("{};{}", ensemble.servers[2].line, ensemble.servers[2].address());
-    let mut add = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut add = Command::new(quorate_binary());
     add.args(["zk", "reconfig", "--add", &line, "--servers", &ensemble.servers[0].address()]);
     succeeded("reconfig", &add.output().expect("run quorate"));
     ensemble.wait_serving();
@@ -317,7 +317,7 @@ fn check_reports_kerberos_misconfiguration() {
     let servers = "initLimit=5\nsyncLimit=5\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.2:3:4";
     let config = realm.write("zoo.cfg", &format!("dataDir={}\n{servers}\n{}", realm.file(""), QUORUM_AUTH.join("\n")));
     let check = |jaas: &str, libraries: Option<String>| {
-        let mut check = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut check = Command::new(quorate_binary());
         check
             .args(["check", &config])
             .envs(realm.environment("server", &(jaas.to_owned() + &realm.section("QuorumServer", SERVERS[0]))));

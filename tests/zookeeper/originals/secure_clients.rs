@@ -6,7 +6,7 @@ use super::tls::{store_settings, stores};
 use crate::support::certificates::{Pki, secure_client_port};
 use crate::support::realm::section;
 use crate::support::zookeeper::{Ensemble, Kind, peers};
-use crate::support::{free_ports, stderr_text, wait};
+use crate::support::{free_ports, quorate_binary, stderr_text, wait};
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::process::CommandExt;
@@ -40,7 +40,7 @@ impl Installation {
     }
 
     fn command(&self, name: &str, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        let mut command = Command::new(quorate_binary());
         command.arg0(Path::new("../bin").join(name)).args(line.split_whitespace());
         command.current_dir(self.0.path().join("conf")).env_clear();
         command

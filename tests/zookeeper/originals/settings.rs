@@ -1,7 +1,7 @@
 //! zoo.cfg settings shared with Java servers. With the same file on all servers, no data may be lost under either kind of leader.
 
-use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Setup, Workload, assert_equal_trees, peers, run_python, succeeded};
+use crate::support::{quorate_binary, wait};
 use std::fs;
 use std::process::Command;
 
@@ -86,7 +86,7 @@ fn ttl_node_from_java_warns_and_blocks_restart() {
     fs::write(&file, text.replace("extendedTypesEnabled=true", "extendedTypesEnabled=false")).expect("write zoo.cfg");
     ensemble.respawn_all();
     let create = ["zk", "create", "/year", "--ttl", "31536000000", "--servers", &ensemble.servers[1].address()];
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(create).output().expect("run quorate");
+    let output = Command::new(quorate_binary()).args(create).output().expect("run quorate");
     succeeded("quorate zk create", &output);
 
     let ours = &mut ensemble.servers[0];

@@ -4,7 +4,7 @@
 //! parent directory. `etcd`, `etcdctl` and `etcdutl` are Quorate's; `go-etcd` and `go-etcdctl` are the originals.
 
 use crate::support::certificates::{CLIENT, Pki};
-use crate::support::{network, peer, signal, stderr_text, wait};
+use crate::support::{network, peer, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -34,7 +34,7 @@ pub(super) fn run(key_type: Option<&'static [&'static str]>, test: impl FnOnce(&
         for dir in ["bin", "n1", "n2", "n3"] {
             fs::create_dir(root.path().join(dir)).expect("create directory");
         }
-        let ours = ["quorate", "etcd", "etcdctl", "etcdutl"].map(|name| (name, PathBuf::from(env!("CARGO_BIN_EXE_quorate"))));
+        let ours = ["quorate", "etcd", "etcdctl", "etcdutl"].map(|name| (name, quorate_binary()));
         for (name, target) in ours.into_iter().chain([("go-etcd", etcd), ("go-etcdctl", etcdctl)]) {
             symlink(target, root.path().join("bin").join(name)).expect("link program");
         }

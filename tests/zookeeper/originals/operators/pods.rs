@@ -4,7 +4,7 @@
 //! names behave like cached DNS records: they are missing, or have the previous address, until the pod is published.
 
 use super::writer::Writer;
-use crate::support::{network, peer, signal, stderr_text, wait};
+use crate::support::{network, peer, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -155,7 +155,7 @@ impl Pods {
         let mut shell = network::command(host(id), "unshare");
         shell.args(["--mount", "bash", "-euc", &script]).arg(scripts);
         shell.current_dir(self.dir(id).join("container")).stdin(Stdio::null()).env_clear();
-        shell.env("PATH", std::env::var_os("PATH").expect("PATH is set")).env("QUORATE", env!("CARGO_BIN_EXE_quorate"));
+        shell.env("PATH", std::env::var_os("PATH").expect("PATH is set")).env("QUORATE", quorate_binary());
         shell.env("ID", id.to_string()).env("REPLICAS", self.replicas.to_string()).env("PORT", self.port.to_string());
         shell.env("VOLUME", self.dir(id).join("volume")).env("SECRETS", self.root.path().join("secrets"));
         shell.env("SERVICE", SERVICE).env("ENDPOINTS", endpoints.join(","));

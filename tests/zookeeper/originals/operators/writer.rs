@@ -1,6 +1,6 @@
 //! A client that keeps writing to every pod, and records the acknowledged writes.
 
-use crate::support::network;
+use crate::support::{network, quorate_binary};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -50,7 +50,7 @@ impl Writer {
     }
 
     fn zk(&self, host: &str, arguments: &[&str]) -> Option<String> {
-        let mut command = network::command(host, env!("CARGO_BIN_EXE_quorate"));
+        let mut command = network::command(host, quorate_binary());
         let output = command.args(["zk", "--servers", &format!("127.0.0.1:{}", self.port)]).args(arguments).output().ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
     }
