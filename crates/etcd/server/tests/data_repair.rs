@@ -101,7 +101,7 @@ async fn member_with_the_shortest_log_repairs_the_other_two() {
 #[tokio::test]
 async fn sender_that_finds_corruption_is_repaired_too() {
     let cluster = Cluster::start(3, |_| {}).await;
-    // With debug assertions, redb reads every page at startup. So the damage comes later, and exceeds its cache.
+    // The damage comes after startup and exceeds the cache, so that only sending a snapshot finds it.
     let value = "v".repeat(500_000);
     for _ in 0..DataFileCacheSizes::default().cache_bytes / value.len() + 3 {
         cluster.client(0).put("large", value.as_str()).await.unwrap();
