@@ -5,7 +5,7 @@
 use crate::search::{Effort, search};
 use crate::shell::{PROFILE, cargo, exists, format_command, is_ci, is_root, run};
 use crate::stages::{Stages, TestResults};
-use crate::{deny, dist, lint, messages, peers, release_config, script_lint, tidy};
+use crate::{deny, dist, lint, messages, mutants, peers, release_config, script_lint, tidy};
 use std::io::{BufRead, BufReader};
 use std::num::NonZero;
 use std::path::Path;
@@ -20,11 +20,11 @@ const ALL_TESTS: [&str; 2] = ["--workspace", "--tests"];
 const ORIGINALS: &str = "originals::";
 
 /// Filter for the tests that must run serially.
-const UNDER_LOAD: &str = "under_load::";
+pub(crate) const UNDER_LOAD: &str = "under_load::";
 
 const ALL_FLAG: &str = "--all";
 
-const TEST_THREADS_ENV: &str = "RUST_TEST_THREADS";
+pub(crate) const TEST_THREADS_ENV: &str = "RUST_TEST_THREADS";
 
 /// Runs the tests that need only Rust and a C compiler, optionally filtered by `names`. With `--all`, runs all pre-merge checks.
 pub(crate) fn test(names: &[String]) -> Result<(), String> {
@@ -61,6 +61,7 @@ pub(crate) fn all(effort: &Effort) -> Stages {
     let mut stages = Stages::default();
     stages.run("format", lint::format);
     stages.run("tidy", tidy::tidy);
+    stages.run("mutant patches", mutants::check);
     let clippy_env = lint::clippy_env();
     // Fetch and compile concurrently.
     std::thread::scope(|scope| {
