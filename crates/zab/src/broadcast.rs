@@ -1,37 +1,25 @@
 //! The leader's side of broadcast: proposals out, acknowledgements in, commits out (`Leader.propose`, `Leader.processAck`,
 //! `Leader.tryToCommit`; Zab paper, phase 3).
 
+use crate::lead::{Leader, Leading};
 use crate::learner::Stage;
+use crate::log::Log;
 use crate::memberships::Memberships;
 use crate::mutant::MembershipMutant;
-use crate::role::RoleState;
-use crate::{DropLearnerReason, Packet, Zab};
+use crate::{Config, DropLearnerReason, Packet, pacing};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DropReason, Dropped, Entry, EntryKind, NodeId, Output, Position, SessionNote, SideMessage};
+use consensus::{DropReason, Dropped, Entry, EntryKind, Instant, NodeId, Output, Position, SessionNote, SideMessage};
 
 /// Minimum number of pings per `inflight_bytes_max` of commits. An observer reports its progress only in response to a ping: with timed pings alone, a
 /// burst of writes would disconnect an observer that keeps up.
 const PINGS_PER_INFLIGHT_LIMIT: usize = 8;
 
-impl Zab {
-    /// The position of the next proposal.
-    pub(crate) fn next_position(&self) -> Option<Position> {
-        let RoleState::Leading(leading) = &self.role else { return None };
-        // Entries from earlier epochs must be applied before new transactions can be prepared.
-        if !leading.is_established() || self.applied < leading.initial || leading.successor.is_some() {
-            return None;
-        }
-        let epoch_start = leading.epoch_start();
-        let next = Position::new(epoch_start.epoch, self.history.last().max(epoch_start).index + 1);
-        let uncommitted = self.history.bytes() - self.history.bytes_upto(self.committed);
-        let has_capacity = uncommitted < self.config.uncommitted_bytes_max as u64 && next.index <= self.config.epoch_entries_max;
-        (has_capacity && !leading.transfer_stops_proposals() && !self.waits_for_forwarder(leading)).then_some(next)
-    }
-
+impl Leader<'_> {
     /// Sends proposals to all synchronized followers, in parallel with the local write (Zab paper, step l.3.1).
     pub(crate) fn on_propose(&mut self, commands: Vec<Bytes>) {
-        let next = self.next_position().filter(|next| next.index + commands.len() as u64 <= u64::from(u32::MAX));
+        let next = next_position(self.leading, &self.ensemble.config, self.log, self.applied, self.now)
+            .filter(|next| next.index + commands.len() as u64 <= u64::from(u32::MAX));
         let Some(mut position) = next else {
             return self.out.push(Output::Drop { what: Dropped::Proposal, reason: DropReason::NotLeader });
         };
@@ -40,34 +28,30 @@ impl Zab {
         }
         for data in commands {
             let entry = Entry { position, kind: EntryKind::Command, data };
-            self.track_reconfig(&entry);
-            let RoleState::Leading(leading) = &mut self.role else { return };
-            self.disk.on_append(self.history.last(), entry.clone());
-            self.history.push(entry.clone());
-            for (&to, learner) in &leading.learners {
+            self.ensemble.track_reconfig(self.log, &entry);
+            self.log.append(entry.clone());
+            for (&to, learner) in &self.leading.learners {
                 if learner.is_participant && learner.stage.is_forwarding() {
-                    self.outbox.push(packet_to(to, Packet::Proposal { entry: entry.clone() }));
+                    self.out.send(to, Packet::Proposal { entry: entry.clone() });
                 }
             }
             position.index += 1;
         }
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        leading.proposed.push_back((self.history.last(), self.now));
+        self.leading.proposed.push_back((self.log.last(), self.now));
         self.drop_lagging_learners();
     }
 
     /// Handles a learner's cumulative ACK.
     pub(crate) fn on_ack(&mut self, from: NodeId, position: Position) {
-        let last = self.history.last();
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        let epoch_start = leading.epoch_start();
-        let Some(learner) = leading.learners.get_mut(&from) else { return };
+        let last = self.log.last();
+        let epoch_start = self.leading.epoch_start();
+        let Some(learner) = self.leading.learners.get_mut(&from) else { return };
         match learner.stage {
             Stage::Synchronized if position == epoch_start => {
                 learner.stage = Stage::Acked;
                 learner.acked = position.max(learner.acked);
                 learner.acked_at = self.now;
-                learner.acked_bytes = self.history.bytes_upto(self.committed.max(leading.initial));
+                learner.acked_bytes = self.log.history().bytes_upto(self.log.committed.max(self.leading.initial));
                 self.establish();
                 self.send_up_to_date();
             }
@@ -82,10 +66,10 @@ impl Zab {
                 if position.epoch == epoch_start.epoch && position > learner.acked {
                     learner.acked = position;
                     learner.acked_at = self.now;
-                    learner.acked_bytes = self.history.bytes_upto(position);
+                    learner.acked_bytes = self.log.history().bytes_upto(position);
                 }
             }
-            _ => return self.drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACK" }),
+            _ => return self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACK" }),
         }
         self.advance_commit();
     }
@@ -95,12 +79,13 @@ impl Zab {
     pub(crate) fn advance_commit(&mut self) {
         // Entries after a reconfig need a quorum of the new membership only, and are committed by the designated leader.
         while let Some(committable) = self.committable() {
-            let change = self.memberships.as_ref().and_then(Memberships::next_change).filter(|&change| change <= committable);
+            let change =
+                self.ensemble.memberships.as_ref().and_then(Memberships::next_change).filter(|&change| change <= committable);
             if let Some(change) = change {
-                self.designate_leader(change);
+                self.ensemble.designate_leader(self.leading, self.now, change);
             }
             self.commit(change.unwrap_or(committable), change);
-            if change.is_none_or(|change| !self.activate_committed(change)) {
+            if change.is_none_or(|change| !self.ensemble.activate_committed(self.log, self.out, change)) {
                 return;
             }
         }
@@ -108,27 +93,25 @@ impl Zab {
 
     /// The highest position that is durable on a quorum, if it exceeds the commit position.
     fn committable(&self) -> Option<Position> {
-        let me = self.id();
-        let RoleState::Leading(leading) = &self.role else { return None };
-        if !leading.is_established() || leading.successor.is_some() {
+        let me = self.ensemble.id();
+        if !self.leading.is_established() || self.leading.successor.is_some() {
             return None;
         }
-        let local = self.disk.synced();
-        let acked = |id| if id == me { local } else { leading.acked(id) };
-        let mut committable = self.lists.reached(acked);
-        if self.has_mutation(MembershipMutant::CountsRemovedFollowers) {
-            let removed = leading.peers().into_iter().filter(|&id| !self.config.configuration.contains(id));
-            let counted = consensus::Configuration::of(self.lists.voters().chain(removed));
+        let local = self.log.disk.synced();
+        let acked = |id| if id == me { local } else { self.leading.acked(id) };
+        let mut committable = self.ensemble.lists.reached(acked);
+        if self.ensemble.has_mutation(MembershipMutant::CountsRemovedFollowers) {
+            let removed = self.leading.peers().into_iter().filter(|&id| !self.ensemble.config.configuration.contains(id));
+            let counted = consensus::Configuration::of(self.ensemble.lists.voters().chain(removed));
             committable = committable.max(counted.reached(acked).unwrap_or(Position::ZERO));
         }
-        Some(committable.min(self.history.last())).filter(|&committable| committable > self.committed)
+        Some(committable.min(self.log.last())).filter(|&committable| committable > self.log.committed)
     }
 
     fn commit(&mut self, upto: Position, change: Option<Position>) {
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        for entry in self.history.between(self.committed, upto) {
+        for entry in self.log.history().between(self.log.committed, upto) {
             let position = entry.position;
-            for (&to, learner) in leading.learners.iter_mut().filter(|(_, learner)| learner.stage.is_forwarding()) {
+            for (&to, learner) in self.leading.learners.iter_mut().filter(|(_, learner)| learner.stage.is_forwarding()) {
                 let packet = match learner.is_participant {
                     true if change == Some(position) => Packet::Activate { position },
                     true => Packet::Commit { position },
@@ -138,53 +121,51 @@ impl Zab {
                 // (`Leader.tryToCommit`): a Java learner replies to its clients in this order.
                 while learner.syncs.front().is_some_and(|sync| sync.last < position) {
                     learner.syncs.pop_front();
-                    self.outbox.push(packet_to(to, Packet::Sync));
+                    self.out.send(to, Packet::Sync);
                 }
-                self.outbox.push(packet_to(to, packet));
+                self.out.send(to, packet);
             }
-            leading.bytes_since_ping += entry.data.len();
+            self.leading.bytes_since_ping += entry.data.len();
         }
-        self.committed = upto;
-        if leading.bytes_since_ping > self.config.inflight_bytes_max / PINGS_PER_INFLIGHT_LIMIT {
+        self.log.committed = upto;
+        if self.leading.bytes_since_ping > self.ensemble.config.inflight_bytes_max / PINGS_PER_INFLIGHT_LIMIT {
             self.ping();
         }
     }
 
     /// Once the leader is serving, sends UPTODATE to each learner that has acknowledged NEWLEADER.
     pub(crate) fn send_up_to_date(&mut self) {
-        if !self.is_serving() {
+        if !self.leading.is_serving(self.applied) {
             return;
         }
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        for (&to, learner) in leading.learners.iter_mut().filter(|(_, learner)| learner.stage == Stage::Acked) {
+        for (&to, learner) in self.leading.learners.iter_mut().filter(|(_, learner)| learner.stage == Stage::Acked) {
             learner.stage = Stage::Serving;
             learner.last_contact = self.now;
-            self.outbox.push(packet_to(to, Packet::UpToDate));
+            self.out.send(to, Packet::UpToDate);
             self.unleased.on_learner_serving();
             if self.has_detector {
                 // The learner monitors this leader from the first heartbeat on.
-                self.outbox.push(packet_to(to, Packet::HEARTBEAT));
-                leading.heartbeat_at = leading.heartbeat_at.min(self.now + self.config.heartbeat_interval());
+                self.out.send(to, Packet::HEARTBEAT);
+                self.leading.heartbeat_at = self.leading.heartbeat_at.min(self.now + self.ensemble.config.heartbeat_interval());
             }
         }
     }
 
     /// Handles a ping reply and the sessions that it touches (`LearnerHandler.run`).
     pub(crate) fn on_ping_reply(&mut self, from: NodeId, last: Position, touched: Vec<(i64, i32)>) {
-        if self.on_lease_report(from, last, &touched) {
+        if self.unleased.on_lease_report(&self.ensemble.config, self.now, self.leading.learners.get_mut(&from), last, &touched) {
             return;
         }
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
-            return self.drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected PING" });
+        let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
+            return self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected PING" });
         };
         learner.probe.on_ping(last);
         learner.transfer.on_ping(last);
         learner.heartbeats.on_ping(last);
         // Observers send no ACKs, but a ping reply shows that all earlier packets arrived.
-        if !learner.is_participant && last > learner.acked && last <= self.history.last() {
+        if !learner.is_participant && last > learner.acked && last <= self.log.last() {
             learner.acked = last;
-            learner.acked_bytes = self.history.bytes_upto(last);
+            learner.acked_bytes = self.log.history().bytes_upto(last);
         }
         if !touched.is_empty() {
             self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionNote::Touched(touched)) });
@@ -199,32 +180,41 @@ impl Zab {
     }
 
     pub(crate) fn serving(&mut self, learner: NodeId) -> bool {
-        let RoleState::Leading(leading) = &self.role else { return false };
-        let serving = leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
+        let serving = self.leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
         if !serving {
-            self.drop_learner(learner, DropLearnerReason::Nonsense { what: "received a client request before UPTODATE" });
+            self.host().drop_learner(learner, DropLearnerReason::Nonsense { what: "received a client request before UPTODATE" });
         }
         serving
     }
 
     /// Drops learners with too much unacknowledged data. They reconnect and catch up in chunks.
     pub(crate) fn drop_lagging_learners(&mut self) {
-        let RoleState::Leading(leading) = &self.role else { return };
-        let bytes = self.history.bytes();
+        let bytes = self.log.history().bytes();
         let lag = |acked_bytes: u64| (bytes - acked_bytes) as usize;
-        let lagging: Vec<(NodeId, usize)> = leading
+        let lagging: Vec<(NodeId, usize)> = self
+            .leading
             .learners
             .iter()
             .filter(|(_, learner)| learner.stage.has_acked())
             .map(|(&id, learner)| (id, lag(learner.acked_bytes)))
-            .filter(|&(_, bytes)| bytes > self.config.inflight_bytes_max)
+            .filter(|&(_, bytes)| bytes > self.ensemble.config.inflight_bytes_max)
             .collect();
         for (learner, bytes) in lagging {
-            self.drop_learner(learner, DropLearnerReason::Lags { bytes });
+            self.host().drop_learner(learner, DropLearnerReason::Lags { bytes });
         }
     }
 }
 
-pub(crate) fn packet_to(to: NodeId, packet: Packet) -> crate::ZabOutput {
-    Output::Send { to, message: crate::Message::Packet(packet) }
+/// The position of the next proposal.
+pub(crate) fn next_position(leading: &Leading, config: &Config, log: &Log, applied: Position, now: Instant) -> Option<Position> {
+    // Entries from earlier epochs must be applied before new transactions can be prepared.
+    if !leading.is_serving(applied) || leading.successor.is_some() {
+        return None;
+    }
+    let epoch_start = leading.epoch_start();
+    let next = Position::new(epoch_start.epoch, log.last().max(epoch_start).index + 1);
+    let uncommitted = log.history().bytes() - log.history().bytes_upto(log.committed);
+    let has_capacity = uncommitted < config.uncommitted_bytes_max as u64 && next.index <= config.epoch_entries_max;
+    (has_capacity && !leading.transfer_stops_proposals() && !pacing::waits_for_forwarder(leading, config, log, now))
+        .then_some(next)
 }

@@ -8,10 +8,9 @@
 //! packets. A master expects replies in the order of its requests (`ObserverMaster.revalidateLearnerSession`), so confirmations
 //! and ordinary revalidations share one queue per learner.
 
-use crate::lead::Leading;
+use crate::lead::{Leader, Leading};
 use crate::read::PendingSync;
-use crate::role::RoleState;
-use crate::{Packet, Zab};
+use crate::{Decision, Packet};
 use alloc::collections::VecDeque;
 use consensus::{NodeId, Output, SessionNote, SideMessage};
 
@@ -65,14 +64,23 @@ impl Leading {
     }
 }
 
-impl Zab {
+impl Leader<'_> {
+    /// Handles a REVALIDATE from a learner.
+    pub(crate) fn on_revalidate_request(&mut self, from: NodeId, message: &SessionNote) {
+        let SessionNote::Revalidate { session, timeout } = *message else {
+            return self.out.explain(Decision::Nonsense { from, what: "unexpected REVALIDATE" });
+        };
+        if self.serving(from) {
+            self.queue_revalidation(from, session, timeout);
+        }
+    }
+
     /// Handles a request from a serving learner, or from this leader's own driver.
     pub(crate) fn queue_revalidation(&mut self, from: NodeId, session: i64, timeout: i32) {
-        let needs_barrier = timeout >= 0 && self.serves_without_lease(from);
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        leading.sync_sequence += u64::from(timeout < 0 || needs_barrier);
-        let sync = PendingSync { last: self.history.last(), sequence: leading.sync_sequence };
-        let queue = leading.revalidations_of(from);
+        let needs_barrier = timeout >= 0 && self.unleased.serves_without_lease(self.ensemble, &self.leading.learners, from);
+        self.leading.sync_sequence += u64::from(timeout < 0 || needs_barrier);
+        let sync = PendingSync { last: self.log.last(), sequence: self.leading.sync_sequence };
+        let queue = self.leading.revalidations_of(from);
         if timeout < 0 {
             return queue.push_back((session, Progress::AwaitsQuorum(sync)));
         }
@@ -85,25 +93,23 @@ impl Zab {
     pub(crate) fn release_revalidations(&mut self) {
         while let Some((to, reply)) = self.take_ready_revalidation() {
             let Some(reply) = reply else { continue };
-            if to == self.id() {
+            if to == self.ensemble.id() {
                 self.out.push(Output::Told { from: to, note: SideMessage::Sessions(reply) });
             } else {
-                self.send(to, Packet::Revalidate(reply));
+                self.out.send(to, Packet::Revalidate(reply));
             }
         }
     }
 
     fn take_ready_revalidation(&mut self) -> Option<(NodeId, Option<SessionNote>)> {
-        let RoleState::Leading(leading) = &self.role else { return None };
         let (id, session, valid) =
-            leading.next_revalidations(self.id()).find_map(|(id, (session, progress))| match progress {
-                Progress::AwaitsQuorum(sync) => self.is_confirmed(leading, id, sync).then_some((id, session, Some(true))),
-                Progress::Barrier(sync) => self.is_confirmed(leading, id, sync).then_some((id, session, None)),
+            self.leading.next_revalidations(self.ensemble.id()).find_map(|(id, (session, progress))| match progress {
+                Progress::AwaitsQuorum(sync) => self.is_confirmed(id, sync).then_some((id, session, Some(true))),
+                Progress::Barrier(sync) => self.is_confirmed(id, sync).then_some((id, session, None)),
                 Progress::AwaitsDriver => None,
                 Progress::Ready { valid } => Some((id, session, Some(valid))),
             })?;
-        let RoleState::Leading(leading) = &mut self.role else { return None };
-        leading.revalidations_of(id).pop_front();
+        self.leading.revalidations_of(id).pop_front();
         Some((id, valid.map(|valid| SessionNote::Revalidated { session, valid })))
     }
 }

@@ -10,14 +10,44 @@
 
 mod withdrawal;
 
-use crate::mutant::Mutant;
-use crate::role::RoleState;
-use crate::{Decision, FinalizeWaitEndReason, Message, Notification, State, Vote, Zab};
-use consensus::{Instant, LinkLoss, NodeId, Output, SmallMap};
+use crate::ensemble::Ensemble;
+use crate::log::Log;
+use crate::outputs::Outputs;
+use crate::poll::Polls;
+use crate::rejection::RejoinBackoff;
+use crate::{Config, Decision, FinalizeWaitEndReason, Notification, State, Vote};
+use consensus::{Instant, NodeId, SmallMap};
 use core::time::Duration;
 
 /// Maximum valid election round.
-const ROUND_MAX: i64 = i64::MAX - (1 << 32);
+pub(crate) const ROUND_MAX: i64 = i64::MAX - (1 << 32);
+
+/// The election state that outlasts an election.
+#[derive(Clone, Debug)]
+pub(crate) struct Ballot {
+    /// The logical clock.
+    pub(crate) round: i64,
+    /// The winning vote of the last election, and its round.
+    pub(crate) vote: Vote,
+    pub(crate) vote_round: i64,
+    /// Backoff for the previous leader, if it rejected this server.
+    pub(crate) rejoin_backoff: Option<RejoinBackoff>,
+}
+
+/// A LOOKING server, with the parts that an election changes. It cannot change the log or the membership.
+pub(crate) struct Election<'a> {
+    pub(crate) looking: &'a mut Looking,
+    pub(crate) ballot: &'a mut Ballot,
+    pub(crate) polls: &'a mut Polls,
+    pub(crate) ensemble: &'a Ensemble,
+    pub(crate) log: &'a Log,
+    pub(crate) out: &'a mut Outputs,
+    pub(crate) now: Instant,
+    /// See `transfer`.
+    pub(crate) successor_vote: &'a mut Option<Vote>,
+    /// The winning vote and its round, once the election has ended.
+    pub(crate) winner: Option<(Vote, i64)>,
+}
 
 /// The state of a LOOKING server.
 #[derive(Clone, Debug)]
@@ -55,6 +85,11 @@ impl Looking {
         Looking { begin_at, election: None }
     }
 
+    /// This server's current vote. `None` until its round has begun.
+    pub(crate) fn notification(&self, ballot: &Ballot) -> Option<Notification> {
+        Some(self.election.as_ref()?.notification(ballot.round))
+    }
+
     pub(crate) fn has_voted(&self) -> bool {
         self.election.is_some()
     }
@@ -80,44 +115,26 @@ fn votes_match(first: &Notification, second: &Notification) -> bool {
     }
 }
 
-impl Zab {
-    pub(crate) fn looking_deadline(&self, looking: &Looking) -> Instant {
-        match &looking.election {
-            None if self.may_begin() => looking.begin_at,
-            None => Instant::NEVER,
-            Some(election) => {
-                let finalize_at = election.quorum_since.map_or(Instant::NEVER, |since| since + self.config.finalize_wait);
-                election.resend_at.min(election.rejoin_at).min(finalize_at)
-            }
-        }
-    }
-
-    /// Voting must wait during a snapshot install, when the last zxid is uncertain, and during a disk stall, when this server
-    /// could not lead.
-    fn may_begin(&self) -> bool {
-        self.installing.is_none() && self.disk.oldest_write_age(self.now) < self.config.sync_timeout()
-    }
-
+impl Election<'_> {
     /// Starts a round, resends the vote or finalizes the election when due.
     pub(crate) fn check_election_timers(&mut self) {
-        let RoleState::Looking(looking) = &self.role else { return };
-        let Some(election) = &looking.election else {
-            if looking.begin_at <= self.now && self.may_begin() {
+        let Some(election) = &self.looking.election else {
+            if self.looking.begin_at <= self.now && may_begin(&self.ensemble.config, self.log, self.now) {
                 self.begin_round();
             }
             return;
         };
-        if election.quorum_since.is_some_and(|since| since + self.config.finalize_wait <= self.now) {
-            return self.finalize(FinalizeWaitEndReason::Silence { lasted: self.config.finalize_wait });
+        if election.quorum_since.is_some_and(|since| since + self.ensemble.config.finalize_wait <= self.now) {
+            return self.finalize(FinalizeWaitEndReason::Silence { lasted: self.ensemble.config.finalize_wait });
         }
         if election.rejoin_at <= self.now {
             self.schedule_rejoin(Instant::NEVER);
             self.resend_vote();
         }
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let Some(election) = &self.looking.election else { return };
         if election.resend_at <= self.now {
             let proposed = u64::try_from(election.proposal.leader).map(NodeId);
-            if proposed.is_ok_and(|leader| leader != self.id() && !self.may_lead(leader)) {
+            if proposed.is_ok_and(|leader| leader != self.ensemble.id() && !self.ensemble.may_lead(leader)) {
                 // The server lists that made the candidate eligible were pruned, so it cannot gain further votes.
                 return self.begin_round();
             }
@@ -127,16 +144,16 @@ impl Zab {
 
     fn begin_round(&mut self) {
         // The logical clock is not persisted. Each election increments it.
-        self.round = self.round.saturating_add(1).min(ROUND_MAX);
+        self.ballot.round = self.ballot.round.saturating_add(1).min(ROUND_MAX);
         let initial = self.initial_vote();
         // The new notifications will show again which voters are down.
-        self.refused.clear();
+        self.polls.clear_refusals();
         let is_withdrawn = self.is_isolated();
         let proposal = if is_withdrawn { Vote::NONE } else { initial };
         // The vote serves as the first poll.
-        self.polls.restart(self.now + self.config.poll_interval());
-        self.other_voters().into_iter().for_each(|voter| self.polls.expect_reply(voter));
-        let interval = self.config.notification_interval_min;
+        self.polls.restart(self.now + self.ensemble.config.poll_interval());
+        self.ensemble.other_voters().into_iter().for_each(|voter| self.polls.expect_reply(voter));
+        let interval = self.ensemble.config.notification_interval_min;
         let election = ElectionVotes {
             initial,
             proposal,
@@ -149,191 +166,102 @@ impl Zab {
             interval,
             quorum_since: None,
         };
-        self.explain(if initial.zxid == -1 {
-            Decision::LooksUntrusted { round: self.round }
+        self.out.explain(if initial.zxid == -1 {
+            Decision::LooksUntrusted { round: self.ballot.round }
         } else {
-            Decision::Looks { round: self.round, vote: proposal }
+            Decision::Looks { round: self.ballot.round, vote: proposal }
         });
-        let RoleState::Looking(looking) = &mut self.role else { return };
-        looking.election = Some(election);
+        self.looking.election = Some(election);
         self.broadcast_vote();
         self.count_votes();
     }
 
     /// A voter initially votes for itself, and an observer abstains (`getInitId`, `getInitLastLoggedZxid`, `getPeerEpoch`).
     fn initial_vote(&mut self) -> Vote {
-        if !self.is_voter || self.is_repairing() {
+        if !self.ensemble.is_voter || self.log.is_repairing() {
             return Vote::NONE;
         }
         // After a leadership transfer, vote for the successor in one election.
         if let Some(vote) = self.successor_vote.take() {
             return vote;
         }
-        let zxid = if self.trusted { self.history.last().zxid() as i64 } else { -1 };
-        Vote { epoch: self.current as i64, zxid, leader: self.id().0 as i64 }
+        let zxid = if self.log.is_trusted() { self.log.last().zxid() as i64 } else { -1 };
+        Vote { epoch: self.log.current() as i64, zxid, leader: self.ensemble.id().0 as i64 }
     }
 
     /// Sends the vote to all other voters and records it locally (Java loops it through its queue).
     fn broadcast_vote(&mut self) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
-        let notification = election.notification(self.round);
-        let me = self.config.id;
-        for voter in self.lists.voters() {
+        let Some(election) = &mut self.looking.election else { return };
+        let notification = election.notification(self.ballot.round);
+        let me = self.ensemble.config.id;
+        for voter in self.ensemble.lists.voters() {
             if voter != me {
-                self.outbox.push(Output::Send { to: voter, message: Message::Notification(notification) });
+                self.out.notify(voter, notification);
             } else if election.initial.zxid != -1 {
                 election.votes.insert(me, notification);
             }
         }
         // Also notify a candidate that is a voter only in a peer's list, to learn whether it is leading.
         let candidate =
-            u64::try_from(election.proposal.leader).ok().map(NodeId).filter(|&id| id != me && !self.lists.is_voter(id));
+            u64::try_from(election.proposal.leader).ok().map(NodeId).filter(|&id| id != me && !self.ensemble.lists.is_voter(id));
         election.quorum_since = None;
-        if let Some(to) = candidate.filter(|&id| self.may_lead(id)) {
-            self.outbox.push(Output::Send { to, message: Message::Notification(notification) });
+        if let Some(to) = candidate.filter(|&id| self.ensemble.may_lead(id)) {
+            self.out.notify(to, notification);
         }
     }
 
     /// Resends the vote with exponential backoff, in case notifications were lost.
     fn on_resend_timeout(&mut self) {
-        let (agree, of) = (self.matching_vote_count(), self.voter_count());
+        let (agree, of) = (self.matching_vote_count(), self.ensemble.voter_count());
         // Peers do not announce a new leader to observers or unlisted servers, so these poll at least once per tick.
-        let must_poll = !self.is_voter || self.lists.is_unknown_to_any_peer();
-        let max = self.config.notification_interval_max;
-        let max = if must_poll { max.min(self.config.tick) } else { max };
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let must_poll = !self.ensemble.is_voter || self.ensemble.lists.is_unknown_to_any_peer();
+        let max = self.ensemble.config.notification_interval_max;
+        let max = if must_poll { max.min(self.ensemble.config.tick) } else { max };
+        let Some(election) = &mut self.looking.election else { return };
         election.interval = (election.interval * 2).min(max);
         election.resend_at = self.now + election.interval;
         if election.quorum_since.is_none() {
-            self.explain(Decision::NotEnough { agree, of });
+            self.out.explain(Decision::NotEnough { agree, of });
         }
         self.resend_vote();
     }
 
     /// Resends the vote without restarting the finalize wait.
     fn resend_vote(&mut self) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let Some(election) = &self.looking.election else { return };
         let quorum_since = election.quorum_since;
         self.broadcast_vote();
-        if let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role {
+        if let Some(election) = &mut self.looking.election {
             election.quorum_since = quorum_since;
         }
     }
 
     /// Schedules the next query for the current leader. Returns whether the time changed.
     pub(crate) fn schedule_rejoin(&mut self, at: Instant) -> bool {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return false };
+        let Some(election) = &mut self.looking.election else { return false };
         core::mem::replace(&mut election.rejoin_at, at) != at
     }
 
     fn matching_vote_count(&self) -> usize {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return 0 };
-        let expected = election.notification(self.round);
+        let Some(election) = &self.looking.election else { return 0 };
+        let expected = election.notification(self.ballot.round);
         let agree = ElectionVotes::agree(&election.votes, &expected);
         // Without a candidate, report the votes that this server could get.
         let abstains = election.is_withdrawn && election.proposal == Vote::NONE;
         let agree = |id| if abstains { !self.polls.is_silent(id) } else { agree(id) };
-        self.config.configuration.voters.iter().filter(|&&id| agree(id)).count()
+        self.ensemble.config.configuration.voters.iter().filter(|&&id| agree(id)).count()
     }
 
-    /// `totalOrderPredicate`: compares epoch, then zxid, then id. A candidate with zero weight never wins.
-    pub(crate) fn is_better(&self, new: Vote, current: Vote) -> bool {
-        if !u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) {
-            return false;
-        }
-        if self.config.has_mutation(Mutant::VoteComparesIdBeforeZxid) {
-            return (new.leader, new.epoch, new.zxid) > (current.leader, current.epoch, current.zxid);
-        }
-        self.outranks(new, current)
-    }
-
-    pub(crate) fn on_notification(&mut self, from: NodeId, notification: Notification) {
-        self.refused.remove(&from);
-        if notification.round < 0 || notification.round > ROUND_MAX {
-            return self.explain(Decision::Nonsense { from, what: "election round is out of range" });
-        }
-        if self.learn_membership(from) {
+    /// Handles a voter's notification. Before the round starts there is nothing to do, because the vote is broadcast then.
+    pub(crate) fn on_peer_vote(&mut self, from: NodeId, notification: Notification) {
+        if !self.looking.has_voted() {
             return;
         }
-        self.pin_follower_lists(from, &notification);
-        let sender_is_looking = notification.state == State::Looking;
-        if !self.lists.is_voter(from) && !self.may_lead(from) {
-            // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both servers are LOOKING and the sender
-            // is in a later round, replies would loop forever, so defer the reply until our state changes.
-            let in_later_round = matches!(self.role, RoleState::Looking(_)) && notification.round > self.round;
-            // Two LOOKING non-voters would also loop.
-            let may_reply = self.is_voter || !matches!(self.role, RoleState::Looking(_));
-            if sender_is_looking && may_reply && !in_later_round {
-                self.send_vote(from);
-            }
-            return;
+        // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
+        if notification.state == State::Looking && notification.round < self.ballot.round && self.ensemble.is_voter {
+            self.reply_to_stale_vote(from);
         }
-        self.polls.on_notification(from, notification);
-        self.resume_campaign();
-        if notification.is_poll() {
-            self.send_vote(from);
-            // The poll may validate the sender's suspicion.
-            return self.leave_if_voters_agree();
-        }
-        self.assess_leader(from, notification);
-        match &self.role {
-            RoleState::Looking(Looking { election: Some(_), .. }) => {
-                // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
-                if sender_is_looking && notification.round < self.round && self.is_voter {
-                    self.reply_to_stale_vote(from);
-                }
-                self.on_vote(from, notification);
-            }
-            // The vote is broadcast when the round starts.
-            RoleState::Looking(_) => {}
-            RoleState::Following(_) | RoleState::Leading(_) => {
-                if sender_is_looking {
-                    self.send_vote(from);
-                    self.on_voter_looking(from, notification);
-                }
-            }
-        }
-    }
-
-    /// Handles a new link to a peer's election port. Notifications sent while the link was down may be lost.
-    pub(crate) fn on_election_link(&mut self, peer: NodeId) {
-        self.refused.remove(&peer);
-        self.polls.on_link_changed(peer, false);
-        if self.lists.is_voter(peer) && matches!(self.role, RoleState::Looking(Looking { election: Some(_), .. })) {
-            self.send_vote(peer);
-        }
-    }
-
-    /// Handles a closed link or a failed connection attempt. After a refusal, no process listens at the peer's election port.
-    pub(crate) fn on_election_link_lost(&mut self, peer: NodeId, loss: LinkLoss) {
-        self.polls.on_link_changed(peer, true);
-        if self.lists.is_voter(peer) {
-            if loss == LinkLoss::Refused {
-                self.refused.insert(peer);
-                self.on_peer_seems_gone(peer);
-            }
-            self.count_votes();
-        }
-    }
-
-    /// Sends the current proposal, or the result of the last election, to one peer.
-    pub(crate) fn send_vote(&mut self, to: NodeId) {
-        if let Some(notification) = self.notification() {
-            self.outbox.push(Output::Send { to, message: Message::Notification(notification) });
-        }
-    }
-
-    /// The notification with which this server replies to a vote. `None` until its election round has begun.
-    pub fn notification(&self) -> Option<Notification> {
-        Some(match &self.role {
-            RoleState::Looking(Looking { election: Some(election), .. }) => election.notification(self.round),
-            RoleState::Looking(_) => return None,
-            _ => Notification {
-                state: self.public_state(),
-                vote: Vote { zxid: self.reported_zxid(), ..self.vote },
-                round: self.vote_round,
-            },
-        })
+        self.on_vote(from, notification);
     }
 
     /// Handles a peer's vote while this server is looking for a leader.
@@ -341,13 +269,13 @@ impl Zab {
         let Ok(leader) = u64::try_from(notification.vote.leader).map(NodeId) else {
             // The sender has withdrawn, or is an observer without a candidate. If any list makes it a voter, its vote is needed.
             // It ignores lower rounds, so join its round.
-            let later = notification.round > self.round && self.lists.is_voter(from);
+            let later = notification.round > self.ballot.round && self.ensemble.lists.is_voter(from);
             if notification.state == State::Looking && notification.vote == Vote::NONE && later {
                 self.join_round(from, notification.round, Vote::NONE);
             }
             return;
         };
-        if !self.lists.is_voter(leader) && !self.may_lead(leader) {
+        if !self.ensemble.lists.is_voter(leader) && !self.ensemble.may_lead(leader) {
             return;
         }
         match notification.state {
@@ -358,7 +286,7 @@ impl Zab {
     }
 
     fn on_looking_vote(&mut self, from: NodeId, notification: Notification) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let Some(election) = &self.looking.election else { return };
         let (initial, proposal) = (election.initial, election.proposal);
         // A server with an untrusted database neither casts nor receives votes.
         if initial.zxid == -1 || notification.vote.zxid == -1 {
@@ -366,28 +294,35 @@ impl Zab {
         }
         // An observer must not vote for a candidate with older data, because its vote may count under a previous list.
         // Neither must a withdrawn voter.
-        if (!self.is_voter || election.is_withdrawn) && !self.is_up_to_date(notification.vote) {
+        if (!self.ensemble.is_voter || election.is_withdrawn) && !self.log.is_up_to_date(notification.vote) {
             return;
         }
         // A vote for this server predates the damage. Completing its quorum makes the peers try to connect, fail, and vote again.
-        if self.is_repairing() && !self.is_up_to_date(notification.vote) && notification.vote.leader != self.id().0 as i64 {
+        if self.log.is_repairing()
+            && !self.log.is_up_to_date(notification.vote)
+            && notification.vote.leader != self.ensemble.id().0 as i64
+        {
             return;
         }
         let round = notification.round;
-        if round < self.round {
+        if round < self.ballot.round {
             // Java ignores a vote without a candidate, so only a vote for a peer brings it into this round.
-            if self.is_repairing() && proposal == Vote::NONE && notification.vote.leader == from.0 as i64 && self.may_lead(from) {
+            if self.log.is_repairing()
+                && proposal == Vote::NONE
+                && notification.vote.leader == from.0 as i64
+                && self.ensemble.may_lead(from)
+            {
                 self.change_vote(notification.vote);
             }
             return;
         }
-        let is_later_round = round > self.round;
+        let is_later_round = round > self.ballot.round;
         if is_later_round {
             self.join_round(from, round, notification.vote);
-        } else if self.is_better(notification.vote, proposal) {
+        } else if self.ensemble.is_better(notification.vote, proposal) {
             self.change_vote(notification.vote);
         }
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let Some(election) = &mut self.looking.election else { return };
         let previous = election.votes.insert(from, notification);
         let proposal = election.proposal;
         // A peer that repeats or reverts to an outdated vote missed ours because of a disconnect or restart. Without a reply it
@@ -398,34 +333,36 @@ impl Zab {
         let may_lack_our_vote = previous.is_none() && !is_later_round;
         // After a transfer, all servers start with the same vote, so an equal one does not show that ours has arrived.
         let shares_successor = may_lack_our_vote && initial.is_for_successor() && initial == notification.vote;
-        if shares_successor || (repeats || may_lack_our_vote) && self.is_voter && self.is_better(proposal, notification.vote) {
+        if shares_successor
+            || (repeats || may_lack_our_vote) && self.ensemble.is_voter && self.ensemble.is_better(proposal, notification.vote)
+        {
             self.reply_to_stale_vote(from);
         }
         self.count_votes();
     }
 
     fn change_vote(&mut self, vote: Vote) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let Some(election) = &mut self.looking.election else { return };
         let over = core::mem::replace(&mut election.proposal, vote);
-        self.explain(Decision::Prefers { vote, over });
+        self.out.explain(Decision::Prefers { vote, over });
         self.broadcast_vote();
     }
 
     /// Advances to the later `round`, in which `from` cast `vote`.
     fn join_round(&mut self, from: NodeId, round: i64, vote: Vote) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let Some(election) = &self.looking.election else { return };
         let initial = if election.is_withdrawn { Vote::NONE } else { election.initial };
         if initial.zxid == -1 {
             return;
         }
-        self.explain(Decision::JoinedRound { round, left: self.round, from });
-        self.round = round;
-        let better = self.is_better(vote, initial);
+        self.out.explain(Decision::JoinedRound { round, left: self.ballot.round, from });
+        self.ballot.round = round;
+        let better = self.ensemble.is_better(vote, initial);
         let proposal = if better { vote } else { initial };
         if better {
-            self.explain(Decision::Prefers { vote: proposal, over: initial });
+            self.out.explain(Decision::Prefers { vote: proposal, over: initial });
         }
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let Some(election) = &mut self.looking.election else { return };
         election.votes.clear();
         election.proposal = proposal;
         self.broadcast_vote();
@@ -434,58 +371,67 @@ impl Zab {
     /// Replies to an outdated vote or round. Rate-limited, because a peer that does not list this server responds with the same
     /// vote again.
     fn reply_to_stale_vote(&mut self, peer: NodeId) {
-        let (now, interval) = (self.now, self.config.notification_interval_min);
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let (now, interval) = (self.now, self.ensemble.config.notification_interval_min);
+        let Some(election) = &mut self.looking.election else { return };
         if election.corrected.get(&peer).is_none_or(|&sent_at| now >= sent_at + interval) {
             election.corrected.insert(peer, now);
-            self.send_vote(peer);
+            self.out.notify(peer, election.notification(self.ballot.round));
         }
     }
 
     /// Starts the finalize wait if the current vote has a quorum, and ends it early if possible.
     pub(crate) fn count_votes(&mut self) {
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
-        let expected = election.notification(self.round);
-        if election.proposal == Vote::NONE || !self.lists.is_quorum(ElectionVotes::agree(&election.votes, &expected)) {
+        let Some(election) = &mut self.looking.election else { return };
+        let expected = election.notification(self.ballot.round);
+        if election.proposal == Vote::NONE || !self.ensemble.lists.is_quorum(ElectionVotes::agree(&election.votes, &expected)) {
             election.quorum_since = None;
             return;
         }
         // A better vote may still be in flight (`finalizeWait`).
         election.quorum_since.get_or_insert(self.now);
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
+        let Some(election) = &self.looking.election else { return };
         // The wait can end once every voter has either voted in this round or is absent. An absent server may
         // just be starting, with a newer history than the winner. Discovery detects that, as it does when the 200 ms are too
         // short. Safety depends on the discovery quorum, never on this wait (DESIGN 14).
         //
         // A winner missing from the local list implies that peers use a newer list, which may contain unknown voters.
-        let all_voters_known = u64::try_from(election.proposal.leader).is_ok_and(|leader| self.lists.is_voter(NodeId(leader)));
-        if self.config.early_finalize && all_voters_known {
-            let voted = self.lists.voters().filter(|id| election.votes.contains_key(id)).count();
-            let absent = self.lists.voters().filter(|id| !election.votes.contains_key(id) && self.is_absent(*id)).count();
-            if voted + absent == self.lists.voters().count() {
+        let all_voters_known =
+            u64::try_from(election.proposal.leader).is_ok_and(|leader| self.ensemble.lists.is_voter(NodeId(leader)));
+        if self.ensemble.config.early_finalize && all_voters_known {
+            let voted = self.ensemble.lists.voters().filter(|id| election.votes.contains_key(id)).count();
+            let absent =
+                self.ensemble.lists.voters().filter(|id| !election.votes.contains_key(id) && self.is_absent(*id)).count();
+            if voted + absent == self.ensemble.lists.voters().count() {
                 self.finalize(FinalizeWaitEndReason::NobodyLeft { voted, absent });
             }
         }
     }
 
+    /// Whether the election need not wait for the vote of `id`. A proxy accepts connections for a leader that has exited, but then
+    /// the election link has closed, too.
+    fn is_absent(&self, id: NodeId) -> bool {
+        let was_leader = self.ballot.vote.leader == id.0 as i64;
+        self.polls.has_refused(id) || was_leader && (self.polls.is_silent(id) || self.polls.has_closed(id))
+    }
+
     fn finalize(&mut self, reason: FinalizeWaitEndReason) {
-        let (agree, of) = (self.matching_vote_count(), self.voter_count());
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &self.role else { return };
-        let (vote, round) = (election.proposal, self.round);
+        let (agree, of) = (self.matching_vote_count(), self.ensemble.voter_count());
+        let Some(election) = &self.looking.election else { return };
+        let (vote, round) = (election.proposal, self.ballot.round);
         let leader = NodeId(vote.leader as u64);
-        self.explain(Decision::Elected { leader, round, agree, of, because: reason });
-        self.become_elected(vote, round);
+        self.out.explain(Decision::Elected { leader, round, agree, of, because: reason });
+        self.winner = Some((vote, round));
     }
 
     /// Handles the notification of a peer that has finished its election and now follows or leads (`receivedFollowingNotification`,
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
-        let (me, round, may_lead) = (self.id(), self.round, self.trusted && self.is_voter);
+        let (me, round, may_lead) = (self.ensemble.id(), self.ballot.round, self.log.is_trusted() && self.ensemble.is_voter);
         // An established leader reports its own epoch, but the zxid with which it was elected (ZOOKEEPER-1732).
         let Vote { epoch, zxid, .. } = notification.vote;
-        let has_history = self.is_up_to_date(notification.vote) || epoch == self.current as i64 && (zxid >> 32) < epoch;
+        let has_history = self.log.is_up_to_date(notification.vote) || epoch == self.log.current() as i64 && (zxid >> 32) < epoch;
         let is_eligible_leader = from == leader && notification.state == State::Leading && has_history;
-        let RoleState::Looking(Looking { election: Some(election), .. }) = &mut self.role else { return };
+        let Some(election) = &mut self.looking.election else { return };
         // The leader itself must report LEADING, because its followers may not have noticed a crash yet. This server accepts
         // itself as leader only in the round in which it was elected (`checkLeader`).
         let is_leading = |votes: &SmallMap<NodeId, Notification>| {
@@ -498,12 +444,12 @@ impl Zab {
         let mut joins = false;
         if notification.round == round {
             election.votes.insert(from, notification);
-            joins =
-                self.lists.may_join(leader, ElectionVotes::agree(&election.votes, &notification)) && is_leading(&election.votes);
+            joins = self.ensemble.lists.may_join(leader, ElectionVotes::agree(&election.votes, &notification))
+                && is_leading(&election.votes);
         }
         if !joins {
             election.decided.insert(from, notification);
-            joins = self.lists.may_join(leader, ElectionVotes::agree(&election.decided, &notification))
+            joins = self.ensemble.lists.may_join(leader, ElectionVotes::agree(&election.decided, &notification))
                 && is_leading(&election.decided);
         }
         joins |= election.is_withdrawn && is_eligible_leader;
@@ -511,10 +457,27 @@ impl Zab {
         let zxid = if notification.is_suspicion() { 0 } else { notification.vote.zxid };
         let vote = Vote { zxid, ..notification.vote };
         if joins && self.defer_rejoin(leader).is_none() {
-            self.explain(Decision::Joins { leader, round: notification.round });
-            self.become_elected(vote, notification.round);
+            self.out.explain(Decision::Joins { leader, round: notification.round });
+            self.winner = Some((vote, notification.round));
         } else {
             self.count_votes();
         }
     }
+}
+
+pub(crate) fn looking_deadline(looking: &Looking, config: &Config, log: &Log, now: Instant) -> Instant {
+    match &looking.election {
+        None if may_begin(config, log, now) => looking.begin_at,
+        None => Instant::NEVER,
+        Some(election) => {
+            let finalize_at = election.quorum_since.map_or(Instant::NEVER, |since| since + config.finalize_wait);
+            election.resend_at.min(election.rejoin_at).min(finalize_at)
+        }
+    }
+}
+
+/// Voting must wait during a snapshot install, when the last zxid is uncertain, and during a disk stall, when this server
+/// could not lead.
+fn may_begin(config: &Config, log: &Log, now: Instant) -> bool {
+    log.installing().is_none() && log.disk.oldest_write_age(now) < config.sync_timeout()
 }

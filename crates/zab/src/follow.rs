@@ -1,12 +1,19 @@
 //! The learner's side of connecting and discovery (`Learner.connectToLeader`, `Learner.registerWithLeader`; Zab paper, steps f.1.1 and f.1.2).
 
+use crate::apply::Applier;
+use crate::election::Ballot;
+use crate::ensemble::Ensemble;
+use crate::links::LearnerLinks;
+use crate::log::Log;
 use crate::master::{ObserverMaster, SyncRequester};
 use crate::mutant::Mutant;
-use crate::role::RoleState;
+use crate::outputs::Outputs;
 use crate::suspicion::LeaderHealth;
-use crate::{Decision, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
-use alloc::collections::VecDeque;
-use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Ticket};
+use crate::unleased::UnleasedServers;
+use crate::{Config, Decision, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet};
+use alloc::collections::{BTreeMap, VecDeque};
+use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Role, Ticket};
+use core::time::Duration;
 
 /// The state of a server that follows an elected leader.
 #[derive(Clone, Debug)]
@@ -45,8 +52,26 @@ pub(crate) struct Following {
     /// Reads that await SYNC. They then move to `ready` until the given position is applied.
     pub(crate) reads: VecDeque<SyncRequester>,
     pub(crate) ready: VecDeque<(ReadId, Position)>,
+    /// Touched sessions and their timeouts, to report in the next ping reply.
+    pub(crate) touched: BTreeMap<i64, i32>,
+    /// Position in the last ping. Cleared when a second reply has carried the touched sessions.
+    pub(crate) pinged: Option<Position>,
     /// The observers that this follower serves.
     pub(crate) hosted: ObserverMaster,
+}
+
+/// A follower or observer, with the parts that synchronization and broadcast change. A handler that returns an error leaves the
+/// leader.
+pub(crate) struct Follower<'a> {
+    pub(crate) following: &'a mut Following,
+    pub(crate) ensemble: &'a mut Ensemble,
+    pub(crate) log: &'a mut Log,
+    pub(crate) links: &'a mut LearnerLinks,
+    pub(crate) unleased: &'a mut UnleasedServers,
+    pub(crate) out: &'a mut Outputs,
+    pub(crate) now: Instant,
+    pub(crate) applier: &'a Applier,
+    pub(crate) ballot: &'a mut Ballot,
 }
 
 /// The stage of this server as a learner.
@@ -74,33 +99,17 @@ pub(crate) enum Stage {
 }
 
 impl Following {
-    pub(crate) fn take_reads(&mut self) -> impl Iterator<Item = ReadId> + use<> {
-        let ready = core::mem::take(&mut self.ready).into_iter().map(|(id, _)| id);
-        let local_read = |requester| if let SyncRequester::Client(id) = requester { Some(id) } else { None };
-        core::mem::take(&mut self.reads).into_iter().filter_map(local_read).chain(ready)
-    }
-
-    /// Clears the per-connection state.
-    fn reset(&mut self, stage: Stage) {
-        self.stage = stage;
-        self.snapshot = None;
-        self.pending.clear();
-        self.uncommitted.clear();
-        self.to_ack.clear();
-        self.skip_upto = Position::ZERO;
-        self.leader_committed = Position::ZERO;
-    }
-}
-
-impl Zab {
-    pub(crate) fn become_learner(&mut self, elected: NodeId) {
-        let (leader, delay) = self.choose_master(elected);
-        let retry_at = (!delay.is_zero()).then(|| self.now + delay);
-        self.role = RoleState::Following(Following {
+    /// Connects to `leader`, the elected leader or an observer master, after `delay`.
+    pub(crate) fn start(out: &mut Outputs, now: Instant, leader: NodeId, elected: NodeId, delay: Duration) -> Following {
+        let retry_at = (!delay.is_zero()).then(|| now + delay);
+        if retry_at.is_none() {
+            connect(out, leader);
+        }
+        Following {
             leader,
             elected,
-            since: self.now + delay,
-            last_contact: self.now,
+            since: now + delay,
+            last_contact: now,
             stage: Stage::Connecting { retry_at },
             has_heartbeats: false,
             health: LeaderHealth::Trusted,
@@ -117,161 +126,202 @@ impl Zab {
             serves_from: Position::ZERO,
             reads: VecDeque::new(),
             ready: VecDeque::new(),
+            touched: BTreeMap::new(),
+            pinged: None,
             hosted: ObserverMaster::default(),
-        });
-        if retry_at.is_none() {
-            self.connect(leader);
         }
     }
 
-    fn connect(&mut self, leader: NodeId) {
-        self.outbox.push(Output::Connect { peer: leader, link: LinkKind::Quorum });
+    pub(crate) fn public_role(&self, ensemble: &Ensemble) -> Role {
+        let leader = Some(self.leader);
+        if ensemble.is_participant { Role::Follower { leader } } else { Role::Learner { leader } }
     }
 
-    pub(crate) fn following_deadline(&self, following: &Following) -> Instant {
-        match following.stage {
-            Stage::Connecting { retry_at } => {
-                retry_at.unwrap_or(Instant::NEVER).min(following.since + self.leader_timeout(following))
-            }
+    pub(crate) fn take_reads(&mut self) -> impl Iterator<Item = ReadId> + use<> {
+        let ready = core::mem::take(&mut self.ready).into_iter().map(|(id, _)| id);
+        let local_read = |requester| if let SyncRequester::Client(id) = requester { Some(id) } else { None };
+        core::mem::take(&mut self.reads).into_iter().filter_map(local_read).chain(ready)
+    }
+
+    /// Clears the per-connection state.
+    fn reset(&mut self, stage: Stage) {
+        self.stage = stage;
+        self.snapshot = None;
+        self.pending.clear();
+        self.uncommitted.clear();
+        self.to_ack.clear();
+        self.skip_upto = Position::ZERO;
+        self.leader_committed = Position::ZERO;
+    }
+
+    pub(crate) fn following_deadline(&self, config: &Config, log: &Log, now: Instant) -> Instant {
+        match self.stage {
+            Stage::Connecting { retry_at } => retry_at.unwrap_or(Instant::NEVER).min(self.since + self.leader_timeout(config)),
             // The leader waits for this server.
             Stage::Installing | Stage::Persisting { .. } => Instant::NEVER,
-            Stage::Serving => self.learner_disk_deadline().min(following.last_contact + self.leader_timeout(following)),
-            _ => following.last_contact + self.leader_timeout(following),
+            Stage::Serving => log.learner_disk_deadline(config, now).min(self.last_contact + self.leader_timeout(config)),
+            _ => self.last_contact + self.leader_timeout(config),
         }
     }
 
     /// initLimit before UPTODATE, syncLimit afterwards, and two ping intervals for a leader that seems gone.
-    fn leader_timeout(&self, following: &Following) -> core::time::Duration {
-        let limit = if following.stage == Stage::Serving { self.config.sync_timeout() } else { self.config.init_timeout() };
+    fn leader_timeout(&self, config: &Config) -> core::time::Duration {
+        let limit = if self.stage == Stage::Serving { config.sync_timeout() } else { config.init_timeout() };
         // A healthy leader can be silent for long during synchronization.
-        let is_syncing = !matches!(following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Serving);
-        if following.leader_seems_gone && !is_syncing {
-            limit.min(self.config.tick.max(self.config.connect_timeout()))
-        } else {
-            limit
-        }
+        let is_syncing = !matches!(self.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Serving);
+        if self.leader_seems_gone && !is_syncing { limit.min(config.tick.max(config.connect_timeout())) } else { limit }
     }
 
-    pub(crate) fn check_learner_timers(&mut self) {
-        let RoleState::Following(following) = &self.role else { return };
-        let timeout = self.leader_timeout(following);
-        let RoleState::Following(following) = &mut self.role else { return };
-        let (leader, stage) = (following.leader, following.stage);
+    /// Cancels the connection attempt.
+    pub(crate) fn stop_connecting(&self, out: &mut Outputs) -> LeaveReason {
+        let Following { leader, attempts, .. } = *self;
+        out.disconnect(leader);
+        LeaveReason::Unreachable { attempts: attempts + 1 }
+    }
+}
+
+impl Follower<'_> {
+    pub(crate) fn on_leader_packet(&mut self, from: NodeId, packet: Packet) -> Result<(), LeaveReason> {
+        if matches!(self.following.stage, Stage::Connecting { .. }) {
+            return Ok(());
+        }
+        match packet {
+            Packet::LeaderInfo { epoch } => self.on_leader_info(epoch)?,
+            Packet::Diff { upto } => self.on_diff(upto)?,
+            Packet::Truncate { to } => self.on_truncate(to)?,
+            Packet::NewLeader { epoch } => self.on_new_leader(epoch)?,
+            Packet::UpToDate => self.on_up_to_date()?,
+            Packet::Proposal { entry } => self.on_proposal(entry)?,
+            Packet::Commit { position } => self.on_commit(position)?,
+            Packet::Inform { entry } => self.on_inform(entry)?,
+            Packet::Ping { last, .. } => self.on_ping(last),
+            Packet::Revalidate(note) => self.on_revalidate(from, note),
+            Packet::Sync => self.on_sync(from),
+            Packet::Activate { position } => self.on_activate(position)?,
+            Packet::Snapshot { .. } => return Err(LeaveReason::Nonsense { what: "received SNAP without snapshot data" }),
+            Packet::LearnerInfo { .. }
+            | Packet::AckEpoch { .. }
+            | Packet::Ack { .. }
+            | Packet::Request(_)
+            | Packet::SyncRequest => {
+                return Err(LeaveReason::Nonsense { what: "received a learner-only packet from the leader" });
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_learner_timers(&mut self) -> Result<(), LeaveReason> {
+        let timeout = self.following.leader_timeout(&self.ensemble.config);
+        let (leader, stage) = (self.following.leader, self.following.stage);
         match stage {
             Stage::Connecting { retry_at } => {
-                if self.now.since(following.since) >= timeout {
-                    self.stop_connecting();
+                if self.now.since(self.following.since) >= timeout {
+                    return Err(self.following.stop_connecting(self.out));
                 } else if retry_at.is_some_and(|at| at <= self.now) {
-                    following.stage = Stage::Connecting { retry_at: None };
-                    self.connect(leader);
+                    self.following.stage = Stage::Connecting { retry_at: None };
+                    connect(self.out, leader);
                 }
             }
             Stage::Installing | Stage::Persisting { .. } => {}
             _ => {
-                let idle = self.now.since(following.last_contact);
-                let write_age = self.disk.oldest_write_age(self.now);
+                let idle = self.now.since(self.following.last_contact);
+                let write_age = self.log.disk.oldest_write_age(self.now);
                 if idle >= timeout {
-                    self.stop_following(LeaveReason::Silence { lasted: idle });
-                } else if stage == Stage::Serving && self.learner_disk_deadline() <= self.now {
-                    self.stop_following(LeaveReason::DiskStuck { lasted: write_age });
+                    return Err(LeaveReason::Silence { lasted: idle });
+                } else if stage == Stage::Serving && self.log.learner_disk_deadline(&self.ensemble.config, self.now) <= self.now {
+                    return Err(LeaveReason::DiskStuck { lasted: write_age });
                 }
             }
         }
-    }
-
-    /// Cancels the connection attempt and starts an election.
-    pub(crate) fn stop_connecting(&mut self) {
-        let RoleState::Following(Following { leader, attempts, .. }) = self.role else { return };
-        self.disconnect(leader);
-        self.stop_following(LeaveReason::Unreachable { attempts: attempts + 1 });
+        Ok(())
     }
 
     pub(crate) fn on_leader_connected(&mut self) {
         let info = Packet::LearnerInfo {
-            accepted: self.accepted,
-            observer: !self.is_participant,
-            config_version: self.config.configuration_version,
+            accepted: self.log.accepted(),
+            observer: !self.ensemble.is_participant,
+            config_version: self.ensemble.config.configuration_version,
         };
-        let RoleState::Following(following) = &mut self.role else { return };
-        let leader = following.leader;
-        if !matches!(following.stage, Stage::Connecting { .. }) {
-            return;
-        }
-        following.reset(Stage::Discovery);
-        self.on_leader_contact();
-        self.send(leader, info);
+        self.following.reset(Stage::Discovery);
+        self.out.send(self.following.leader, info);
     }
 
     /// Handles a lost connection or a failed connection attempt.
-    pub(crate) fn on_leader_disconnected(&mut self, loss: LinkLoss) {
-        let RoleState::Following(following) = &mut self.role else { return };
-        match following.stage {
+    pub(crate) fn on_leader_disconnected(&mut self, loss: LinkLoss, is_down: bool) -> Result<(), LeaveReason> {
+        match self.following.stage {
             // This server closed the connection deliberately.
             Stage::Connecting { retry_at: Some(_) } => {}
             // The leader may still be finishing its election (`Learner.connectToLeader`). Retry unless its process is down.
             Stage::Connecting { retry_at: None } => {
-                following.attempts += 1;
-                let attempts = following.attempts;
-                if attempts >= self.config.connect_attempts || self.refused.contains(&following.leader) {
-                    return self.stop_following(LeaveReason::Unreachable { attempts });
+                self.following.attempts += 1;
+                let attempts = self.following.attempts;
+                if attempts >= self.ensemble.config.connect_attempts || is_down {
+                    return Err(LeaveReason::Unreachable { attempts });
                 }
-                following.stage = Stage::Connecting { retry_at: Some(self.now + self.config.connect_retry) };
+                self.following.stage = Stage::Connecting { retry_at: Some(self.now + self.ensemble.config.connect_retry) };
             }
-            _ => self.stop_following(if loss == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
+            _ => return Err(if loss == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
         }
+        Ok(())
     }
 
     /// Reconnects in order to request a snapshot.
-    pub(crate) fn request_snapshot(&mut self, truncate_to: Position) {
-        self.abandon_buffered_reconfigs();
-        let applied = self.applied_or_applying();
-        let RoleState::Following(following) = &mut self.role else { return };
-        let leader = following.leader;
-        if following.wants_snapshot {
-            return self.stop_following(LeaveReason::Nonsense { what: "received DIFF or TRUNC after reporting an empty log" });
+    pub(crate) fn request_snapshot(&mut self, truncate_to: Position) -> Result<(), LeaveReason> {
+        self.ensemble.abandon_buffered_reconfigs(self.following, self.log);
+        let applied = self.applier.applied_or_applying();
+        let leader = self.following.leader;
+        if self.following.wants_snapshot {
+            return Err(LeaveReason::Nonsense { what: "received DIFF or TRUNC after reporting an empty log" });
         }
-        following.wants_snapshot = true;
-        following.since = self.now;
-        following.reset(Stage::Connecting { retry_at: Some(self.now + self.config.connect_retry) });
-        self.disk.remove_peer(leader);
-        self.explain(Decision::WantsSnapshot { leader, cut: truncate_to, applied });
-        self.disconnect(leader);
+        self.following.wants_snapshot = true;
+        self.following.since = self.now;
+        self.following.reset(Stage::Connecting { retry_at: Some(self.now + self.ensemble.config.connect_retry) });
+        self.log.disk.remove_peer(leader);
+        self.out.explain(Decision::WantsSnapshot { leader, cut: truncate_to, applied });
+        self.out.disconnect(leader);
+        Ok(())
     }
 
     /// Accepts and persists the leader's epoch, then acknowledges it (Zab paper, step f.1.1).
-    pub(crate) fn on_leader_info(&mut self, epoch: u64) {
-        let (accepted, current) = (self.accepted, self.current);
-        let last = (self.trusted).then_some(self.history.last());
-        let RoleState::Following(following) = &mut self.role else { return };
-        if following.stage != Stage::Discovery {
-            return self.stop_following(LeaveReason::Nonsense { what: "unexpected LEADERINFO" });
+    fn on_leader_info(&mut self, epoch: u64) -> Result<(), LeaveReason> {
+        let (accepted, current) = (self.log.accepted(), self.log.current());
+        let last = (self.log.is_trusted()).then_some(self.log.last());
+        if self.following.stage != Stage::Discovery {
+            return Err(LeaveReason::Nonsense { what: "unexpected LEADERINFO" });
         }
         if epoch > EPOCH_MAX.min(accepted + EPOCH_JUMP_MAX) {
-            return self.stop_following(LeaveReason::Nonsense { what: "leader's epoch is out of range" });
+            return Err(LeaveReason::Nonsense { what: "leader's epoch is out of range" });
         }
         if epoch < accepted {
-            return self.stop_following(LeaveReason::OldEpoch { theirs: epoch, accepted });
+            return Err(LeaveReason::OldEpoch { theirs: epoch, accepted });
         }
-        following.epoch = epoch;
-        following.stage = Stage::Sync;
+        self.following.epoch = epoch;
+        self.following.stage = Stage::Sync;
         // Do not report a history that cannot be truncated: the leader sends a snapshot to a learner without history.
-        let last = last.filter(|_| !following.wants_snapshot);
-        let leader = following.leader;
+        let last = last.filter(|_| !self.following.wants_snapshot);
+        let leader = self.following.leader;
         // Refresh the leader's view of our server lists, which may stem from a delayed notification or from a clone of this
         // server. Only the process that the leader accepted reaches this point.
-        self.send_vote(leader);
+        self.out.notify(leader, self.following.notification(self.ensemble, self.ballot));
         // Accepting an epoch counts only once: an earlier acceptance may have gone to another leader.
         let current = (epoch > accepted).then_some(current);
         if epoch > accepted {
-            self.accepted = epoch;
-            self.disk.on_hard_state_changed();
-            self.report_role();
+            self.log.accept_epoch(epoch);
+            self.out.report_role(epoch, self.following.public_role(self.ensemble));
         }
-        if self.config.has_mutation(Mutant::CurrentEpochBeforeHistory) {
-            self.current = epoch;
-            self.disk.on_hard_state_changed();
+        if self.ensemble.config.has_mutation(Mutant::CurrentEpochBeforeHistory) {
+            self.log.adopt_epoch(epoch);
         }
-        let ack = if self.is_repairing() { self.repair_ack_epoch(epoch > accepted) } else { Packet::AckEpoch { current, last } };
-        self.send_after(self.disk.latest_ticket(), leader, ack);
+        let ack = if self.log.is_repairing() {
+            self.log.repair_ack_epoch(self.ballot.vote, epoch > accepted)
+        } else {
+            Packet::AckEpoch { current, last }
+        };
+        self.log.send_after(self.out, self.log.disk.latest_ticket(), leader, ack);
+        Ok(())
     }
+}
+
+fn connect(out: &mut Outputs, leader: NodeId) {
+    out.push_network(Output::Connect { peer: leader, link: LinkKind::Quorum });
 }

@@ -7,12 +7,14 @@
 //! A leader without a quorum keeps its remaining followers from electing another, so it steps down after 20 heartbeats (CheckQuorum,
 //! Raft thesis §6.2). It counts heartbeats, not time, so its own pause does not count. Stepping down is safe at any time.
 
-use crate::broadcast::packet_to;
+use crate::ensemble::Ensemble;
+use crate::lead::Leading;
 use crate::learner::{Learner, Stage};
-use crate::role::RoleState;
-use crate::{Config, Packet, State, StepDownReason, Zab};
+use crate::outputs::Outputs;
+use crate::poll::Polls;
+use crate::{Config, Packet, State, StepDownReason};
 use alloc::vec::Vec;
-use consensus::Position;
+use consensus::{Instant, Position};
 
 /// The largest zxid. Probes for syncs count down from the next one; see `read`.
 pub(crate) const HEARTBEAT_ZXID: Position = Position::new(i32::MAX as u64, u32::MAX as u64);
@@ -58,64 +60,62 @@ impl Learner {
     }
 }
 
-impl Zab {
-    /// Reports whether the driver has stopped reading from its peers. Meanwhile, failure detection ignores their silence;
-    /// syncLimit and initLimit still apply.
-    pub fn set_backpressure(&mut self, has_backpressure: bool) {
-        self.has_backpressure = has_backpressure;
+pub(crate) fn check_heartbeat_timer(
+    leading: &mut Leading,
+    ensemble: &Ensemble,
+    polls: &mut Polls,
+    out: &mut Outputs,
+    now: Instant,
+) -> Result<(), StepDownReason> {
+    if leading.heartbeat_at > now {
+        return Ok(());
     }
+    leading.heartbeat_at = now + ensemble.config.heartbeat_interval();
+    for (&to, Learner { stage, heartbeats, .. }) in leading.learners.iter_mut() {
+        if *stage == Stage::Serving && heartbeats.has_detector != Some(false) {
+            heartbeats.unanswered = if polls.has_backpressure { 0 } else { heartbeats.unanswered.saturating_add(1) };
+            out.send(to, Packet::HEARTBEAT);
+        }
+    }
+    check_active_quorum(leading, ensemble, polls, now)
+}
 
-    pub(crate) fn check_heartbeat_timer(&mut self) {
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        if leading.heartbeat_at > self.now {
-            return;
-        }
-        leading.heartbeat_at = self.now + self.config.heartbeat_interval();
-        for (&to, Learner { stage, heartbeats, .. }) in leading.learners.iter_mut() {
-            if *stage == Stage::Serving && heartbeats.has_detector != Some(false) {
-                heartbeats.unanswered = if self.has_backpressure { 0 } else { heartbeats.unanswered.saturating_add(1) };
-                self.outbox.push(packet_to(to, Packet::HEARTBEAT));
-            }
-        }
-        self.check_active_quorum();
+fn check_active_quorum(
+    leading: &mut Leading,
+    ensemble: &Ensemble,
+    polls: &mut Polls,
+    now: Instant,
+) -> Result<(), StepDownReason> {
+    let (me, of) = (ensemble.id(), ensemble.voter_count());
+    let is_active = |id| id == me || leading.learners.get(&id).is_some_and(|learner| learner.is_active(&ensemble.config));
+    // After a reconfig, the learners may be moving to the successor.
+    let has_quorum = leading.successor.is_some() || ensemble.lists.is_quorum(is_active);
+    leading.heartbeats_without_quorum = if has_quorum { 0 } else { leading.heartbeats_without_quorum + 1 };
+    if leading.heartbeats_without_quorum < NO_QUORUM_HEARTBEATS {
+        return Ok(());
     }
+    let heard = ensemble.config.configuration.voters.iter().filter(|&&id| is_active(id)).count();
+    let inactive = leading.learners.values().filter(|learner| learner.is_participant && !learner.is_active(&ensemble.config));
+    let lasted = inactive.map(|learner| now.since(learner.last_contact)).min();
+    let lasted = lasted.unwrap_or(ensemble.config.heartbeat_interval() * (NO_QUORUM_HEARTBEATS - 1));
+    // This server probably has the best vote, which must not spread; see `election::withdrawal`.
+    ensemble.lists.voters().filter(|&id| !is_active(id)).for_each(|id| polls.mark_silent(id));
+    Err(StepDownReason::QuorumLost { heard, of, lasted })
+}
 
-    fn check_active_quorum(&mut self) {
-        let (me, of) = (self.id(), self.voter_count());
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        let is_active = |id| id == me || leading.learners.get(&id).is_some_and(|learner| learner.is_active(&self.config));
-        // After a reconfig, the learners may be moving to the successor.
-        let has_quorum = leading.successor.is_some() || self.lists.is_quorum(is_active);
-        leading.heartbeats_without_quorum = if has_quorum { 0 } else { leading.heartbeats_without_quorum + 1 };
-        if leading.heartbeats_without_quorum < NO_QUORUM_HEARTBEATS {
-            return;
-        }
-        let heard = self.config.configuration.voters.iter().filter(|&&id| is_active(id)).count();
-        let inactive = leading.learners.values().filter(|learner| learner.is_participant && !learner.is_active(&self.config));
-        let lasted = inactive.map(|learner| self.now.since(learner.last_contact)).min();
-        let lasted = lasted.unwrap_or(self.config.heartbeat_interval() * (NO_QUORUM_HEARTBEATS - 1));
-        // This server probably has the best vote, which must not spread; see `election::withdrawal`.
-        self.lists.voters().filter(|&id| !is_active(id)).for_each(|id| self.polls.mark_silent(id));
-        self.stop_leading(StepDownReason::QuorumLost { heard, of, lasted });
+/// Steps down before the epoch is established if the voters that elected this server are gone, and another voter is reachable
+/// but does not follow. That voter cannot join a leader without a quorum (`FastLeaderElection.receivedFollowingNotification`).
+/// Without such a voter, a new election would only interrupt a slow synchronization.
+pub(crate) fn check_electors(leading: &Leading, ensemble: &Ensemble, polls: &Polls, now: Instant) -> Result<(), StepDownReason> {
+    let (me, timeout) = (ensemble.id(), ensemble.config.poll_interval() * ELECTOR_POLLS);
+    let follows = |id| match leading.learners.get(&id) {
+        Some(learner) => polls.unanswered(id) < ELECTOR_POLLS || now.since(learner.last_contact) < timeout,
+        None => id == me || polls.latest(id).is_some_and(|it| it.state != State::Looking && it.vote.leader == me.0 as i64),
+    };
+    if polls.count < ELECTOR_POLLS || ensemble.lists.is_quorum(follows) {
+        return Ok(());
     }
-
-    /// Steps down before the epoch is established if the voters that elected this server are gone, and another voter is reachable
-    /// but does not follow. That voter cannot join a leader without a quorum (`FastLeaderElection.receivedFollowingNotification`).
-    /// Without such a voter, a new election would only interrupt a slow synchronization.
-    pub(crate) fn check_electors(&mut self) {
-        let RoleState::Leading(leading) = &self.role else { return };
-        let (me, timeout) = (self.id(), self.config.poll_interval() * ELECTOR_POLLS);
-        let follows = |id| match leading.learners.get(&id) {
-            Some(learner) => self.polls.unanswered(id) < ELECTOR_POLLS || self.now.since(learner.last_contact) < timeout,
-            None => {
-                id == me || self.polls.latest(id).is_some_and(|it| it.state != State::Looking && it.vote.leader == me.0 as i64)
-            }
-        };
-        if self.polls.count < ELECTOR_POLLS || self.lists.is_quorum(follows) {
-            return;
-        }
-        let Some(voter) = self.lists.voters().find(|&id| !follows(id) && self.polls.latest(id).is_some()) else { return };
-        let connected = self.config.configuration.voters.iter().filter(|&&id| follows(id)).count();
-        self.stop_leading(StepDownReason::VoterLooksElsewhere { voter, connected, of: self.voter_count() });
-    }
+    let Some(voter) = ensemble.lists.voters().find(|&id| !follows(id) && polls.latest(id).is_some()) else { return Ok(()) };
+    let connected = ensemble.config.configuration.voters.iter().filter(|&&id| follows(id)).count();
+    Err(StepDownReason::VoterLooksElsewhere { voter, connected, of: ensemble.voter_count() })
 }

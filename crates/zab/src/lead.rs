@@ -12,15 +12,19 @@
 //! ```
 
 use crate::confirm::Revalidations;
-use crate::learner::{Learner, Stage};
+use crate::ensemble::Ensemble;
+use crate::learner::{Host, Learner, Stage};
+use crate::links::LearnerLinks;
+use crate::log::Log;
 use crate::mutant::{MembershipMutant, Mutant};
+use crate::outputs::Outputs;
 use crate::read::PendingSync;
-use crate::role::RoleState;
 use crate::transfer::Transfer;
-use crate::{Decision, DropLearnerReason, EPOCH_JUMP_MAX, EPOCH_MAX, EpochPhase, Packet, StepDownReason, Zab};
+use crate::unleased::UnleasedServers;
+use crate::{Decision, DropLearnerReason, EPOCH_MAX, EpochPhase, Packet, StepDownReason, pacing};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use consensus::{Instant, NodeId, Position, ReadId, SmallMap, SmallSet, Ticket};
+use consensus::{Instant, NodeId, Position, ReadId, SideMessage, SmallMap, SmallSet, Ticket};
 
 /// The state of a server that was elected leader.
 #[derive(Clone, Debug)]
@@ -74,44 +78,38 @@ pub(crate) struct Leading {
     pub(crate) bytes_since_ping: usize,
 }
 
-impl Leading {
-    pub(crate) fn is_established(&self) -> bool {
-        self.phase.is_none()
-    }
-
-    pub(crate) fn peers(&self) -> Vec<NodeId> {
-        self.learners.keys().copied().collect()
-    }
-
-    pub(crate) fn take_reads(&mut self) -> impl Iterator<Item = ReadId> + use<> {
-        core::mem::take(&mut self.reads).into_iter().map(|(id, _)| id)
-    }
-
-    /// The position (epoch, 0), which identifies NEWLEADER.
-    pub(crate) fn epoch_start(&self) -> Position {
-        Position::new(self.epoch.unwrap_or(0), 0)
-    }
+/// A leader, with the parts that discovery and broadcast change. A handler that returns an error ends the leadership.
+pub(crate) struct Leader<'a> {
+    pub(crate) leading: &'a mut Leading,
+    pub(crate) ensemble: &'a mut Ensemble,
+    pub(crate) log: &'a mut Log,
+    pub(crate) links: &'a mut LearnerLinks,
+    pub(crate) unleased: &'a mut UnleasedServers,
+    pub(crate) out: &'a mut Outputs,
+    pub(crate) now: Instant,
+    pub(crate) applied: Position,
+    pub(crate) has_detector: bool,
 }
 
-impl Zab {
-    pub(crate) fn become_leader(&mut self) {
-        let last = self.history.last();
-        self.role = RoleState::Leading(Leading {
-            since: self.now,
+impl Leading {
+    pub(crate) fn new(ensemble: &Ensemble, log: &Log, now: Instant) -> Leading {
+        let last = log.last();
+        Leading {
+            since: now,
             phase: Some(EpochPhase::Epoch),
-            phase_started_at: self.now,
+            phase_started_at: now,
             epoch: None,
             // Include epochs that peers reported too late during a previous leadership.
-            highest_accepted: self.accepted.max(self.epoch_floor),
-            connecting: SmallSet::from([self.id()]),
+            highest_accepted: log.accepted().max(ensemble.epoch_floor),
+            connecting: SmallSet::from([ensemble.id()]),
             electing: SmallSet::new(),
             accepted_epoch_write: None,
             current_epoch_write: None,
-            summary: (self.current, last),
+            summary: (log.current(), last),
             initial: last,
             learners: SmallMap::new(),
             looking: SmallSet::new(),
-            quorum_at: self.now,
+            quorum_at: now,
             half_tick_at: Instant::NEVER,
             full_tick: false,
             heartbeat_at: Instant::NEVER,
@@ -124,151 +122,218 @@ impl Zab {
             revalidations: Revalidations::default(),
             sync_sequence: 0,
             bytes_since_ping: 0,
-        });
-        self.report_role();
-        self.choose_epoch();
-        let waiting: Vec<_> = self.early.iter().filter_map(|(&peer, early)| Some((peer, early.info.clone()?))).collect();
-        for (peer, info) in waiting {
-            self.on_learner_info(peer, info);
         }
     }
 
-    /// Handles a learner's first packet (`LearnerHandler.run`, `Leader.getEpochToPropose`).
-    pub(crate) fn on_learner_info(&mut self, from: NodeId, info: Packet) {
-        // Java rejects a learner with a later configuration. Here the lists ensure that a leader with an old one cannot overrule other servers.
-        let Packet::LearnerInfo { accepted, observer, config_version } = info else { return };
-        self.early.remove(&from);
-        // A single bogus value must not exhaust the epoch range.
-        if accepted >= EPOCH_MAX || accepted > self.accepted + EPOCH_JUMP_MAX {
-            return self.drop_learner(from, DropLearnerReason::Nonsense { what: "learner's epoch is out of range" });
+    /// Whether a follower or observer has acknowledged the epoch's initial history.
+    pub(crate) fn has_history(&self, id: NodeId) -> bool {
+        self.learners.get(&id).is_some_and(|learner| learner.stage.has_acked())
+    }
+
+    /// The last position that a voter has acknowledged.
+    pub(crate) fn acked(&self, id: NodeId) -> Position {
+        self.learners.get(&id).filter(|learner| learner.is_participant).map_or(Position::ZERO, |learner| learner.acked)
+    }
+
+    /// Whether the entries from earlier epochs are committed and applied.
+    pub(crate) fn is_serving(&self, applied: Position) -> bool {
+        self.is_established() && applied >= self.initial
+    }
+
+    pub(crate) fn is_established(&self) -> bool {
+        self.phase.is_none()
+    }
+
+    pub(crate) fn peers(&self) -> Vec<NodeId> {
+        self.learners.keys().copied().collect()
+    }
+
+    pub(crate) fn take_reads(&mut self) -> impl Iterator<Item = ReadId> + use<> {
+        core::mem::take(&mut self.reads).into_iter().map(|(id, _)| id)
+    }
+
+    /// The last position to send as committed. Until the epoch is established, the ACKs of NEWLEADER commit the whole history.
+    pub(crate) fn committed_end(&self, log: &Log) -> Position {
+        if self.is_established() { log.committed } else { log.last() }
+    }
+
+    /// The position (epoch, 0), which identifies NEWLEADER.
+    pub(crate) fn epoch_start(&self) -> Position {
+        Position::new(self.epoch.unwrap_or(0), 0)
+    }
+}
+
+impl Leader<'_> {
+    pub(crate) fn host(&mut self) -> Host<'_> {
+        let committed_end = self.leading.committed_end(self.log);
+        let Leader { ensemble, log, links, unleased, out, .. } = self;
+        Host { ensemble, log, links, unleased, out, now: self.now, learners: &mut self.leading.learners, committed_end }
+    }
+
+    pub(crate) fn on_learner_packet(&mut self, from: NodeId, packet: Packet) -> Result<(), StepDownReason> {
+        if let Some(learner) = self.leading.learners.get_mut(&from) {
+            learner.last_contact = self.now;
+            learner.heartbeats.unanswered = 0;
         }
+        match packet {
+            Packet::AckEpoch { current, last } => self.on_ack_epoch(from, current, last)?,
+            Packet::Ack { position } => self.on_ack(from, position),
+            Packet::Ping { last, touched } => self.on_ping_reply(from, last, touched),
+            Packet::Revalidate(note) => self.on_revalidate_request(from, &note),
+            Packet::Request(request) => {
+                if let Some(learner) = self.leading.learners.get_mut(&from) {
+                    pacing::credit_forwarded(&self.ensemble.config, self.log, learner, request.len());
+                }
+                self.on_side_message(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
+            }
+            Packet::SyncRequest => self.on_sync_request(from),
+            _ => self
+                .host()
+                .drop_learner(from, DropLearnerReason::Nonsense { what: "received a leader-only packet from a learner" }),
+        }
+        Ok(())
+    }
+
+    /// Registers a learner (`Leader.getEpochToPropose`).
+    pub(crate) fn admit_learner(
+        &mut self,
+        from: NodeId,
+        accepted: u64,
+        observer: bool,
+        config_version: u64,
+    ) -> Result<(), StepDownReason> {
+        // Java rejects a learner with a later configuration. Here the lists ensure that a leader with an old one cannot overrule other servers.
         // Unlisted peers can be participants too: they may have started with a newer list (`LearnerHandler.run`: "not in the
         // current config"). The server lists determine which quorums they count toward.
         let is_participant = !observer;
-        let RoleState::Leading(leading) = &mut self.role else { return };
         // A learner that has accepted a later epoch would reject ours on every connection. In Java it stays disconnected until
         // the next election; we step down to start a higher epoch.
-        if leading.epoch.is_some_and(|epoch| accepted > epoch) {
-            self.epoch_floor = self.epoch_floor.max(accepted);
-            return self.stop_leading(StepDownReason::PromisedElsewhere { peer: from, accepted });
+        if self.leading.epoch.is_some_and(|epoch| accepted > epoch) {
+            self.ensemble.epoch_floor = self.ensemble.epoch_floor.max(accepted);
+            return Err(StepDownReason::PromisedElsewhere { peer: from, accepted });
         }
         // `LearnerHandler.run`: "Follower is ahead of the leader". This server learns the newer configuration in the next
         // election.
-        if self.memberships.is_some() && config_version > self.config.configuration_version {
+        if self.ensemble.memberships.is_some() && config_version > self.ensemble.config.configuration_version {
             let version = Position::from_zxid(config_version);
-            if leading.is_established() || self.lists.weight(from) == 0 {
-                return self.drop_learner(from, DropLearnerReason::LaterList { version });
+            if self.leading.is_established() || self.ensemble.lists.weight(from) == 0 {
+                self.host().drop_learner(from, DropLearnerReason::LaterList { version });
+                return Ok(());
             }
-            return self.stop_leading(StepDownReason::OldList { peer: from, version });
+            return Err(StepDownReason::OldList { peer: from, version });
         }
-        leading.looking.remove(&from);
-        self.connections += 1;
-        leading.learners.insert(from, Learner::new(self.now, self.connections, is_participant));
-        match leading.epoch {
+        self.leading.looking.remove(&from);
+        self.leading.learners.insert(from, Learner::new(self.now, self.links.next_connection_id(), is_participant));
+        match self.leading.epoch {
             None => {
-                leading.highest_accepted = leading.highest_accepted.max(accepted);
+                self.leading.highest_accepted = self.leading.highest_accepted.max(accepted);
                 // Include observers: they accept epochs too, and may be voters under a previous list.
-                leading.connecting.insert(from);
+                self.leading.connecting.insert(from);
                 self.choose_epoch();
             }
             Some(epoch) => self.send_leader_info(from, epoch),
         }
+        Ok(())
     }
 
     /// Once a quorum has connected, picks an epoch that none of its members has accepted (`getEpochToPropose`; Zab paper, step
     /// l.1.1). Any later leader's quorum intersects this quorum.
-    fn choose_epoch(&mut self) {
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        if leading.epoch.is_some() || !self.lists.is_quorum(|id| leading.connecting.contains(&id)) {
+    pub(crate) fn choose_epoch(&mut self) {
+        if self.leading.epoch.is_some() || !self.ensemble.lists.is_quorum(|id| self.leading.connecting.contains(&id)) {
             return;
         }
-        let has_room = self.history.last().index < self.config.epoch_entries_max;
-        let epoch = if self.config.goes_on && has_room { leading.highest_accepted } else { leading.highest_accepted + 1 };
+        let has_room = self.log.last().index < self.ensemble.config.epoch_entries_max;
+        let epoch = if self.ensemble.config.goes_on && has_room {
+            self.leading.highest_accepted
+        } else {
+            self.leading.highest_accepted + 1
+        };
         // The epoch does not fit in a zxid, so this server cannot lead.
         if epoch > EPOCH_MAX {
             return;
         }
-        leading.epoch = Some(epoch);
-        leading.phase = Some(EpochPhase::AckEpoch);
-        leading.phase_started_at = self.now;
+        self.leading.epoch = Some(epoch);
+        self.leading.phase = Some(EpochPhase::AckEpoch);
+        self.leading.phase_started_at = self.now;
         // The epoch must be durable before any peer learns of it (`QuorumPeer.setAcceptedEpoch`).
-        self.accepted = epoch;
-        leading.accepted_epoch_write = Some(self.disk.on_hard_state_changed());
-        self.assign_initial_version(epoch);
-        let RoleState::Leading(leading) = &self.role else { return };
-        for peer in leading.peers() {
+        self.leading.accepted_epoch_write = Some(self.log.accept_epoch(epoch));
+        self.ensemble.assign_initial_version(self.log, epoch);
+        for peer in self.leading.peers() {
             self.send_leader_info(peer, epoch);
         }
     }
 
     fn send_leader_info(&mut self, to: NodeId, epoch: u64) {
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        let (Some(learner), Some(until)) = (leading.learners.get_mut(&to), leading.accepted_epoch_write) else { return };
+        let (Some(learner), Some(until)) = (self.leading.learners.get_mut(&to), self.leading.accepted_epoch_write) else {
+            return;
+        };
         learner.stage = Stage::AckEpoch;
         learner.last_contact = self.now;
-        self.send_after(until, to, Packet::LeaderInfo { epoch });
+        self.log.send_after(self.out, until, to, Packet::LeaderInfo { epoch });
     }
 
     /// Handles ACKEPOCH, which reports the learner's currentEpoch and last transaction (`Leader.waitForEpochAck`).
-    pub(crate) fn on_ack_epoch(&mut self, from: NodeId, current: Option<u64>, last: Option<Position>) {
-        let voter = self.lists.weight(from) > 0;
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        let mine = leading.summary;
-        let Some(epoch) = leading.epoch else { return };
-        let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
-            return self.drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACKEPOCH" });
+    fn on_ack_epoch(&mut self, from: NodeId, current: Option<u64>, last: Option<Position>) -> Result<(), StepDownReason> {
+        let voter = self.ensemble.lists.weight(from) > 0;
+        let mine = self.leading.summary;
+        let Some(epoch) = self.leading.epoch else { return Ok(()) };
+        let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
+            self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACKEPOCH" });
+            return Ok(());
         };
         if current.is_some_and(|current| current > epoch) || last.is_some_and(|last| last.epoch > epoch) {
-            return self.drop_learner(
+            self.host().drop_learner(
                 from,
                 DropLearnerReason::Nonsense { what: "learner has data from an epoch after its acceptedEpoch" },
             );
+            return Ok(());
         }
         learner.stage = Stage::Elected { last };
-        if leading.phase != Some(EpochPhase::AckEpoch) {
-            return self.begin_sync(from);
+        if self.leading.phase != Some(EpochPhase::AckEpoch) {
+            self.host().begin_sync(from);
+            return Ok(());
         }
         // `None` (-1 on the wire) means that the epoch was already accepted, which does not count toward the quorum.
         if let Some(current) = current {
             let theirs = (current, last.unwrap_or(Position::ZERO));
-            if is_ahead(theirs, mine) && !self.config.has_mutation(Mutant::VoteComparesIdBeforeZxid) {
+            if is_ahead(theirs, mine) && !self.ensemble.config.has_mutation(Mutant::VoteComparesIdBeforeZxid) {
                 // A follower with newer data should lead. Java only disconnects it and waits for others, which times out if the
                 // quorum needs that follower.
                 if voter {
-                    return self.stop_leading(StepDownReason::FollowerAhead { follower: from, theirs, mine });
+                    return Err(StepDownReason::FollowerAhead { follower: from, theirs, mine });
                 }
-                return self.drop_learner(from, DropLearnerReason::Ahead { theirs });
+                self.host().drop_learner(from, DropLearnerReason::Ahead { theirs });
+                return Ok(());
             }
             // An untrusted empty database may have lost committed data, so it does not count.
             if last.is_some() {
-                leading.electing.insert(from);
+                self.leading.electing.insert(from);
             }
         }
         self.count_epoch_acks();
+        Ok(())
     }
 
     /// Once a quorum has accepted the epoch, makes the leader's history the epoch's initial history (Zab paper, step l.1.2).
     fn count_epoch_acks(&mut self) {
-        let mutated = self.has_mutation(MembershipMutant::DiscoversWithOldQuorum);
-        let me = self.id();
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        let Some(epoch) = leading.epoch.filter(|_| leading.phase == Some(EpochPhase::AckEpoch)) else { return };
-        if leading.accepted_epoch_write.is_some_and(|ticket| self.disk.is_synced(ticket)) {
-            leading.electing.insert(me);
+        let mutated = self.ensemble.has_mutation(MembershipMutant::DiscoversWithOldQuorum);
+        let me = self.ensemble.id();
+        let Some(epoch) = self.leading.epoch.filter(|_| self.leading.phase == Some(EpochPhase::AckEpoch)) else { return };
+        if self.leading.accepted_epoch_write.is_some_and(|ticket| self.log.disk.is_synced(ticket)) {
+            self.leading.electing.insert(me);
         }
-        let electing = &leading.electing;
+        let electing = &self.leading.electing;
         let has_accepted = |id| electing.contains(&id);
-        let is_quorum = self.lists.is_quorum(has_accepted) || mutated && self.config.configuration.is_quorum(has_accepted);
+        let is_quorum =
+            self.ensemble.lists.is_quorum(has_accepted) || mutated && self.ensemble.config.configuration.is_quorum(has_accepted);
         if !has_accepted(me) || !is_quorum {
             return;
         }
-        leading.phase = Some(EpochPhase::NewLeader);
-        leading.phase_started_at = self.now;
-        // Pending log writes are ordered before currentEpoch (ZOOKEEPER-4643).
-        self.current = epoch;
-        leading.current_epoch_write = Some(self.disk.on_hard_state_changed());
-        for peer in leading.peers() {
-            self.begin_sync(peer);
+        self.leading.phase = Some(EpochPhase::NewLeader);
+        self.leading.phase_started_at = self.now;
+        self.leading.current_epoch_write = Some(self.log.adopt_epoch(epoch));
+        for peer in self.leading.peers() {
+            self.host().begin_sync(peer);
         }
     }
 
@@ -279,9 +344,9 @@ impl Zab {
     }
 
     /// The leader's implicit ACK: zero until currentEpoch is durable, then the durable log position.
-    pub(crate) fn local_ack(&self, leading: &Leading) -> Position {
-        if leading.current_epoch_write.is_some_and(|ticket| self.disk.is_synced(ticket)) {
-            leading.epoch_start().max(self.disk.synced())
+    fn local_ack(&self) -> Position {
+        if self.leading.current_epoch_write.is_some_and(|ticket| self.log.disk.is_synced(ticket)) {
+            self.leading.epoch_start().max(self.log.disk.synced())
         } else {
             Position::ZERO
         }
@@ -290,34 +355,30 @@ impl Zab {
     /// Establishes the epoch and commits its initial history once a quorum has acknowledged NEWLEADER (`waitForNewLeaderAck`; Zab
     /// paper, step l.2.2).
     pub(crate) fn establish(&mut self) {
-        let (me, of) = (self.id(), self.voter_count());
-        let RoleState::Leading(leading) = &self.role else { return };
-        if leading.phase != Some(EpochPhase::NewLeader) {
+        let (me, of) = (self.ensemble.id(), self.ensemble.voter_count());
+        if self.leading.phase != Some(EpochPhase::NewLeader) {
             return;
         }
-        let (epoch_start, local) = (leading.epoch_start(), self.local_ack(leading));
-        let is_synced = |id: NodeId| if id == me { local >= epoch_start } else { leading.has_history(id) };
-        let is_quorum = self.lists.is_quorum(is_synced)
-            || self.has_mutation(MembershipMutant::EstablishesWithOldQuorum) && self.config.configuration.is_quorum(is_synced);
+        let (epoch_start, local) = (self.leading.epoch_start(), self.local_ack());
+        let is_synced = |id: NodeId| if id == me { local >= epoch_start } else { self.leading.has_history(id) };
+        let is_quorum = self.ensemble.lists.is_quorum(is_synced)
+            || self.ensemble.has_mutation(MembershipMutant::EstablishesWithOldQuorum)
+                && self.ensemble.config.configuration.is_quorum(is_synced);
         if local < epoch_start || !is_quorum {
             return;
         }
-        let have = self.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();
-        let (epoch, last) = (epoch_start.epoch, leading.initial);
-        self.explain(Decision::Leads { epoch, last, have, of });
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        leading.phase = None;
+        let have = self.ensemble.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();
+        let (epoch, last) = (epoch_start.epoch, self.leading.initial);
+        self.out.explain(Decision::Leads { epoch, last, have, of });
+        self.leading.phase = None;
         // LOOKING voters can join now that this leader has a quorum.
-        leading.looking.clear();
-        leading.quorum_at = self.now;
-        leading.half_tick_at = self.now + self.config.tick / 2;
-        self.polls.reset(Instant::NEVER);
-        self.committed = self.committed.max(last);
-        self.activate_latest();
-        self.trusted = true;
-        // From now on, all servers must report the same epoch in their notifications (ZOOKEEPER-1732).
-        self.vote.epoch = epoch as i64;
-        self.begin_unleased_epoch(epoch);
+        self.leading.looking.clear();
+        self.leading.quorum_at = self.now;
+        self.leading.half_tick_at = self.now + self.ensemble.config.tick / 2;
+        self.log.committed = self.log.committed.max(last);
+        self.ensemble.activate_latest(self.log, self.out);
+        self.log.trust();
+        self.unleased.begin_unleased_epoch(me, epoch);
     }
 }
 

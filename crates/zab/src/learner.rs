@@ -1,13 +1,16 @@
 //! The state that a leader keeps for each learner, and a follower for each of its observers.
 
 use crate::confirm::Revalidations;
+use crate::ensemble::Ensemble;
 use crate::heartbeat::Heartbeats;
-use crate::lead::Leading;
+use crate::links::LearnerLinks;
+use crate::log::Log;
+use crate::outputs::Outputs;
 use crate::read::{PendingSync, ProbeProgress};
 use crate::role::RoleState;
 use crate::transfer::TransferProgress;
-use crate::unleased::LeaseReport;
-use crate::{DropLearnerReason, Notification, State, Zab};
+use crate::unleased::{LeaseReport, UnleasedServers};
+use crate::{Config, DropLearnerReason};
 use alloc::collections::VecDeque;
 use consensus::{Instant, NodeId, Position, SmallMap};
 
@@ -126,11 +129,6 @@ impl Learner {
 }
 
 impl RoleState {
-    /// A learner of this leader, or an observer of this follower.
-    pub(crate) fn learner(&self, id: NodeId) -> Option<&Learner> {
-        self.learner_map()?.get(&id)
-    }
-
     /// The learners of this leader, or the observers of this follower.
     pub(crate) fn learners(&self) -> impl Iterator<Item = (&NodeId, &Learner)> {
         self.learner_map().into_iter().flatten()
@@ -151,56 +149,40 @@ impl RoleState {
             RoleState::Looking(_) => None,
         }
     }
-
-    pub(crate) fn remove_learner(&mut self, id: NodeId) {
-        if let Some(learners) = self.learners_mut() {
-            learners.remove(&id);
-        }
-    }
 }
 
-impl Leading {
-    /// Whether a follower or observer has acknowledged the epoch's initial history.
-    pub(crate) fn has_history(&self, id: NodeId) -> bool {
-        self.learners.get(&id).is_some_and(|learner| learner.stage.has_acked())
-    }
-
-    /// The last position that a voter has acknowledged.
-    pub(crate) fn acked(&self, id: NodeId) -> Position {
-        self.learners.get(&id).filter(|learner| learner.is_participant).map_or(Position::ZERO, |learner| learner.acked)
-    }
+/// The learners of a leader or the observers of a follower, with the parts that synchronize and disconnect them.
+pub(crate) struct Host<'a> {
+    pub(crate) ensemble: &'a Ensemble,
+    pub(crate) log: &'a mut Log,
+    pub(crate) links: &'a mut LearnerLinks,
+    pub(crate) unleased: &'a mut UnleasedServers,
+    pub(crate) out: &'a mut Outputs,
+    pub(crate) now: Instant,
+    pub(crate) learners: &'a mut SmallMap<NodeId, Learner>,
+    /// The last position to send as committed.
+    pub(crate) committed_end: Position,
 }
 
-impl Zab {
+impl Host<'_> {
     /// Removes and disconnects a learner.
     pub(crate) fn drop_learner(&mut self, learner: NodeId, reason: DropLearnerReason) {
-        self.on_learner_lost(learner, true);
-        self.role.remove_learner(learner);
-        self.disk.remove_peer(learner);
-        self.reject_learner(learner, reason);
+        self.unleased.on_learner_lost(self.ensemble, self.now, self.learners, learner, true);
+        self.learners.remove(&learner);
+        self.log.disk.remove_peer(learner);
+        self.links.reject_learner(self.out, learner, reason);
     }
 
-    /// Pins the server lists in a connected follower's notification (see `lists`). Ignores peers that name this server as leader
-    /// but are not connected.
-    pub(crate) fn pin_follower_lists(&mut self, from: NodeId, notification: &Notification) {
-        let follows = matches!(notification.state, State::Following | State::Observing);
-        if follows && notification.vote.leader == self.id().0 as i64 && is_connected(&self.role, from) {
-            self.lists.pin(from, self.is_fresh());
-        }
-    }
-
-    /// Unpins the server lists of disconnected followers, so that deferred reports take effect.
-    pub(crate) fn unpin_disconnected_lists(&mut self) {
-        let is_fresh = self.is_fresh();
-        self.lists.unpin_disconnected(|id| is_connected(&self.role, id), is_fresh);
-    }
-
-    pub(crate) fn learner_statuses(&self) -> impl Iterator<Item = (NodeId, crate::LearnerStatus)> {
-        let leading = if let RoleState::Leading(leading) = &self.role { Some(leading) } else { None };
-        leading.into_iter().flat_map(|leading| &leading.learners).map(|(&id, learner)| (id, learner.status()))
+    /// Removes a disconnected learner. Its ACKs no longer count, because it may later have to truncate those entries.
+    pub(crate) fn remove_learner(&mut self, peer: NodeId) {
+        self.out.discard_packets(peer);
+        self.log.disk.remove_peer(peer);
+        self.unleased.on_learner_lost(self.ensemble, self.now, self.learners, peer, false);
+        self.learners.remove(&peer);
     }
 }
 
-fn is_connected(role: &RoleState, learner: NodeId) -> bool {
-    matches!(role, RoleState::Leading(leading) if leading.learners.contains_key(&learner))
+/// syncLimit for a learner that was sent UPTODATE and thus replies to pings; initLimit otherwise.
+pub(crate) fn learner_timeout(config: &Config, stage: Stage) -> core::time::Duration {
+    if stage == Stage::Serving { config.sync_timeout() } else { config.init_timeout() }
 }

@@ -92,10 +92,11 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `role`, `rejection` | role transitions; backoff after repeated rejection by a leader |
+//! | `dispatch`, `outputs` | routing of inputs and timers; the order of outputs |
+//! | `role`, `rejection` | role transitions, and the parts that each role may use; backoff after repeated rejection by a leader |
 //! | `election`, `vote` | Fast Leader Election |
 //! | `lead`, `leader_timers` | leader-side discovery and synchronization; timeouts and pings |
-//! | `learner`, `sync` | the leader's per-learner state; learner synchronization |
+//! | `links`, `learner`, `sync` | incoming quorum links; the leader's per-learner state; learner synchronization |
 //! | `broadcast`, `pacing`, `slow_disk` | proposals and commits; backpressure; limits on the local disk's lag |
 //! | `follow`, `catch_up` | learner-side discovery; synchronization and broadcast |
 //! | `poll`, `heartbeat`, `suspicion` | reachability of peers; failure detection on the leader and on learners |
@@ -104,8 +105,8 @@
 //! | `read`, `read_only` | linearizable reads (`sync`); reads without a leader |
 //! | `confirm` | confirming leadership without waiting for the log |
 //! | `unleased` | keeping sessions alive for servers that cannot confirm their leader |
-//! | `history`, `disk` | the in-memory log tail; pending writes and withheld messages |
-//! | `lists` | quorums during a membership change by rolling restart |
+//! | `log`, `history`, `disk` | epochs and history; the in-memory log tail; pending writes and withheld messages |
+//! | `ensemble`, `lists` | voters and quorums; quorums during a membership change by rolling restart |
 //! | `memberships` | quorums and leadership transfer during dynamic reconfiguration |
 //! | `repair` | voting and recovery after the loss of the history |
 //! | `transfer` | leadership transfer on request |
@@ -127,7 +128,9 @@ mod config;
 mod confirm;
 mod decision;
 mod disk;
+mod dispatch;
 mod election;
+mod ensemble;
 mod follow;
 mod former_names;
 mod forward;
@@ -137,12 +140,15 @@ mod invariant;
 mod lead;
 mod leader_timers;
 mod learner;
+mod links;
 mod lists;
+mod log;
 mod master;
 mod memberships;
 mod message;
 mod mutant;
 mod observe;
+mod outputs;
 mod pacing;
 mod pause;
 mod poll;
@@ -172,28 +178,22 @@ pub use reason::{DropLearnerReason, EpochPhase, FinalizeWaitEndReason, LeaveReas
 pub use status::LearnerStatus;
 pub use vote::Vote;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use apply::PendingReadForApply;
-use broadcast::packet_to;
-use consensus::{
-    Consensus, DropReason, Dropped, FetchRecipient, HardState, Input, Instant, LinkKind, MonitoredLeader, NodeId, Output,
-    Position, Rng, SideMessage, SmallMap, SmallSet, Ticket,
-};
-use core::mem;
-use disk::PersistTracker;
-use election::Looking;
-use history::LogTail;
-use lists::ServerLists;
+use apply::Applier;
+use consensus::{Configuration, Consensus, HardState, Input, Instant, MonitoredLeader, NodeId, Output, Position, Rng};
+use core::time::Duration;
+use election::{Ballot, Looking};
+use ensemble::Ensemble;
+use links::LearnerLinks;
+use log::Log;
 use memberships::Memberships;
-use observe::MasterSearch;
+use observe::MasterSelector;
+use outputs::Outputs;
 use poll::Polls;
 use read_only::ReadOnlyMode;
-use rejection::RejoinBackoff;
-use role::{EarlyLearner, RoleState};
+use role::RoleState;
 use suspicion::LeaderHealth;
-use sync::PendingLogRead;
-use transfer::ClientDrain;
+use transfer::Handover;
 use unleased::UnleasedServers;
 
 type ZabOutput = Output<Message, Decision>;
@@ -203,98 +203,28 @@ const EPOCH_MAX: u64 = i32::MAX as u64;
 /// Maximum plausible lead of a peer's epoch over ours. An election raises the epoch only slightly.
 const EPOCH_JUMP_MAX: u64 = 1 << 24;
 
-/// Maximum number of timer passes per step. Zero timeouts would otherwise cause an infinite loop.
-const TIMER_PASSES_MAX: usize = 16;
-
 /// One server of a ZooKeeper ensemble. Its driver steps it through [`Consensus`].
 #[derive(Clone, Debug)]
 pub struct Zab {
-    config: Config,
-    mutant: Option<mutant::MembershipMutant>,
-    repair_mutant: Option<mutant::RepairMutant>,
-    observer_config: ObserverConfig,
-    read_only: ReadOnlyMode,
-    lists: ServerLists,
-    /// `Some` if dynamic reconfiguration is enabled.
-    memberships: Option<Memberships>,
-    rng: Rng,
     /// Time of the last step.
     now: Instant,
     /// When this server last detected a process pause.
     resumed_at: Instant,
     /// Whether the driver runs a failure detector.
     has_detector: bool,
-    /// Whether the driver has stopped reading from peers.
-    has_backpressure: bool,
-
-    // Persistent state; see `disk`.
-    /// acceptedEpoch: the last epoch accepted in discovery.
-    accepted: u64,
-    /// currentEpoch: the epoch of the last leader whose history this server adopted.
-    current: u64,
-    history: LogTail,
-    disk: PersistTracker,
-    /// False if the database may have lost data.
-    trusted: bool,
-    /// An upper bound of the lost history; see `repair`.
-    repair_bound: Option<Position>,
-    /// The newest durable snapshot.
-    snapshot: Position,
-
+    rng: Rng,
     role: RoleState,
-    /// Whether this server votes and may lead. Recomputed at the start of each election.
-    is_voter: bool,
-    /// Cached result of `is_participant()`, updated together with `is_voter`.
-    is_participant: bool,
-    /// The logical clock.
-    round: i64,
-    /// The winning vote of the last election, and its round.
-    vote: Vote,
-    vote_round: i64,
-    /// Voters whose election port refused the connection.
-    refused: SmallSet<NodeId>,
+    ensemble: Ensemble,
+    log: Log,
+    applier: Applier,
+    read_only: ReadOnlyMode,
+    ballot: Ballot,
     polls: Polls,
-    /// Backoff for the previous leader, if it rejected this server.
-    rejoin_backoff: Option<RejoinBackoff>,
-    /// The followers that this observer has tried as its master.
-    master_search: Option<MasterSearch>,
-    /// Initial vote for the election that follows a leadership transfer.
-    successor_vote: Option<Vote>,
-    /// Whether a leadership transfer waits for the driver to drain its clients.
-    driver_drains: bool,
-    client_drain: ClientDrain,
-    /// The next epoch that this server proposes must exceed this value. Raised when a peer cannot follow because it accepted a
-    /// later epoch.
-    epoch_floor: u64,
-    /// Learners that connected before the leader was known.
-    early: SmallMap<NodeId, EarlyLearner>,
-
-    committed: Position,
-    applied: Position,
-    /// The last entry of the in-flight `Output::Apply`.
-    applying: Option<Position>,
-    /// The in-flight log read for the state machine.
-    apply_fetch: Option<PendingReadForApply>,
-    /// Counter for learner connection ids, which keep a stale response from reaching a new connection.
-    connections: u64,
-    /// In-flight log reads for peers.
-    peer_fetches: SmallMap<NodeId, PendingLogRead>,
-    /// Peers that are receiving a snapshot.
-    snapshots_in_flight: SmallSet<NodeId>,
-    /// Position of the snapshot being installed.
-    installing: Option<Position>,
-    /// Touched sessions and their timeouts, to report in the next ping reply.
-    touched: BTreeMap<i64, i32>,
-    /// Position in the last ping. Cleared when a second reply has carried the touched sessions.
-    pinged: Option<Position>,
+    masters: MasterSelector,
+    links: LearnerLinks,
+    handover: Handover,
     unleased: UnleasedServers,
-
-    /// Epoch and role last reported to the driver.
-    reported_role: (u64, consensus::Role),
-    /// Network outputs of the current step.
-    outbox: Vec<ZabOutput>,
-    /// Other outputs of the current step.
-    out: Vec<ZabOutput>,
+    out: Outputs,
 }
 
 impl Zab {
@@ -309,74 +239,120 @@ impl Zab {
         Zab::start(config, recovered, None, seed, now)
     }
 
+    /// Creates a server whose history is corrupt. It starts with an empty state machine, and gets a snapshot from a leader.
+    ///
+    /// `hard_state.epoch` must be intact. `hard_state.current` and `bound` must be at or beyond the lost currentEpoch and last
+    /// transaction. If that transaction is unknown, pass the last possible zxid of the epoch.
+    ///
+    /// The repair ends with the first `Persist` after `Input::Installed` whose hard state has two equal epochs. Until that write is
+    /// durable, the driver must use this constructor at every restart.
+    pub fn repairing(config: Config, hard_state: HardState, bound: Position, seed: u64, now: Instant) -> Zab {
+        let recovered = Recovered { promise: hard_state, trusted: false, ..Recovered::default() };
+        // Java names a snapshot after the start of an epoch, which every server of that currentEpoch has reached.
+        let is_implied = bound == Position::new(hard_state.current, 0);
+        Zab::start(config, recovered, Some(if is_implied { Position::ZERO } else { bound }), seed, now)
+    }
+
     fn start(config: Config, recovered: Recovered, repair_bound: Option<Position>, seed: u64, now: Instant) -> Zab {
-        let Recovered { promise, snapshot, last, tail, before, trusted } = recovered;
-        let memberships = config
-            .reconfiguration
-            .as_ref()
-            .map(|reconfiguration| Memberships::new(reconfiguration, promise, repair_bound.unwrap_or(last), &tail));
-        let history = LogTail::new(before, tail);
-        assert_eq!(history.last(), last, "recovered tail must end at the last log position");
-        assert!(snapshot <= last, "snapshot {snapshot} is past the last position {last}");
-        // The epoch files may be missing (Java recreates them from the last zxid). currentEpoch may also lag the log after a
-        // crash between the two fsyncs; the stored currentEpoch remains authoritative in that case.
-        let accepted = promise.epoch.max(promise.current).max(last.epoch);
-        let earlier = if config.has_mutation(mutant::Mutant::OnlyOneListCounts) { Vec::new() } else { config.earlier.clone() };
-        let lists = ServerLists::new(config.id, config.configuration.clone(), earlier);
-        let mut zab = Zab {
-            is_voter: false,
-            is_participant: false,
-            lists,
-            memberships,
-            config,
-            mutant: None,
-            observer_config: ObserverConfig::default(),
-            read_only: ReadOnlyMode::disabled(now),
-            rng: Rng::new(seed),
+        let Recovered { promise, last, ref tail, .. } = recovered;
+        let memberships =
+            config.reconfiguration.as_ref().map(|setup| Memberships::new(setup, promise, repair_bound.unwrap_or(last), tail));
+        let log = Log::new(recovered, repair_bound);
+        Zab {
             now,
             resumed_at: Instant::ZERO,
             has_detector: false,
-            has_backpressure: false,
-            accepted,
-            current: promise.current,
-            disk: PersistTracker::new(last),
-            history,
-            trusted,
-            repair_bound,
-            repair_mutant: None,
-            snapshot,
+            rng: Rng::new(seed),
             role: RoleState::Looking(Looking::new(now)),
-            round: 0,
-            vote: Vote::NONE,
-            vote_round: 0,
-            refused: SmallSet::new(),
+            ensemble: Ensemble::new(config, memberships, &log),
+            applier: Applier::new(log.snapshot()),
+            out: Outputs::new(log.accepted()),
+            log,
+            read_only: ReadOnlyMode::disabled(now),
+            ballot: Ballot { round: 0, vote: Vote::NONE, vote_round: 0, rejoin_backoff: None },
             polls: Polls::default(),
-            rejoin_backoff: None,
-            master_search: None,
-            successor_vote: None,
-            driver_drains: false,
-            client_drain: ClientDrain::None,
-            epoch_floor: 0,
-            early: SmallMap::new(),
-            committed: snapshot,
-            applied: snapshot,
-            applying: None,
-            apply_fetch: None,
-            connections: 0,
-            peer_fetches: SmallMap::new(),
-            snapshots_in_flight: SmallSet::new(),
-            installing: None,
-            touched: BTreeMap::new(),
-            pinged: None,
+            masters: MasterSelector::default(),
+            links: LearnerLinks::default(),
+            handover: Handover::default(),
             unleased: UnleasedServers::default(),
-            // The role that a replica assumes before the first `ChangeRole`.
-            reported_role: (accepted, consensus::Role::Follower { leader: None }),
-            outbox: Vec::new(),
-            out: Vec::new(),
-        };
-        zab.update_quorum_config();
-        zab.update_voter_status();
-        zab
+        }
+    }
+
+    /// Configures observer connections. Call before the first step.
+    #[must_use]
+    pub fn with_observing(mut self, config: ObserverConfig) -> Zab {
+        self.ensemble.observer_config = config;
+        self
+    }
+
+    /// Enables read-only mode after `delay` without a leader; `None`, the default, disables it. To be called before the first step.
+    ///
+    /// In that mode `Output::Apply` delivers the log that was recovered at startup, including uncommitted transactions. If a leader discards them,
+    /// `Output::InstallSnapshot` replaces the state machine before the server is `serving()` again.
+    #[must_use]
+    pub fn with_read_only_after(mut self, delay: Option<Duration>) -> Zab {
+        self.read_only.set_delay(delay);
+        self
+    }
+
+    /// Enables [`keeps_sessions_alive`](consensus::Consensus::keeps_sessions_alive). Call before the first step.
+    ///
+    /// `has_leases` promises that this server stops responding to a session in time unless the leader confirms its quorum. Without
+    /// this call, peers assume that it does not. `timeout_max` is the maximum session timeout.
+    #[must_use]
+    pub fn with_sessions(mut self, has_leases: bool, timeout_max: Duration) -> Zab {
+        self.unleased.enable(self.now, has_leases, timeout_max);
+        self
+    }
+
+    /// Makes leadership transfers wait for this server's clients. The driver must then call
+    /// [`take_drain_request`](Zab::take_drain_request) after its steps. Call before the first step.
+    #[must_use]
+    pub fn with_client_drain(mut self) -> Zab {
+        self.handover.driver_drains = true;
+        self
+    }
+
+    /// Records the server lists that a peer uses, starting with its current list. While lists differ, a quorum must satisfy every
+    /// list that its members use. Takes effect at the next step.
+    ///
+    /// Needed only for membership changes by rolling restart: the driver sends [`configuration`](Zab::configuration) and
+    /// [`earlier_lists`](Zab::earlier_lists) with each notification. Ignored if dynamic reconfiguration is enabled.
+    pub fn record_peer_lists(&mut self, server: NodeId, lists: &[Configuration]) {
+        if self.ensemble.memberships.is_none()
+            && server != self.id()
+            && !self.ensemble.config.has_mutation(mutant::Mutant::OnlyOneListCounts)
+        {
+            self.ensemble.lists.record(server, lists, self.log.is_fresh());
+        }
+    }
+
+    /// Reports whether the driver has stopped reading from its peers. Meanwhile, failure detection ignores their silence;
+    /// syncLimit and initLimit still apply.
+    pub fn set_backpressure(&mut self, has_backpressure: bool) {
+        self.polls.has_backpressure = has_backpressure;
+    }
+
+    /// Reports that the pending writes cannot complete for now, as on a full disk. The next step acts as if they had been stalled for
+    /// syncLimit, so that this server's clients move at once.
+    pub fn report_blocked_disk(&mut self) {
+        self.log.disk.backdate(self.ensemble.config.sync_timeout(), self.now);
+    }
+
+    /// Supplies the metadata of an incoming message. Call it just before the step that delivers the message.
+    pub fn receive_reconfig_info(&mut self, info: ReconfigInfo) {
+        self.ensemble.receive_reconfig_info(info);
+    }
+
+    /// Returns `true` once per leadership transfer. The driver then admits no more writes until this server has stopped serving,
+    /// and calls [`on_clients_drained`](Zab::on_clients_drained) when the pending ones have completed.
+    pub fn take_drain_request(&mut self) -> bool {
+        self.role.is_serving(self.applied()) && self.handover.take_drain_request()
+    }
+
+    /// Reports that no client of this server has a pending write. Takes effect at the next step.
+    pub fn on_clients_drained(&mut self) {
+        self.handover.on_clients_drained();
     }
 }
 
@@ -385,36 +361,15 @@ impl Consensus for Zab {
     type Decision = Decision;
 
     fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<ZabOutput>) {
-        mem::swap(&mut self.out, out);
+        self.out.begin_step(out);
         self.now = self.now.max(now);
-        self.detect_pause();
-        self.check_timers();
-        match input {
-            Input::Timeout => {}
-            Input::Receive { from, message } => {
-                self.receive(from, message);
-                self.clear_reconfig_info();
-            }
-            Input::Connected { peer, link, .. } => self.on_connected(peer, link),
-            Input::Disconnected { peer, link, how } => self.on_disconnected(peer, link, how),
-            Input::Propose { commands } => self.on_propose(commands),
-            Input::Read { id } => self.on_read(id),
-            Input::Persisted { ticket } => self.on_persisted(ticket),
-            Input::Applied { position } => self.on_applied(position),
-            Input::Fetched { reader: FetchRecipient::Machine, entries } => self.on_fetched_for_apply(entries),
-            Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => self.on_fetched_for_peer(peer, entries),
-            Input::SnapshotTaken { snapshot, .. } => self.on_snapshot_taken(&snapshot),
-            Input::SnapshotSent { to, delivered } => self.on_snapshot_sent(to, delivered),
-            Input::SnapshotArrived { from, message } => self.on_snapshot_arrived(from, message),
-            Input::Installed { snapshot } => self.on_installed(snapshot),
-            Input::Tell { to, note } => self.on_tell(to, note),
-            Input::Reconfigure { .. } => {
-                self.out.push(Output::Drop { what: Dropped::Reconfiguration, reason: DropReason::Unsupported });
-            }
-            Input::TransferLeadership { to } => self.on_transfer_request(to),
+        if pause::detect_pause(&mut self.role, &self.ensemble, &mut self.log, &mut self.out, self.now, self.resumed_at) {
+            self.resumed_at = self.now;
         }
+        self.check_timers();
+        self.dispatch(input);
         self.finish_step();
-        mem::swap(&mut self.out, out);
+        self.out.end_step(out);
         if cfg!(debug_assertions) {
             self.check();
         }
@@ -425,263 +380,55 @@ impl Consensus for Zab {
     }
 
     fn monitored_leader(&self) -> Option<MonitoredLeader> {
-        self.leader_with_heartbeats()
+        let RoleState::Following(following) = &self.role else { return None };
+        following.leader_with_heartbeats(self.config())
     }
 
     fn suspect_leader(&mut self, now: Instant, out: &mut Vec<ZabOutput>) {
         if self.monitored_leader().is_some() {
-            self.set_leader_health(LeaderHealth::Unreachable);
+            self.monitor(|monitor| monitor.set_leader_health(LeaderHealth::Unreachable));
         }
         self.step(now, Input::Timeout, out);
     }
 
     fn deadline(&self) -> Instant {
+        let (config, log, now) = (self.config(), &self.log, self.now);
         let role = match &self.role {
-            RoleState::Looking(looking) => self.looking_deadline(looking).min(self.read_only.deadline(self.now)),
-            RoleState::Leading(leading) => self.leading_deadline(leading).min(leading.transfer_deadline()),
-            RoleState::Following(following) => self.following_deadline(following),
+            RoleState::Looking(looking) => {
+                election::looking_deadline(looking, config, log, now).min(self.read_only.deadline(now))
+            }
+            RoleState::Leading(leading) => {
+                leader_timers::leading_deadline(leading, config, log, now).min(leading.transfer_deadline())
+            }
+            RoleState::Following(following) => following.following_deadline(config, log, now),
         };
-        role.min(self.early_deadline()).min(self.poll_deadline())
+        role.min(self.links.early_deadline(config)).min(self.polls.poll_deadline(&self.role, config, self.has_detector))
     }
 
     fn next(&self) -> Option<Position> {
-        self.next_position()
+        let RoleState::Leading(leading) = &self.role else { return None };
+        broadcast::next_position(leading, self.config(), &self.log, self.applied(), self.now)
     }
 
     fn is_sure(&self) -> bool {
         // After a pause, wait for ping replies, which carry the followers' session keep-alives.
-        let has_resumed = self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config.tick / 2;
-        has_resumed && !self.awaits_lease_reports()
+        let has_resumed = self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config().tick / 2;
+        has_resumed && !self.unleased.awaits_lease_reports(&self.role)
     }
 
     fn keeps_sessions_alive(&self) -> bool {
-        self.has_detached_servers()
+        self.unleased.has_detached_servers(&self.role, self.applied())
     }
 
     fn epoch(&self) -> u64 {
-        self.accepted
+        self.log.accepted()
     }
 
     fn committed(&self) -> Position {
-        self.committed
+        self.log.committed
     }
 
     fn serving(&self) -> bool {
-        self.is_serving()
-    }
-}
-
-impl Zab {
-    fn check_timers(&mut self) {
-        self.check_election_timers();
-        self.check_leader_timers();
-        self.check_learner_timers();
-        self.check_poll_timer();
-        self.expire_early_learners();
-    }
-
-    fn receive(&mut self, from: NodeId, message: Message) {
-        if from == self.id() {
-            return;
-        }
-        match message {
-            Message::Notification(notification) => self.on_notification(from, notification),
-            Message::Packet(packet) => match &mut self.role {
-                RoleState::Leading(leading) if leading.learners.contains_key(&from) => {
-                    if let Some(learner) = leading.learners.get_mut(&from) {
-                        learner.last_contact = self.now;
-                        learner.heartbeats.unanswered = 0;
-                    }
-                    self.on_learner_packet(from, packet);
-                }
-                RoleState::Following(following) if following.leader == from => {
-                    self.on_leader_contact();
-                    self.on_leader_packet(from, packet);
-                }
-                RoleState::Following(following) if following.hosted.observers.contains_key(&from) => {
-                    self.on_observer_packet(from, packet)
-                }
-                _ => self.on_first_packet(from, packet),
-            },
-        }
-    }
-
-    fn on_learner_packet(&mut self, from: NodeId, packet: Packet) {
-        match packet {
-            Packet::AckEpoch { current, last } => self.on_ack_epoch(from, current, last),
-            Packet::Ack { position } => self.on_ack(from, position),
-            Packet::Ping { last, touched } => self.on_ping_reply(from, last, touched),
-            Packet::Revalidate(note) => self.on_revalidate(from, note),
-            Packet::Request(request) => {
-                self.credit_forwarded(from, request.len());
-                self.on_side_message(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
-            }
-            Packet::SyncRequest => self.on_sync_request(from),
-            _ => self.drop_learner(from, DropLearnerReason::Nonsense { what: "received a leader-only packet from a learner" }),
-        }
-    }
-
-    fn on_leader_packet(&mut self, from: NodeId, packet: Packet) {
-        let RoleState::Following(following) = &self.role else { return };
-        if matches!(following.stage, follow::Stage::Connecting { .. }) {
-            return;
-        }
-        match packet {
-            Packet::LeaderInfo { epoch } => self.on_leader_info(epoch),
-            Packet::Diff { upto } => self.on_diff(upto),
-            Packet::Truncate { to } => self.on_truncate(to),
-            Packet::NewLeader { epoch } => self.on_new_leader(epoch),
-            Packet::UpToDate => self.on_up_to_date(),
-            Packet::Proposal { entry } => self.on_proposal(entry),
-            Packet::Commit { position } => self.on_commit(position),
-            Packet::Inform { entry } => self.on_inform(entry),
-            Packet::Ping { last, touched } => self.on_ping(last, &touched),
-            Packet::Revalidate(note) => self.on_revalidate(from, note),
-            Packet::Sync => self.on_sync(from),
-            Packet::Activate { position } => self.on_activate(position),
-            Packet::Snapshot { .. } => self.stop_following(LeaveReason::Nonsense { what: "received SNAP without snapshot data" }),
-            Packet::LearnerInfo { .. }
-            | Packet::AckEpoch { .. }
-            | Packet::Ack { .. }
-            | Packet::Request(_)
-            | Packet::SyncRequest => {
-                self.stop_following(LeaveReason::Nonsense { what: "received a learner-only packet from the leader" })
-            }
-        }
-    }
-
-    /// Handles a packet from a peer that believes that this server is its leader.
-    fn on_first_packet(&mut self, from: NodeId, packet: Packet) {
-        let Packet::LearnerInfo { accepted, observer, config_version } = packet else {
-            // A late packet from a closed connection.
-            return self.explain(Decision::Nonsense { from, what: "sender is neither the leader nor a connected learner" });
-        };
-        match &self.role {
-            RoleState::Leading(_) => self.on_learner_info(from, packet),
-            RoleState::Following(_) if observer && self.is_observer_master() => {
-                self.on_observer_info(from, accepted, config_version)
-            }
-            // Our election may finish slightly after the learner's, or the learner may be first to see a reconfig that makes us
-            // the leader.
-            RoleState::Looking(_) | RoleState::Following(_) if self.may_lead_soon() => {
-                let early = self.early.get_or_insert_with(from, || EarlyLearner { since: self.now, info: None });
-                early.info = Some(packet);
-            }
-            _ => self.reject_learner(from, DropLearnerReason::DoesNotLead),
-        }
-    }
-
-    /// Whether this server may soon lead: a peer that treats it as leader may have newer information.
-    fn may_lead_soon(&self) -> bool {
-        self.is_voter && !self.is_repairing() && (self.memberships.is_some() || matches!(self.role, RoleState::Looking(_)))
-    }
-
-    fn on_connected(&mut self, peer: NodeId, link: LinkKind) {
-        match (link, &self.role) {
-            (LinkKind::Election, _) => self.on_election_link(peer),
-            (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_connected(),
-            (LinkKind::Quorum, RoleState::Following(_)) if !self.may_lead_soon() && !self.is_observer_master() => {
-                self.reject_learner(peer, DropLearnerReason::DoesNotLead)
-            }
-            (LinkKind::Quorum, _) => {
-                self.remove_learner(peer);
-                self.early.insert(peer, EarlyLearner { since: self.now, info: None });
-            }
-            (LinkKind::Peer, _) => {}
-        }
-    }
-
-    fn on_disconnected(&mut self, peer: NodeId, link: LinkKind, loss: consensus::LinkLoss) {
-        if link == LinkKind::Quorum {
-            // The driver reports nothing about a closed connection, so no result will come for a snapshot that was being sent.
-            self.snapshots_in_flight.remove(&peer);
-        }
-        match (link, &self.role) {
-            (LinkKind::Election, _) => self.on_election_link_lost(peer, loss),
-            (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_disconnected(loss),
-            (LinkKind::Quorum, _) => {
-                self.early.remove(&peer);
-                self.remove_learner(peer);
-            }
-            _ => {}
-        }
-    }
-
-    /// Removes a disconnected learner. Its ACKs no longer count, because it may later have to truncate those entries.
-    fn remove_learner(&mut self, peer: NodeId) {
-        // Discard packets queued for the old connection.
-        self.outbox.retain(|out| !matches!(out, Output::Send { to, message: Message::Packet(_) } if *to == peer));
-        self.disk.remove_peer(peer);
-        self.on_learner_lost(peer, false);
-        self.role.remove_learner(peer);
-    }
-
-    fn early_deadline(&self) -> Instant {
-        self.early.values().map(|early| early.since + self.config.connect_timeout()).min().unwrap_or(Instant::NEVER)
-    }
-
-    /// Disconnects early learners that have waited for as long as a Java learner retries its connection.
-    fn expire_early_learners(&mut self) {
-        let waited = self.config.connect_timeout();
-        let expired = self.early.iter().filter(|(_, early)| self.now.since(early.since) >= waited);
-        for peer in expired.map(|(&peer, _)| peer).collect::<Vec<_>>() {
-            self.reject_learner(peer, DropLearnerReason::CameTooEarly { waited });
-        }
-    }
-
-    /// Resumes the work that was waiting for the writes up to `ticket`.
-    fn on_persisted(&mut self, ticket: Ticket) {
-        for (to, packet) in self.disk.on_persisted(self.now, ticket) {
-            self.outbox.push(packet_to(to, packet));
-        }
-        self.leader_on_persisted();
-        self.learner_on_persisted();
-    }
-
-    /// Advances derived state and emits the step's outputs in order.
-    fn finish_step(&mut self) {
-        self.unpin_disconnected_lists();
-        self.prune_lists();
-        self.step_down_if_replaced();
-        self.advance_transfer();
-        // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
-        self.check_looking_voters();
-        for _ in 0..TIMER_PASSES_MAX {
-            if self.deadline() > self.now {
-                break;
-            }
-            self.check_timers();
-        }
-        self.read_only.on_step(self.is_serving(), self.now);
-        self.advance_apply();
-        self.send_up_to_date();
-        self.measure_staleness();
-        self.update_unleased();
-        self.release_revalidations();
-        self.release_reads();
-        self.report_role();
-        let hard_state = HardState { epoch: self.accepted, current: self.current, vote: None, committed: 0 };
-        if let Some(persist) = self.disk.flush(self.now, hard_state) {
-            self.out.push(Output::Persist(persist));
-        }
-        self.out.append(&mut self.outbox);
-        self.shrink_history();
-    }
-
-    fn send(&mut self, to: NodeId, packet: Packet) {
-        self.outbox.push(packet_to(to, packet));
-    }
-
-    /// Sends a packet once `until` is on disk.
-    fn send_after(&mut self, until: Ticket, to: NodeId, packet: Packet) {
-        if self.disk.is_synced(until) {
-            self.send(to, packet);
-        } else {
-            self.disk.withhold(until, to, packet);
-        }
-    }
-
-    fn explain(&mut self, decision: Decision) {
-        self.out.push(Output::Explain(decision));
+        self.role.is_serving(self.applied())
     }
 }

@@ -14,12 +14,16 @@
 //! The core takes its memberships from the log. Java also attaches them to notifications and NEWLEADER, and the successor to a
 //! commit; [`ReconfigInfo`] carries those.
 
+use crate::ensemble::Ensemble;
+use crate::follow::Following;
+use crate::lead::Leading;
+use crate::log::Log;
 use crate::mutant::MembershipMutant;
-use crate::role::RoleState;
-use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote, Zab};
+use crate::outputs::Outputs;
+use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Configuration, Entry, HardState, NodeId, Position, SmallMap};
+use consensus::{Configuration, Entry, HardState, Instant, NodeId, Position, SmallMap};
 
 /// The members of the ensemble from a given transaction on.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -145,20 +149,15 @@ fn is_lost(version: Position, last: Position, current: u64, accepted: u64) -> bo
     version.index > 0 && version > last && (current..=accepted.max(current)).contains(&version.epoch)
 }
 
-impl Zab {
-    /// The active membership, followed by the pending ones. Empty unless dynamic reconfiguration is enabled
-    /// ([`Config::reconfiguration`](crate::Config)).
-    ///
-    /// If a step changes them, the driver must persist them before it executes the step's outputs.
-    pub fn memberships(&self) -> impl Iterator<Item = &Membership> + Clone {
+impl Ensemble {
+    pub(crate) fn memberships(&self) -> impl Iterator<Item = &Membership> + Clone {
         self.memberships.iter().flat_map(|memberships| {
             let pending = memberships.pending.iter().map(|pending| &pending.membership);
             core::iter::once(&memberships.present).chain(pending)
         })
     }
 
-    /// The metadata to send with `message`, which this server has just emitted. Empty unless dynamic reconfiguration is enabled.
-    pub fn reconfig_info(&self, message: &Message) -> ReconfigInfo {
+    pub(crate) fn reconfig_info(&self, message: &Message, is_established: bool) -> ReconfigInfo {
         let Some(memberships) = &self.memberships else { return ReconfigInfo::default() };
         let designated =
             |at: Position| memberships.designated.filter(|(change, _)| *change == at).map(|(_, successor)| successor);
@@ -170,7 +169,6 @@ impl Zab {
             // Once the epoch is established, a Java learner would mistake a pending membership for a committed one
             // (`Learner.syncWithLeader`, UPTODATE).
             Message::Packet(Packet::NewLeader { .. }) => {
-                let is_established = self.established().is_some() || self.is_observer_master();
                 let membership = if is_established { &memberships.present } else { memberships.latest() };
                 ReconfigInfo { membership: Some(membership.clone()), ..ReconfigInfo::default() }
             }
@@ -184,8 +182,7 @@ impl Zab {
         }
     }
 
-    /// Supplies the metadata of an incoming message. Call it just before the step that delivers the message.
-    pub fn receive_reconfig_info(&mut self, info: ReconfigInfo) {
+    pub(crate) fn receive_reconfig_info(&mut self, info: ReconfigInfo) {
         if let Some(memberships) = &mut self.memberships {
             memberships.received = info;
         }
@@ -199,14 +196,14 @@ impl Zab {
     }
 
     /// Updates the pending memberships for an appended entry.
-    pub(crate) fn track_reconfig(&mut self, entry: &Entry) {
+    pub(crate) fn track_reconfig(&mut self, log: &Log, entry: &Entry) {
         if self.memberships.as_mut().is_some_and(|memberships| memberships.track(entry)) {
-            self.update_quorum_config();
+            self.update_quorum_config(log);
         }
     }
 
     /// Discards the reconfigs in `(to, last]`. Truncated entries were never committed.
-    pub(crate) fn truncate_reconfigs(&mut self, to: Position, last: Position) {
+    pub(crate) fn truncate_reconfigs(&mut self, log: &Log, to: Position, last: Position) {
         if self.has_mutation(MembershipMutant::KeepsTruncatedReconfig) {
             return;
         }
@@ -215,38 +212,38 @@ impl Zab {
             let version = pending.membership.version;
             version <= to || !pending.is_logged && (version > last || version.index == 0)
         });
-        self.update_quorum_config();
+        self.update_quorum_config(log);
     }
 
     /// Discards the reconfigs that were buffered behind an abandoned snapshot. One that this server may have known before is only
     /// marked as unlogged.
-    pub(crate) fn abandon_buffered_reconfigs(&mut self) {
-        let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.role) else { return };
+    pub(crate) fn abandon_buffered_reconfigs(&mut self, following: &Following, log: &Log) {
+        let Some(memberships) = &mut self.memberships else { return };
         let is_buffered = |version: Position| following.pending.iter().any(|entry| entry.position == version);
         for pending in memberships.pending.iter_mut().filter(|pending| is_buffered(pending.membership.version)) {
             pending.is_logged = false;
         }
-        let (last, current, accepted) = (self.repair_bound.unwrap_or(self.history.last()), self.current, self.accepted);
+        let (last, current, accepted) = (log.repair_bound().unwrap_or(log.last()), log.current(), log.accepted());
         memberships.pending.retain(|pending| {
             let version = pending.membership.version;
             !is_buffered(version) || !is_lost(version, last, current, accepted)
         });
-        self.update_quorum_config();
+        self.update_quorum_config(log);
     }
 
     /// Discards the reconfigs between `after` and the start of `epoch` that the leader's history lacks. NEWLEADER announces a
     /// version at least as new as every reconfig of an earlier epoch in that history (`LearnerHandler.run`). This cannot wait for
     /// UPTODATE: if the leader fails first, this server might lead and activate the reconfig.
-    pub(crate) fn discard_replaced_reconfigs(&mut self, epoch: u64, after: Position) {
-        self.discard_unannounced(epoch, |pending| pending.membership.version > after);
+    pub(crate) fn discard_replaced_reconfigs(&mut self, log: &Log, epoch: u64, after: Position) {
+        self.discard_unannounced(log, epoch, |pending| pending.membership.version > after);
     }
 
     /// The same for reconfigs that a crash or an abandoned synchronization has left without their transaction.
-    pub(crate) fn discard_unlogged_reconfigs(&mut self, epoch: u64) {
-        self.discard_unannounced(epoch, |pending| !pending.is_logged);
+    pub(crate) fn discard_unlogged_reconfigs(&mut self, log: &Log, epoch: u64) {
+        self.discard_unannounced(log, epoch, |pending| !pending.is_logged);
     }
 
-    fn discard_unannounced(&mut self, epoch: u64, is_selected: impl Fn(&PendingReconfig) -> bool) {
+    fn discard_unannounced(&mut self, log: &Log, epoch: u64, is_selected: impl Fn(&PendingReconfig) -> bool) {
         if self.has_mutation(MembershipMutant::KeepsReplacedReconfig) {
             return;
         }
@@ -256,7 +253,7 @@ impl Zab {
         let (announced, epoch) = (memberships.announced, epoch.min(memberships.announced_in));
         let is_replaced = |version: Position| version.index > 0 && version > announced && version.epoch < epoch;
         memberships.pending.retain(|pending| !is_replaced(pending.membership.version) || !is_selected(pending));
-        self.update_quorum_config();
+        self.update_quorum_config(log);
     }
 
     /// Called after a snapshot install: only the leader knows which reconfigs the snapshot contains.
@@ -267,13 +264,13 @@ impl Zab {
     }
 
     /// Recomputes the quorum configuration from the active and pending memberships.
-    pub(crate) fn update_quorum_config(&mut self) {
+    pub(crate) fn update_quorum_config(&mut self, log: &Log) {
         let Some(memberships) = &self.memberships else { return };
         // After a restore the membership is newer than the log, and a reconfig with a zxid below its version would be ignored
         // (`QuorumPeer.setQuorumVerifier`). So the next epoch must exceed the version's epoch, unless learners would reject the
         // jump.
         let epoch = memberships.latest().version.epoch;
-        if epoch < self.accepted + EPOCH_JUMP_MAX / 2 {
+        if epoch < log.accepted() + EPOCH_JUMP_MAX / 2 {
             self.epoch_floor = self.epoch_floor.max(epoch);
         }
         let present = memberships.present.configuration.clone();
@@ -287,28 +284,28 @@ impl Zab {
     }
 
     /// Activates the latest reconfig committed up to `upto`. Returns whether the membership changed.
-    pub(crate) fn activate_committed(&mut self, upto: Position) -> bool {
+    pub(crate) fn activate_committed(&mut self, log: &Log, out: &mut Outputs, upto: Position) -> bool {
         let Some(memberships) = &self.memberships else { return false };
         let is_committed = |pending: &&PendingReconfig| pending.is_logged && pending.membership.version <= upto;
         let committed = memberships.pending.iter().rfind(is_committed).map(|pending| pending.membership.clone());
-        committed.map(|membership| self.adopt(membership)).is_some()
+        committed.map(|membership| self.adopt(log, out, membership)).is_some()
     }
 
     /// Activates the latest pending membership once the leader is established (`Leader.startZkServer`).
-    pub(crate) fn activate_latest(&mut self) {
+    pub(crate) fn activate_latest(&mut self, log: &Log, out: &mut Outputs) {
         let Some(memberships) = &self.memberships else { return };
         let latest = memberships.latest().clone();
         if latest.version > memberships.present.version {
-            self.adopt(latest);
+            self.adopt(log, out, latest);
         }
     }
 
     /// On UPTODATE, activates the membership announced in NEWLEADER (`Learner.syncWithLeader`), unless it was proposed in this
     /// epoch and still awaits its COMMIT. Discards announcements of earlier leaders that the current leader does not know, since
     /// they never reached a quorum.
-    pub(crate) fn activate_announced(&mut self, epoch: u64) {
+    pub(crate) fn activate_announced(&mut self, log: &Log, out: &mut Outputs, epoch: u64) {
         let Some(memberships) = &mut self.memberships else { return };
-        let (epoch_start, committed) = (Position::new(epoch, 0), self.committed);
+        let (epoch_start, committed) = (Position::new(epoch, 0), log.committed);
         let announced = memberships.announced;
         let should_activate =
             |pending: &&PendingReconfig| pending.membership.version == announced && announced <= epoch_start.max(committed);
@@ -317,50 +314,50 @@ impl Zab {
         let is_of_this_epoch = |version: Position| version > epoch_start && version.epoch == epoch;
         memberships.pending.retain(|pending| pending.is_logged || is_of_this_epoch(pending.membership.version));
         match to_activate {
-            Some(membership) => self.adopt(membership),
-            None => self.update_quorum_config(),
+            Some(membership) => self.adopt(log, out, membership),
+            None => self.update_quorum_config(log),
         }
     }
 
-    fn adopt(&mut self, membership: Membership) {
+    fn adopt(&mut self, log: &Log, out: &mut Outputs, membership: Membership) {
         let Some(memberships) = &mut self.memberships else { return };
         let (version, voters) = (membership.version, membership.configuration.voters.len());
         memberships.pending.retain(|pending| pending.membership.version > version);
         memberships.present = membership;
-        self.update_quorum_config();
-        self.explain(Decision::Reconfigured { version, voters });
+        self.update_quorum_config(log);
+        out.explain(Decision::Reconfigured { version, voters });
     }
 
     /// Assigns the first leader's epoch as the version of a membership from zoo.cfg, so that it takes precedence over the initial
     /// configuration of joining servers (ZOOKEEPER-1783, `Leader.lead`).
-    pub(crate) fn assign_initial_version(&mut self, epoch: u64) {
+    pub(crate) fn assign_initial_version(&mut self, log: &Log, epoch: u64) {
         let Some(memberships) = &mut self.memberships else { return };
         if memberships.latest().version == Position::ZERO {
             let membership = Membership { version: Position::new(epoch, 0), ..memberships.present.clone() };
             memberships.add(membership, false);
-            self.update_quorum_config();
+            self.update_quorum_config(log);
         }
     }
 
     /// Records the membership announced in NEWLEADER.
-    pub(crate) fn record_announced_membership(&mut self) {
+    pub(crate) fn record_announced_membership(&mut self, log: &Log) {
         let mutated = self.has_mutation(MembershipMutant::IgnoresAnnouncedMembership);
         let Some(memberships) = &mut self.memberships else { return };
         memberships.announced = Position::ZERO;
         let Some(membership) = memberships.received.membership.take() else { return };
         memberships.announced = membership.version;
-        memberships.announced_in = self.accepted;
+        memberships.announced_in = log.accepted();
         if mutated && membership.version.index > 0 {
             return;
         }
         if !membership.configuration.voters.is_empty() && memberships.add(membership, false) {
-            self.update_quorum_config();
+            self.update_quorum_config(log);
         }
     }
 
-    /// Processes the metadata of a notification. Returns whether the election restarted.
-    pub(crate) fn learn_membership(&mut self, from: NodeId) -> bool {
-        let restarted = self.adopt_newer_membership();
+    /// Processes the metadata of a notification. Returns whether the election must restart.
+    pub(crate) fn learn_membership(&mut self, log: &Log, out: &mut Outputs, from: NodeId, is_looking: bool) -> bool {
+        let restarted = self.adopt_newer_membership(log, out, is_looking);
         let Some(memberships) = &mut self.memberships else { return false };
         // A candidate that is only on a pending list can be elected if one of our voters needs it (see `may_lead`). So keep only the lists of voters,
         // and only the latest that each one sent.
@@ -370,19 +367,16 @@ impl Zab {
     }
 
     /// While LOOKING, adopts a newer active membership from any peer (`FastLeaderElection`, `WorkerReceiver`). Returns whether
-    /// the election restarted.
-    fn adopt_newer_membership(&mut self) -> bool {
+    /// the election must restart.
+    fn adopt_newer_membership(&mut self, log: &Log, out: &mut Outputs, is_looking: bool) -> bool {
         let Some(memberships) = &mut self.memberships else { return false };
         let Some(membership) = memberships.received.membership.take() else { return false };
         let is_later = membership.version > memberships.present.version && !membership.configuration.voters.is_empty();
-        if !is_later || !matches!(self.role, RoleState::Looking(_)) {
+        if !is_later || !is_looking {
             return false;
         }
         let differs = membership.configuration != memberships.present.configuration || !memberships.pending.is_empty();
-        self.adopt(membership);
-        if differs {
-            self.become_looking(self.now);
-        }
+        self.adopt(log, out, membership);
         differs
     }
 
@@ -405,17 +399,16 @@ impl Zab {
 
     /// Whether this server connects as a follower rather than an observer. An unlisted server does, so that a reconfig can make
     /// it a voter.
-    pub(crate) fn is_participant(&self) -> bool {
+    pub(crate) fn joins_as_participant(&self) -> bool {
         let is_observer = |memberships: &Memberships| memberships.present.configuration.learners.contains(&self.config.id);
         self.lists.is_voter(self.id()) || self.memberships.as_ref().is_some_and(|memberships| !is_observer(memberships))
     }
 
     /// Chooses the leader after the reconfig at `position`: this server if it remains a voter, otherwise the voter with the
     /// highest ACK (`Leader.getDesignatedLeader`).
-    pub(crate) fn designate_leader(&mut self, position: Position) -> NodeId {
+    pub(crate) fn designate_leader(&mut self, leading: &mut Leading, now: Instant, position: Position) {
         let me = self.id();
-        let Some(memberships) = &mut self.memberships else { return me };
-        let RoleState::Leading(leading) = &mut self.role else { return me };
+        let Some(memberships) = &mut self.memberships else { return };
         let change = memberships.pending.iter().find(|pending| pending.membership.version == position);
         let voters = change.map(|change| &change.membership.configuration);
         let successor = match voters {
@@ -428,66 +421,35 @@ impl Zab {
         memberships.designated = Some((position, successor));
         if successor != me {
             leading.successor = Some(successor);
-            leading.step_down_at = self.now + self.config.tick;
+            leading.step_down_at = now + self.config.tick;
         }
-        successor
     }
 
     /// Records the designated leader for a reconfig that was just relayed to observers (`ObserverMaster.informAndActivate`).
-    pub(crate) fn relay_designated_leader(&mut self) {
-        let (Some(memberships), RoleState::Following(following)) = (&mut self.memberships, &self.role) else { return };
-        if let Some(change) = memberships.next_change().filter(|&change| change <= self.committed) {
+    pub(crate) fn relay_designated_leader(&mut self, following: &Following, log: &Log) {
+        let Some(memberships) = &mut self.memberships else { return };
+        if let Some(change) = memberships.next_change().filter(|&change| change <= log.committed) {
             memberships.designated = Some((change, memberships.received.successor.unwrap_or(following.elected)));
         }
     }
 
     /// Whether the current message designates a different leader.
-    pub(crate) fn designates_other_leader(&self) -> bool {
+    pub(crate) fn designates_other_leader(&self, following: &Following) -> bool {
         let successor = self.memberships.as_ref().and_then(|memberships| memberships.received.successor);
-        matches!((&self.role, successor), (RoleState::Following(following), Some(next)) if next != following.elected)
+        successor.is_some_and(|next| next != following.elected)
     }
 
-    /// Reconnects if a reconfig changed the leader or this server's learner type.
-    pub(crate) fn update_role_after_reconfig(&mut self) {
+    /// Ends the connection to the leader if a reconfig changed the leader or this server's learner type.
+    pub(crate) fn update_role_after_reconfig(&mut self, following: &Following) -> Result<(), LeaveReason> {
         let successor = self.memberships.as_mut().and_then(|memberships| memberships.received.successor.take());
-        let RoleState::Following(following) = &self.role else { return };
-        let leader = following.elected;
-        let next = successor.unwrap_or(leader);
-        if next != leader {
-            self.detach_from_leader(LeaveReason::HandsOver { to: next });
-        } else if self.is_participant() != self.is_participant {
-            self.detach_from_leader(LeaveReason::OtherPart);
-        } else {
-            // The voter status may still have changed.
-            return self.update_voter_status();
+        if let Some(to) = successor.filter(|&next| next != following.elected) {
+            return Err(LeaveReason::HandsOver { to });
         }
-        self.switch_leader(next);
-    }
-
-    /// Makes a removed leader step down and follow its successor, once all learners have disconnected or a tick has passed.
-    pub(crate) fn step_down_if_replaced(&mut self) {
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        let Some(successor) = leading.successor else { return };
-        if !leading.learners.is_empty() && leading.step_down_at > self.now {
-            return;
+        if self.joins_as_participant() != self.is_participant {
+            return Err(LeaveReason::OtherPart);
         }
-        // Apply the reconfig first, so that the client gets its reply.
-        if self.applied < self.committed {
-            leading.step_down_at = self.now + self.config.tick;
-            return;
-        }
-        self.step_down(crate::StepDownReason::Replaced { by: successor });
-        self.switch_leader(successor);
-    }
-
-    /// Follows the designated leader without an election, or leads if that is this server.
-    fn switch_leader(&mut self, leader: NodeId) {
+        // The voter status may still have changed.
         self.update_voter_status();
-        // The last zxid is uncertain during a snapshot install. An election waits for its end.
-        if leader == self.id() && !self.is_voter || self.installing.is_some() {
-            return self.become_looking(self.now);
-        }
-        let vote = Vote { epoch: self.current as i64, zxid: self.committed.zxid() as i64, leader: leader.0 as i64 };
-        self.become_elected(vote, self.round);
+        Ok(())
     }
 }

@@ -1,6 +1,9 @@
 //! Injectable bugs for mutation testing of the checkers.
 
-use crate::{Config, Zab};
+use crate::Config;
+#[cfg(feature = "mutants")]
+use crate::Zab;
+use crate::ensemble::Ensemble;
 
 /// A known bug. Each changes one line, where its rule is implemented.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,21 +58,24 @@ pub enum MembershipMutant {
     IgnoresAnnouncedMembership,
 }
 
+#[cfg(feature = "mutants")]
 impl Zab {
     /// Injects a bug into the repair, for mutation testing.
-    #[cfg(feature = "mutants")]
     #[must_use]
-    pub fn with_repair_mutant(self, mutant: RepairMutant) -> Zab {
-        Zab { repair_mutant: Some(mutant), ..self }
+    pub fn with_repair_mutant(mut self, mutant: RepairMutant) -> Zab {
+        self.log.repair_mutant = Some(mutant);
+        self
     }
 
     /// Injects a bug, for mutation testing.
-    #[cfg(feature = "mutants")]
     #[must_use]
-    pub fn with_mutant(self, mutant: MembershipMutant) -> Zab {
-        Zab { mutant: Some(mutant), ..self }
+    pub fn with_mutant(mut self, mutant: MembershipMutant) -> Zab {
+        self.ensemble.mutant = Some(mutant);
+        self
     }
+}
 
+impl Ensemble {
     /// Whether `mutant` is enabled. Always false without the `mutants` feature.
     pub(crate) fn has_mutation(&self, mutant: MembershipMutant) -> bool {
         cfg!(feature = "mutants") && self.mutant == Some(mutant)

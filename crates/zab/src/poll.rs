@@ -13,10 +13,11 @@
 //!
 //! Silence is measured in unanswered polls, not in time, so a server that was paused draws no conclusion from its clock.
 
+use crate::ensemble::Ensemble;
+use crate::outputs::Outputs;
 use crate::role::RoleState;
-use crate::{Message, Notification, State, Vote, Zab};
-use alloc::vec::Vec;
-use consensus::{Instant, NodeId, Output, SmallMap};
+use crate::{Config, Notification, State, Vote};
+use consensus::{Instant, NodeId, SmallMap, SmallSet};
 
 /// Number of unanswered polls that make a peer silent. The last one may have just been sent.
 const SILENT_POLLS: u32 = 3;
@@ -32,6 +33,10 @@ pub(crate) struct Polls {
     /// Number of polls in this series.
     pub(crate) count: u32,
     peers: SmallMap<NodeId, PolledPeer>,
+    /// Voters whose election port refused the connection.
+    refused: SmallSet<NodeId>,
+    /// Whether the driver has stopped reading from peers, so that their silence means nothing.
+    pub(crate) has_backpressure: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,7 +53,7 @@ struct PolledPeer {
 
 impl Notification {
     /// The vote is worse than any other, so it does not interrupt Java's finalize wait.
-    fn poll(sender: NodeId) -> Notification {
+    pub(crate) fn poll(sender: NodeId) -> Notification {
         Notification { state: State::Looking, vote: Vote { epoch: -1, zxid: -1, leader: sender.0 as i64 }, round: 0 }
     }
 
@@ -91,6 +96,22 @@ impl Polls {
         }
     }
 
+    pub(crate) fn set_refused(&mut self, id: NodeId, has_refused: bool) {
+        if has_refused {
+            self.refused.insert(id);
+        } else {
+            self.refused.remove(&id);
+        }
+    }
+
+    pub(crate) fn clear_refusals(&mut self) {
+        self.refused.clear();
+    }
+
+    pub(crate) fn has_refused(&self, id: NodeId) -> bool {
+        self.refused.contains(&id)
+    }
+
     pub(crate) fn expect_reply(&mut self, id: NodeId) {
         let peer = self.peers.get_or_default(id);
         peer.unanswered = peer.unanswered.saturating_add(1);
@@ -120,56 +141,33 @@ impl Polls {
     pub(crate) fn latest(&self, id: NodeId) -> Option<Notification> {
         self.peers.get(&id)?.latest.filter(|_| !self.is_silent(id))
     }
-}
 
-impl Zab {
-    pub(crate) fn poll_deadline(&self) -> Instant {
-        match &self.role {
-            RoleState::Looking(looking) if looking.has_voted() => self.polls.next_at,
-            RoleState::Leading(leading) if self.has_detector && !leading.is_established() => self.polls.next_at,
-            RoleState::Following(following) => self.leader_poll_deadline(following),
+    pub(crate) fn poll_deadline(&self, role: &RoleState, config: &Config, has_detector: bool) -> Instant {
+        match role {
+            RoleState::Looking(looking) if looking.has_voted() => self.next_at,
+            RoleState::Leading(leading) if has_detector && !leading.is_established() => self.next_at,
+            RoleState::Following(following) => following.leader_poll_deadline(config, self, has_detector),
             _ => Instant::NEVER,
         }
     }
 
-    pub(crate) fn check_poll_timer(&mut self) {
-        if self.poll_deadline() > self.now {
-            return;
-        }
-        match self.role {
-            RoleState::Looking(_) => {
-                self.poll_voters();
-                self.update_candidacy();
-            }
-            RoleState::Leading(_) => {
-                self.poll_voters();
-                self.check_electors();
-            }
-            RoleState::Following(_) => self.on_leader_silent(),
-        }
-    }
-
-    pub(crate) fn other_voters(&self) -> Vec<NodeId> {
-        self.lists.voters().filter(|&id| id != self.id()).collect()
-    }
-
-    pub(crate) fn poll_voters(&mut self) {
-        self.poll(&self.other_voters());
+    pub(crate) fn poll_voters(&mut self, ensemble: &Ensemble, out: &mut Outputs, now: Instant) {
+        self.poll(ensemble, out, now, &ensemble.other_voters());
     }
 
     /// Polls `peers` and schedules the next poll.
-    pub(crate) fn poll(&mut self, peers: &[NodeId]) {
-        let factor = if self.polls.count < FAST_POLLS { 1 } else { SLOW_POLL_FACTOR };
-        self.polls.next_at = self.now + self.config.poll_interval() * factor;
+    pub(crate) fn poll(&mut self, ensemble: &Ensemble, out: &mut Outputs, now: Instant, peers: &[NodeId]) {
+        let factor = if self.count < FAST_POLLS { 1 } else { SLOW_POLL_FACTOR };
+        self.next_at = now + ensemble.config.poll_interval() * factor;
         if self.has_backpressure {
             return;
         }
-        self.polls.count = self.polls.count.saturating_add(1);
+        self.count = self.count.saturating_add(1);
         for &to in peers {
             // Java replies to a non-voter without involving its election.
-            if !self.is_voter || !self.polls.peers.get(&to).is_some_and(|peer| peer.is_exempt) {
-                self.polls.expect_reply(to);
-                self.outbox.push(Output::Send { to, message: Message::Notification(Notification::poll(self.id())) });
+            if !ensemble.is_voter || !self.peers.get(&to).is_some_and(|peer| peer.is_exempt) {
+                self.expect_reply(to);
+                out.notify(to, Notification::poll(ensemble.id()));
             }
         }
     }

@@ -12,12 +12,14 @@
 //! field without interpreting it (`Learner.ping`). A follower has at most one probe in flight; the next probe covers all syncs
 //! that arrived in the meantime.
 
-use crate::broadcast::packet_to;
-use crate::lead::Leading;
+use crate::follow::{Follower, Following};
+use crate::lead::Leader;
 use crate::learner::{Learner, Stage};
+use crate::log::Log;
 use crate::master::SyncRequester;
+use crate::outputs::Outputs;
 use crate::role::RoleState;
-use crate::{Decision, Packet, Zab};
+use crate::{Decision, Packet};
 use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, NodeId, Output, Position, ReadId};
 
@@ -53,44 +55,31 @@ impl ProbeProgress {
     }
 }
 
-impl Zab {
-    /// Handles a sync from a local client.
-    pub(crate) fn on_read(&mut self, id: ReadId) {
-        let (serving, last) = (self.is_serving(), self.history.last());
-        match &mut self.role {
-            RoleState::Leading(leading) if serving => {
-                leading.sync_sequence += 1;
-                leading.reads.push_back((id, PendingSync { last, sequence: leading.sync_sequence }));
-            }
-            RoleState::Following(following) if serving => {
-                following.reads.push_back(SyncRequester::Client(id));
-                self.outbox.push(packet_to(following.leader, Packet::SyncRequest));
-            }
-            _ => self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::NoLeader }),
+/// Handles a sync from a local client.
+pub(crate) fn on_read(role: &mut RoleState, log: &Log, out: &mut Outputs, applied: Position, id: ReadId) {
+    let (serving, last) = (role.is_serving(applied), log.last());
+    match role {
+        RoleState::Leading(leading) if serving => {
+            leading.sync_sequence += 1;
+            leading.reads.push_back((id, PendingSync { last, sequence: leading.sync_sequence }));
         }
+        RoleState::Following(following) if serving => {
+            following.reads.push_back(SyncRequester::Client(id));
+            out.send(following.leader, Packet::SyncRequest);
+        }
+        _ => out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::NoLeader }),
     }
+}
 
+impl Leader<'_> {
     /// Handles a sync forwarded by a learner.
     pub(crate) fn on_sync_request(&mut self, from: NodeId) {
         if !self.serving(from) {
             return;
         }
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        let Some(learner) = leading.learners.get_mut(&from) else { return };
-        leading.sync_sequence += 1;
-        learner.syncs.push_back(PendingSync { last: self.history.last(), sequence: leading.sync_sequence });
-    }
-
-    /// Handles SYNC: the COMMITs for all proposals that preceded the oldest pending read have arrived.
-    pub(crate) fn on_sync(&mut self, from: NodeId) {
-        let committed = self.committed;
-        let RoleState::Following(following) = &mut self.role else { return };
-        match following.reads.pop_front() {
-            Some(SyncRequester::Client(id)) => following.ready.push_back((id, committed)),
-            // All locally committed entries were already sent to the observer (`FollowerZooKeeperServer.sync`).
-            Some(SyncRequester::Observer(observer)) => self.reply_to_observer(observer, Packet::Sync),
-            None => self.explain(Decision::Nonsense { from, what: "unsolicited SYNC" }),
-        }
+        let Some(learner) = self.leading.learners.get_mut(&from) else { return };
+        self.leading.sync_sequence += 1;
+        learner.syncs.push_back(PendingSync { last: self.log.last(), sequence: self.leading.sync_sequence });
     }
 
     /// Completes the syncs that are ready, and sends probes for the others.
@@ -99,58 +88,72 @@ impl Zab {
             self.out.push(Output::ReadReady { id });
         }
         while let Some(learner) = self.take_ready_sync() {
-            self.send(learner, Packet::Sync);
+            self.out.send(learner, Packet::Sync);
         }
         self.send_probes();
     }
 
     fn take_ready_read(&mut self) -> Option<ReadId> {
-        if let RoleState::Leading(leading) = &self.role
-            && !self.is_confirmed(leading, self.id(), leading.reads.front()?.1)
-        {
-            return None;
-        }
-        match &mut self.role {
-            RoleState::Leading(leading) if leading.reads.front()?.1.last <= self.applied => Some(leading.reads.pop_front()?.0),
-            RoleState::Following(following) if following.ready.front()?.1 <= self.applied => Some(following.ready.pop_front()?.0),
-            _ => None,
-        }
+        let &(_, sync) = self.leading.reads.front()?;
+        let is_ready = self.is_confirmed(self.ensemble.id(), sync) && sync.last <= self.applied;
+        if is_ready { Some(self.leading.reads.pop_front()?.0) } else { None }
     }
 
     fn take_ready_sync(&mut self) -> Option<NodeId> {
-        let RoleState::Leading(leading) = &self.role else { return None };
-        let is_ready = |id, sync: PendingSync| sync.last <= self.committed && self.is_confirmed(leading, id, sync);
+        let is_ready = |id, sync: PendingSync| sync.last <= self.log.committed && self.is_confirmed(id, sync);
         let (&id, _) =
-            leading.learners.iter().find(|&(&id, learner)| learner.syncs.front().is_some_and(|&sync| is_ready(id, sync)))?;
-        self.role.learners_mut()?.get_mut(&id)?.syncs.pop_front();
+            self.leading.learners.iter().find(|&(&id, learner)| learner.syncs.front().is_some_and(|&sync| is_ready(id, sync)))?;
+        self.leading.learners.get_mut(&id)?.syncs.pop_front();
         Some(id)
     }
 
     fn send_probes(&mut self) {
-        let RoleState::Leading(leading) = &self.role else { return };
-        let forwarded = leading.learners.iter().filter_map(|(&id, learner)| Some((id, *learner.syncs.back()?)));
-        let newest = forwarded.chain(leading.reads.back().map(|&(_, sync)| (self.id(), sync)));
-        let pending = newest.chain(leading.next_confirmations(self.id()));
-        let unconfirmed = pending.filter(|&(requester, sync)| !self.is_confirmed(leading, requester, sync));
+        let forwarded = self.leading.learners.iter().filter_map(|(&id, learner)| Some((id, *learner.syncs.back()?)));
+        let newest = forwarded.chain(self.leading.reads.back().map(|&(_, sync)| (self.ensemble.id(), sync)));
+        let pending = newest.chain(self.leading.next_confirmations(self.ensemble.id()));
+        let unconfirmed = pending.filter(|&(requester, sync)| !self.is_confirmed(requester, sync));
         let Some(sequence) = unconfirmed.map(|(_, sync)| sync.sequence).max() else { return };
-        let RoleState::Leading(leading) = &mut self.role else { return };
-        for (&to, Learner { is_participant, stage, probe, .. }) in leading.learners.iter_mut() {
+        for (&to, Learner { is_participant, stage, probe, .. }) in self.leading.learners.iter_mut() {
             // A learner ignores PING before UPTODATE (`Learner.syncWithLeader`).
             if *is_participant && *stage == Stage::Serving && probe.echoed == probe.sent && probe.sent < sequence {
                 probe.sent = sequence;
-                self.outbox.push(packet_to(to, Packet::Ping { last: probe.zxid(), touched: Vec::new() }));
+                self.out.send(to, Packet::Ping { last: probe.zxid(), touched: Vec::new() });
             }
         }
     }
 
     /// Whether a quorum has followed this leader since the sync was issued. If so, no later epoch had committed anything by then,
     /// because a server leaves its leader before it accepts another epoch (Zab paper, step f.1.1).
-    pub(crate) fn is_confirmed(&self, leading: &Leading, requester: NodeId, sync: PendingSync) -> bool {
+    pub(crate) fn is_confirmed(&self, requester: NodeId, sync: PendingSync) -> bool {
         let follows = |id: NodeId| {
-            let learner = leading.learners.get(&id).filter(|learner| learner.is_participant);
+            let learner = self.leading.learners.get(&id).filter(|learner| learner.is_participant);
             learner.is_some_and(|learner| id == requester || learner.probe.echoed >= sync.sequence)
         };
         // The start of the epoch is no proposal: the earlier ACKs of NEWLEADER commit it.
-        self.committed > sync.last.max(leading.epoch_start()) || self.lists.is_quorum(|id| id == self.id() || follows(id))
+        self.log.committed > sync.last.max(self.leading.epoch_start())
+            || self.ensemble.lists.is_quorum(|id| id == self.ensemble.id() || follows(id))
+    }
+}
+
+impl Follower<'_> {
+    /// Handles SYNC: the COMMITs for all proposals that preceded the oldest pending read have arrived.
+    pub(crate) fn on_sync(&mut self, from: NodeId) {
+        let committed = self.log.committed;
+        match self.following.reads.pop_front() {
+            Some(SyncRequester::Client(id)) => self.following.ready.push_back((id, committed)),
+            // All locally committed entries were already sent to the observer (`FollowerZooKeeperServer.sync`).
+            Some(SyncRequester::Observer(observer)) => self.reply_to_observer(observer, Packet::Sync),
+            None => self.out.explain(Decision::Nonsense { from, what: "unsolicited SYNC" }),
+        }
+    }
+}
+
+impl Following {
+    /// Completes the syncs of local clients whose position is applied.
+    pub(crate) fn release_local_reads(&mut self, out: &mut Outputs, applied: Position) {
+        while let Some(&(id, _)) = self.ready.front().filter(|&&(_, position)| position <= applied) {
+            self.ready.pop_front();
+            out.push(Output::ReadReady { id });
+        }
     }
 }

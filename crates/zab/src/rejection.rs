@@ -5,8 +5,9 @@
 //! rejection on, the server therefore delays rejoining. It still votes and follows any other leader, so the backoff never delays
 //! an election.
 
+use crate::election::{Ballot, Election};
 use crate::follow::{Following, Stage};
-use crate::{Decision, Zab};
+use crate::{Config, Decision};
 use consensus::{Instant, NodeId};
 use core::time::Duration;
 
@@ -20,31 +21,33 @@ pub(crate) struct RejoinBackoff {
     until: Instant,
 }
 
-impl Zab {
-    /// Maximum backoff: one second at the default tickTime. A connection that lasted longer does not count as a rejection.
-    fn backoff_max(&self) -> Duration {
-        self.config.tick / 2
-    }
-
-    /// Computes the backoff on leaving a leader. `None` if the connection was healthy.
-    pub(crate) fn next_backoff(&self, following: &Following) -> Option<RejoinBackoff> {
-        let (leader, max) = (following.elected, self.backoff_max());
-        if following.stage == Stage::Serving && self.now.since(following.since) >= max {
-            return None;
-        }
-        let previous = self.rejoin_backoff.filter(|backoff| backoff.leader == leader && self.now.since(backoff.until) < max);
-        let times = previous.map_or(0, |backoff| backoff.times).saturating_add(1);
-        let delay = if times == 1 { Duration::ZERO } else { max.min(max / 20 * 2_u32.saturating_pow(times - 2).min(20)) };
-        Some(RejoinBackoff { leader, times, until: self.now + delay })
-    }
-
+impl Election<'_> {
     /// Returns the end of the backoff for `leader`, if one is active, and schedules the retry.
     pub(crate) fn defer_rejoin(&mut self, leader: NodeId) -> Option<Instant> {
         let RejoinBackoff { times, until, .. } =
-            self.rejoin_backoff.filter(|backoff| backoff.leader == leader && backoff.until > self.now)?;
+            self.ballot.rejoin_backoff.filter(|backoff| backoff.leader == leader && backoff.until > self.now)?;
         if self.schedule_rejoin(until) {
-            self.explain(Decision::KeepsAway { leader, times, pause: until.since(self.now) });
+            self.out.explain(Decision::KeepsAway { leader, times, pause: until.since(self.now) });
         }
         Some(until)
     }
+}
+
+impl Ballot {
+    /// Computes the backoff on leaving a leader. `None` if the connection was healthy.
+    pub(crate) fn next_backoff(&self, following: &Following, config: &Config, now: Instant) -> Option<RejoinBackoff> {
+        let (leader, max) = (following.elected, backoff_max(config));
+        if following.stage == Stage::Serving && now.since(following.since) >= max {
+            return None;
+        }
+        let previous = self.rejoin_backoff.filter(|backoff| backoff.leader == leader && now.since(backoff.until) < max);
+        let times = previous.map_or(0, |backoff| backoff.times).saturating_add(1);
+        let delay = if times == 1 { Duration::ZERO } else { max.min(max / 20 * 2_u32.saturating_pow(times - 2).min(20)) };
+        Some(RejoinBackoff { leader, times, until: now + delay })
+    }
+}
+
+/// Maximum backoff: one second at the default tickTime. A connection that lasted longer does not count as a rejection.
+fn backoff_max(config: &Config) -> Duration {
+    config.tick / 2
 }

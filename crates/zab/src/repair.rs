@@ -15,41 +15,33 @@
 //! The repair ends at NEWLEADER, and not with the snapshot: a Java leader still counts the ACKs from before the damage for its
 //! outstanding proposals, which it sends between the two.
 
+use crate::log::Log;
 use crate::mutant::RepairMutant;
-use crate::{Config, Packet, Recovered, Zab};
-use consensus::{HardState, Instant, Position};
+use crate::{Packet, Vote};
+use consensus::Position;
 
-impl Zab {
-    /// Creates a server whose history is corrupt. It starts with an empty state machine, and gets a snapshot from a leader.
-    ///
-    /// `hard_state.epoch` must be intact. `hard_state.current` and `bound` must be at or beyond the lost currentEpoch and last
-    /// transaction. If that transaction is unknown, pass the last possible zxid of the epoch.
-    ///
-    /// The repair ends with the first `Persist` after `Input::Installed` whose hard state has two equal epochs. Until that write is
-    /// durable, the driver must use this constructor at every restart.
-    pub fn repairing(config: Config, hard_state: HardState, bound: Position, seed: u64, now: Instant) -> Zab {
-        let recovered = Recovered { promise: hard_state, trusted: false, ..Recovered::default() };
-        // Java names a snapshot after the start of an epoch, which every server of that currentEpoch has reached.
-        let is_implied = bound == Position::new(hard_state.current, 0);
-        Zab::start(config, recovered, Some(if is_implied { Position::ZERO } else { bound }), seed, now)
+impl Log {
+    pub(crate) fn is_repairing(&self) -> bool {
+        self.repair_bound().is_some()
     }
 
-    /// Whether this server was created by [`Zab::repairing`], and does not have a leader's history yet.
-    pub fn is_repairing(&self) -> bool {
-        self.repair_bound.is_some()
+    /// Whether the candidate's history is at least as recent as this server's.
+    pub(crate) fn is_up_to_date(&self, vote: Vote) -> bool {
+        let (current, last) = self.required_history();
+        (vote.epoch, vote.zxid) >= (current as i64, last.zxid() as i64)
     }
 
     /// The currentEpoch and last transaction that a candidate needs for this server's support.
-    pub(crate) fn required_history(&self) -> (u64, Position) {
-        match self.repair_bound {
+    fn required_history(&self) -> (u64, Position) {
+        match self.repair_bound() {
             Some(_) if self.repair_mutant == Some(RepairMutant::ForgetsAcknowledgements) => (0, Position::ZERO),
-            bound => (self.current, bound.unwrap_or(self.history.last())),
+            bound => (self.current(), bound.unwrap_or(self.last())),
         }
     }
 
     /// ACKEPOCH during a repair. A bound beyond the leader's history would make it step down, so it is not reported.
-    pub(crate) fn repair_ack_epoch(&self, is_new_epoch: bool) -> Packet {
-        let (current, last) = (is_new_epoch && self.is_up_to_date(self.vote)).then(|| self.required_history()).unzip();
+    pub(crate) fn repair_ack_epoch(&self, vote: Vote, is_new_epoch: bool) -> Packet {
+        let (current, last) = (is_new_epoch && self.is_up_to_date(vote)).then(|| self.required_history()).unzip();
         Packet::AckEpoch { current, last }
     }
 

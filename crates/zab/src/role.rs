@@ -9,13 +9,17 @@
 //!                                           Leading ────┘
 //!                                          (LEADING)
 //! ```
+//!
+//! Only this module changes the role. The handlers of a role run on a view that borrows its state and the parts that it needs,
+//! and they request a transition through their result.
 
-use crate::election::Looking;
-use crate::follow::Following;
-use crate::lead::Leading;
-use crate::transfer::ClientDrain;
-use crate::{Decision, DropLearnerReason, LeaveReason, Packet, State, StepDownReason, Vote, Zab};
-use consensus::{DropReason, Dropped, Instant, LinkKind, LinkLoss, NodeId, Output, Role};
+use crate::election::{Election, Looking};
+use crate::follow::{Follower, Following};
+use crate::lead::{Leader, Leading};
+use crate::learner::Host;
+use crate::suspicion::Monitor;
+use crate::{Decision, DropLearnerReason, LeaveReason, StepDownReason, Vote, Zab, follow};
+use consensus::{DropReason, Dropped, Instant, NodeId, Output, Position, SmallMap};
 
 /// The role of a server, with its state.
 #[derive(Clone, Debug)]
@@ -25,51 +29,117 @@ pub(crate) enum RoleState {
     Leading(Leading),
 }
 
-/// A learner that connected before the leader was known.
-#[derive(Clone, Debug)]
-pub(crate) struct EarlyLearner {
-    pub(crate) since: Instant,
-    /// The learner's first packet.
-    pub(crate) info: Option<Packet>,
+impl RoleState {
+    /// Whether clients may be served: the broadcast phase has begun and all earlier entries are applied.
+    pub(crate) fn is_serving(&self, applied: Position) -> bool {
+        match self {
+            RoleState::Looking(_) => false,
+            RoleState::Leading(leading) => leading.is_serving(applied),
+            RoleState::Following(following) => following.stage == follow::Stage::Serving && applied >= following.serves_from,
+        }
+    }
+
+    pub(crate) fn established(&self) -> Option<u64> {
+        match self {
+            RoleState::Leading(leading) if leading.is_established() => leading.epoch,
+            _ => None,
+        }
+    }
+
+    /// Whether `id` is a learner of this leader.
+    pub(crate) fn leads(&self, id: NodeId) -> bool {
+        matches!(self, RoleState::Leading(leading) if leading.learners.contains_key(&id))
+    }
 }
 
 impl Zab {
-    pub(crate) fn public_role(&self) -> Role {
-        match &self.role {
-            RoleState::Looking(_) => Role::Candidate,
-            RoleState::Leading(_) => Role::Leader,
-            RoleState::Following(following) if self.is_participant => Role::Follower { leader: Some(following.leader) },
-            RoleState::Following(following) => Role::Learner { leader: Some(following.leader) },
+    /// Runs `work` if this server is looking for a leader, and acts on the result if that ends the election.
+    pub(crate) fn elect(&mut self, work: impl FnOnce(&mut Election<'_>)) {
+        let Zab { role: RoleState::Looking(looking), ballot, polls, ensemble, log, out, now, handover, .. } = self else {
+            return;
+        };
+        let successor_vote = &mut handover.successor_vote;
+        let mut election = Election { looking, ballot, polls, ensemble, log, out, now: *now, successor_vote, winner: None };
+        work(&mut election);
+        if let Some((vote, round)) = election.winner {
+            self.become_elected(vote, round);
         }
     }
 
-    pub(crate) fn public_state(&self) -> State {
-        match &self.role {
-            RoleState::Looking(_) => State::Looking,
-            RoleState::Leading(_) => State::Leading,
-            RoleState::Following(_) if self.is_participant => State::Following,
-            RoleState::Following(_) => State::Observing,
+    /// Runs `work` if this server leads.
+    pub(crate) fn lead<T>(&mut self, work: impl FnOnce(&mut Leader<'_>) -> T) -> Option<T> {
+        let (now, applied, has_detector) = (self.now, self.applier.applied(), self.has_detector);
+        let Zab { role: RoleState::Leading(leading), ensemble, log, links, unleased, out, .. } = self else { return None };
+        let was_established = leading.is_established();
+        let result = work(&mut Leader { leading, ensemble, log, links, unleased, out, now, applied, has_detector });
+        if !was_established && let Some(epoch) = self.role.established() {
+            self.polls.reset(Instant::NEVER);
+            // From now on, all servers must report the same epoch in their notifications (ZOOKEEPER-1732).
+            self.ballot.vote.epoch = epoch as i64;
+        }
+        Some(result)
+    }
+
+    /// Like `lead`, but steps down on an error.
+    pub(crate) fn try_lead<T>(&mut self, work: impl FnOnce(&mut Leader<'_>) -> Result<T, StepDownReason>) -> Option<T> {
+        self.lead(work)?.map_err(|reason| self.stop_leading(reason)).ok()
+    }
+
+    /// Runs `work` if this server follows a leader.
+    pub(crate) fn follow<T>(&mut self, work: impl FnOnce(&mut Follower<'_>) -> T) -> Option<T> {
+        let Zab { role, ensemble, log, links, unleased, out, now, applier, ballot, .. } = self;
+        let RoleState::Following(following) = role else { return None };
+        Some(work(&mut Follower { following, ensemble, log, links, unleased, out, now: *now, applier, ballot }))
+    }
+
+    /// Like `follow`, but leaves the leader on an error.
+    pub(crate) fn try_follow(&mut self, work: impl FnOnce(&mut Follower<'_>) -> Result<(), LeaveReason>) {
+        if let Some(Err(reason)) = self.follow(work) {
+            self.stop_following(reason);
         }
     }
 
-    pub(crate) fn voter_count(&self) -> usize {
-        self.config.configuration.voters.len()
+    /// Runs `work` if this server follows a leader.
+    pub(crate) fn monitor<T>(&mut self, work: impl FnOnce(&mut Monitor<'_>) -> T) -> Option<T> {
+        let Zab { role: RoleState::Following(following), polls, ballot, ensemble, out, now, .. } = self else { return None };
+        Some(work(&mut Monitor { following, polls, ballot, ensemble, out, now: *now }))
+    }
+
+    /// Like `monitor`, but leaves the leader on an error.
+    pub(crate) fn try_monitor(&mut self, work: impl FnOnce(&mut Monitor<'_>) -> Result<(), LeaveReason>) {
+        let Some(Err(reason)) = self.monitor(work) else { return };
+        self.stop_following(reason);
+        if matches!(reason, LeaveReason::Silence { .. }) {
+            // Start the round now, so that the vote that completed the quorum counts in it.
+            self.elect(|election| election.check_election_timers());
+        }
+    }
+
+    /// Runs `work` on this server's learners. A LOOKING server has none, but transfers for earlier ones may still complete.
+    pub(crate) fn host(&mut self, work: impl FnOnce(&mut Host<'_>)) {
+        let Zab { role, ensemble, log, links, unleased, out, now, .. } = self;
+        let committed_end = if let RoleState::Leading(leading) = role { leading.committed_end(log) } else { log.committed };
+        let mut none = SmallMap::new();
+        let learners = role.learners_mut().unwrap_or(&mut none);
+        work(&mut Host { ensemble, log, links, unleased, out, now: *now, learners, committed_end });
     }
 
     /// Becomes leader or learner according to the winning vote.
-    pub(crate) fn become_elected(&mut self, vote: Vote, round: i64) {
-        self.vote = vote;
-        self.vote_round = round;
-        (self.successor_vote, self.client_drain) = (None, ClientDrain::None);
-        self.round = round;
-        self.polls.reset(self.now + self.config.poll_interval());
+    fn become_elected(&mut self, vote: Vote, round: i64) {
+        self.ballot.vote = vote;
+        self.ballot.vote_round = round;
+        self.handover.on_elected();
+        self.ballot.round = round;
+        self.polls.reset(self.now + self.ensemble.config.poll_interval());
         match u64::try_from(vote.leader).map(NodeId) {
-            Ok(leader) if leader == self.id() && self.is_repairing() => self.become_looking(self.now + self.config.finalize_wait),
+            Ok(leader) if leader == self.id() && self.log.is_repairing() => {
+                self.become_looking(self.now + self.ensemble.config.finalize_wait)
+            }
             Ok(leader) if leader == self.id() => self.become_leader(),
             Ok(leader) => {
                 // Disconnect peers that expected this server to win.
-                for peer in self.early.keys().copied().collect::<alloc::vec::Vec<_>>() {
-                    self.reject_learner(peer, DropLearnerReason::DoesNotLead);
+                for peer in self.links.take_early() {
+                    self.links.reject_learner(&mut self.out, peer, DropLearnerReason::DoesNotLead);
                 }
                 self.become_learner(leader);
             }
@@ -78,55 +148,62 @@ impl Zab {
         self.report_role();
     }
 
-    /// Recomputes `is_voter` and `is_participant` from the server lists.
-    pub(crate) fn update_voter_status(&mut self) {
-        self.is_voter = self.lists.is_voter(self.id());
-        self.is_participant = self.is_participant();
-    }
-
     /// Enters LOOKING. Voting starts no earlier than `begin_at`.
     pub(crate) fn become_looking(&mut self, begin_at: Instant) {
-        self.update_voter_status();
+        self.ensemble.update_voter_status();
         self.role = RoleState::Looking(Looking::new(begin_at));
         self.report_role();
     }
 
-    /// Leaves the leader and starts an election, after a random delay on an observer (`Observer.waitForObserverElectionDelay`).
-    pub(crate) fn stop_following(&mut self, reason: LeaveReason) {
-        if !matches!(self.role, RoleState::Following(_)) {
-            return;
+    fn become_leader(&mut self) {
+        self.role = RoleState::Leading(Leading::new(&self.ensemble, &self.log, self.now));
+        self.report_role();
+        self.lead(|leader| leader.choose_epoch());
+        for (peer, info) in self.links.deferred_infos() {
+            self.on_learner_info(peer, info);
         }
+    }
+
+    fn become_learner(&mut self, elected: NodeId) {
+        let (leader, delay) = self.masters.choose_master(&self.ensemble, &self.polls, &mut self.rng, self.now, elected);
+        self.role = RoleState::Following(Following::start(&mut self.out, self.now, leader, elected, delay));
+    }
+
+    /// Leaves the leader and starts an election, after a random delay on an observer (`Observer.waitForObserverElectionDelay`).
+    /// After a reconfig, the next leader is known without an election.
+    fn stop_following(&mut self, reason: LeaveReason) {
+        let RoleState::Following(Following { elected, .. }) = self.role else { return };
         self.detach_from_leader(reason);
-        let delay = if self.is_voter {
+        match reason {
+            LeaveReason::HandsOver { to } => return self.switch_leader(to),
+            LeaveReason::OtherPart => return self.switch_leader(elected),
+            _ => {}
+        }
+        let delay = if self.ensemble.is_voter {
             core::time::Duration::ZERO
         } else {
-            self.rng.between(core::time::Duration::ZERO, self.config.observer_election_delay)
+            self.rng.between(core::time::Duration::ZERO, self.ensemble.config.observer_election_delay)
         };
         self.become_looking(self.now + delay);
     }
 
     /// Disconnects from the leader. The caller must set the next role.
-    pub(crate) fn detach_from_leader(&mut self, reason: LeaveReason) {
-        self.abandon_buffered_reconfigs();
-        self.end_unleased_epoch(Some(reason));
-        self.disconnect_observers();
-        self.end_master_attempt();
+    fn detach_from_leader(&mut self, reason: LeaveReason) {
+        self.unleased.end_unleased_epoch(&self.role, &self.ensemble, self.now, Some(reason));
         let RoleState::Following(following) = &mut self.role else { return };
+        self.ensemble.abandon_buffered_reconfigs(following, &self.log);
+        following.disconnect_observers(&mut self.out);
+        self.masters.end_master_attempt(following, self.now);
+        self.ballot.rejoin_backoff = self.ballot.next_backoff(following, &self.ensemble.config, self.now);
         let leader = following.leader;
-        let reads = following.take_reads();
-        if let RoleState::Following(following) = &self.role {
-            self.rejoin_backoff = self.next_backoff(following);
-        }
-        for id in reads {
+        for id in following.take_reads() {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });
         }
-        self.explain(Decision::Left { leader, because: reason });
+        self.out.explain(Decision::Left { leader, because: reason });
         if !matches!(reason, LeaveReason::LinkLost | LeaveReason::LinkRefused | LeaveReason::Unreachable { .. }) {
-            self.disconnect(leader);
+            self.out.disconnect(leader);
         }
-        self.disk.remove_peer(leader);
-        self.touched.clear();
-        self.pinged = None;
+        self.log.disk.remove_peer(leader);
     }
 
     /// Steps down and starts an election (`Leader.shutdown`).
@@ -138,40 +215,52 @@ impl Zab {
     }
 
     /// Disconnects all learners. The caller must set the next role.
-    pub(crate) fn step_down(&mut self, reason: StepDownReason) {
-        self.end_unleased_epoch(None);
+    fn step_down(&mut self, reason: StepDownReason) {
+        self.unleased.end_unleased_epoch(&self.role, &self.ensemble, self.now, None);
         let RoleState::Leading(leading) = &mut self.role else { return };
         let (epoch, peers) = (leading.epoch, leading.peers());
         for id in leading.take_reads() {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });
         }
-        self.explain(Decision::StoppedLeading { epoch, because: reason });
+        self.out.explain(Decision::StoppedLeading { epoch, because: reason });
         for peer in peers {
-            self.disconnect(peer);
-            self.disk.remove_peer(peer);
+            self.out.disconnect(peer);
+            self.log.disk.remove_peer(peer);
         }
-        for peer in core::mem::take(&mut self.early).into_keys() {
-            self.disconnect(peer);
+        for peer in self.links.take_early() {
+            self.out.disconnect(peer);
         }
     }
 
-    /// Disconnects a peer that treats this server as its leader.
-    pub(crate) fn reject_learner(&mut self, peer: NodeId, reason: DropLearnerReason) {
-        self.early.remove(&peer);
-        self.explain(Decision::Dismissed { learner: peer, because: reason });
-        self.disconnect(peer);
+    /// Makes a removed leader step down and follow its successor, once all learners have disconnected or a tick has passed.
+    pub(crate) fn step_down_if_replaced(&mut self) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
+        let Some(successor) = leading.successor else { return };
+        if !leading.learners.is_empty() && leading.step_down_at > self.now {
+            return;
+        }
+        // Apply the reconfig first, so that the client gets its reply.
+        if self.applier.applied() < self.log.committed {
+            leading.step_down_at = self.now + self.ensemble.config.tick;
+            return;
+        }
+        self.step_down(crate::StepDownReason::Replaced { by: successor });
+        self.switch_leader(successor);
     }
 
-    pub(crate) fn disconnect(&mut self, peer: NodeId) {
-        self.outbox.push(Output::Disconnect { peer, link: LinkKind::Quorum, why: LinkLoss::Lost });
+    /// Follows the designated leader without an election, or leads if that is this server.
+    fn switch_leader(&mut self, leader: NodeId) {
+        self.ensemble.update_voter_status();
+        // The last zxid is uncertain during a snapshot install. An election waits for its end.
+        if leader == self.id() && !self.ensemble.is_voter || self.log.installing().is_some() {
+            return self.become_looking(self.now);
+        }
+        let vote = Vote { epoch: self.log.current() as i64, zxid: self.log.committed.zxid() as i64, leader: leader.0 as i64 };
+        self.become_elected(vote, self.ballot.round);
     }
 
     /// Reports the role and epoch to the driver if they changed.
     pub(crate) fn report_role(&mut self) {
-        let current = (self.accepted, self.public_role());
-        if current != self.reported_role {
-            self.reported_role = current;
-            self.out.push(Output::ChangeRole { epoch: current.0, role: current.1 });
-        }
+        self.out.report_role(self.log.accepted(), self.role());
     }
 }

@@ -25,9 +25,12 @@
 //!
 //! Leaving is safe at any time: it has the same effect as a lost connection, and no leader holds a lease.
 
+use crate::election::Ballot;
+use crate::ensemble::Ensemble;
 use crate::follow::{Following, Stage};
-use crate::role::RoleState;
-use crate::{LeaveReason, Notification, Packet, State, Zab};
+use crate::outputs::Outputs;
+use crate::poll::Polls;
+use crate::{Config, LeaveReason, Notification, Packet, State, Vote};
 use consensus::{Instant, MonitoredLeader, NodeId};
 
 /// The zxid in the notifications of a learner that suspects its leader. -1 stands for an untrusted database.
@@ -61,137 +64,144 @@ impl Notification {
     }
 }
 
-impl Zab {
-    pub(crate) fn leader_with_heartbeats(&self) -> Option<MonitoredLeader> {
-        let RoleState::Following(Following { leader, last_contact, has_heartbeats: true, .. }) = self.role else { return None };
-        Some(MonitoredLeader { id: leader, last_contact, interval: self.config.heartbeat_interval() })
-    }
+/// A learner, with the parts that failure detection changes. A handler that returns an error leaves the leader.
+pub(crate) struct Monitor<'a> {
+    pub(crate) following: &'a mut Following,
+    pub(crate) polls: &'a mut Polls,
+    pub(crate) ballot: &'a Ballot,
+    pub(crate) ensemble: &'a Ensemble,
+    pub(crate) out: &'a mut Outputs,
+    pub(crate) now: Instant,
+}
 
-    /// The zxid to report with the result of the last election.
-    pub(crate) fn reported_zxid(&self) -> i64 {
-        match &self.role {
-            RoleState::Following(following) if following.health.is_suspected() => SUSPICION_ZXID,
-            _ => self.vote.zxid,
-        }
-    }
-
-    pub(crate) fn leader_poll_deadline(&self, following: &Following) -> Instant {
-        let intervals = match following.stage {
-            Stage::Connecting { .. } => 1,
-            // The leader waits for this server.
-            Stage::Installing | Stage::Persisting { .. } => return Instant::NEVER,
-            Stage::Serving if !following.has_heartbeats => return Instant::NEVER,
-            _ if !self.has_detector || following.leader != following.elected => return Instant::NEVER,
-            _ => self.config.scale_for_sync_limit(SILENT_INTERVALS),
-        };
-        match following.health {
-            LeaderHealth::Trusted => following.last_contact.max(following.since) + self.config.poll_interval() * intervals,
-            _ => self.polls.next_at,
-        }
-    }
-
-    pub(crate) fn on_leader_silent(&mut self) {
-        let RoleState::Following(Following { leader, stage, health, .. }) = self.role else { return };
-        if self.has_backpressure && stage == Stage::Serving {
+impl Monitor<'_> {
+    pub(crate) fn on_leader_silent(&mut self) -> Result<(), LeaveReason> {
+        let Following { leader, stage, health, .. } = *self.following;
+        if self.polls.has_backpressure && stage == Stage::Serving {
             // The heartbeats are waiting unread. A leader accepts any number of replies.
-            self.send(leader, Packet::HEARTBEAT_REPLY);
+            self.out.send(leader, Packet::HEARTBEAT_REPLY);
         }
         let is_connecting = matches!(stage, Stage::Connecting { .. });
-        let unanswered_max = if is_connecting { HUNG_POLLS } else { self.config.scale_for_sync_limit(HUNG_POLLS) };
+        let unanswered_max = if is_connecting { HUNG_POLLS } else { self.ensemble.config.scale_for_sync_limit(HUNG_POLLS) };
         match health {
             LeaderHealth::Trusted => {
                 self.set_leader_health(LeaderHealth::Silent);
-                self.poll(&[leader]);
+                self.polls.poll(self.ensemble, self.out, self.now, &[leader]);
             }
-            LeaderHealth::Silent if self.polls.unanswered(leader) < unanswered_max => self.poll(&[leader]),
-            LeaderHealth::Silent if is_connecting => self.stop_connecting(),
+            LeaderHealth::Silent if self.polls.unanswered(leader) < unanswered_max => {
+                self.polls.poll(self.ensemble, self.out, self.now, &[leader])
+            }
+            LeaderHealth::Silent if is_connecting => return Err(self.following.stop_connecting(self.out)),
             LeaderHealth::Silent => self.set_leader_health(LeaderHealth::Hung),
             LeaderHealth::Hung | LeaderHealth::Unreachable => {
-                self.poll_voters();
-                self.leave_if_voters_agree();
+                self.polls.poll_voters(self.ensemble, self.out, self.now);
+                self.leave_if_voters_agree()?;
             }
         }
+        Ok(())
     }
 
     /// Handles a packet from the leader, or a new connection to it.
     pub(crate) fn on_leader_contact(&mut self) {
-        let RoleState::Following(following) = &mut self.role else { return };
-        following.last_contact = self.now;
-        following.leader_seems_gone = false;
-        if following.health != LeaderHealth::Trusted {
+        self.following.last_contact = self.now;
+        self.following.leader_seems_gone = false;
+        if self.following.health != LeaderHealth::Trusted {
             self.set_leader_health(LeaderHealth::Trusted);
         }
     }
 
     /// Announces the start or the end of a suspicion to the voters.
     pub(crate) fn set_leader_health(&mut self, health: LeaderHealth) {
-        let RoleState::Following(following) = &mut self.role else { return };
-        let was_suspected = core::mem::replace(&mut following.health, health).is_suspected();
+        let was_suspected = core::mem::replace(&mut self.following.health, health).is_suspected();
         if was_suspected && health.is_suspected() {
             return;
         }
         self.polls.reset(self.now);
-        if self.is_voter && was_suspected != health.is_suspected() {
-            self.other_voters().into_iter().for_each(|voter| self.send_vote(voter));
+        if self.ensemble.is_voter && was_suspected != health.is_suspected() {
+            let notification = self.following.notification(self.ensemble, self.ballot);
+            self.ensemble.other_voters().into_iter().for_each(|voter| self.out.notify(voter, notification));
         }
     }
 
     /// Evaluates a voter's notification as evidence about the leader.
-    pub(crate) fn assess_leader(&mut self, from: NodeId, Notification { state, vote, round }: Notification) {
-        let RoleState::Following(Following { elected, stage, epoch, health, has_heartbeats, .. }) = self.role else { return };
+    pub(crate) fn assess_leader(
+        &mut self,
+        from: NodeId,
+        Notification { state, vote, round }: Notification,
+    ) -> Result<(), LeaveReason> {
+        let Following { elected, stage, epoch, health, has_heartbeats, .. } = *self.following;
         if from == elected && state != State::Leading {
             // A new connection repeats the last notification, which may predate the election. Rounds restart with the process.
             let is_recent = match stage {
                 Stage::Serving => vote.epoch >= epoch as i64,
-                _ => round == self.vote_round && self.is_better(vote, self.vote),
+                _ => round == self.ballot.vote_round && self.ensemble.is_better(vote, self.ballot.vote),
             };
-            if is_recent || round > self.vote_round {
-                self.on_peer_seems_gone(from);
+            if is_recent || round > self.ballot.vote_round {
+                self.following.on_peer_seems_gone(from);
             }
         } else if from == elected && health != LeaderHealth::Trusted {
             if has_heartbeats {
                 // The leader runs and reaches this server, so its heartbeats may be queued behind a large proposal.
-                self.send(elected, Packet::HEARTBEAT_REPLY);
+                self.out.send(elected, Packet::HEARTBEAT_REPLY);
             }
             if health == LeaderHealth::Hung {
                 self.set_leader_health(LeaderHealth::Silent);
             }
         }
-        self.leave_if_voters_agree();
+        self.leave_if_voters_agree()
+    }
+
+    pub(crate) fn leave_if_voters_agree(&mut self) -> Result<(), LeaveReason> {
+        let Following { leader, last_contact, health, .. } = *self.following;
+        if !health.is_suspected() {
+            return Ok(());
+        }
+        let has_left = |reply: Notification| reply.state == State::Looking || reply.vote.leader != leader.0 as i64;
+        let can_suspect = |id| !self.ensemble.is_voter || self.polls.sends_polls(id);
+        let agrees = |id| self.polls.latest(id).map(|reply| has_left(reply) || reply.is_suspicion() && can_suspect(id));
+        let is_unopposed = self.polls.count >= LASTING_POLLS
+            && self.ensemble.lists.voters().all(|id| agrees(id) != Some(false))
+            && self.ensemble.lists.voters().filter_map(|id| self.polls.latest(id)).any(has_left);
+        if is_unopposed || self.ensemble.lists.is_quorum(|id| id == self.ensemble.id() || agrees(id) == Some(true)) {
+            if self.polls.latest(leader).is_none() {
+                self.polls.mark_silent(leader);
+            }
+            return Err(LeaveReason::Silence { lasted: self.now.since(last_contact) });
+        }
+        Ok(())
+    }
+}
+
+impl Following {
+    pub(crate) fn leader_with_heartbeats(&self, config: &Config) -> Option<MonitoredLeader> {
+        let Following { leader, last_contact, has_heartbeats, .. } = *self;
+        has_heartbeats.then(|| MonitoredLeader { id: leader, last_contact, interval: config.heartbeat_interval() })
+    }
+
+    /// The result of the last election, as a learner reports it.
+    pub(crate) fn notification(&self, ensemble: &Ensemble, ballot: &Ballot) -> Notification {
+        let state = if ensemble.is_participant { State::Following } else { State::Observing };
+        let zxid = if self.health.is_suspected() { SUSPICION_ZXID } else { ballot.vote.zxid };
+        Notification { state, vote: Vote { zxid, ..ballot.vote }, round: ballot.vote_round }
+    }
+
+    pub(crate) fn leader_poll_deadline(&self, config: &Config, polls: &Polls, has_detector: bool) -> Instant {
+        let intervals = match self.stage {
+            Stage::Connecting { .. } => 1,
+            // The leader waits for this server.
+            Stage::Installing | Stage::Persisting { .. } => return Instant::NEVER,
+            Stage::Serving if !self.has_heartbeats => return Instant::NEVER,
+            _ if !has_detector || self.leader != self.elected => return Instant::NEVER,
+            _ => config.scale_for_sync_limit(SILENT_INTERVALS),
+        };
+        match self.health {
+            LeaderHealth::Trusted => self.last_contact.max(self.since) + config.poll_interval() * intervals,
+            _ => polls.next_at,
+        }
     }
 
     /// Shortens the timeout for `peer`, if this server follows it.
     pub(crate) fn on_peer_seems_gone(&mut self, peer: NodeId) {
-        if let RoleState::Following(following) = &mut self.role {
-            following.leader_seems_gone |= following.leader == peer;
-        }
-    }
-
-    pub(crate) fn leave_if_voters_agree(&mut self) {
-        let RoleState::Following(Following { leader, last_contact, health, .. }) = self.role else { return };
-        if !health.is_suspected() {
-            return;
-        }
-        let has_left = |reply: Notification| reply.state == State::Looking || reply.vote.leader != leader.0 as i64;
-        let can_suspect = |id| !self.is_voter || self.polls.sends_polls(id);
-        let agrees = |id| self.polls.latest(id).map(|reply| has_left(reply) || reply.is_suspicion() && can_suspect(id));
-        let is_unopposed = self.polls.count >= LASTING_POLLS
-            && self.lists.voters().all(|id| agrees(id) != Some(false))
-            && self.lists.voters().filter_map(|id| self.polls.latest(id)).any(has_left);
-        if is_unopposed || self.lists.is_quorum(|id| id == self.id() || agrees(id) == Some(true)) {
-            if self.polls.latest(leader).is_none() {
-                self.polls.mark_silent(leader);
-            }
-            self.stop_following(LeaveReason::Silence { lasted: self.now.since(last_contact) });
-            // Start the round now, so that the vote that completed the quorum counts in it.
-            self.check_election_timers();
-        }
-    }
-
-    /// Whether the election need not wait for the vote of `id`. A proxy accepts connections for a leader that has exited, but then
-    /// the election link has closed, too.
-    pub(crate) fn is_absent(&self, id: NodeId) -> bool {
-        let was_leader = self.vote.leader == id.0 as i64;
-        self.refused.contains(&id) || was_leader && (self.polls.is_silent(id) || self.polls.has_closed(id))
+        self.leader_seems_gone |= self.leader == peer;
     }
 }

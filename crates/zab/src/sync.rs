@@ -17,45 +17,53 @@
 //! same procedure; see `master`.
 
 use crate::apply::READ_BYTES_LIMIT;
-use crate::learner::Stage;
+use crate::learner::{Host, Stage};
 use crate::mutant::Mutant;
-use crate::role::RoleState;
-use crate::{Decision, DropLearnerReason, Message, Packet, SyncMode, Zab};
+use crate::{Decision, DropLearnerReason, Message, Packet, SyncMode};
 use alloc::vec::Vec;
-use consensus::{Entry, Fetch, FetchRecipient, NodeId, Output, Position};
+use consensus::{Entry, Fetch, FetchRecipient, NodeId, Output, Position, SmallMap, SmallSet};
+
+/// The transfers that the driver runs for learners: at most one of each kind per peer, even across its connections.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct SyncTransfers {
+    fetches: SmallMap<NodeId, PendingLogRead>,
+    /// Peers that are receiving a snapshot.
+    snapshots: SmallSet<NodeId>,
+}
+
+impl SyncTransfers {
+    /// The driver reports nothing about a closed connection, so no result will come for a snapshot that was being sent.
+    pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
+        self.snapshots.remove(&peer);
+    }
+}
 
 /// A pending read of the log on disk for a learner.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PendingLogRead {
+struct PendingLogRead {
     /// The learner's connection id.
-    pub(crate) connection: u64,
-    pub(crate) last: Position,
+    connection: u64,
+    last: Position,
     /// Maximum number of bytes.
     budget: usize,
 }
 
-impl Zab {
+impl Host<'_> {
     /// Starts to synchronize a learner that has accepted the epoch.
     pub(crate) fn begin_sync(&mut self, to: NodeId) {
-        let Some(Stage::Elected { last }) = self.role.learner(to).map(|learner| learner.stage) else { return };
+        let Some(Stage::Elected { last }) = self.learners.get(&to).map(|learner| learner.stage) else { return };
         let Some(last) = last else { return self.begin_snapshot(to, None) };
-        if last < self.history.before() {
+        if last < self.log.history().before() {
             self.set_stage(to, Stage::ChoosingMode { last });
             return self.stream_log(to);
         }
-        self.choose_sync_mode(to, last, self.history.floor(last), None);
-    }
-
-    /// The last position to send as committed.
-    fn committed_end(&self) -> Position {
-        let RoleState::Leading(leading) = &self.role else { return self.committed };
-        if leading.is_established() { self.committed } else { self.history.last() }
+        self.choose_sync_mode(to, last, self.log.history().floor(last), None);
     }
 
     /// Chooses DIFF, TRUNC or SNAP. `floor` is the last local transaction at or before the learner's `last`. If the log was read
     /// from disk, `after` is the first transaction past `last`.
     fn choose_sync_mode(&mut self, to: NodeId, last: Position, floor: Option<Position>, after: Option<Position>) {
-        let upto = self.committed_end();
+        let upto = self.committed_end;
         let in_log = floor == Some(last);
         let precedes_log = floor.is_none() && after.is_some_and(|after| after.epoch == last.epoch && last.precedes_zxid(after));
         let sync = if precedes_log || last.index == 0 && floor.is_some() || in_log && last <= upto {
@@ -67,43 +75,45 @@ impl Zab {
                 // The truncation point must be a transaction; a Java learner would otherwise keep the first one.
                 Some(keep) if keep.epoch == last.epoch && keep.index > 0 => SyncMode::Truncate { to: keep },
                 // Avoid a snapshot that is behind the learner's log: Java would replay the rest of the log at its next start.
-                Some(keep) if keep == self.history.last() && keep.index > 0 => SyncMode::Truncate { to: keep },
+                Some(keep) if keep == self.log.last() && keep.index > 0 => SyncMode::Truncate { to: keep },
                 _ => return self.begin_snapshot(to, Some(last)),
             }
         };
         let (packet, sent) = match sync {
-            SyncMode::Truncate { to } if !self.config.has_mutation(Mutant::DiffWhereTruncWasDue) => (Packet::Truncate { to }, to),
+            SyncMode::Truncate { to } if !self.ensemble.config.has_mutation(Mutant::DiffWhereTruncWasDue) => {
+                (Packet::Truncate { to }, to)
+            }
             SyncMode::Truncate { to } => (Packet::Diff { upto }, to),
             _ => (Packet::Diff { upto }, last),
         };
-        self.explain(Decision::BringsUpToDate { learner: to, from: Some(last), sync });
-        self.send(to, packet);
+        self.out.explain(Decision::BringsUpToDate { learner: to, from: Some(last), sync });
+        self.out.send(to, packet);
         self.set_stage(to, Stage::Streaming { sent });
         self.stream_log(to);
     }
 
     fn begin_snapshot(&mut self, to: NodeId, from: Option<Position>) {
-        let position = self.snapshot;
-        self.explain(Decision::BringsUpToDate { learner: to, from, sync: SyncMode::Snapshot { position } });
+        let position = self.log.snapshot();
+        self.out.explain(Decision::BringsUpToDate { learner: to, from, sync: SyncMode::Snapshot { position } });
         self.set_stage(to, Stage::Snapshot { position, sent: false });
         self.send_snapshot(to);
     }
 
     /// Starts a snapshot transfer, unless one for an earlier connection of the peer is still in flight.
     fn send_snapshot(&mut self, to: NodeId) {
-        let position = self.snapshot;
-        if self.snapshots_in_flight.contains(&to) {
+        let position = self.log.snapshot();
+        if self.links.transfers.snapshots.contains(&to) {
             return;
         }
-        self.snapshots_in_flight.insert(to);
+        self.links.transfers.snapshots.insert(to);
         self.set_stage(to, Stage::Snapshot { position, sent: true });
         let message = Message::Packet(Packet::Snapshot { position });
-        self.outbox.push(Output::SendSnapshot { to, message });
+        self.out.push_network(Output::SendSnapshot { to, message });
     }
 
     pub(crate) fn on_snapshot_sent(&mut self, to: NodeId, delivered: bool) {
-        self.snapshots_in_flight.remove(&to);
-        match self.role.learner(to).map(|learner| learner.stage) {
+        self.links.transfers.snapshots.remove(&to);
+        match self.learners.get(&to).map(|learner| learner.stage) {
             Some(Stage::Snapshot { sent: false, .. }) => self.send_snapshot(to),
             Some(Stage::Snapshot { .. }) if !delivered => self.drop_learner(to, DropLearnerReason::SnapshotLost),
             Some(Stage::Snapshot { position, .. }) => {
@@ -115,7 +125,7 @@ impl Zab {
     }
 
     fn set_stage(&mut self, to: NodeId, stage: Stage) {
-        if let Some(learner) = self.role.learners_mut().and_then(|learners| learners.get_mut(&to)) {
+        if let Some(learner) = self.learners.get_mut(&to) {
             learner.stage = stage;
             learner.last_contact = self.now;
         }
@@ -124,42 +134,42 @@ impl Zab {
     /// Sends the missing entries, first from disk in chunks and then from memory, followed by NEWLEADER and the outstanding
     /// proposals. The driver completes each `Fetch` only after the link has accepted the previous chunk.
     fn stream_log(&mut self, to: NodeId) {
-        self.stream_log_with_budget(to, self.config.fetch_bytes_max);
+        self.stream_log_with_budget(to, self.ensemble.config.fetch_bytes_max);
     }
 
     fn stream_log_with_budget(&mut self, to: NodeId, budget: usize) {
-        let Some(learner) = self.role.learner(to) else { return };
+        let Some(learner) = self.learners.get(&to) else { return };
         let first = match learner.stage {
             Stage::ChoosingMode { last } => last,
-            Stage::Streaming { sent } if sent < self.history.before() => sent,
+            Stage::Streaming { sent } if sent < self.log.history().before() => sent,
             Stage::Streaming { sent } => return self.finish_sync(to, sent),
             _ => return,
         };
-        let (connection, last) = (learner.connection, self.history.before());
-        if self.peer_fetches.contains_key(&to) {
+        let (connection, last) = (learner.connection, self.log.history().before());
+        if self.links.transfers.fetches.contains_key(&to) {
             return;
         }
-        self.peer_fetches.insert(to, PendingLogRead { connection, last, budget });
+        self.links.transfers.fetches.insert(to, PendingLogRead { connection, last, budget });
         let (first, last) = (first.zxid(), last.zxid());
         self.out.push(Output::Fetch(Fetch { reader: FetchRecipient::Peer(to), first, last, budget }));
     }
 
     /// Sends the remaining entries from memory, and NEWLEADER.
     fn finish_sync(&mut self, to: NodeId, sent: Position) {
-        let committed = self.committed_end();
-        let Some(learner) = self.role.learner(to) else { return };
+        let committed = self.committed_end;
+        let Some(learner) = self.learners.get(&to) else { return };
         // A server that synchronizes learners has accepted the epoch itself.
-        let epoch = self.accepted;
-        let committed_entries: Vec<Entry> = self.history.between(sent, committed).cloned().collect();
+        let epoch = self.log.accepted();
+        let committed_entries: Vec<Entry> = self.log.history().between(sent, committed).cloned().collect();
         // Only participants receive uncommitted proposals.
-        let upto = if learner.is_participant { self.history.last() } else { committed };
-        let uncommitted: Vec<Entry> = self.history.between(sent.max(committed), upto).cloned().collect();
+        let upto = if learner.is_participant { self.log.last() } else { committed };
+        let uncommitted: Vec<Entry> = self.log.history().between(sent.max(committed), upto).cloned().collect();
         self.send_committed(to, committed_entries);
-        self.send(to, Packet::NewLeader { epoch });
+        self.out.send(to, Packet::NewLeader { epoch });
         // A Java leader sends these before NEWLEADER. A 3.8.0 follower then fails on their COMMIT (ZOOKEEPER-4394) and logs them
         // twice after reconnecting.
         for entry in uncommitted {
-            self.send(to, Packet::Proposal { entry });
+            self.out.send(to, Packet::Proposal { entry });
         }
         self.set_stage(to, Stage::Synchronized);
     }
@@ -167,14 +177,14 @@ impl Zab {
     fn send_committed(&mut self, to: NodeId, entries: Vec<Entry>) {
         for entry in entries {
             let position = entry.position;
-            self.send(to, Packet::Proposal { entry });
-            self.send(to, Packet::Commit { position });
+            self.out.send(to, Packet::Proposal { entry });
+            self.out.send(to, Packet::Commit { position });
         }
     }
 
     pub(crate) fn on_fetched_for_peer(&mut self, to: NodeId, entries: Vec<Entry>) {
-        let Some(fetch) = self.peer_fetches.remove(&to) else { return };
-        let Some(learner) = self.role.learner(to) else { return };
+        let Some(fetch) = self.links.transfers.fetches.remove(&to) else { return };
+        let Some(learner) = self.learners.get(&to) else { return };
         if learner.connection != fetch.connection {
             return self.stream_log(to);
         }

@@ -16,13 +16,15 @@
 //! The vote for the successor claims the last possible zxid of the epoch. It therefore beats every ordinary vote, whatever the
 //! ids, on Java servers too (`totalOrderPredicate`). The claim cannot lose data: discovery compares the real logs (DESIGN 14).
 
-use crate::broadcast::packet_to;
+use crate::ensemble::Ensemble;
 use crate::lead::Leading;
 use crate::learner::{Learner, Stage};
+use crate::log::Log;
+use crate::outputs::Outputs;
 use crate::role::RoleState;
-use crate::{Packet, StepDownReason, Vote, Zab};
+use crate::{Packet, StepDownReason, Vote};
 use alloc::vec::Vec;
-use consensus::{DropReason, Dropped, Instant, NodeId, Output, Position};
+use consensus::{DropReason, Dropped, Instant, NodeId, Output, Position, SmallMap};
 use core::time::Duration;
 
 /// The zxids of the two pings. They lie above the epochs of transactions and below the probes of `read`.
@@ -60,8 +62,9 @@ pub(crate) enum TransferProgress {
 }
 
 /// The drain of this server's own clients.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum ClientDrain {
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+enum ClientDrain {
+    #[default]
     None,
     /// The driver has yet to take the request.
     Needed,
@@ -97,163 +100,190 @@ impl Leading {
     }
 }
 
-impl Zab {
-    /// Makes leadership transfers wait for this server's clients. The driver must then call
-    /// [`take_drain_request`](Zab::take_drain_request) after its steps. Call before the first step.
-    #[must_use]
-    pub fn with_client_drain(mut self) -> Zab {
-        self.driver_drains = true;
-        self
+/// This server's part in a transfer, in any role. It lasts until the next leader is elected.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Handover {
+    /// Whether a transfer waits for the driver to drain its clients.
+    pub(crate) driver_drains: bool,
+    client_drain: ClientDrain,
+    /// Initial vote for the election that follows the transfer.
+    pub(crate) successor_vote: Option<Vote>,
+}
+
+impl Handover {
+    pub(crate) fn on_elected(&mut self) {
+        (self.successor_vote, self.client_drain) = (None, ClientDrain::None);
     }
 
-    /// Returns `true` once per leadership transfer. The driver then admits no more writes until this server has stopped serving,
-    /// and calls [`on_clients_drained`](Zab::on_clients_drained) when the pending ones have completed.
-    pub fn take_drain_request(&mut self) -> bool {
-        let is_due = self.client_drain == ClientDrain::Needed && self.is_serving();
+    pub(crate) fn take_drain_request(&mut self) -> bool {
+        let is_due = self.client_drain == ClientDrain::Needed;
         if is_due {
             self.client_drain = ClientDrain::Requested;
         }
         is_due
     }
 
-    /// Reports that no client of this server has a pending write. Takes effect at the next step.
-    pub fn on_clients_drained(&mut self) {
+    pub(crate) fn on_clients_drained(&mut self) {
         if self.client_drain == ClientDrain::Requested {
             self.client_drain = ClientDrain::Done;
         }
     }
 
-    pub(crate) fn on_transfer_request(&mut self, to: Option<NodeId>) {
+    pub(crate) fn on_transfer_request(
+        &mut self,
+        role: &mut RoleState,
+        ensemble: &Ensemble,
+        out: &mut Outputs,
+        now: Instant,
+        to: Option<NodeId>,
+    ) {
         let reject = |reason| Output::Drop { what: Dropped::Transfer, reason };
-        let RoleState::Leading(leading) = &self.role else { return self.out.push(reject(DropReason::NotLeader)) };
-        let is_eligible = |id| self.eligible_successors(leading).any(|(other, _)| other == id);
+        let RoleState::Leading(leading) = role else { return out.push(reject(DropReason::NotLeader)) };
+        let is_eligible = |id| leading.eligible_successors(ensemble).any(|(other, _)| other == id);
         // A transfer without a target precedes a shutdown. Unless the other voters form a quorum, the successor could not
         // establish an epoch, and this server would find no followers after restarting either.
-        if !to.map_or_else(|| self.config.configuration.is_quorum(is_eligible), is_eligible) {
-            return self.out.push(reject(DropReason::BadTarget));
+        if !to.map_or_else(|| ensemble.config.configuration.is_quorum(is_eligible), is_eligible) {
+            return out.push(reject(DropReason::BadTarget));
         }
         match leading.transfer {
             None => {
-                self.begin_transfer_phase(Phase::Drain, to);
+                leading.begin_transfer_phase(now, Phase::Drain, to);
                 self.begin_client_drain();
             }
-            Some(transfer) if to.is_some() && to != transfer.to => self.out.push(reject(DropReason::Transferring)),
+            Some(transfer) if to.is_some() && to != transfer.to => out.push(reject(DropReason::Transferring)),
             Some(_) => {}
         }
     }
 
     /// Handles a leader's PING whose zxid is no transaction. Returns whether to echo it now.
-    pub(crate) fn on_transfer_ping(&mut self, zxid: Position, payload: &[(i64, i32)]) -> bool {
+    pub(crate) fn on_transfer_ping(&mut self, ensemble: &Ensemble, log: &Log, zxid: Position, payload: &[(i64, i32)]) -> bool {
         match (zxid, payload) {
             (DRAIN, _) => self.begin_client_drain(),
-            (SUCCESSOR, &[(id, _)]) => self.vote_for_successor(u64::try_from(id).ok().map(NodeId)),
+            (SUCCESSOR, &[(id, _)]) => self.vote_for_successor(ensemble, log, u64::try_from(id).ok().map(NodeId)),
             _ => {}
         }
         zxid != DRAIN
     }
 
     /// Called at the end of each step.
-    pub(crate) fn advance_transfer(&mut self) {
+    pub(crate) fn advance_transfer(
+        &mut self,
+        role: &mut RoleState,
+        ensemble: &Ensemble,
+        log: &Log,
+        out: &mut Outputs,
+        now: Instant,
+    ) -> Result<(), StepDownReason> {
         if self.client_drain == ClientDrain::None {
-            return;
+            return Ok(());
         }
-        if let RoleState::Following(following) = &self.role {
-            let leader = following.leader;
-            if self.drain_learners() && self.client_drain == ClientDrain::Done {
-                self.client_drain = ClientDrain::None;
-                self.send(leader, Packet::Ping { last: DRAIN, touched: Vec::new() });
+        match role {
+            RoleState::Leading(leading) => while self.finish_transfer_phase(leading, ensemble, log, out, now)? {},
+            RoleState::Following(following) => {
+                if drain_learners(out, &mut following.hosted.observers) && self.client_drain == ClientDrain::Done {
+                    self.client_drain = ClientDrain::None;
+                    out.send(following.leader, Packet::Ping { last: DRAIN, touched: Vec::new() });
+                }
             }
+            RoleState::Looking(_) => {}
         }
-        while self.finish_transfer_phase() {}
+        Ok(())
     }
 
     /// Returns whether the leader's current phase has ended.
-    fn finish_transfer_phase(&mut self) -> bool {
-        let RoleState::Leading(leading) = &self.role else { return false };
-        let Some(Transfer { to, phase, deadline }) = leading.transfer else { return false };
-        let is_late = deadline <= self.now;
+    fn finish_transfer_phase(
+        &mut self,
+        leading: &mut Leading,
+        ensemble: &Ensemble,
+        log: &Log,
+        out: &mut Outputs,
+        now: Instant,
+    ) -> Result<bool, StepDownReason> {
+        let Some(Transfer { to, phase, deadline }) = leading.transfer else { return Ok(false) };
+        let is_late = deadline <= now;
         match phase {
             Phase::Drain => {
-                let is_drained = self.drain_learners() && self.client_drain == ClientDrain::Done;
+                let is_drained = drain_learners(out, &mut leading.learners) && self.client_drain == ClientDrain::Done;
                 if !is_drained && !is_late {
-                    return false;
+                    return Ok(false);
                 }
-                self.begin_transfer_phase(Phase::Commit, to);
+                leading.begin_transfer_phase(now, Phase::Commit, to);
             }
             Phase::Commit => {
                 // The ACK of NEWLEADER names no transaction.
                 let has_log = |learner: &Learner| {
-                    learner.acked >= self.history.last()
-                        || learner.acked.index == 0 && learner.acked_bytes >= self.history.bytes()
+                    learner.acked >= log.last() || learner.acked.index == 0 && learner.acked_bytes >= log.history().bytes()
                 };
                 // A follower that has not echoed may be dead. The requested one has until the timeout to catch up.
-                let successor = self.eligible_successors(leading).max_by_key(|&(id, learner)| {
+                let successor = leading.eligible_successors(ensemble).max_by_key(|&(id, learner)| {
                     let is_preferred = to == Some(id) && (has_log(learner) || !is_late);
                     (learner.transfer >= TransferProgress::Drained, is_preferred, has_log(learner), learner.acked, id)
                 });
-                let is_complete = self.committed >= self.history.last() && successor.is_none_or(|(_, learner)| has_log(learner));
+                let is_complete = log.committed >= log.last() && successor.is_none_or(|(_, learner)| has_log(learner));
                 if !is_complete && !is_late {
-                    return false;
+                    return Ok(false);
                 }
                 // Without a successor that has the whole log, an ordinary election finds the best one.
                 let successor = successor.filter(|(_, learner)| has_log(learner)).map(|(id, _)| id);
-                self.vote_for_successor(successor);
-                self.begin_transfer_phase(Phase::Announce, successor);
+                self.vote_for_successor(ensemble, log, successor);
+                leading.begin_transfer_phase(now, Phase::Announce, successor);
             }
             Phase::Announce => {
                 let is_announced = to.is_none_or(|NodeId(id)| {
                     let ping = Packet::Ping { last: SUCCESSOR, touched: Vec::from([(id as i64, 0)]) };
-                    self.signal_learners(TransferProgress::Drained, TransferProgress::SuccessorSent, &ping)
+                    signal_learners(out, &mut leading.learners, TransferProgress::Drained, TransferProgress::SuccessorSent, &ping)
                 });
                 if !is_announced && !is_late {
-                    return false;
+                    return Ok(false);
                 }
-                self.stop_leading(StepDownReason::HandsOver { to });
+                return Err(StepDownReason::HandsOver { to });
             }
         }
-        true
-    }
-
-    fn begin_transfer_phase(&mut self, phase: Phase, to: Option<NodeId>) {
-        if let RoleState::Leading(leading) = &mut self.role {
-            leading.transfer = Some(Transfer { to, phase, deadline: self.now + PHASE_TIMEOUT });
-        }
+        Ok(true)
     }
 
     fn begin_client_drain(&mut self) {
         self.client_drain = if self.driver_drains { ClientDrain::Needed } else { ClientDrain::Done };
     }
 
-    /// Drains the learners of this leader, or the observers of this follower. Returns whether all are drained.
-    fn drain_learners(&mut self) -> bool {
-        let ping = Packet::Ping { last: DRAIN, touched: Vec::new() };
-        self.signal_learners(TransferProgress::None, TransferProgress::DrainSent, &ping)
-    }
-
-    /// Sends `ping` to the serving learners that are at `ready`, which moves them to `sent`. Returns whether all have echoed it.
-    fn signal_learners(&mut self, ready: TransferProgress, sent: TransferProgress, ping: &Packet) -> bool {
-        let Some(learners) = self.role.learners_mut() else { return true };
-        for (&to, learner) in learners.iter_mut() {
-            if learner.stage == Stage::Serving && learner.transfer == ready {
-                learner.transfer = sent;
-                self.outbox.push(packet_to(to, ping.clone()));
-            }
-        }
-        learners.values().all(|learner| learner.transfer != sent)
-    }
-
-    fn eligible_successors<'a>(&'a self, leading: &'a Leading) -> impl Iterator<Item = (NodeId, &'a Learner)> {
-        let learners = leading.learners.iter().map(|(&id, learner)| (id, learner));
-        learners.filter(|&(id, learner)| learner.is_participant && learner.stage.has_acked() && self.can_succeed(id))
-    }
-
-    fn can_succeed(&self, id: NodeId) -> bool {
-        self.config.configuration.voters.contains(&id) && self.config.configuration.weight(id) > 0
-    }
-
     /// Sets this server's first vote in the next election.
-    fn vote_for_successor(&mut self, successor: Option<NodeId>) {
-        let (epoch, zxid) = (self.current as i64, Position::new(self.current, u32::MAX.into()).zxid() as i64);
-        self.successor_vote = successor.filter(|&id| self.can_succeed(id)).map(|id| Vote { epoch, zxid, leader: id.0 as i64 });
+    fn vote_for_successor(&mut self, ensemble: &Ensemble, log: &Log, successor: Option<NodeId>) {
+        let (epoch, zxid) = (log.current() as i64, Position::new(log.current(), u32::MAX.into()).zxid() as i64);
+        self.successor_vote =
+            successor.filter(|&id| ensemble.can_succeed(id)).map(|id| Vote { epoch, zxid, leader: id.0 as i64 });
     }
+}
+
+impl Leading {
+    fn begin_transfer_phase(&mut self, now: Instant, phase: Phase, to: Option<NodeId>) {
+        self.transfer = Some(Transfer { to, phase, deadline: now + PHASE_TIMEOUT });
+    }
+
+    fn eligible_successors<'a>(&'a self, ensemble: &Ensemble) -> impl Iterator<Item = (NodeId, &'a Learner)> {
+        let learners = self.learners.iter().map(|(&id, learner)| (id, learner));
+        learners.filter(|&(id, learner)| learner.is_participant && learner.stage.has_acked() && ensemble.can_succeed(id))
+    }
+}
+
+/// Drains the learners of this leader, or the observers of this follower. Returns whether all are drained.
+fn drain_learners(out: &mut Outputs, learners: &mut SmallMap<NodeId, Learner>) -> bool {
+    let ping = Packet::Ping { last: DRAIN, touched: Vec::new() };
+    signal_learners(out, learners, TransferProgress::None, TransferProgress::DrainSent, &ping)
+}
+
+/// Sends `ping` to the serving learners that are at `ready`, which moves them to `sent`. Returns whether all have echoed it.
+fn signal_learners(
+    out: &mut Outputs,
+    learners: &mut SmallMap<NodeId, Learner>,
+    ready: TransferProgress,
+    sent: TransferProgress,
+    ping: &Packet,
+) -> bool {
+    for (&to, learner) in learners.iter_mut() {
+        if learner.stage == Stage::Serving && learner.transfer == ready {
+            learner.transfer = sent;
+            out.send(to, ping.clone());
+        }
+    }
+    learners.values().all(|learner| learner.transfer != sent)
 }

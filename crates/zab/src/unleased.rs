@@ -35,10 +35,14 @@
 //!
 //! As in Java, a leader that keeps its quorum does not wait for a learner that merely falls silent.
 
-use crate::broadcast::packet_to;
+use crate::ensemble::Ensemble;
+use crate::follow::Following;
+use crate::lead::Leading;
 use crate::learner::{Learner, Stage};
+use crate::outputs::Outputs;
+use crate::poll::Polls;
 use crate::role::RoleState;
-use crate::{LeaveReason, Packet, Zab, follow};
+use crate::{Config, LeaveReason, Packet, follow};
 use alloc::vec::Vec;
 use consensus::{Instant, NodeId, Position, SmallMap, SmallSet};
 use core::time::Duration;
@@ -100,62 +104,59 @@ pub(crate) enum LeaseReport {
 }
 
 impl UnleasedServers {
+    pub(crate) fn enable(&mut self, now: Instant, has_leases: bool, timeout_max: Duration) {
+        self.settings = Some(SessionSettings { has_leases, timeout_max, started_at: now });
+    }
+
     /// Called after UPTODATE was sent.
     pub(crate) fn on_learner_serving(&mut self) {
         self.has_changed = true;
     }
-}
 
-impl Zab {
-    /// Enables [`keeps_sessions_alive`](consensus::Consensus::keeps_sessions_alive). Call before the first step.
-    ///
-    /// `has_leases` promises that this server stops responding to a session in time unless the leader confirms its quorum. Without
-    /// this call, peers assume that it does not. `timeout_max` is the maximum session timeout.
-    #[must_use]
-    pub fn with_sessions(mut self, has_leases: bool, timeout_max: Duration) -> Zab {
-        self.unleased.settings = Some(SessionSettings { has_leases, timeout_max, started_at: self.now });
-        self
-    }
-
-    pub(crate) fn has_detached_servers(&self) -> bool {
-        let is_responsible = matches!(self.role, RoleState::Leading(_)) || !self.unleased.has_exchanged;
-        !self.unleased.list.detached.is_empty() && is_responsible && self.is_serving()
+    pub(crate) fn has_detached_servers(&self, role: &RoleState, applied: Position) -> bool {
+        let is_responsible = matches!(role, RoleState::Leading(_)) || !self.has_exchanged;
+        !self.list.detached.is_empty() && is_responsible && role.is_serving(applied)
     }
 
     /// Whether this leader has yet to receive the lists of a quorum.
-    pub(crate) fn awaits_lease_reports(&self) -> bool {
-        self.unleased.settings.is_some() && !self.unleased.has_exchanged && self.established().is_some()
+    pub(crate) fn awaits_lease_reports(&self, role: &RoleState) -> bool {
+        self.settings.is_some() && !self.has_exchanged && role.established().is_some()
     }
 
     /// Whether a session that `id` revalidates may be served without a lease.
-    pub(crate) fn serves_without_lease(&self, id: NodeId) -> bool {
-        self.role.learner(id).is_some_and(|learner| !self.unleased_at(id, learner).is_empty())
+    pub(crate) fn serves_without_lease(&self, ensemble: &Ensemble, learners: &SmallMap<NodeId, Learner>, id: NodeId) -> bool {
+        learners.get(&id).is_some_and(|learner| !self.unleased_at(ensemble, id, learner).is_empty())
     }
 
     /// Called when this server has established `epoch`, or has received its UPTODATE.
-    pub(crate) fn begin_unleased_epoch(&mut self, epoch: u64) {
-        let leader = self.leader();
-        let UnleasedServers { list, served_epoch, is_informed, has_exchanged, has_changed, .. } = &mut self.unleased;
+    pub(crate) fn begin_unleased_epoch(&mut self, leader: NodeId, epoch: u64) {
+        let UnleasedServers { list, served_epoch, is_informed, has_exchanged, has_changed, .. } = self;
         (*is_informed, *has_exchanged, *has_changed) = (served_epoch.is_some(), false, true);
         if served_epoch.replace(epoch) != Some(epoch) {
             for (id, until) in core::mem::take(&mut list.lost) {
                 extend(&mut list.detached, id, until);
             }
         }
-        list.forget(leader);
+        list.forget([leader]);
     }
 
     /// Called before this server stops leading, or leaves its leader for `reason`.
-    pub(crate) fn end_unleased_epoch(&mut self, reason: Option<LeaveReason>) {
-        let (attached, timeout) = (self.attached_unleased(), self.config.sync_timeout());
-        let UnleasedServers { settings: Some(_), list, has_exchanged, .. } = &mut self.unleased else { return };
+    pub(crate) fn end_unleased_epoch(
+        &mut self,
+        role: &RoleState,
+        ensemble: &Ensemble,
+        now: Instant,
+        reason: Option<LeaveReason>,
+    ) {
+        let (attached, timeout) = (self.attached_unleased(ensemble, role.learners()), ensemble.config.sync_timeout());
+        let UnleasedServers { settings: Some(_), list, has_exchanged, .. } = self else { return };
         for id in core::mem::take(&mut list.connected).into_iter().chain(attached) {
-            extend(&mut list.lost, id, self.now + timeout);
+            extend(&mut list.lost, id, now + timeout);
         }
         // Java leaves a silent leader only after syncLimit (the socket timeout in `Learner.syncWithLeader`).
-        if let (RoleState::Following(following), Some(LeaveReason::Silence { .. })) = (&self.role, reason)
+        if let (RoleState::Following(following), Some(LeaveReason::Silence { .. })) = (role, reason)
             && following.stage == follow::Stage::Serving
-            && self.is_participant
+            && ensemble.is_participant
             && !*has_exchanged
         {
             extend(&mut list.lost, UNKNOWN_SERVERS, following.last_contact + timeout);
@@ -163,31 +164,38 @@ impl Zab {
     }
 
     /// Called after UPTODATE was sent to a hosted observer.
-    pub(crate) fn request_lease_report(&mut self, id: NodeId) {
-        self.unleased.on_learner_serving();
-        if self.unleased.settings.is_some() {
-            self.send(id, Packet::Ping { last: ANNOUNCEMENT, touched: Vec::new() });
+    pub(crate) fn request_lease_report(&mut self, out: &mut Outputs, id: NodeId) {
+        self.on_learner_serving();
+        if self.settings.is_some() {
+            out.send(id, Packet::Ping { last: ANNOUNCEMENT, touched: Vec::new() });
         }
     }
 
     /// Called before a learner is removed. `is_dropped` if this server closes the link.
-    pub(crate) fn on_learner_lost(&mut self, id: NodeId, is_dropped: bool) {
-        let (Some(learner), Some(settings)) = (self.role.learner(id), self.unleased.settings) else { return };
-        let (servers, silence) = (self.unleased_at(id, learner), self.now.since(learner.last_contact));
+    pub(crate) fn on_learner_lost(
+        &mut self,
+        ensemble: &Ensemble,
+        now: Instant,
+        learners: &SmallMap<NodeId, Learner>,
+        id: NodeId,
+        is_dropped: bool,
+    ) {
+        let (Some(learner), Some(settings)) = (learners.get(&id), self.settings) else { return };
+        let (servers, silence) = (self.unleased_at(ensemble, id, learner), now.since(learner.last_contact));
         if servers.is_empty() {
             return;
         }
-        let until = self.now + self.config.sync_timeout();
+        let until = now + ensemble.config.sync_timeout();
         // Java would still be connected, and would receive the learner's touches (`LearnerHandler.synced`). A learner that replied
         // until its link closed has closed that link itself.
-        let is_early = silence < self.config.sync_timeout() && (is_dropped || silence >= self.config.tick);
+        let is_early = silence < ensemble.config.sync_timeout() && (is_dropped || silence >= ensemble.config.tick);
         // Each observer master has its own limit, and an observer may try them in turn.
-        let limits = if self.observer_config.masters { self.voter_count() as u32 } else { 1 };
-        let UnleasedServers { list, has_changed, next_detach_at, .. } = &mut self.unleased;
-        let detaches = is_early && *next_detach_at <= self.now;
+        let limits = if ensemble.observer_config.masters { ensemble.voter_count() as u32 } else { 1 };
+        let UnleasedServers { list, has_changed, next_detach_at, .. } = self;
+        let detaches = is_early && *next_detach_at <= now;
         if detaches {
             // Every abandoned session can expire in between, however often a learner is lost.
-            *next_detach_at = self.now + (self.config.sync_timeout() + settings.timeout_max + self.config.tick * 2) * limits;
+            *next_detach_at = now + (ensemble.config.sync_timeout() + settings.timeout_max + ensemble.config.tick * 2) * limits;
         }
         for server in servers {
             extend(if detaches { &mut list.detached } else { &mut list.lost }, server, until);
@@ -196,109 +204,134 @@ impl Zab {
     }
 
     /// Handles a PING from the leader or observer master. Returns whether it was an announcement.
-    pub(crate) fn on_announcement(&mut self, from: NodeId, zxid: Position, payload: &[(i64, i32)]) -> bool {
-        if zxid != ANNOUNCEMENT || self.unleased.settings.is_none() {
+    pub(crate) fn on_announcement(
+        &mut self,
+        following: &Following,
+        ensemble: &Ensemble,
+        out: &mut Outputs,
+        now: Instant,
+        zxid: Position,
+        payload: &[(i64, i32)],
+    ) -> bool {
+        if zxid != ANNOUNCEMENT || self.settings.is_none() {
             return false;
         }
-        if !core::mem::replace(&mut self.unleased.has_exchanged, true) {
-            self.send_report(from);
+        if !core::mem::replace(&mut self.has_exchanged, true) {
+            self.send_report(following, ensemble, out, now);
         }
-        let list = &mut self.unleased.list;
-        let connected = list.merge(payload, self.now, self.config.sync_timeout());
+        let list = &mut self.list;
+        let connected = list.merge(payload, now, ensemble.config.sync_timeout());
         list.forget(connected.iter().copied());
         list.connected = connected.into_iter().collect();
         true
     }
 
     /// Handles a PING from a learner or from a hosted observer. Returns whether it was a report, whose payload names no sessions.
-    pub(crate) fn on_lease_report(&mut self, from: NodeId, zxid: Position, payload: &[(i64, i32)]) -> bool {
-        if zxid.epoch != ANNOUNCEMENT.epoch || self.unleased.settings.is_none() {
+    pub(crate) fn on_lease_report(
+        &mut self,
+        config: &Config,
+        now: Instant,
+        learner: Option<&mut Learner>,
+        zxid: Position,
+        payload: &[(i64, i32)],
+    ) -> bool {
+        if zxid.epoch != ANNOUNCEMENT.epoch || self.settings.is_none() {
             return false;
         }
-        let is_leader = matches!(self.role, RoleState::Leading(_));
-        let learner = self.role.learners_mut().and_then(|learners| learners.get_mut(&from));
         let Some(learner) = learner.filter(|learner| learner.stage == Stage::Serving) else { return false };
-        let unleased = &mut self.unleased;
         if zxid == ANNOUNCEMENT {
-            unleased.has_changed |= core::mem::replace(&mut learner.lease_report, LeaseReport::Echoed) != LeaseReport::Echoed;
+            self.has_changed |= core::mem::replace(&mut learner.lease_report, LeaseReport::Echoed) != LeaseReport::Echoed;
         }
         if zxid != REPORT && zxid != FIRST_REPORT {
             return false;
         }
-        learner.lease_report = LeaseReport::Received(unleased.list.merge(payload, self.now, self.config.sync_timeout()));
-        unleased.is_informed |= zxid == REPORT && is_leader && learner.is_participant;
-        unleased.has_changed = true;
+        learner.lease_report = LeaseReport::Received(self.list.merge(payload, now, config.sync_timeout()));
+        // Only a leader has learners that are participants.
+        self.is_informed |= zxid == REPORT && learner.is_participant;
+        self.has_changed = true;
         true
     }
 
     /// Called at the end of each step, before probes are sent.
-    pub(crate) fn update_unleased(&mut self) {
-        let (Some(settings), now) = (self.unleased.settings, self.now) else { return };
-        self.unleased.list.lost.retain(|_, until| *until > now);
-        self.unleased.list.detached.retain(|_, until| *until > now);
-        if self.awaits_lease_reports() {
-            self.count_lease_reports(settings.started_at);
+    pub(crate) fn update_unleased(
+        &mut self,
+        role: &RoleState,
+        ensemble: &Ensemble,
+        polls: &Polls,
+        out: &mut Outputs,
+        now: Instant,
+    ) {
+        let Some(settings) = self.settings else { return };
+        self.list.lost.retain(|_, until| *until > now);
+        self.list.detached.retain(|_, until| *until > now);
+        if let RoleState::Leading(leading) = role
+            && self.awaits_lease_reports(role)
+        {
+            self.count_lease_reports(leading, ensemble, polls, now, settings.started_at);
         }
-        if !core::mem::take(&mut self.unleased.has_changed) {
+        if !core::mem::take(&mut self.has_changed) {
             return;
         }
-        let attached = self.attached_unleased();
-        let serving = self.role.learners().filter(|(_, learner)| learner.stage == Stage::Serving).map(|(&id, _)| id);
-        self.unleased.list.forget(serving.chain(attached.iter().copied()).chain([self.config.id]));
-        match &self.role {
+        let attached = self.attached_unleased(ensemble, role.learners());
+        let serving = role.learners().filter(|(_, learner)| learner.stage == Stage::Serving).map(|(&id, _)| id);
+        self.list.forget(serving.chain(attached.iter().copied()).chain([ensemble.config.id]));
+        match role {
             RoleState::Leading(leading) if leading.is_established() => {
-                let touched = self.unleased.list.encode(&attached, now);
+                let touched = self.list.encode(&attached, now);
                 for (&to, learner) in &leading.learners {
                     if learner.stage == Stage::Serving && learner.lease_report != LeaseReport::Echoed {
-                        self.outbox.push(packet_to(to, Packet::Ping { last: ANNOUNCEMENT, touched: touched.clone() }));
+                        out.send(to, Packet::Ping { last: ANNOUNCEMENT, touched: touched.clone() });
                     }
                 }
             }
-            RoleState::Following(following) if following.stage == follow::Stage::Serving && self.unleased.has_exchanged => {
-                self.send_report(following.leader);
+            RoleState::Following(following) if following.stage == follow::Stage::Serving && self.has_exchanged => {
+                self.send_report(following, ensemble, out, now);
             }
             _ => {}
         }
     }
 
-    fn count_lease_reports(&mut self, started_at: Instant) {
-        let RoleState::Leading(leading) = &self.role else { return };
-        let me = self.id();
+    fn count_lease_reports(&mut self, leading: &Leading, ensemble: &Ensemble, polls: &Polls, now: Instant, started_at: Instant) {
+        let me = ensemble.id();
         let has_replied = |id| leading.learners.get(&id).is_some_and(|learner| learner.lease_report != LeaseReport::Awaited);
-        if !self.lists.is_quorum(|id| id == me || has_replied(id)) {
+        if !ensemble.lists.is_quorum(|id| id == me || has_replied(id)) {
             return;
         }
-        self.unleased.has_exchanged = true;
+        self.has_exchanged = true;
         let has_earlier_epoch = leading.summary.0 > 0;
-        if has_earlier_epoch && !self.unleased.is_informed {
+        if has_earlier_epoch && !self.is_informed {
             // An absent voter may be the old leader. If its process has exited, the links of its learners have closed.
             for id in
-                self.lists.voters().filter(|id| *id != me && !leading.learners.contains_key(id) && !self.refused.contains(id))
+                ensemble.lists.voters().filter(|id| *id != me && !leading.learners.contains_key(id) && !polls.has_refused(*id))
             {
-                extend(&mut self.unleased.list.detached, id, started_at + self.config.sync_timeout());
+                extend(&mut self.list.detached, id, started_at + ensemble.config.sync_timeout());
             }
-            self.unleased.list.detached.retain(|_, until| *until > self.now);
-            self.unleased.has_changed = true;
+            self.list.detached.retain(|_, until| *until > now);
+            self.has_changed = true;
         }
     }
 
-    fn send_report(&mut self, to: NodeId) {
-        let touched = self.unleased.list.encode(&self.attached_unleased(), self.now);
-        self.send(to, Packet::Ping { last: if self.unleased.is_informed { REPORT } else { FIRST_REPORT }, touched });
+    fn send_report(&mut self, following: &Following, ensemble: &Ensemble, out: &mut Outputs, now: Instant) {
+        let touched = self.list.encode(&self.attached_unleased(ensemble, following.hosted.observers.iter()), now);
+        out.send(following.leader, Packet::Ping { last: if self.is_informed { REPORT } else { FIRST_REPORT }, touched });
     }
 
     /// The unleased servers among this one and those that it serves.
-    fn attached_unleased(&self) -> SmallSet<NodeId> {
-        let me = self.unleased.settings.filter(|settings| !settings.has_leases && self.unleased.served_epoch.is_some());
-        self.role.learners().flat_map(|(&id, learner)| self.unleased_at(id, learner)).chain(me.map(|_| self.id())).collect()
+    fn attached_unleased<'a>(
+        &self,
+        ensemble: &Ensemble,
+        learners: impl Iterator<Item = (&'a NodeId, &'a Learner)>,
+    ) -> SmallSet<NodeId> {
+        let me = self.settings.filter(|settings| !settings.has_leases && self.served_epoch.is_some());
+        learners.flat_map(|(&id, learner)| self.unleased_at(ensemble, id, learner)).chain(me.map(|_| ensemble.id())).collect()
     }
 
     /// The unleased servers among a learner and its observers.
-    fn unleased_at(&self, id: NodeId, learner: &Learner) -> Vec<NodeId> {
+    fn unleased_at(&self, ensemble: &Ensemble, id: NodeId, learner: &Learner) -> Vec<NodeId> {
         match &learner.lease_report {
-            _ if learner.stage != Stage::Serving || self.unleased.settings.is_none() => Vec::new(),
+            _ if learner.stage != Stage::Serving || self.settings.is_none() => Vec::new(),
             LeaseReport::Received(servers) => servers.clone(),
-            _ if learner.is_participant && self.observer_config.masters => Vec::from([id, UNKNOWN_SERVERS]),
+            _ if learner.is_participant && ensemble.observer_config.masters => Vec::from([id, UNKNOWN_SERVERS]),
             _ => Vec::from([id]),
         }
     }
