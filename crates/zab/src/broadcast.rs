@@ -1,10 +1,10 @@
 //! The leader's side of broadcast: proposals out, acknowledgements in, commits out (`Leader.propose`, `Leader.processAck`,
 //! `Leader.tryToCommit`; Zab paper, phase 3).
 
+use crate::ensemble::memberships::Memberships;
 use crate::lead::{Leader, Leading};
 use crate::learner::Stage;
 use crate::log::Log;
-use crate::memberships::Memberships;
 use crate::mutant::MembershipMutant;
 use crate::{Config, DropLearnerReason, Packet, pacing};
 use alloc::vec::Vec;

@@ -2,14 +2,16 @@
 //!
 //! The quorums come from `lists` during a rolling restart, or from `memberships` under dynamic reconfiguration.
 
+pub(crate) mod memberships;
+
 use crate::lists::ServerLists;
 use crate::log::Log;
-use crate::memberships::Memberships;
 use crate::mutant::{MembershipMutant, Mutant};
 use crate::role::RoleState;
 use crate::{Config, Notification, ObserverConfig, State, Vote};
 use alloc::vec::Vec;
 use consensus::NodeId;
+use memberships::Memberships;
 
 /// This server's settings and its view of the ensemble. `config.configuration` and `lists` follow `memberships`.
 #[derive(Clone, Debug)]

@@ -107,7 +107,7 @@
 //! | `unleased` | keeping sessions alive for servers that cannot confirm their leader |
 //! | `log`, `history`, `disk` | epochs and history; the in-memory log tail; pending writes and withheld messages |
 //! | `ensemble`, `lists` | voters and quorums; quorums during a membership change by rolling restart |
-//! | `memberships` | quorums and leadership transfer during dynamic reconfiguration |
+//! | `ensemble::memberships` | quorums and leadership transfer during dynamic reconfiguration |
 //! | `repair` | voting and recovery after the loss of the history |
 //! | `transfer` | leadership transfer on request |
 //! | `decision`, `reason` | decision events and their reasons |
@@ -144,7 +144,6 @@ mod links;
 mod lists;
 mod log;
 mod master;
-mod memberships;
 mod message;
 mod mutant;
 mod observe;
@@ -168,8 +167,8 @@ mod vote;
 
 pub use config::{Config, Recovered};
 pub use decision::Decision;
+pub use ensemble::memberships::{Membership, ReconfigInfo, ReconfigSetup};
 pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason, Leaving, Reconfiguration, Step, Sync};
-pub use memberships::{Membership, ReconfigInfo, ReconfigSetup};
 pub use message::{Message, Notification, Packet, State};
 #[cfg(feature = "mutants")]
 pub use mutant::{MembershipMutant, Mutant, RepairMutant};
@@ -184,9 +183,9 @@ use consensus::{Configuration, Consensus, HardState, Input, Instant, MonitoredLe
 use core::time::Duration;
 use election::{Ballot, Looking};
 use ensemble::Ensemble;
+use ensemble::memberships::Memberships;
 use links::LearnerLinks;
 use log::Log;
-use memberships::Memberships;
 use observe::MasterSelector;
 use outputs::Outputs;
 use poll::Polls;
