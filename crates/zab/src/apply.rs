@@ -53,7 +53,7 @@ impl Applier {
     /// Read-only mode may apply uncommitted entries up to `recovered`.
     pub(crate) fn check(&self, log: &Log, recovered: Position) {
         assert!(self.applied <= log.last(), "applied {} beyond the log's end {}", self.applied, log.last());
-        let applicable = log.committed.max(recovered).min(log.disk.synced());
+        let applicable = log.committed().max(recovered).min(log.disk.synced());
         assert!(self.applying.is_none_or(|upto| upto <= applicable), "applying an uncommitted or unsynced entry");
     }
 
@@ -63,7 +63,7 @@ impl Applier {
     }
 
     /// Passes the next batch of entries, no further than `upto`, to the state machine.
-    pub(crate) fn advance_apply(&mut self, config: &Config, log: &Log, out: &mut Outputs, upto: Position) {
+    pub(crate) fn advance(&mut self, config: &Config, log: &Log, out: &mut Outputs, upto: Position) {
         if self.applying.is_some() || self.applied >= upto || log.installing().is_some() || self.apply_fetch.is_some() {
             return;
         }
@@ -98,7 +98,7 @@ impl Applier {
         out.push(Output::Fetch(Fetch { reader: FetchRecipient::Machine, first, last, budget }));
     }
 
-    pub(crate) fn on_fetched_for_apply(&mut self, out: &mut Outputs, mut entries: Vec<Entry>) {
+    pub(crate) fn on_fetched(&mut self, out: &mut Outputs, mut entries: Vec<Entry>) {
         let Some(PendingReadForApply { last, budget, stale: false }) = self.apply_fetch.take() else { return };
         let applied = self.applied;
         let overlaps = entries.first().is_some_and(|entry| entry.position <= applied);

@@ -1,7 +1,6 @@
 //! The leader's side of broadcast: proposals out, acknowledgements in, commits out (`Leader.propose`, `Leader.processAck`,
 //! `Leader.tryToCommit`; Zab paper, phase 3).
 
-use crate::ensemble::memberships::Memberships;
 use crate::lead::{Leader, Leading};
 use crate::learner::Stage;
 use crate::log::Log;
@@ -51,7 +50,7 @@ impl Leader<'_> {
                 learner.stage = Stage::Acked;
                 learner.acked = position.max(learner.acked);
                 learner.acked_at = self.now;
-                learner.acked_bytes = self.log.history().bytes_upto(self.log.committed.max(self.leading.initial));
+                learner.acked_bytes = self.log.history().bytes_upto(self.log.committed().max(self.leading.initial));
                 self.establish();
                 self.send_up_to_date();
             }
@@ -79,8 +78,7 @@ impl Leader<'_> {
     pub(crate) fn advance_commit(&mut self) {
         // Entries after a reconfig need a quorum of the new membership only, and are committed by the designated leader.
         while let Some(committable) = self.committable() {
-            let change =
-                self.ensemble.memberships.as_ref().and_then(Memberships::next_change).filter(|&change| change <= committable);
+            let change = self.ensemble.next_change().filter(|&change| change <= committable);
             if let Some(change) = change {
                 self.ensemble.designate_leader(self.leading, self.now, change);
             }
@@ -105,11 +103,11 @@ impl Leader<'_> {
             let counted = consensus::Configuration::of(self.ensemble.lists.voters().chain(removed));
             committable = committable.max(counted.reached(acked).unwrap_or(Position::ZERO));
         }
-        Some(committable.min(self.log.last())).filter(|&committable| committable > self.log.committed)
+        Some(committable.min(self.log.last())).filter(|&committable| committable > self.log.committed())
     }
 
     fn commit(&mut self, upto: Position, change: Option<Position>) {
-        for entry in self.log.history().between(self.log.committed, upto) {
+        for entry in self.log.history().between(self.log.committed(), upto) {
             let position = entry.position;
             for (&to, learner) in self.leading.learners.iter_mut().filter(|(_, learner)| learner.stage.is_forwarding()) {
                 let packet = match learner.is_participant {
@@ -127,7 +125,7 @@ impl Leader<'_> {
             }
             self.leading.bytes_since_ping += entry.data.len();
         }
-        self.log.committed = upto;
+        self.log.commit(upto);
         if self.leading.bytes_since_ping > self.ensemble.config.inflight_bytes_max / PINGS_PER_INFLIGHT_LIMIT {
             self.ping();
         }
@@ -213,7 +211,7 @@ pub(crate) fn next_position(leading: &Leading, config: &Config, log: &Log, appli
     }
     let epoch_start = leading.epoch_start();
     let next = Position::new(epoch_start.epoch, log.last().max(epoch_start).index + 1);
-    let uncommitted = log.history().bytes() - log.history().bytes_upto(log.committed);
+    let uncommitted = log.history().bytes() - log.history().bytes_upto(log.committed());
     let has_capacity = uncommitted < config.uncommitted_bytes_max as u64 && next.index <= config.epoch_entries_max;
     (has_capacity && !leading.transfer_stops_proposals() && !pacing::waits_for_forwarder(leading, config, log, now))
         .then_some(next)

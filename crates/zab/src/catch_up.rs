@@ -48,7 +48,7 @@ impl Follower<'_> {
         }
         // The truncation point can be verified only in memory, and applied entries cannot be undone. Uncommitted entries may have
         // been applied through a snapshot from a leader that was never established, a snapshot taken by Java, or read-only mode.
-        if to < self.applier.applied_or_applying() || to < self.log.committed || !self.log.history().contains(to) {
+        if to < self.applier.applied_or_applying() || to < self.log.committed() || !self.log.history().contains(to) {
             return self.request_snapshot(to);
         }
         self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Truncate { to } });
@@ -85,7 +85,7 @@ impl Follower<'_> {
 
     pub(crate) fn on_proposal(&mut self, entry: Entry) -> Result<(), LeaveReason> {
         // After UPTODATE, an observer receives transactions only as INFORM.
-        if !self.ensemble.is_participant && self.following.stage == Stage::Serving {
+        if !self.ensemble.is_participant() && self.following.stage == Stage::Serving {
             return Err(LeaveReason::Nonsense { what: "observer received PROPOSAL" });
         }
         self.log_entry(entry)
@@ -94,7 +94,7 @@ impl Follower<'_> {
     /// Validates the leader's next transaction and appends it to the log.
     fn log_entry(&mut self, entry: Entry) -> Result<(), LeaveReason> {
         let position = entry.position;
-        let (is_observer, end) = (!self.ensemble.is_participant, self.end_of_history());
+        let (is_observer, end) = (!self.ensemble.is_participant(), self.end_of_history());
         if matches!(self.following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Sync) {
             return Err(LeaveReason::Nonsense { what: "unexpected PROPOSAL" });
         }
@@ -155,7 +155,8 @@ impl Follower<'_> {
         self.following.uncommitted.pop_front();
         self.following.leader_committed = position;
         if self.following.stage == Stage::Serving {
-            let before = core::mem::replace(&mut self.log.committed, position);
+            let before = self.log.committed();
+            self.log.commit(position);
             self.inform_observers(before);
             if self.ensemble.activate_committed(self.log, self.out, position) {
                 self.ensemble.update_role_after_reconfig(self.following)?;
@@ -167,7 +168,7 @@ impl Follower<'_> {
     /// Handles COMMITANDACTIVATE, the COMMIT of a reconfig. During synchronization, activation waits for UPTODATE, unless the
     /// reconfig designates a new leader, which will send UPTODATE instead (`Learner.syncWithLeader`).
     pub(crate) fn on_activate(&mut self, position: Position) -> Result<(), LeaveReason> {
-        if self.ensemble.memberships.is_none() {
+        if !self.ensemble.is_reconfigurable() {
             return Err(LeaveReason::Nonsense {
                 what: "leader committed a reconfig, but reconfigEnabled is false on this server",
             });
@@ -182,7 +183,7 @@ impl Follower<'_> {
 
     /// INFORM: proposal and commit in one, for observers.
     pub(crate) fn on_inform(&mut self, entry: Entry) -> Result<(), LeaveReason> {
-        if self.ensemble.is_participant {
+        if self.ensemble.is_participant() {
             return Err(LeaveReason::Nonsense { what: "voter received INFORM" });
         }
         let position = entry.position;
@@ -197,7 +198,7 @@ impl Follower<'_> {
             return Err(LeaveReason::Nonsense { what: "unexpected NEWLEADER" });
         }
         // Uncommitted proposals are acknowledged individually.
-        if self.ensemble.is_participant {
+        if self.ensemble.is_participant() {
             self.following.to_ack = self.following.uncommitted.clone();
         }
         let Some(position) = self.following.snapshot else {
@@ -250,7 +251,7 @@ impl Follower<'_> {
     }
 
     /// Sends the ACKs for newly durable data.
-    pub(crate) fn learner_on_persisted(&mut self) {
+    pub(crate) fn on_persisted(&mut self) {
         if let Stage::Persisting { until } = self.following.stage
             && self.log.disk.is_synced(until)
         {
@@ -283,15 +284,13 @@ impl Follower<'_> {
         let (leader, elected, epoch) = (self.following.leader, self.following.elected, self.following.epoch);
         self.following.stage = Stage::Serving;
         self.following.serves_from = self.following.leader_committed;
-        self.log.committed = self.log.committed.max(self.following.leader_committed);
-        // From now on, all servers must report the same epoch in their notifications (ZOOKEEPER-1732).
-        self.ballot.vote.epoch = epoch as i64;
-        self.unleased.begin_unleased_epoch(elected, epoch);
+        self.log.commit(self.following.leader_committed);
+        self.unleased.begin_epoch(elected, epoch);
         self.out.explain(Decision::Serves { leader: elected, epoch });
         self.out.send(leader, Packet::Ack { position: Position::new(epoch, 0) });
         self.acknowledge();
         self.ensemble.activate_announced(self.log, self.out, epoch);
-        self.ensemble.activate_committed(self.log, self.out, self.log.committed);
+        self.ensemble.activate_committed(self.log, self.out, self.log.committed());
         self.ensemble.update_role_after_reconfig(self.following)
     }
 

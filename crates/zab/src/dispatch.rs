@@ -34,12 +34,8 @@ impl Zab {
             Input::Read { id } => read::on_read(&mut self.role, &self.log, &mut self.out, self.applier.applied(), id),
             Input::Persisted { ticket } => self.on_persisted(ticket),
             Input::Applied { position } => self.applier.on_applied(position),
-            Input::Fetched { reader: FetchRecipient::Machine, entries } => {
-                self.applier.on_fetched_for_apply(&mut self.out, entries)
-            }
-            Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => {
-                self.host(|host| host.on_fetched_for_peer(peer, entries))
-            }
+            Input::Fetched { reader: FetchRecipient::Machine, entries } => self.applier.on_fetched(&mut self.out, entries),
+            Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => self.host(|host| host.on_fetched(peer, entries)),
             Input::SnapshotTaken { snapshot, .. } => self.on_snapshot_taken(&snapshot),
             Input::SnapshotSent { to, delivered } => self.host(|host| host.on_snapshot_sent(to, delivered)),
             Input::SnapshotArrived { from, message } => self.receive_snapshot(from, message),
@@ -55,9 +51,9 @@ impl Zab {
     }
 
     pub(crate) fn check_timers(&mut self) {
-        self.elect(|election| election.check_election_timers());
+        self.elect(|election| election.check_timers());
         self.check_leader_timers();
-        self.try_follow(|follower| follower.check_learner_timers());
+        self.try_follow(|follower| follower.check_timers());
         self.check_poll_timer();
         self.links.expire_early_learners(&self.ensemble.config, &mut self.out, self.now);
     }
@@ -77,7 +73,7 @@ impl Zab {
     }
 
     fn check_poll_timer(&mut self) {
-        if self.polls.poll_deadline(&self.role, &self.ensemble.config, self.has_detector) > self.now {
+        if self.polls.deadline(&self.role, &self.ensemble.config, self.has_detector) > self.now {
             return;
         }
         match &self.role {
@@ -135,7 +131,7 @@ impl Zab {
             // is in a later round, replies would loop forever, so defer the reply until our state changes.
             let in_later_round = is_looking && notification.round > self.ballot.round;
             // Two LOOKING non-voters would also loop.
-            let may_reply = self.ensemble.is_voter || !is_looking;
+            let may_reply = self.ensemble.is_voter() || !is_looking;
             if sender_is_looking && may_reply && !in_later_round {
                 self.send_vote(from);
             }
@@ -219,9 +215,9 @@ impl Zab {
 
     /// Whether this server may soon lead: a peer that treats it as leader may have newer information.
     fn may_lead_soon(&self) -> bool {
-        self.ensemble.is_voter
+        self.ensemble.is_voter()
             && !self.log.is_repairing()
-            && (self.ensemble.memberships.is_some() || matches!(self.role, RoleState::Looking(_)))
+            && (self.ensemble.is_reconfigurable() || matches!(self.role, RoleState::Looking(_)))
     }
 
     fn on_connected(&mut self, peer: NodeId, link: LinkKind) {
@@ -314,8 +310,8 @@ impl Zab {
         for (to, packet) in self.log.disk.on_persisted(self.now, ticket) {
             self.out.send(to, packet);
         }
-        self.lead(|leader| leader.leader_on_persisted());
-        self.follow(|follower| follower.learner_on_persisted());
+        self.lead(|leader| leader.on_persisted());
+        self.follow(|follower| follower.on_persisted());
     }
 
     fn on_snapshot_taken(&mut self, snapshot: &Snapshot) {
@@ -348,7 +344,7 @@ impl Zab {
         self.ensemble.unpin_disconnected_lists(&self.role, &self.log);
         self.prune_lists();
         self.step_down_if_replaced();
-        if let Err(reason) = self.handover.advance_transfer(&mut self.role, &self.ensemble, &self.log, &mut self.out, self.now) {
+        if let Err(reason) = self.handover.advance(&mut self.role, &self.ensemble, &self.log, &mut self.out, self.now) {
             self.stop_leading(reason);
         }
         // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
@@ -361,10 +357,10 @@ impl Zab {
         }
         self.read_only.on_step(self.role.is_serving(self.applier.applied()), self.now);
         let upto = self.read_only.apply_limit(&self.role, &self.log, self.now);
-        self.applier.advance_apply(&self.ensemble.config, &self.log, &mut self.out, upto);
+        self.applier.advance(&self.ensemble.config, &self.log, &mut self.out, upto);
         self.lead(|leader| leader.send_up_to_date());
         self.log.measure_staleness(self.now, self.role.is_serving(self.applier.applied()));
-        self.unleased.update_unleased(&self.role, &self.ensemble, &self.polls, &mut self.out, self.now);
+        self.unleased.update(&self.role, &self.ensemble, &self.polls, &mut self.out, self.now);
         self.lead(|leader| {
             leader.release_revalidations();
             leader.release_reads();
@@ -382,7 +378,7 @@ impl Zab {
     /// Prunes obsolete server lists once this server is serving. An observer connected to a master cannot be sure of the leader,
     /// so it relies on the lists that its peers report.
     fn prune_lists(&mut self) {
-        if self.ensemble.memberships.is_none()
+        if !self.ensemble.is_reconfigurable()
             && self.role.is_serving(self.applier.applied())
             && self.observer_master().is_none()
             && let Some(leader) = self.leader()
@@ -394,7 +390,7 @@ impl Zab {
     /// Evicts old entries from memory. Keeps uncommitted ones, which are later sent to observers from memory.
     fn shrink_history(&mut self) {
         let upto = match &self.role {
-            RoleState::Leading(leading) if leading.is_established() => self.log.committed,
+            RoleState::Leading(leading) if leading.is_established() => self.log.committed(),
             RoleState::Following(following) if self.ensemble.observer_config.masters && !following.uncommitted.is_empty() => {
                 following.leader_committed
             }

@@ -80,6 +80,13 @@ struct ElectionVotes {
     quorum_since: Option<Instant>,
 }
 
+impl Ballot {
+    /// Once an epoch is established, all servers must report it in their notifications (ZOOKEEPER-1732).
+    pub(crate) fn on_established(&mut self, epoch: u64) {
+        self.vote.epoch = epoch as i64;
+    }
+}
+
 impl Looking {
     pub(crate) fn new(begin_at: Instant) -> Looking {
         Looking { begin_at, election: None }
@@ -117,7 +124,7 @@ fn votes_match(first: &Notification, second: &Notification) -> bool {
 
 impl Election<'_> {
     /// Starts a round, resends the vote or finalizes the election when due.
-    pub(crate) fn check_election_timers(&mut self) {
+    pub(crate) fn check_timers(&mut self) {
         let Some(election) = &self.looking.election else {
             if self.looking.begin_at <= self.now && may_begin(&self.ensemble.config, self.log, self.now) {
                 self.begin_round();
@@ -178,7 +185,7 @@ impl Election<'_> {
 
     /// A voter initially votes for itself, and an observer abstains (`getInitId`, `getInitLastLoggedZxid`, `getPeerEpoch`).
     fn initial_vote(&mut self) -> Vote {
-        if !self.ensemble.is_voter || self.log.is_repairing() {
+        if !self.ensemble.is_voter() || self.log.is_repairing() {
             return Vote::NONE;
         }
         // After a leadership transfer, vote for the successor in one election.
@@ -214,7 +221,7 @@ impl Election<'_> {
     fn on_resend_timeout(&mut self) {
         let (agree, of) = (self.matching_vote_count(), self.ensemble.voter_count());
         // Peers do not announce a new leader to observers or unlisted servers, so these poll at least once per tick.
-        let must_poll = !self.ensemble.is_voter || self.ensemble.lists.is_unknown_to_any_peer();
+        let must_poll = !self.ensemble.is_voter() || self.ensemble.lists.is_unknown_to_any_peer();
         let max = self.ensemble.config.notification_interval_max;
         let max = if must_poll { max.min(self.ensemble.config.tick) } else { max };
         let Some(election) = &mut self.looking.election else { return };
@@ -258,7 +265,7 @@ impl Election<'_> {
             return;
         }
         // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
-        if notification.state == State::Looking && notification.round < self.ballot.round && self.ensemble.is_voter {
+        if notification.state == State::Looking && notification.round < self.ballot.round && self.ensemble.is_voter() {
             self.reply_to_stale_vote(from);
         }
         self.on_vote(from, notification);
@@ -294,7 +301,7 @@ impl Election<'_> {
         }
         // An observer must not vote for a candidate with older data, because its vote may count under a previous list.
         // Neither must a withdrawn voter.
-        if (!self.ensemble.is_voter || election.is_withdrawn) && !self.log.is_up_to_date(notification.vote) {
+        if (!self.ensemble.is_voter() || election.is_withdrawn) && !self.log.is_up_to_date(notification.vote) {
             return;
         }
         // A vote for this server predates the damage. Completing its quorum makes the peers try to connect, fail, and vote again.
@@ -334,7 +341,7 @@ impl Election<'_> {
         // After a transfer, all servers start with the same vote, so an equal one does not show that ours has arrived.
         let shares_successor = may_lack_our_vote && initial.is_for_successor() && initial == notification.vote;
         if shares_successor
-            || (repeats || may_lack_our_vote) && self.ensemble.is_voter && self.ensemble.is_better(proposal, notification.vote)
+            || (repeats || may_lack_our_vote) && self.ensemble.is_voter() && self.ensemble.is_better(proposal, notification.vote)
         {
             self.reply_to_stale_vote(from);
         }
@@ -426,7 +433,7 @@ impl Election<'_> {
     /// Handles the notification of a peer that has finished its election and now follows or leads (`receivedFollowingNotification`,
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
-        let (me, round, may_lead) = (self.ensemble.id(), self.ballot.round, self.log.is_trusted() && self.ensemble.is_voter);
+        let (me, round, may_lead) = (self.ensemble.id(), self.ballot.round, self.log.is_trusted() && self.ensemble.is_voter());
         // An established leader reports its own epoch, but the zxid with which it was elected (ZOOKEEPER-1732).
         let Vote { epoch, zxid, .. } = notification.vote;
         let has_history = self.log.is_up_to_date(notification.vote) || epoch == self.log.current() as i64 && (zxid >> 32) < epoch;

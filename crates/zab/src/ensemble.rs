@@ -10,7 +10,7 @@ use crate::mutant::{MembershipMutant, Mutant};
 use crate::role::RoleState;
 use crate::{Config, Notification, ObserverConfig, State, Vote};
 use alloc::vec::Vec;
-use consensus::NodeId;
+use consensus::{Configuration, NodeId};
 use memberships::Memberships;
 
 /// This server's settings and its view of the ensemble. `config.configuration` and `lists` follow `memberships`.
@@ -21,14 +21,14 @@ pub(crate) struct Ensemble {
     pub(crate) observer_config: ObserverConfig,
     pub(crate) lists: ServerLists,
     /// `Some` if dynamic reconfiguration is enabled.
-    pub(crate) memberships: Option<Memberships>,
+    memberships: Option<Memberships>,
     /// Whether this server votes and may lead. Recomputed at the start of each election.
-    pub(crate) is_voter: bool,
+    is_voter: bool,
     /// Cached result of `joins_as_participant()`, updated together with `is_voter`.
-    pub(crate) is_participant: bool,
+    is_participant: bool,
     /// The next epoch that this server proposes must exceed this value. Raised when a peer cannot follow because it accepted a
     /// later epoch.
-    pub(crate) epoch_floor: u64,
+    epoch_floor: u64,
 }
 
 impl Ensemble {
@@ -52,6 +52,26 @@ impl Ensemble {
 
     pub(crate) fn id(&self) -> NodeId {
         self.config.id
+    }
+
+    pub(crate) fn is_voter(&self) -> bool {
+        self.is_voter
+    }
+
+    pub(crate) fn is_participant(&self) -> bool {
+        self.is_participant
+    }
+
+    pub(crate) fn is_reconfigurable(&self) -> bool {
+        self.memberships.is_some()
+    }
+
+    pub(crate) fn epoch_floor(&self) -> u64 {
+        self.epoch_floor
+    }
+
+    pub(crate) fn raise_epoch_floor(&mut self, epoch: u64) {
+        self.epoch_floor = self.epoch_floor.max(epoch);
     }
 
     pub(crate) fn voter_count(&self) -> usize {
@@ -86,6 +106,12 @@ impl Ensemble {
             return (new.leader, new.epoch, new.zxid) > (current.leader, current.epoch, current.zxid);
         }
         self.outranks(new, current)
+    }
+
+    pub(crate) fn record_peer_lists(&mut self, log: &Log, server: NodeId, lists: &[Configuration]) {
+        if self.memberships.is_none() && server != self.id() && !self.config.has_mutation(Mutant::OnlyOneListCounts) {
+            self.lists.record(server, lists, log.is_fresh());
+        }
     }
 
     /// Pins the server lists in a connected follower's notification (see `lists`). Ignores peers that name this server as leader

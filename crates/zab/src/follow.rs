@@ -71,7 +71,7 @@ pub(crate) struct Follower<'a> {
     pub(crate) out: &'a mut Outputs,
     pub(crate) now: Instant,
     pub(crate) applier: &'a Applier,
-    pub(crate) ballot: &'a mut Ballot,
+    pub(crate) ballot: &'a Ballot,
 }
 
 /// The stage of this server as a learner.
@@ -134,7 +134,7 @@ impl Following {
 
     pub(crate) fn public_role(&self, ensemble: &Ensemble) -> Role {
         let leader = Some(self.leader);
-        if ensemble.is_participant { Role::Follower { leader } } else { Role::Learner { leader } }
+        if ensemble.is_participant() { Role::Follower { leader } } else { Role::Learner { leader } }
     }
 
     pub(crate) fn take_reads(&mut self) -> impl Iterator<Item = ReadId> + use<> {
@@ -154,7 +154,7 @@ impl Following {
         self.leader_committed = Position::ZERO;
     }
 
-    pub(crate) fn following_deadline(&self, config: &Config, log: &Log, now: Instant) -> Instant {
+    pub(crate) fn deadline(&self, config: &Config, log: &Log, now: Instant) -> Instant {
         match self.stage {
             Stage::Connecting { retry_at } => retry_at.unwrap_or(Instant::NEVER).min(self.since + self.leader_timeout(config)),
             // The leader waits for this server.
@@ -210,7 +210,7 @@ impl Follower<'_> {
         Ok(())
     }
 
-    pub(crate) fn check_learner_timers(&mut self) -> Result<(), LeaveReason> {
+    pub(crate) fn check_timers(&mut self) -> Result<(), LeaveReason> {
         let timeout = self.following.leader_timeout(&self.ensemble.config);
         let (leader, stage) = (self.following.leader, self.following.stage);
         match stage {
@@ -239,7 +239,7 @@ impl Follower<'_> {
     pub(crate) fn on_leader_connected(&mut self) {
         let info = Packet::LearnerInfo {
             accepted: self.log.accepted(),
-            observer: !self.ensemble.is_participant,
+            observer: !self.ensemble.is_participant(),
             config_version: self.ensemble.config.configuration_version,
         };
         self.following.reset(Stage::Discovery);
@@ -285,7 +285,7 @@ impl Follower<'_> {
     /// Accepts and persists the leader's epoch, then acknowledges it (Zab paper, step f.1.1).
     fn on_leader_info(&mut self, epoch: u64) -> Result<(), LeaveReason> {
         let (accepted, current) = (self.log.accepted(), self.log.current());
-        let last = (self.log.is_trusted()).then_some(self.log.last());
+        let last = self.log.is_trusted().then_some(self.log.last());
         if self.following.stage != Stage::Discovery {
             return Err(LeaveReason::Nonsense { what: "unexpected LEADERINFO" });
         }

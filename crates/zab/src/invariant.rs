@@ -16,7 +16,7 @@ impl Zab {
         assert!(self.deadline() > self.now, "the next deadline is not in the future");
         match &self.role {
             RoleState::Leading(leading) => {
-                assert!(self.ensemble.is_voter, "leader is not a voter");
+                assert!(self.ensemble.is_voter(), "leader is not a voter");
                 assert!(!self.log.is_repairing(), "leader has lost its history");
                 assert!(self.log.installing().is_none(), "leader is installing a snapshot");
                 if leading.is_established() {
@@ -25,7 +25,7 @@ impl Zab {
                         self.log.current() == epoch && self.log.accepted() == epoch,
                         "leader's epoch differs from acceptedEpoch or currentEpoch"
                     );
-                    assert!(self.log.committed >= leading.initial, "leader's initial history is uncommitted");
+                    assert!(self.log.committed() >= leading.initial, "leader's initial history is uncommitted");
                 }
                 for (id, learner) in &leading.learners {
                     assert!(learner.acked <= last.max(leading.epoch_start()), "{id} acknowledged past the end of the log");
@@ -38,7 +38,7 @@ impl Zab {
                 assert!(!serving || self.log.current() == following.epoch, "serving in an epoch other than currentEpoch");
                 if !following.hosted.observers.is_empty() {
                     assert!(self.is_observer_master(), "only an observer master may have observers");
-                    assert!(self.log.history().before() <= self.log.committed, "entries pending for observers were evicted");
+                    assert!(self.log.history().before() <= self.log.committed(), "entries pending for observers were evicted");
                 }
             }
             RoleState::Looking(_) => {}

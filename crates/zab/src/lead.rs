@@ -100,7 +100,7 @@ impl Leading {
             phase_started_at: now,
             epoch: None,
             // Include epochs that peers reported too late during a previous leadership.
-            highest_accepted: log.accepted().max(ensemble.epoch_floor),
+            highest_accepted: log.accepted().max(ensemble.epoch_floor()),
             connecting: SmallSet::from([ensemble.id()]),
             electing: SmallSet::new(),
             accepted_epoch_write: None,
@@ -154,7 +154,7 @@ impl Leading {
 
     /// The last position to send as committed. Until the epoch is established, the ACKs of NEWLEADER commit the whole history.
     pub(crate) fn committed_end(&self, log: &Log) -> Position {
-        if self.is_established() { log.committed } else { log.last() }
+        if self.is_established() { log.committed() } else { log.last() }
     }
 
     /// The position (epoch, 0), which identifies NEWLEADER.
@@ -209,12 +209,12 @@ impl Leader<'_> {
         // A learner that has accepted a later epoch would reject ours on every connection. In Java it stays disconnected until
         // the next election; we step down to start a higher epoch.
         if self.leading.epoch.is_some_and(|epoch| accepted > epoch) {
-            self.ensemble.epoch_floor = self.ensemble.epoch_floor.max(accepted);
+            self.ensemble.raise_epoch_floor(accepted);
             return Err(StepDownReason::PromisedElsewhere { peer: from, accepted });
         }
         // `LearnerHandler.run`: "Follower is ahead of the leader". This server learns the newer configuration in the next
         // election.
-        if self.ensemble.memberships.is_some() && config_version > self.ensemble.config.configuration_version {
+        if self.ensemble.is_reconfigurable() && config_version > self.ensemble.config.configuration_version {
             let version = Position::from_zxid(config_version);
             if self.leading.is_established() || self.ensemble.lists.weight(from) == 0 {
                 self.host().drop_learner(from, DropLearnerReason::LaterList { version });
@@ -337,7 +337,7 @@ impl Leader<'_> {
         }
     }
 
-    pub(crate) fn leader_on_persisted(&mut self) {
+    pub(crate) fn on_persisted(&mut self) {
         self.count_epoch_acks();
         self.establish();
         self.advance_commit();
@@ -375,10 +375,10 @@ impl Leader<'_> {
         self.leading.looking.clear();
         self.leading.quorum_at = self.now;
         self.leading.half_tick_at = self.now + self.ensemble.config.tick / 2;
-        self.log.committed = self.log.committed.max(last);
+        self.log.commit(last);
         self.ensemble.activate_latest(self.log, self.out);
         self.log.trust();
-        self.unleased.begin_unleased_epoch(me, epoch);
+        self.unleased.begin_epoch(me, epoch);
     }
 }
 

@@ -4,12 +4,12 @@ use crate::election::Ballot;
 use crate::ensemble::Ensemble;
 use crate::lead::{Leader, Leading};
 use crate::log::Log;
-use crate::{Config, DropLearnerReason, EpochPhase, Notification, Packet, StepDownReason, learner};
+use crate::{Config, DropLearnerReason, EpochPhase, Notification, Packet, StepDownReason};
 use alloc::vec::Vec;
 use consensus::{Instant, NodeId, SmallSet};
 
 impl Leader<'_> {
-    /// Returns whether this leader is no longer a voter, and must transfer its leadership.
+    /// Handles the timeouts and the tick. Returns whether this leader is no longer a voter, and must transfer its leadership.
     pub(crate) fn check_timeouts(&mut self) -> Result<bool, StepDownReason> {
         self.check_disk()?;
         self.check_phase_timeout()?;
@@ -46,9 +46,7 @@ impl Leader<'_> {
             .learners
             .iter()
             .filter(|(_, learner)| learner.stage.expects_reply())
-            .filter(|(_, learner)| {
-                self.now.since(learner.last_contact) >= learner::learner_timeout(&self.ensemble.config, learner.stage)
-            })
+            .filter(|(_, learner)| self.now.since(learner.last_contact) >= learner.stage.timeout(&self.ensemble.config))
             .map(|(&id, _)| id)
             .collect();
         for id in unresponsive {
@@ -141,7 +139,7 @@ impl Leader<'_> {
     pub(crate) fn check_zxid_rollover(&mut self) -> Result<(), StepDownReason> {
         let last = self.log.last();
         let is_full = last.epoch == self.leading.epoch_start().epoch && last.index >= self.ensemble.config.epoch_entries_max;
-        if self.leading.is_established() && is_full && self.log.committed == last {
+        if self.leading.is_established() && is_full && self.log.committed() == last {
             return Err(StepDownReason::EpochFull { last });
         }
         Ok(())
@@ -156,7 +154,7 @@ pub(crate) fn leading_deadline(leading: &Leading, config: &Config, log: &Log, no
         leading.since + config.connect_timeout()
     };
     let idle = leading.learners.values().filter(|learner| learner.stage.expects_reply());
-    let idle = idle.map(|learner| learner.last_contact + learner::learner_timeout(config, learner.stage)).min();
+    let idle = idle.map(|learner| learner.last_contact + learner.stage.timeout(config)).min();
     let disk = log.leader_disk_deadline(config);
     let ping = leading.half_tick_at.min(leading.heartbeat_at);
     phase.min(leading.step_down_at).min(connect).min(idle.unwrap_or(Instant::NEVER)).min(ping).min(disk)

@@ -13,6 +13,7 @@ use crate::unleased::{LeaseReport, UnleasedServers};
 use crate::{Config, DropLearnerReason};
 use alloc::collections::VecDeque;
 use consensus::{Instant, NodeId, Position, SmallMap};
+use core::time::Duration;
 
 /// A connected learner that has sent FOLLOWERINFO or OBSERVERINFO.
 #[derive(Clone, Debug)]
@@ -94,6 +95,11 @@ impl Stage {
     /// Whether the learner has accepted the epoch.
     pub(crate) fn has_accepted(self) -> bool {
         !matches!(self, Stage::Epoch | Stage::AckEpoch)
+    }
+
+    /// syncLimit for a learner that was sent UPTODATE and thus replies to pings; initLimit otherwise.
+    pub(crate) fn timeout(self, config: &Config) -> Duration {
+        if self == Stage::Serving { config.sync_timeout() } else { config.init_timeout() }
     }
 
     /// Whether a packet is expected from the learner.
@@ -180,9 +186,4 @@ impl Host<'_> {
         self.unleased.on_learner_lost(self.ensemble, self.now, self.learners, peer, false);
         self.learners.remove(&peer);
     }
-}
-
-/// syncLimit for a learner that was sent UPTODATE and thus replies to pings; initLimit otherwise.
-pub(crate) fn learner_timeout(config: &Config, stage: Stage) -> core::time::Duration {
-    if stage == Stage::Serving { config.sync_timeout() } else { config.init_timeout() }
 }

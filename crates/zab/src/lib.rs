@@ -106,7 +106,7 @@
 //! | `confirm` | confirming leadership without waiting for the log |
 //! | `unleased` | keeping sessions alive for servers that cannot confirm their leader |
 //! | `log`, `history`, `disk` | epochs and history; the in-memory log tail; pending writes and withheld messages |
-//! | `ensemble`, `lists` | voters and quorums; quorums during a membership change by rolling restart |
+//! | `ensemble`, `lists` | voters and quorums; joint quorums during a membership change by rolling restart |
 //! | `ensemble::memberships` | quorums and leadership transfer during dynamic reconfiguration |
 //! | `repair` | voting and recovery after the loss of the history |
 //! | `transfer` | leadership transfer on request |
@@ -253,9 +253,10 @@ impl Zab {
     }
 
     fn start(config: Config, recovered: Recovered, repair_bound: Option<Position>, seed: u64, now: Instant) -> Zab {
-        let Recovered { promise, last, ref tail, .. } = recovered;
-        let memberships =
-            config.reconfiguration.as_ref().map(|setup| Memberships::new(setup, promise, repair_bound.unwrap_or(last), tail));
+        let memberships = config
+            .reconfiguration
+            .as_ref()
+            .map(|setup| Memberships::new(setup, recovered.promise, repair_bound.unwrap_or(recovered.last), &recovered.tail));
         let log = Log::new(recovered, repair_bound);
         Zab {
             now,
@@ -318,12 +319,7 @@ impl Zab {
     /// Needed only for membership changes by rolling restart: the driver sends [`configuration`](Zab::configuration) and
     /// [`earlier_lists`](Zab::earlier_lists) with each notification. Ignored if dynamic reconfiguration is enabled.
     pub fn record_peer_lists(&mut self, server: NodeId, lists: &[Configuration]) {
-        if self.ensemble.memberships.is_none()
-            && server != self.id()
-            && !self.ensemble.config.has_mutation(mutant::Mutant::OnlyOneListCounts)
-        {
-            self.ensemble.lists.record(server, lists, self.log.is_fresh());
-        }
+        self.ensemble.record_peer_lists(&self.log, server, lists);
     }
 
     /// Reports whether the driver has stopped reading from its peers. Meanwhile, failure detection ignores their silence;
@@ -362,7 +358,7 @@ impl Consensus for Zab {
     fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<ZabOutput>) {
         self.out.begin_step(out);
         self.now = self.now.max(now);
-        if pause::detect_pause(&mut self.role, &self.ensemble, &mut self.log, &mut self.out, self.now, self.resumed_at) {
+        if pause::detect_pause(&mut self.role, &self.ensemble, &mut self.log.disk, &mut self.out, self.now, self.resumed_at) {
             self.resumed_at = self.now;
         }
         self.check_timers();
@@ -399,9 +395,9 @@ impl Consensus for Zab {
             RoleState::Leading(leading) => {
                 leader_timers::leading_deadline(leading, config, log, now).min(leading.transfer_deadline())
             }
-            RoleState::Following(following) => following.following_deadline(config, log, now),
+            RoleState::Following(following) => following.deadline(config, log, now),
         };
-        role.min(self.links.early_deadline(config)).min(self.polls.poll_deadline(&self.role, config, self.has_detector))
+        role.min(self.links.deadline(config)).min(self.polls.deadline(&self.role, config, self.has_detector))
     }
 
     fn next(&self) -> Option<Position> {
@@ -424,7 +420,7 @@ impl Consensus for Zab {
     }
 
     fn committed(&self) -> Position {
-        self.log.committed
+        self.log.committed()
     }
 
     fn serving(&self) -> bool {

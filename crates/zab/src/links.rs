@@ -50,7 +50,7 @@ impl LearnerLinks {
         core::mem::take(&mut self.early).into_keys()
     }
 
-    pub(crate) fn early_deadline(&self, config: &Config) -> Instant {
+    pub(crate) fn deadline(&self, config: &Config) -> Instant {
         self.early.values().map(|early| early.since + config.connect_timeout()).min().unwrap_or(Instant::NEVER)
     }
 

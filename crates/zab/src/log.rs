@@ -18,7 +18,7 @@ pub(crate) struct Log {
     current: u64,
     history: LogTail,
     pub(crate) disk: PersistTracker,
-    pub(crate) committed: Position,
+    committed: Position,
     /// False if the database may have lost data.
     trusted: bool,
     /// An upper bound of the lost history; see `repair`.
@@ -72,6 +72,10 @@ impl Log {
         self.history.last()
     }
 
+    pub(crate) fn committed(&self) -> Position {
+        self.committed
+    }
+
     pub(crate) fn is_trusted(&self) -> bool {
         self.trusted
     }
@@ -116,6 +120,10 @@ impl Log {
     pub(crate) fn append(&mut self, entry: Entry) {
         self.disk.on_append(self.history.last(), entry.clone());
         self.history.push(entry);
+    }
+
+    pub(crate) fn commit(&mut self, upto: Position) {
+        self.committed = self.committed.max(upto);
     }
 
     pub(crate) fn truncate(&mut self, to: Position) {

@@ -16,7 +16,7 @@
 use crate::follow::{Follower, Following};
 use crate::learner::{Host, Learner, Stage};
 use crate::outputs::Outputs;
-use crate::{DropLearnerReason, Packet, learner};
+use crate::{DropLearnerReason, Packet};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{NodeId, Position, SessionNote, SmallMap};
@@ -61,7 +61,7 @@ impl Follower<'_> {
     fn host(&mut self) -> Host<'_> {
         let Follower { following, ensemble, log, links, unleased, out, now, .. } = self;
         Host {
-            committed_end: log.committed,
+            committed_end: log.committed(),
             ensemble,
             log,
             links,
@@ -77,7 +77,7 @@ impl Follower<'_> {
     pub(crate) fn on_observer_info(&mut self, from: NodeId, accepted: u64, config_version: u64) {
         self.links.remove_early(from);
         // `LearnerHandler.run`: "Follower is ahead of the leader".
-        if self.ensemble.memberships.is_some() && config_version > self.ensemble.config.configuration_version {
+        if self.ensemble.is_reconfigurable() && config_version > self.ensemble.config.configuration_version {
             return self.host().drop_learner(from, DropLearnerReason::LaterList { version: Position::from_zxid(config_version) });
         }
         let epoch = self.following.epoch;
@@ -105,7 +105,7 @@ impl Follower<'_> {
             }
             (Stage::Synchronized, Packet::Ack { position }) if position == Position::new(epoch, 0) => {
                 observer.stage = Stage::Serving;
-                observer.acked_bytes = self.log.history().bytes_upto(self.log.committed);
+                observer.acked_bytes = self.log.history().bytes_upto(self.log.committed());
                 self.out.send(from, Packet::UpToDate);
                 self.unleased.request_lease_report(self.out, from);
             }
@@ -113,7 +113,7 @@ impl Follower<'_> {
             (Stage::Serving, Packet::Ack { position }) if position.index == 0 => {}
             (Stage::Serving, Packet::Ping { last, touched }) => {
                 observer.transfer.on_ping(last);
-                if last > observer.acked && last <= self.log.committed {
+                if last > observer.acked && last <= self.log.committed() {
                     observer.acked = last;
                     observer.acked_bytes = self.log.history().bytes_upto(last);
                 }
@@ -141,7 +141,7 @@ impl Follower<'_> {
     /// Starts to synchronize waiting observers. An observer that switched from a faster master waits until the local commit
     /// position catches up. (Java sends TRUNC, which rolls back data that clients have seen.)
     fn sync_observers(&mut self) {
-        let is_ahead = |last: Position| last.epoch == self.following.epoch && last.index > 0 && last > self.log.committed;
+        let is_ahead = |last: Position| last.epoch == self.following.epoch && last.index > 0 && last > self.log.committed();
         let may_begin = |observer: &Learner| matches!(observer.stage, Stage::Elected { last } if !last.is_some_and(is_ahead));
         let due = self.following.hosted.observers.iter().filter(|(_, observer)| may_begin(observer));
         for id in due.map(|(&id, _)| id).collect::<Vec<_>>() {
@@ -155,7 +155,7 @@ impl Follower<'_> {
         if observers.is_empty() {
             return;
         }
-        for entry in self.log.history().between(after, self.log.committed) {
+        for entry in self.log.history().between(after, self.log.committed()) {
             for (&to, _) in observers.iter().filter(|(_, observer)| observer.stage.is_forwarding()) {
                 self.out.send(to, Packet::Inform { entry: entry.clone() });
             }
@@ -177,13 +177,13 @@ impl Follower<'_> {
     pub(crate) fn ping_observers(&mut self) {
         self.drop_unhealthy_observers();
         for (&to, _) in self.following.hosted.observers.iter().filter(|(_, observer)| observer.stage.is_forwarding()) {
-            self.out.send(to, Packet::Ping { last: self.log.committed, touched: Vec::new() });
+            self.out.send(to, Packet::Ping { last: self.log.committed(), touched: Vec::new() });
         }
     }
 
     /// Drops observers that time out, lag too far, or stay ahead of this follower.
     fn drop_unhealthy_observers(&mut self) {
-        let sent = self.log.history().bytes_upto(self.log.committed);
+        let sent = self.log.history().bytes_upto(self.log.committed());
         let drop_reason = |observer: &Learner| {
             let (idle, bytes) = (self.now.since(observer.last_contact), sent.saturating_sub(observer.acked_bytes) as usize);
             match observer.stage {
@@ -191,7 +191,7 @@ impl Follower<'_> {
                 Stage::Elected { last: Some(last) } if idle >= self.ensemble.config.sync_timeout() => {
                     Some(DropLearnerReason::Ahead { theirs: (last.epoch, last) })
                 }
-                stage if stage.expects_reply() && idle >= learner::learner_timeout(&self.ensemble.config, stage) => {
+                stage if stage.expects_reply() && idle >= stage.timeout(&self.ensemble.config) => {
                     Some(DropLearnerReason::Silence { lasted: idle })
                 }
                 _ => None,

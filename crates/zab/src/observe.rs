@@ -12,7 +12,8 @@ use alloc::vec::Vec;
 use consensus::{Instant, NodeId, Rng, SmallSet};
 use core::time::Duration;
 
-/// Observer connection settings; see [`Zab::with_observing`](crate::Zab::with_observing). By default, observers connect to the leader without delay.
+/// Observer connection settings; see [`Zab::with_observing`](crate::Zab::with_observing). By default, observers connect to
+/// the leader without delay.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
 pub struct ObserverConfig {
@@ -49,7 +50,7 @@ impl MasterSelector {
         now: Instant,
         leader: NodeId,
     ) -> (NodeId, Duration) {
-        if ensemble.is_participant {
+        if ensemble.is_participant() {
             return (leader, Duration::ZERO);
         }
         let delay = rng.between(Duration::ZERO, ensemble.observer_config.reconnect_delay);

@@ -5,9 +5,9 @@
 //! process queued messages and receive the next ping replies. The extension is not repeated until the peers have responded, so a
 //! persistently slow host still detects failures.
 
+use crate::disk::PersistTracker;
 use crate::ensemble::Ensemble;
 use crate::learner::Stage;
-use crate::log::Log;
 use crate::mutant::Mutant;
 use crate::outputs::Outputs;
 use crate::role::RoleState;
@@ -25,7 +25,7 @@ fn clamp_age(age_max: Duration, time: Instant, now: Instant) -> Instant {
 pub(crate) fn detect_pause(
     role: &mut RoleState,
     ensemble: &Ensemble,
-    log: &mut Log,
+    disk: &mut PersistTracker,
     out: &mut Outputs,
     now: Instant,
     resumed_at: Instant,
@@ -66,7 +66,7 @@ pub(crate) fn detect_pause(
         }
         _ => return false,
     };
-    log.disk.clamp_write_ages(serving, now);
+    disk.clamp_write_ages(serving, now);
     out.explain(Decision::WasAway { lasted: overdue });
     true
 }

@@ -142,7 +142,7 @@ impl Polls {
         self.peers.get(&id)?.latest.filter(|_| !self.is_silent(id))
     }
 
-    pub(crate) fn poll_deadline(&self, role: &RoleState, config: &Config, has_detector: bool) -> Instant {
+    pub(crate) fn deadline(&self, role: &RoleState, config: &Config, has_detector: bool) -> Instant {
         match role {
             RoleState::Looking(looking) if looking.has_voted() => self.next_at,
             RoleState::Leading(leading) if has_detector && !leading.is_established() => self.next_at,
@@ -165,7 +165,7 @@ impl Polls {
         self.count = self.count.saturating_add(1);
         for &to in peers {
             // Java replies to a non-voter without involving its election.
-            if !ensemble.is_voter || !self.peers.get(&to).is_some_and(|peer| peer.is_exempt) {
+            if !ensemble.is_voter() || !self.peers.get(&to).is_some_and(|peer| peer.is_exempt) {
                 self.expect_reply(to);
                 out.notify(to, Notification::poll(ensemble.id()));
             }

@@ -100,7 +100,7 @@ impl Leader<'_> {
     }
 
     fn take_ready_sync(&mut self) -> Option<NodeId> {
-        let is_ready = |id, sync: PendingSync| sync.last <= self.log.committed && self.is_confirmed(id, sync);
+        let is_ready = |id, sync: PendingSync| sync.last <= self.log.committed() && self.is_confirmed(id, sync);
         let (&id, _) =
             self.leading.learners.iter().find(|&(&id, learner)| learner.syncs.front().is_some_and(|&sync| is_ready(id, sync)))?;
         self.leading.learners.get_mut(&id)?.syncs.pop_front();
@@ -130,7 +130,7 @@ impl Leader<'_> {
             learner.is_some_and(|learner| id == requester || learner.probe.echoed >= sync.sequence)
         };
         // The start of the epoch is no proposal: the earlier ACKs of NEWLEADER commit it.
-        self.log.committed > sync.last.max(self.leading.epoch_start())
+        self.log.committed() > sync.last.max(self.leading.epoch_start())
             || self.ensemble.lists.is_quorum(|id| id == self.ensemble.id() || follows(id))
     }
 }
@@ -138,7 +138,7 @@ impl Leader<'_> {
 impl Follower<'_> {
     /// Handles SYNC: the COMMITs for all proposals that preceded the oldest pending read have arrived.
     pub(crate) fn on_sync(&mut self, from: NodeId) {
-        let committed = self.log.committed;
+        let committed = self.log.committed();
         match self.following.reads.pop_front() {
             Some(SyncRequester::Client(id)) => self.following.ready.push_back((id, committed)),
             // All locally committed entries were already sent to the observer (`FollowerZooKeeperServer.sync`).

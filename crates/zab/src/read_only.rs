@@ -48,7 +48,7 @@ impl ReadOnlyMode {
     /// The last transaction that may be applied now.
     pub(crate) fn apply_limit(&self, role: &RoleState, log: &Log, now: Instant) -> Position {
         let recovered = if self.wants_read_only(role, log, now) { log.recovered() } else { Position::ZERO };
-        log.committed.max(recovered).min(log.disk.synced())
+        log.committed().max(recovered).min(log.disk.synced())
     }
 
     /// A server that may have lost its data has nothing to serve.

@@ -74,8 +74,7 @@ impl Zab {
         let result = work(&mut Leader { leading, ensemble, log, links, unleased, out, now, applied, has_detector });
         if !was_established && let Some(epoch) = self.role.established() {
             self.polls.reset(Instant::NEVER);
-            // From now on, all servers must report the same epoch in their notifications (ZOOKEEPER-1732).
-            self.ballot.vote.epoch = epoch as i64;
+            self.ballot.on_established(epoch);
         }
         Some(result)
     }
@@ -89,7 +88,12 @@ impl Zab {
     pub(crate) fn follow<T>(&mut self, work: impl FnOnce(&mut Follower<'_>) -> T) -> Option<T> {
         let Zab { role, ensemble, log, links, unleased, out, now, applier, ballot, .. } = self;
         let RoleState::Following(following) = role else { return None };
-        Some(work(&mut Follower { following, ensemble, log, links, unleased, out, now: *now, applier, ballot }))
+        let had_up_to_date = following.stage == follow::Stage::Serving;
+        let result = work(&mut Follower { following, ensemble, log, links, unleased, out, now: *now, applier, ballot });
+        if !had_up_to_date && following.stage == follow::Stage::Serving {
+            ballot.on_established(following.epoch);
+        }
+        Some(result)
     }
 
     /// Like `follow`, but leaves the leader on an error.
@@ -111,14 +115,14 @@ impl Zab {
         self.stop_following(reason);
         if matches!(reason, LeaveReason::Silence { .. }) {
             // Start the round now, so that the vote that completed the quorum counts in it.
-            self.elect(|election| election.check_election_timers());
+            self.elect(|election| election.check_timers());
         }
     }
 
     /// Runs `work` on this server's learners. A LOOKING server has none, but transfers for earlier ones may still complete.
     pub(crate) fn host(&mut self, work: impl FnOnce(&mut Host<'_>)) {
         let Zab { role, ensemble, log, links, unleased, out, now, .. } = self;
-        let committed_end = if let RoleState::Leading(leading) = role { leading.committed_end(log) } else { log.committed };
+        let committed_end = if let RoleState::Leading(leading) = role { leading.committed_end(log) } else { log.committed() };
         let mut none = SmallMap::new();
         let learners = role.learners_mut().unwrap_or(&mut none);
         work(&mut Host { ensemble, log, links, unleased, out, now: *now, learners, committed_end });
@@ -179,7 +183,7 @@ impl Zab {
             LeaveReason::OtherPart => return self.switch_leader(elected),
             _ => {}
         }
-        let delay = if self.ensemble.is_voter {
+        let delay = if self.ensemble.is_voter() {
             core::time::Duration::ZERO
         } else {
             self.rng.between(core::time::Duration::ZERO, self.ensemble.config.observer_election_delay)
@@ -189,7 +193,7 @@ impl Zab {
 
     /// Disconnects from the leader. The caller must set the next role.
     fn detach_from_leader(&mut self, reason: LeaveReason) {
-        self.unleased.end_unleased_epoch(&self.role, &self.ensemble, self.now, Some(reason));
+        self.unleased.end_epoch(&self.role, &self.ensemble, self.now, Some(reason));
         let RoleState::Following(following) = &mut self.role else { return };
         self.ensemble.abandon_buffered_reconfigs(following, &self.log);
         following.disconnect_observers(&mut self.out);
@@ -216,7 +220,7 @@ impl Zab {
 
     /// Disconnects all learners. The caller must set the next role.
     fn step_down(&mut self, reason: StepDownReason) {
-        self.unleased.end_unleased_epoch(&self.role, &self.ensemble, self.now, None);
+        self.unleased.end_epoch(&self.role, &self.ensemble, self.now, None);
         let RoleState::Leading(leading) = &mut self.role else { return };
         let (epoch, peers) = (leading.epoch, leading.peers());
         for id in leading.take_reads() {
@@ -240,7 +244,7 @@ impl Zab {
             return;
         }
         // Apply the reconfig first, so that the client gets its reply.
-        if self.applier.applied() < self.log.committed {
+        if self.applier.applied() < self.log.committed() {
             leading.step_down_at = self.now + self.ensemble.config.tick;
             return;
         }
@@ -252,10 +256,10 @@ impl Zab {
     fn switch_leader(&mut self, leader: NodeId) {
         self.ensemble.update_voter_status();
         // The last zxid is uncertain during a snapshot install. An election waits for its end.
-        if leader == self.id() && !self.ensemble.is_voter || self.log.installing().is_some() {
+        if leader == self.id() && !self.ensemble.is_voter() || self.log.installing().is_some() {
             return self.become_looking(self.now);
         }
-        let vote = Vote { epoch: self.log.current() as i64, zxid: self.log.committed.zxid() as i64, leader: leader.0 as i64 };
+        let vote = Vote { epoch: self.log.current() as i64, zxid: self.log.committed().zxid() as i64, leader: leader.0 as i64 };
         self.become_elected(vote, self.ballot.round);
     }
 

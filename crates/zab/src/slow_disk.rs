@@ -33,7 +33,7 @@ impl Log {
 
     /// When a leader must step down.
     pub(crate) fn leader_disk_deadline(&self, config: &Config) -> Instant {
-        let is_outrun = self.unsynced_bytes_upto(self.committed) > config.uncommitted_bytes_max as u64;
+        let is_outrun = self.unsynced_bytes_upto(self.committed()) > config.uncommitted_bytes_max as u64;
         timeout_after(config, if is_outrun { self.disk.pending_since() } else { self.disk.stalled_since() })
             .min(self.staleness_deadline(config))
     }
@@ -44,7 +44,7 @@ impl Log {
 
     /// Called at the end of each step.
     pub(crate) fn measure_staleness(&mut self, now: Instant, is_serving: bool) {
-        let committed = is_serving.then_some(self.committed);
+        let committed = is_serving.then_some(self.committed());
         self.disk.track_commit(committed, now);
     }
 

@@ -54,7 +54,7 @@ impl Zab {
         match &self.role {
             RoleState::Looking(_) => State::Looking,
             RoleState::Leading(_) => State::Leading,
-            RoleState::Following(_) if self.ensemble.is_participant => State::Following,
+            RoleState::Following(_) if self.ensemble.is_participant() => State::Following,
             RoleState::Following(_) => State::Observing,
         }
     }
@@ -137,8 +137,8 @@ impl Zab {
         leading.into_iter().flat_map(|leading| &leading.learners).filter_map(|(&id, learner)| {
             let may_lead = self.configuration().voters.contains(&id) && self.configuration().weight(id) > 0;
             // The ACK of NEWLEADER covers the synchronized history without naming its last zxid.
-            let is_level = learner.acked.index == 0 && learner.acked_bytes >= self.log.history().bytes_upto(self.log.committed);
-            let acked = if is_level { self.log.committed } else { learner.acked };
+            let is_level = learner.acked.index == 0 && learner.acked_bytes >= self.log.history().bytes_upto(self.log.committed());
+            let acked = if is_level { self.log.committed() } else { learner.acked };
             (may_lead && learner.is_participant && learner.stage == Stage::Serving)
                 .then(|| (id, acked.zxid(), learner.last_contact))
         })
@@ -148,7 +148,7 @@ impl Zab {
     pub fn outstanding(&self) -> usize {
         match &self.role {
             RoleState::Leading(leading) if leading.is_established() => {
-                self.log.history().between(self.log.committed, self.log.last()).count()
+                self.log.history().between(self.log.committed(), self.log.last()).count()
             }
             _ => 0,
         }
@@ -179,7 +179,7 @@ impl Zab {
     /// observers (`Follower.followLeader`) and report their connections as quorum links.
     pub fn is_observer_master(&self) -> bool {
         self.ensemble.observer_config.masters
-            && self.ensemble.is_participant
+            && self.ensemble.is_participant()
             && matches!(self.role, RoleState::Following(_))
             && self.role.is_serving(self.applier.applied())
     }

@@ -117,7 +117,7 @@ impl Monitor<'_> {
             return;
         }
         self.polls.reset(self.now);
-        if self.ensemble.is_voter && was_suspected != health.is_suspected() {
+        if self.ensemble.is_voter() && was_suspected != health.is_suspected() {
             let notification = self.following.notification(self.ensemble, self.ballot);
             self.ensemble.other_voters().into_iter().for_each(|voter| self.out.notify(voter, notification));
         }
@@ -157,7 +157,7 @@ impl Monitor<'_> {
             return Ok(());
         }
         let has_left = |reply: Notification| reply.state == State::Looking || reply.vote.leader != leader.0 as i64;
-        let can_suspect = |id| !self.ensemble.is_voter || self.polls.sends_polls(id);
+        let can_suspect = |id| !self.ensemble.is_voter() || self.polls.sends_polls(id);
         let agrees = |id| self.polls.latest(id).map(|reply| has_left(reply) || reply.is_suspicion() && can_suspect(id));
         let is_unopposed = self.polls.count >= LASTING_POLLS
             && self.ensemble.lists.voters().all(|id| agrees(id) != Some(false))
@@ -180,7 +180,7 @@ impl Following {
 
     /// The result of the last election, as a learner reports it.
     pub(crate) fn notification(&self, ensemble: &Ensemble, ballot: &Ballot) -> Notification {
-        let state = if ensemble.is_participant { State::Following } else { State::Observing };
+        let state = if ensemble.is_participant() { State::Following } else { State::Observing };
         let zxid = if self.health.is_suspected() { SUSPICION_ZXID } else { ballot.vote.zxid };
         Notification { state, vote: Vote { zxid, ..ballot.vote }, round: ballot.vote_round }
     }

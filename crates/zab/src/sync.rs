@@ -182,7 +182,7 @@ impl Host<'_> {
         }
     }
 
-    pub(crate) fn on_fetched_for_peer(&mut self, to: NodeId, entries: Vec<Entry>) {
+    pub(crate) fn on_fetched(&mut self, to: NodeId, entries: Vec<Entry>) {
         let Some(fetch) = self.links.transfers.fetches.remove(&to) else { return };
         let Some(learner) = self.learners.get(&to) else { return };
         if learner.connection != fetch.connection {

@@ -166,7 +166,7 @@ impl Handover {
     }
 
     /// Called at the end of each step.
-    pub(crate) fn advance_transfer(
+    pub(crate) fn advance(
         &mut self,
         role: &mut RoleState,
         ensemble: &Ensemble,
@@ -219,7 +219,7 @@ impl Handover {
                     let is_preferred = to == Some(id) && (has_log(learner) || !is_late);
                     (learner.transfer >= TransferProgress::Drained, is_preferred, has_log(learner), learner.acked, id)
                 });
-                let is_complete = log.committed >= log.last() && successor.is_none_or(|(_, learner)| has_log(learner));
+                let is_complete = log.committed() >= log.last() && successor.is_none_or(|(_, learner)| has_log(learner));
                 if !is_complete && !is_late {
                     return Ok(false);
                 }

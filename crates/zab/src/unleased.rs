@@ -129,7 +129,7 @@ impl UnleasedServers {
     }
 
     /// Called when this server has established `epoch`, or has received its UPTODATE.
-    pub(crate) fn begin_unleased_epoch(&mut self, leader: NodeId, epoch: u64) {
+    pub(crate) fn begin_epoch(&mut self, leader: NodeId, epoch: u64) {
         let UnleasedServers { list, served_epoch, is_informed, has_exchanged, has_changed, .. } = self;
         (*is_informed, *has_exchanged, *has_changed) = (served_epoch.is_some(), false, true);
         if served_epoch.replace(epoch) != Some(epoch) {
@@ -141,13 +141,7 @@ impl UnleasedServers {
     }
 
     /// Called before this server stops leading, or leaves its leader for `reason`.
-    pub(crate) fn end_unleased_epoch(
-        &mut self,
-        role: &RoleState,
-        ensemble: &Ensemble,
-        now: Instant,
-        reason: Option<LeaveReason>,
-    ) {
+    pub(crate) fn end_epoch(&mut self, role: &RoleState, ensemble: &Ensemble, now: Instant, reason: Option<LeaveReason>) {
         let (attached, timeout) = (self.attached_unleased(ensemble, role.learners()), ensemble.config.sync_timeout());
         let UnleasedServers { settings: Some(_), list, has_exchanged, .. } = self else { return };
         for id in core::mem::take(&mut list.connected).into_iter().chain(attached) {
@@ -156,7 +150,7 @@ impl UnleasedServers {
         // Java leaves a silent leader only after syncLimit (the socket timeout in `Learner.syncWithLeader`).
         if let (RoleState::Following(following), Some(LeaveReason::Silence { .. })) = (role, reason)
             && following.stage == follow::Stage::Serving
-            && ensemble.is_participant
+            && ensemble.is_participant()
             && !*has_exchanged
         {
             extend(&mut list.lost, UNKNOWN_SERVERS, following.last_contact + timeout);
@@ -253,14 +247,7 @@ impl UnleasedServers {
     }
 
     /// Called at the end of each step, before probes are sent.
-    pub(crate) fn update_unleased(
-        &mut self,
-        role: &RoleState,
-        ensemble: &Ensemble,
-        polls: &Polls,
-        out: &mut Outputs,
-        now: Instant,
-    ) {
+    pub(crate) fn update(&mut self, role: &RoleState, ensemble: &Ensemble, polls: &Polls, out: &mut Outputs, now: Instant) {
         let Some(settings) = self.settings else { return };
         self.list.lost.retain(|_, until| *until > now);
         self.list.detached.retain(|_, until| *until > now);

@@ -17,7 +17,7 @@ use crate::{Decision, Vote};
 
 impl Election<'_> {
     pub(crate) fn is_isolated(&self) -> bool {
-        self.ensemble.is_voter && self.log.is_trusted() && !self.ensemble.lists.is_local_quorum(|id| !self.polls.is_silent(id))
+        self.ensemble.is_voter() && self.log.is_trusted() && !self.ensemble.lists.is_local_quorum(|id| !self.polls.is_silent(id))
     }
 
     /// Withdraws if this server is isolated and its vote can spread, or else ends a withdrawal.

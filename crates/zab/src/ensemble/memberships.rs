@@ -138,7 +138,7 @@ impl Memberships {
     }
 
     /// The position of the next reconfig to commit.
-    pub(crate) fn next_change(&self) -> Option<Position> {
+    fn next_change(&self) -> Option<Position> {
         self.pending.iter().find(|pending| pending.is_logged).map(|pending| pending.membership.version)
     }
 }
@@ -193,6 +193,11 @@ impl Ensemble {
         if let Some(memberships) = &mut self.memberships {
             memberships.received = ReconfigInfo::default();
         }
+    }
+
+    /// The position of the next reconfig to commit.
+    pub(crate) fn next_change(&self) -> Option<Position> {
+        self.memberships.as_ref()?.next_change()
     }
 
     /// Updates the pending memberships for an appended entry.
@@ -264,7 +269,7 @@ impl Ensemble {
     }
 
     /// Recomputes the quorum configuration from the active and pending memberships.
-    pub(crate) fn update_quorum_config(&mut self, log: &Log) {
+    pub(super) fn update_quorum_config(&mut self, log: &Log) {
         let Some(memberships) = &self.memberships else { return };
         // After a restore the membership is newer than the log, and a reconfig with a zxid below its version would be ignored
         // (`QuorumPeer.setQuorumVerifier`). So the next epoch must exceed the version's epoch, unless learners would reject the
@@ -305,7 +310,7 @@ impl Ensemble {
     /// they never reached a quorum.
     pub(crate) fn activate_announced(&mut self, log: &Log, out: &mut Outputs, epoch: u64) {
         let Some(memberships) = &mut self.memberships else { return };
-        let (epoch_start, committed) = (Position::new(epoch, 0), log.committed);
+        let (epoch_start, committed) = (Position::new(epoch, 0), log.committed());
         let announced = memberships.announced;
         let should_activate =
             |pending: &&PendingReconfig| pending.membership.version == announced && announced <= epoch_start.max(committed);
@@ -391,7 +396,7 @@ impl Ensemble {
 
     /// Compares votes. For equal data, prefers a voter of the active membership, because Java votes only for those
     /// (`totalOrderPredicate`).
-    pub(crate) fn outranks(&self, new: Vote, current: Vote) -> bool {
+    pub(super) fn outranks(&self, new: Vote, current: Vote) -> bool {
         let is_voter = |vote: Vote| u64::try_from(vote.leader).is_ok_and(|id| self.config.configuration.weight(NodeId(id)) > 0);
         let rank = |vote: Vote| (vote.epoch, vote.zxid, self.memberships.is_some() && is_voter(vote), vote.leader);
         rank(new) > rank(current)
@@ -399,7 +404,7 @@ impl Ensemble {
 
     /// Whether this server connects as a follower rather than an observer. An unlisted server does, so that a reconfig can make
     /// it a voter.
-    pub(crate) fn joins_as_participant(&self) -> bool {
+    pub(super) fn joins_as_participant(&self) -> bool {
         let is_observer = |memberships: &Memberships| memberships.present.configuration.learners.contains(&self.config.id);
         self.lists.is_voter(self.id()) || self.memberships.as_ref().is_some_and(|memberships| !is_observer(memberships))
     }
@@ -428,7 +433,7 @@ impl Ensemble {
     /// Records the designated leader for a reconfig that was just relayed to observers (`ObserverMaster.informAndActivate`).
     pub(crate) fn relay_designated_leader(&mut self, following: &Following, log: &Log) {
         let Some(memberships) = &mut self.memberships else { return };
-        if let Some(change) = memberships.next_change().filter(|&change| change <= log.committed) {
+        if let Some(change) = memberships.next_change().filter(|&change| change <= log.committed()) {
             memberships.designated = Some((change, memberships.received.successor.unwrap_or(following.elected)));
         }
     }
