@@ -88,7 +88,7 @@
 //! | `append` | the follower's side of replication |
 //! | `lost_entries`, `abstain` | rejoining after the disk has lost entries, or also votes |
 //! | `pause`, `slow_disk` | handling of process pauses and slow disks |
-//! | `witness` | voting after the state machine was lost |
+//! | `repair` | voting after the state machine was lost |
 //! | `commit` | committing and applying entries |
 //! | `read` | linearizable reads |
 //! | `members`, `change` | quorums; membership changes |
@@ -129,6 +129,7 @@ mod mutant;
 mod pause;
 mod progress;
 mod read;
+mod repair;
 mod replicate;
 mod retention;
 mod role;
@@ -137,7 +138,6 @@ mod snapshot;
 mod status;
 mod transfer;
 mod vote;
-mod witness;
 
 pub use config::{Config, Recovered};
 pub use decision::{CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, VoteRejection};
@@ -162,10 +162,10 @@ use disk::PersistTracker;
 use history::TermHistory;
 use members::Members;
 use read::PendingLocalReads;
+use repair::Witness;
 use retention::SnapshotLogPin;
 use role::{FollowerState, Role};
 use vote::VoteRequest;
-use witness::Witness;
 
 type RaftOutput = Output<Message, Decision>;
 
