@@ -1,36 +1,52 @@
-//! Deprecated names of public items. Types are re-exported, because a type alias would break `use Name::*` and tuple
-//! constructors.
+//! Deprecated names of public items. Enums are re-exported, although rustc does not warn about a deprecated re-export: a type
+//! alias would break `use Name::Variant` and `use Name::*`.
 
 #[deprecated = "renamed to `AddressProbeResult`"]
 pub use crate::AddressProbeResult as Home;
 #[deprecated = "renamed to `AddressProbeResult`"]
 pub use crate::AddressProbeResult as AddressProbe;
-#[deprecated = "renamed to `DirId`"]
-pub use crate::DirId as Birth;
-#[deprecated = "renamed to `DirIdMismatch`"]
-pub use crate::DirIdMismatch as Difference;
-#[deprecated = "renamed to `DirIdMismatch`"]
-pub use crate::DirIdMismatch as BirthMismatch;
-#[deprecated = "renamed to `DirIds`"]
-pub use crate::DirIds as Births;
 #[deprecated = "renamed to `FetchRecipient`"]
 pub use crate::FetchRecipient as Reader;
-#[deprecated = "renamed to `HardState`"]
-pub use crate::HardState as Promise;
 #[deprecated = "renamed to `LinkKind`"]
 pub use crate::LinkKind as Link;
 #[deprecated = "renamed to `LinkLoss`"]
 pub use crate::LinkLoss as How;
-#[deprecated = "renamed to `LongQueryId`"]
-pub use crate::LongQueryId as LongQuery;
-#[deprecated = "renamed to `Rng`"]
-pub use crate::Rng as Chance;
 #[deprecated = "renamed to `SideMessage`"]
 pub use crate::SideMessage as Note;
 #[deprecated = "renamed to `VoteResult`"]
 pub use crate::VoteResult as Tally;
+
+/// Former name of [`DirId`](crate::DirId).
+#[deprecated = "renamed to `DirId`"]
+pub type Birth = crate::DirId;
+/// Former name of [`DirIdMismatch`](crate::DirIdMismatch).
+#[deprecated = "renamed to `DirIdMismatch`"]
+pub type BirthMismatch = crate::DirIdMismatch;
+/// Former name of [`DirIds`](crate::DirIds).
+#[deprecated = "renamed to `DirIds`"]
+pub type Births = crate::DirIds;
+/// Former name of [`Rng`](crate::Rng).
+#[deprecated = "renamed to `Rng`"]
+pub type Chance = crate::Rng;
+/// Former name of [`DirIdMismatch`](crate::DirIdMismatch).
+#[deprecated = "renamed to `DirIdMismatch`"]
+pub type Difference = crate::DirIdMismatch;
+/// Former name of [`LongQueryId`](crate::LongQueryId).
+#[deprecated = "renamed to `LongQueryId`"]
+pub type LongQuery = crate::LongQueryId;
+/// Former name of [`HardState`](crate::HardState).
+#[deprecated = "renamed to `HardState`"]
+pub type Promise = crate::HardState;
+/// Former name of [`WallTime`](crate::WallTime).
 #[deprecated = "renamed to `WallTime`"]
-pub use crate::WallTime as Wall;
+pub type Wall = crate::WallTime;
+
+// A type alias is no constructor or pattern. The aliases above shadow this glob only as types, so it supplies just those.
+pub use tuple_constructors::*;
+
+mod tuple_constructors {
+    pub use crate::{LongQueryId as LongQuery, WallTime as Wall};
+}
 
 impl crate::DirIds {
     /// Former name of [`Self::with_dir_id`].

@@ -42,6 +42,7 @@ mod time;
 pub use address_probe::AddressProbeResult;
 pub use detector::{DetectorAction, FailureDetector, HostProbe, MonitoredLeader, ProbeOutcome, Suspicion};
 pub use dir_ids::{DirId, DirIdMismatch, DirIds};
+#[expect(deprecated)]
 pub use former_names::{
     AddressProbe, Birth, BirthMismatch, Births, Chance, Difference, Home, How, Link, LongQuery, Note, Promise, Reader, Tally,
     Wall,

@@ -1,5 +1,5 @@
-//! Deprecated names of public items. Types are re-exported, because a type alias would break `use Name::*` and tuple
-//! constructors.
+//! Deprecated names of public items. Enums are re-exported, although rustc does not warn about a deprecated re-export: a type
+//! alias would break `use Name::Variant` and `use Name::*`.
 
 #[deprecated = "renamed to `CampaignReason`"]
 pub use crate::CampaignReason as Why;

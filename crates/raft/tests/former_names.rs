@@ -43,3 +43,31 @@ fn former_methods_still_exist() {
     let _: fn(&Progress) -> ReplicationMode = Progress::pace;
     let _: fn(&Progress) -> Option<Instant> = Progress::heard;
 }
+
+/// An expectation that is not met fails the lints.
+#[test]
+fn former_struct_names_warn() {
+    #[expect(deprecated)]
+    let _: Option<consensus::Birth> = None;
+    #[expect(deprecated)]
+    let _: Option<consensus::BirthMismatch> = None;
+    #[expect(deprecated)]
+    let _: Option<consensus::Births> = None;
+    #[expect(deprecated)]
+    let _: Option<consensus::Chance> = None;
+    #[expect(deprecated)]
+    let _: Option<consensus::Difference> = None;
+    #[expect(deprecated)]
+    let _: Option<consensus::LongQuery> = None;
+    #[expect(deprecated)]
+    let _: Option<consensus::Promise> = None;
+    #[expect(deprecated)]
+    let _: Option<consensus::Wall> = None;
+}
+
+#[test]
+fn former_tuple_names_construct_and_match() {
+    use consensus::{LongQuery, Wall};
+    let (LongQuery(id), Wall(time)) = (LongQuery(7), Wall(std::time::Duration::MAX));
+    assert_eq!((id, time), (7, std::time::Duration::MAX));
+}

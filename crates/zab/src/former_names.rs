@@ -1,4 +1,5 @@
-//! Deprecated names of public types. They are re-exports: a type alias would break `use Name::*` and tuple constructors.
+//! Deprecated names of public items. Enums are re-exported, although rustc does not warn about a deprecated re-export: a type
+//! alias would break `use Name::Variant` and `use Name::*`.
 
 #[deprecated = "renamed to `DropLearnerReason`"]
 pub use crate::DropLearnerReason as Dismissal;
@@ -10,14 +11,17 @@ pub use crate::FinalizeWaitEndReason as Believed;
 pub use crate::FinalizeWaitEndReason as ElectionEndReason;
 #[deprecated = "renamed to `LeaveReason`"]
 pub use crate::LeaveReason as Leaving;
-#[deprecated = "renamed to `ReconfigInfo`"]
-pub use crate::ReconfigInfo as Beside;
-#[deprecated = "renamed to `ReconfigSetup`"]
-pub use crate::ReconfigSetup as Reconfiguration;
 #[deprecated = "renamed to `StepDownReason`"]
 pub use crate::StepDownReason as Downfall;
 #[deprecated = "renamed to `SyncMode`"]
 pub use crate::SyncMode as Sync;
+
+/// Former name of [`ReconfigInfo`](crate::ReconfigInfo).
+#[deprecated = "renamed to `ReconfigInfo`"]
+pub type Beside = crate::ReconfigInfo;
+/// Former name of [`ReconfigSetup`](crate::ReconfigSetup).
+#[deprecated = "renamed to `ReconfigSetup`"]
+pub type Reconfiguration = crate::ReconfigSetup;
 
 impl crate::Vote {
     /// Former name of [`Self::NONE`].

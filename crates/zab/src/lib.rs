@@ -168,6 +168,7 @@ mod vote;
 pub use config::{Config, Recovered};
 pub use decision::Decision;
 pub use ensemble::memberships::{Membership, ReconfigInfo, ReconfigSetup};
+#[expect(deprecated)]
 pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason, Leaving, Reconfiguration, Step, Sync};
 pub use message::{Message, Notification, Packet, State};
 #[cfg(feature = "mutants")]

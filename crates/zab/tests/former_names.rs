@@ -16,3 +16,12 @@ fn former_names_are_the_same_types() {
     assert_eq!(TypeId::of::<zab::Downfall>(), TypeId::of::<zab::StepDownReason>());
     assert_eq!(TypeId::of::<zab::Sync>(), TypeId::of::<zab::SyncMode>());
 }
+
+/// An expectation that is not met fails the lints.
+#[test]
+fn former_struct_names_warn() {
+    #[expect(deprecated)]
+    let _: Option<zab::Beside> = None;
+    #[expect(deprecated)]
+    let _: Option<zab::Reconfiguration> = None;
+}
