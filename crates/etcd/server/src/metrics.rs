@@ -36,6 +36,7 @@ pub(crate) use watch_senders::WatchSender;
 pub(crate) use watches::WatchSendKind;
 
 use crate::request_log::RequestLog;
+use crate::request_log::audit::AuditLog;
 use certificates::CertificateExpiry;
 use clients::ClientRequestCounters;
 use consensus::{NodeId, Role};
@@ -60,6 +61,7 @@ use rpcs::RpcMetrics;
 use runtime::integrity::StorageStatus;
 use std::fmt;
 use std::hash::Hash;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use watches::WatchMetrics;
@@ -155,16 +157,21 @@ impl Metrics {
             clients: ClientRequestCounters::new(r),
             leases: LeaseMetrics::new(r),
             watches: WatchMetrics::new(r),
-            request_log: RequestLog::new(Duration::MAX, Duration::MAX, None),
+            request_log: RequestLog::new(Duration::MAX, Duration::MAX),
             registry,
         }
     }
 
-    pub(crate) fn with_request_log(mut self, request_log: RequestLog) -> Metrics {
-        if let Some(audit) = &request_log.audit {
-            self.registry.register_collector(Box::new(audit::AuditCollector(audit.clone())));
-        }
+    pub(crate) fn with_request_log(self, request_log: RequestLog) -> Metrics {
         Metrics { request_log, ..self }
+    }
+
+    /// Exports the counters of the audit log, if it is enabled.
+    pub(crate) fn with_audit_counters(mut self, audit: Option<Arc<AuditLog>>) -> Metrics {
+        if let Some(audit) = audit {
+            self.registry.register_collector(Box::new(audit::AuditCollector(audit)));
+        }
+        self
     }
 
     /// Renders the metrics served during startup: the process metrics and the absence of a leader.

@@ -408,7 +408,7 @@ async fn promote(id: &str, ctx: &PeerPortState) -> PeerResponse {
     let Ok(id) = id.parse() else {
         return text(StatusCode::NOT_FOUND, format!("member {id} not found in cluster\n"));
     };
-    let error = match ctx.membership.promote(id).await {
+    let error = match ctx.membership.promote(id, None).await {
         Ok(response) => {
             let members: Vec<Member> = response.members.into_iter().map(Member::from).collect();
             return json_response(json::to_string(&members) + "\n");

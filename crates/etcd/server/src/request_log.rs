@@ -13,16 +13,14 @@ pub(crate) mod audit;
 pub(crate) mod changes;
 pub(crate) mod progress;
 
-use audit::AuditLog;
 use consensus::Persist;
 use logfile::{RateLimit, Stage, Timeline};
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
 pub(crate) struct RequestLog {
     pub(crate) timeline: Timeline,
-    pub(crate) audit: Option<Arc<AuditLog>>,
     /// The lowest threshold that applies to a call.
     pub(crate) threshold_min: Duration,
     pub(crate) stats: SlowLine,
@@ -48,11 +46,10 @@ const READ_INDEX_THRESHOLD: Duration = Duration::from_millis(500);
 const SYNC_THRESHOLD: Duration = Duration::from_secs(1);
 
 impl RequestLog {
-    pub(crate) fn new(request_threshold: Duration, apply_threshold: Duration, audit: Option<Arc<AuditLog>>) -> RequestLog {
+    pub(crate) fn new(request_threshold: Duration, apply_threshold: Duration) -> RequestLog {
         let line = |threshold| SlowLine { threshold, limit: RateLimit::default() };
         RequestLog {
             timeline: Timeline::default(),
-            audit,
             threshold_min: TRACE_THRESHOLD.min(request_threshold).min(apply_threshold),
             stats: line(request_threshold),
             trace: line(TRACE_THRESHOLD),

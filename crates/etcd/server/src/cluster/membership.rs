@@ -6,6 +6,7 @@
 use crate::peer::Transport;
 use crate::peer::http::{empty, read_response, request};
 use crate::peer::version::member_versions;
+use crate::request_log::audit::Origin;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::status::SharedStatus;
 use consensus::NodeId;
@@ -43,7 +44,7 @@ impl From<KnownError> for MembershipRejection {
     }
 }
 
-/// A handle for requesting membership changes.
+/// A handle for requesting membership changes. The audit log attributes each to its `origin`, or to this member if there is none.
 #[derive(Clone)]
 pub(crate) struct MembershipChangeHandle {
     pub(crate) handle: ReplicaHandle,
@@ -58,8 +59,13 @@ pub(crate) struct MembershipChangeHandle {
 
 impl MembershipChangeHandle {
     /// Adds an unstarted member. Returns its ID and the new membership.
-    pub(crate) async fn add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersResult), MembershipRejection> {
-        let added = self.retry_while_busy(|| self.try_add(peer_urls, is_learner)).await;
+    pub(crate) async fn add(
+        &self,
+        peer_urls: &[String],
+        is_learner: bool,
+        origin: Option<&Arc<Origin>>,
+    ) -> Result<(u64, MembersResult), MembershipRejection> {
+        let added = self.retry_while_busy(|| self.try_add(peer_urls, is_learner, origin)).await;
         // Installers repeat an addition, and treat "Peer URLs already exists" as success. The list must therefore be current.
         if matches!(
             added,
@@ -75,8 +81,8 @@ impl MembershipChangeHandle {
     }
 
     /// Removes a member permanently.
-    pub(crate) async fn remove(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
-        self.retry_while_busy(|| self.try_remove(id)).await
+    pub(crate) async fn remove(&self, id: u64, origin: Option<&Arc<Origin>>) -> Result<MembersResult, MembershipRejection> {
+        self.retry_while_busy(|| self.try_remove(id, origin)).await
     }
 
     /// Retries while another change is in flight. Each attempt validates again, because the other change may invalidate this one.
@@ -97,7 +103,12 @@ impl MembershipChangeHandle {
         }
     }
 
-    async fn try_add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersResult), MembershipRejection> {
+    async fn try_add(
+        &self,
+        peer_urls: &[String],
+        is_learner: bool,
+        origin: Option<&Arc<Origin>>,
+    ) -> Result<(u64, MembersResult), MembershipRejection> {
         let peer_urls = urls(peer_urls)?;
         let members = if is_learner { self.linearizable_members().await?.members } else { self.members().await? };
         let limit = self.learner_limit(&members).await;
@@ -109,7 +120,7 @@ impl MembershipChangeHandle {
                  connected and run Quorate. In a mixed cluster, send the request to a Go member"
             );
         }
-        Ok((id, self.change(change?).await?))
+        Ok((id, self.change(change?, origin).await?))
     }
 
     async fn learner_limit(&self, members: &[Member]) -> LearnerLimit {
@@ -125,20 +136,25 @@ impl MembershipChangeHandle {
         LearnerLimit::new(self.learners_max, version.as_deref(), has_go_peer, all_report_release)
     }
 
-    async fn try_remove(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
+    async fn try_remove(&self, id: u64, origin: Option<&Arc<Origin>>) -> Result<MembersResult, MembershipRejection> {
         let change = self.check(&self.members().await?).remove(id)?;
-        self.change(change).await
+        self.change(change, origin).await
     }
 
     /// Updates a member's peer URLs.
-    pub(crate) async fn update(&self, id: u64, peer_urls: &[String]) -> Result<MembersResult, MembershipRejection> {
+    pub(crate) async fn update(
+        &self,
+        id: u64,
+        peer_urls: &[String],
+        origin: Option<&Arc<Origin>>,
+    ) -> Result<MembersResult, MembershipRejection> {
         let peer_urls = urls(peer_urls)?;
         let change = self.check(&self.members().await?).update(id, peer_urls);
-        self.change(change).await
+        self.change(change, origin).await
     }
 
     /// Promotes a learner that has caught up. Followers forward the request, because only the leader tracks progress.
-    pub(crate) async fn promote(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
+    pub(crate) async fn promote(&self, id: u64, origin: Option<&Arc<Origin>>) -> Result<MembersResult, MembershipRejection> {
         let deadline = Instant::now() + self.request_timeout;
         let mut leadership = self.shared_status.leadership();
         let was_learner = self.members().await?.iter().any(|member| member.id == id && member.is_learner);
@@ -147,8 +163,10 @@ impl MembershipChangeHandle {
         loop {
             let leader = leadership.borrow_and_update().leader;
             let result = match leader {
-                Some(leader) if leader == self.local_id() => Some(self.promote_local(id, LearnerProgress::is_in_sync).await),
-                Some(leader) => match self.forward_promote(leader, id).await {
+                Some(leader) if leader == self.local_id() => {
+                    Some(self.promote_local(id, LearnerProgress::is_in_sync, origin).await)
+                }
+                Some(leader) => match self.forward_promote(leader, id, origin).await {
                     Ok(()) => Some(self.linearizable_members().await),
                     Err(reason) => reason.map(|reason| Err(reason.into())),
                 },
@@ -174,30 +192,41 @@ impl MembershipChangeHandle {
         &self,
         id: u64,
         is_in_sync: fn(&LearnerProgress) -> bool,
+        origin: Option<&Arc<Origin>>,
     ) -> Result<MembersResult, MembershipRejection> {
-        self.promote_if(id, || self.shared_status.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner)))
-            .await
+        let is_in_sync = || self.shared_status.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner));
+        self.promote_if(id, is_in_sync, origin).await
     }
 
     /// Promotes a learner from a follower. A learner that serves a linearizable read has applied all committed entries.
-    async fn promote_from_follower(&self, id: u64) -> Result<MembersResult, MembershipRejection> {
+    async fn promote_from_follower(&self, id: u64, origin: Option<&Arc<Origin>>) -> Result<MembersResult, MembershipRejection> {
         let (shared, learner) = (&self.transport.shared, self.transport.peer(NodeId(id)));
         let mut is_in_sync = id == self.local_id().0;
         for url in learner.iter().flat_map(|learner| learner.urls.all()) {
             let read = shared.client.get(&url, DOWNGRADE_ENABLED, shared.election_timeout);
             is_in_sync = is_in_sync || read.await.is_ok_and(|(head, _)| is_linearizable_response(&head, shared.identity.cluster));
         }
-        self.promote_if(id, || is_in_sync).await
+        self.promote_if(id, || is_in_sync, origin).await
     }
 
-    async fn promote_if(&self, id: u64, is_in_sync: impl FnOnce() -> bool) -> Result<MembersResult, MembershipRejection> {
+    async fn promote_if(
+        &self,
+        id: u64,
+        is_in_sync: impl FnOnce() -> bool,
+        origin: Option<&Arc<Origin>>,
+    ) -> Result<MembersResult, MembershipRejection> {
         let members = self.linearizable_members().await?.members;
         let change = self.check(&members).promote(id, is_in_sync())?;
-        self.change(change).await
+        self.change(change, origin).await
     }
 
     /// Forwards a promotion to a Quorate or Go leader. `Err(None)` means that the peer is not the leader or did not respond.
-    pub(crate) async fn forward_promote(&self, leader: NodeId, id: u64) -> Result<(), Option<KnownError>> {
+    pub(crate) async fn forward_promote(
+        &self,
+        leader: NodeId,
+        id: u64,
+        origin: Option<&Arc<Origin>>,
+    ) -> Result<(), Option<KnownError>> {
         let peer = self.transport.peer(leader).ok_or(None)?;
         for url in peer.urls.all() {
             let Ok(request) = request(Method::POST, &url, &promote_path(id), empty()) else { continue };
@@ -221,7 +250,7 @@ impl MembershipChangeHandle {
                 }
                 // With auth enabled, a Go leader requires a token of `root`. Automatic promotions and clients that authenticate
                 // by certificate have none.
-                StatusCode::INTERNAL_SERVER_ERROR => match self.promote_from_follower(id).await {
+                StatusCode::INTERNAL_SERVER_ERROR => match self.promote_from_follower(id, origin).await {
                     Ok(_) => Ok(()),
                     Err(MembershipRejection::Known(known)) => Err(Some(known)),
                     Err(_) => Err(None),
@@ -239,13 +268,13 @@ impl MembershipChangeHandle {
         MembershipCheck { local_id: self.local_id(), members, connected, strict: self.strict, options: Options::default() }
     }
 
-    async fn change(&self, change: MemberChange) -> Result<MembersResult, MembershipRejection> {
+    async fn change(&self, change: MemberChange, origin: Option<&Arc<Origin>>) -> Result<MembersResult, MembershipRejection> {
         // A configuration entry for member 0 is a no-op and gets no response.
         if change.member() == 0 {
             return Err(KnownError::MemberNotFound.into());
         }
         info!(?change, "proposing a membership change");
-        match self.handle.request(Operation::Write(Command::Member(change))).await {
+        match self.handle.request_for(Operation::Write(Command::Member(change)), origin).await {
             Ok(Ok(KeyspaceResponse::Members(members))) => Ok(members),
             Ok(Err(error)) => Err(MembershipRejection::Invalid(error)),
             Ok(Ok(_)) => Err(MembershipRejection::NoResponse(NoResponse::Stopped)),

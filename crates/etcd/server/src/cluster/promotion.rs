@@ -45,11 +45,11 @@ async fn execute(membership: &MembershipChangeHandle, PendingPromotion { member,
         PromotionAction::DeferToLeader => {
             let (leader, peers) = (membership.shared_status.status().leader, membership.transport.link_reports());
             if let Some(leader) = peers.into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
-                let _ = membership.forward_promote(leader.id, member.id).await;
+                let _ = membership.forward_promote(leader.id, member.id, None).await;
                 sleep(REQUEST_INTERVAL).await;
             }
         }
-        PromotionAction::Promote => match membership.promote_local(member.id, |_| true).await {
+        PromotionAction::Promote => match membership.promote_local(member.id, |_| true, None).await {
             Ok(_) => info!(member = member.name, "promoted a caught-up learner to voter"),
             Err(reason) => warn!(member = member.name, ?reason, "failed to promote a caught-up learner"),
         },

@@ -9,6 +9,7 @@ pub(crate) use policy::VersionPolicy;
 use super::announce::has_legacy_peer;
 use crate::peer::TransportState;
 use crate::peer::version::member_versions;
+use crate::request_log::audit::Origin;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::status::SharedStatus;
 use consensus::Role;
@@ -66,7 +67,7 @@ pub(crate) struct ClusterVersionHandle {
 
 impl ClusterVersionHandle {
     /// Raises the cluster version, if all members respond and support it.
-    pub(crate) async fn upgrade(&self, target: Version) -> Result<Version, VersionRejection> {
+    pub(crate) async fn upgrade(&self, target: Version, origin: Option<&Arc<Origin>>) -> Result<Version, VersionRejection> {
         let reject = |reason: String| {
             Err(VersionRejection::Upgrade(format!("cannot upgrade the cluster to {}: {reason}", target.release_name())))
         };
@@ -90,7 +91,7 @@ impl ClusterVersionHandle {
             }
         }
         self.shared.has_legacy_peer.store(false, Ordering::Relaxed);
-        self.set_version(target).await?;
+        self.set_version(target, origin).await?;
         Ok(target)
     }
 
@@ -99,21 +100,25 @@ impl ClusterVersionHandle {
     }
 
     /// Starts a downgrade. Also lowers the version, because a leader of an earlier release would not.
-    pub(crate) async fn enable_downgrade(&self, target: Version) -> Result<Version, VersionRejection> {
+    pub(crate) async fn enable_downgrade(
+        &self,
+        target: Version,
+        origin: Option<&Arc<Origin>>,
+    ) -> Result<Version, VersionRejection> {
         let previous = self.validate_downgrade(target).await?;
-        self.propose(Command::Downgrade(DowngradeState { enabled: true, version: target.to_string() })).await?;
-        self.set_version(target).await?;
+        self.propose(Command::Downgrade(DowngradeState { enabled: true, version: target.to_string() }), origin).await?;
+        self.set_version(target, origin).await?;
         self.handle.flush().await;
         Ok(previous)
     }
 
     /// Cancels a downgrade, and restores the version if all members support it.
-    pub(crate) async fn cancel_downgrade(&self) -> Result<Version, VersionRejection> {
+    pub(crate) async fn cancel_downgrade(&self, origin: Option<&Arc<Origin>>) -> Result<Version, VersionRejection> {
         let VersionState { cluster, downgrade: Downgrade::Enabled(target) } = self.linearizable_state().await? else {
             return Err(KnownError::NoInflightDowngrade.into());
         };
-        self.propose(Command::Downgrade(DowngradeState::default())).await?;
-        if let Err(reason) = self.upgrade(target.next_release()).await {
+        self.propose(Command::Downgrade(DowngradeState::default()), origin).await?;
+        if let Err(reason) = self.upgrade(target.next_release(), origin).await {
             warn!(
                 ?reason,
                 "canceled the downgrade, but kept the cluster version; raise it with `quorate cluster-version upgrade`"
@@ -174,7 +179,7 @@ impl ClusterVersionHandle {
                 && let Ok(Survey { state, peers, .. }) = self.survey().await
                 && self.policy.is_downgrade_complete(state, &peers)
             {
-                match self.propose(Command::Downgrade(DowngradeState::default())).await {
+                match self.propose(Command::Downgrade(DowngradeState::default()), None).await {
                     Ok(()) => info!("cluster-version" = %target, "the cluster has been downgraded"),
                     Err(reason) => warn!(?reason, "failed to cancel downgrade"),
                 }
@@ -198,7 +203,7 @@ impl ClusterVersionHandle {
         let Some(version) = decide(&survey) else { return Ok(()) };
         let offers: Vec<_> = survey.peers.iter().map(|peer| peer.map(|peer| peer.offer)).collect();
         self.shared.has_legacy_peer.store(has_legacy_peer(survey.state.cluster, &offers), Ordering::Relaxed);
-        self.set_version(version).await?;
+        self.set_version(version, None).await?;
         *may_repeat = false;
         Ok(())
     }
@@ -266,14 +271,14 @@ impl ClusterVersionHandle {
         Ok(VersionState::new(status.cluster_version.as_deref(), &status.downgrade))
     }
 
-    async fn set_version(&self, version: Version) -> Result<(), NoResponse> {
+    async fn set_version(&self, version: Version, origin: Option<&Arc<Origin>>) -> Result<(), NoResponse> {
         info!(%version, "setting the cluster version");
-        self.propose(Command::ClusterVersion(version.to_string())).await
+        self.propose(Command::ClusterVersion(version.to_string()), origin).await
     }
 
     /// The state machine accepts these commands unconditionally.
-    async fn propose(&self, command: Command) -> Result<(), NoResponse> {
-        self.handle.request(Operation::Write(command)).await.map(drop)
+    async fn propose(&self, command: Command, origin: Option<&Arc<Origin>>) -> Result<(), NoResponse> {
+        self.handle.request_for(Operation::Write(command), origin).await.map(drop)
     }
 
     fn is_leader(&self) -> bool {

@@ -9,11 +9,13 @@
 //!
 //! Rare branches are boxed: a future is as large as its largest branch, and every call pays to move and store it.
 
-use super::context::{ClientServiceContext, known_error, replica_error_status};
+use super::context::{ClientServiceContext, keyspace_error_status, known_error, replica_error_status};
 use super::limits::retry::overloaded;
+use super::reads::unchecked;
 use crate::auth::TokenLookup;
 use crate::net::acceptor::ClientCertificateUser;
-use crate::shared::handle::{NoResponse, Operation};
+use crate::request_log::audit::Origin;
+use crate::shared::handle::{NoResponse, Operation, machine_response};
 use crate::shared::unsent::ResponseReservation;
 use crate::shared::views::ViewSender;
 use bytes::Bytes;
@@ -24,7 +26,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
-use tonic::{Extensions, Request, Status};
+use tonic::{Request, Status};
 use tracing::warn;
 
 /// Metadata keys for the auth token: one for Go clients, one for plain HTTP.
@@ -69,6 +71,8 @@ impl CallerIdentity {
 pub(crate) struct CallerContext {
     ctx: Arc<ClientServiceContext>,
     credentials: Credentials,
+    /// Present if the call is audited.
+    origin: Option<Arc<Origin>>,
 }
 
 impl Deref for CallerContext {
@@ -80,15 +84,21 @@ impl Deref for CallerContext {
 }
 
 impl CallerContext {
+    /// For a handler of a generated service trait, which receives the audit origin as an extension of its request.
     pub(super) fn for_request<T>(ctx: &Arc<ClientServiceContext>, request: &Request<T>) -> CallerContext {
-        CallerContext::from_call(ctx, request.metadata(), request.extensions())
+        CallerContext::new(ctx, request, request.extensions().get())
     }
 
-    fn from_call(ctx: &Arc<ClientServiceContext>, metadata: &MetadataMap, extensions: &Extensions) -> CallerContext {
-        let token = token(metadata).and_then(|token| token.to_str().ok());
+    pub(super) fn new<T>(ctx: &Arc<ClientServiceContext>, request: &Request<T>, origin: Option<&Arc<Origin>>) -> CallerContext {
+        let token = token(request.metadata()).and_then(|token| token.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
-        let name = extensions.get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
-        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name } }
+        let name = request.extensions().get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
+        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name }, origin: origin.cloned() }
+    }
+
+    /// The call to which the audit log attributes the caller's writes.
+    pub(super) fn origin(&self) -> Option<&Arc<Origin>> {
+        self.origin.as_ref()
     }
 
     /// Resolves the caller's identity. Returns `None` if auth is disabled.
@@ -120,22 +130,13 @@ impl CallerContext {
         }))
     }
 
-    /// Submits an operation as the caller. The replica checks the permissions.
-    pub(super) async fn submit(&self, operation: Operation) -> Result<KeyspaceResponse, Status> {
-        self.submit_reserved(operation).await.map(|(response, _)| response)
+    /// Executes a command as the caller. The replica checks the permissions.
+    pub(super) async fn submit(&self, command: Command) -> Result<KeyspaceResponse, Status> {
+        self.write(command, None).await.map(|(response, _)| response)
     }
 
-    /// Like [`Self::submit`], and also returns the response's memory reservation.
-    pub(super) async fn submit_reserved(&self, operation: Operation) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
-        match operation {
-            Operation::Write(command) => self.write(command, None).await,
-            Operation::Read(query) => self.read_reserved(query, false).await,
-            Operation::LocalRead(query) => self.read_reserved(query, true).await,
-            other => self.ctx.submit_reserved(other).await,
-        }
-    }
-
-    /// Executes a command as the caller. A command that may read key ranges needs `view`: see [`super::reads::deferred`].
+    /// Like [`Self::submit`], and also returns the response's memory reservation. A command that may read key ranges needs `view`:
+    /// see [`super::reads::deferred`].
     pub(super) async fn write(
         &self,
         command: Command,
@@ -146,23 +147,21 @@ impl CallerContext {
             Some(view) => Operation::DeferrableWrite(command, view),
             None => Operation::Write(command),
         };
-        self.ctx.submit_reserved(operation).await
+        let (timer, reservation) = (self.time_write(&operation), ResponseReservation::default());
+        let outcome = self.handle.send(operation, reservation.clone(), self.origin()).await.and_then(machine_response);
+        if let Some(timer) = timer {
+            // As in etcd, a write succeeds once it is applied, whatever its result.
+            timer.finish(outcome.is_ok());
+        }
+        let result = outcome.map_err(|reason| replica_error_status(reason, false))?;
+        Ok((result.map_err(keyspace_error_status)?, reservation))
     }
 
     /// Runs a serializable or linearizable query as the caller.
     pub(super) async fn read(&self, query: Query, serializable: bool) -> Result<KeyspaceResponse, Status> {
-        self.read_reserved(query, serializable).await.map(|(response, _)| response)
-    }
-
-    /// Like [`Self::read`], and also returns the response's memory reservation.
-    pub(super) async fn read_reserved(
-        &self,
-        query: Query,
-        serializable: bool,
-    ) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
         let query = self.query_with_identity(query).await?;
         let has_identity = matches!(query, Query::AsUser { .. });
-        let response = self.ctx.read_reserved(query, serializable).await?;
+        let (response, _reservation) = unchecked::read(self, query, serializable).await?;
         if !has_identity {
             self.reject_if_auth_enabled().await?;
         }
@@ -172,9 +171,9 @@ impl CallerContext {
     /// Runs a key query on the current thread against local state. Returns `None` if it is too expensive.
     pub(super) async fn try_read_inline(&self, query: &Query) -> Result<Option<(KeyspaceResponse, ResponseReservation)>, Status> {
         if let Some(CallerIdentity { user, revision }) = self.identify().await? {
-            return self.ctx.try_read_inline(&Query::AsUser { user, revision, query: Box::new(query.clone()) }).await;
+            return unchecked::try_read_inline(self, &Query::AsUser { user, revision, query: Box::new(query.clone()) }).await;
         }
-        let response = self.ctx.try_read_inline(query).await?;
+        let response = unchecked::try_read_inline(self, query).await?;
         self.reject_if_auth_enabled().await?;
         Ok(response)
     }
@@ -243,13 +242,13 @@ impl CallerContext {
             }
             Some(CallerIdentity { user, revision }) => {
                 let query = Query::AsUser { user, revision, query: Box::new(Query::CheckPermission(permission)) };
-                let denial = match self.ctx.read(query.clone(), true).await {
+                let denial = match unchecked::read_on_replica(self, query.clone(), true).await {
                     Ok(_) => return Ok(()),
                     Err(denial) => denial,
                 };
                 // Another member may have acknowledged a grant that is not yet applied locally. Catch up and check again.
                 match Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index(0))).await {
-                    Ok(()) => self.ctx.read(query, true).await.map(drop),
+                    Ok(()) => unchecked::read_on_replica(self, query, true).await.map(drop),
                     Err(NoResponse::Rejected(Rejection::TooManyRequests)) => Err(overloaded()),
                     Err(_) => Err(denial),
                 }

@@ -11,11 +11,12 @@ use crate::config::Config;
 use crate::disk::SnapshotTransfers;
 use crate::metrics::{Metrics, RequestTimer, RequestType};
 use crate::peer::rejected::RejectedPeers;
+use crate::request_log::audit::AuditLog;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::quota::{self, Quota};
 use crate::shared::status::SharedStatus;
 use crate::shared::top::MemberUsage;
-use crate::shared::unsent::{ResponseReservation, UnsentResponses};
+use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
 use crate::shared::watch::{MessageToWatchStream, WatchHandle};
 use crate::shared::workers::Workers;
@@ -23,7 +24,7 @@ use consensus::{NodeId, Role};
 use etcd_member::Options;
 use etcd_wire::error::{ClientError, KnownError};
 use etcd_wire::kv::ResponseHeaderWithoutRevision;
-use keyspace::{KeyspaceError, KeyspaceResponse, Query, StreamId};
+use keyspace::{KeyspaceError, KeyspaceResponse, StreamId};
 use replica::Rejection;
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -37,6 +38,8 @@ pub(super) const API_VERSION: &str = "client-api-version";
 pub(super) const HAS_LEADER: &str = "hasleader";
 
 /// The client port's view of the member. Clones share all state.
+///
+/// It has no method that runs a command or a query, because those need the identity of a [`super::caller::CallerContext`].
 #[derive(Clone)]
 pub(crate) struct ClientServiceContext {
     pub(super) config: Arc<Config>,
@@ -61,6 +64,7 @@ pub(crate) struct ClientServiceContext {
     /// When the rejection of an anonymous request for cluster information was last logged.
     pub(super) anonymous_warning_at: Arc<Mutex<Option<Instant>>>,
     quota: Arc<Quota>,
+    pub(super) audit: Option<Arc<AuditLog>>,
 }
 
 /// The components that the client port passes requests to.
@@ -81,6 +85,7 @@ pub(crate) struct ClientServiceDependencies {
     pub(crate) unsent: UnsentResponses,
     pub(crate) rejected_peers: RejectedPeers,
     pub(crate) authenticator: Arc<Authenticator>,
+    pub(crate) audit: Option<Arc<AuditLog>>,
 }
 
 /// Which members may serve a request.
@@ -116,6 +121,7 @@ impl ClientServiceContext {
             unsent,
             rejected_peers,
             authenticator,
+            audit,
         } = dependencies;
         let budgets = Arc::new(ClientBudgets::new(unsent));
         let passwords = Arc::new(PasswordWorkers::new(config.bcrypt_cost));
@@ -138,6 +144,7 @@ impl ClientServiceContext {
             budgets,
             rejected_peers,
             authenticator,
+            audit,
             passwords,
             anonymous_warning_at: Arc::default(),
             quota,
@@ -236,27 +243,6 @@ impl ClientServiceContext {
         }
     }
 
-    /// Submits an operation to the replica.
-    pub(super) async fn submit(&self, operation: Operation) -> Result<KeyspaceResponse, Status> {
-        self.submit_reserved(operation).await.map(|(response, _)| response)
-    }
-
-    /// Like [`Self::submit`], and also returns the response's memory reservation.
-    pub(super) async fn submit_reserved(&self, operation: Operation) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
-        let read = matches!(operation, Operation::Read(_) | Operation::LocalRead(_));
-        let timer = self.time_write(&operation);
-        let outcome = self.handle.request_with_reservation(operation).await;
-        if let Some(timer) = timer {
-            // As in etcd, a write succeeds once it is applied, whatever its result.
-            timer.finish(outcome.is_ok());
-        }
-        match outcome {
-            Ok((Ok(response), reservation)) => Ok((response, reservation)),
-            Ok((Err(error), _)) => Err(keyspace_error_status(error)),
-            Err(reason) => Err(replica_error_status(reason, read)),
-        }
-    }
-
     /// Starts measuring an operation if it goes through the log.
     pub(super) fn time_write(&self, operation: &Operation) -> Option<RequestTimer<'_>> {
         let (Operation::Write(command) | Operation::DeferrableWrite(command, _)) = operation else { return None };
@@ -267,11 +253,6 @@ impl ClientServiceContext {
     /// of the query that the caller holds while waiting.
     pub(super) async fn wait_read_index(&self, bytes: usize) -> Result<(), Status> {
         self.handle.wait_read_index(bytes).await.map_err(|reason| replica_error_status(reason, true))
-    }
-
-    /// Runs a serializable or linearizable query on the replica thread.
-    pub(super) async fn read(&self, query: Query, serializable: bool) -> Result<KeyspaceResponse, Status> {
-        self.submit(if serializable { Operation::LocalRead(query) } else { Operation::Read(query) }).await
     }
 }
 

@@ -26,6 +26,7 @@ use super::limits::retry::{Backoff, is_overloaded};
 use super::limits::streams::{STREAM_BYTES, StreamBudget};
 use super::reads::reply::Reply;
 use crate::budget::{BudgetReservation, with_reservation};
+use crate::request_log::audit::Origin;
 use auth::AuthService;
 use bytes::Bytes;
 use call_metrics::CallMetricsGuard;
@@ -112,7 +113,9 @@ impl Services {
         let admitted = admit_message(&self.request_budget, method, request.get_ref(), is_kv && !was_compressed);
         observer.begin(request.metadata(), request.get_ref(), admitted.is_ok());
         let _reservation = admitted?;
-        let reply = observer.track(pin!(self.dispatch_with_retries(ctx, method, request, is_kv, streams))).await?;
+        let origin = observer.origin();
+        let reply =
+            observer.track(pin!(self.dispatch_with_retries(ctx, method, request, origin.as_ref(), is_kv, streams))).await?;
         observer.record(None);
         Ok(reply)
     }
@@ -123,6 +126,7 @@ impl Services {
         ctx: &Arc<ClientServiceContext>,
         method: &Method,
         request: Request<Bytes>,
+        origin: Option<&Arc<Origin>>,
         is_kv: bool,
         streams: &StreamBudget,
     ) -> Result<Reply, Status> {
@@ -131,7 +135,7 @@ impl Services {
         loop {
             let attempt =
                 Request::from_parts(request.metadata().clone(), request.extensions().clone(), request.get_ref().clone());
-            match self.dispatch_unary(ctx, method, attempt, is_kv).await {
+            match self.dispatch_unary(ctx, method, attempt, origin, is_kv).await {
                 Err(status) if is_overloaded(&status) => {}
                 result => return result,
             }
@@ -146,19 +150,23 @@ impl Services {
         &self,
         ctx: &Arc<ClientServiceContext>,
         method: &Method,
-        request: Request<Bytes>,
+        mut request: Request<Bytes>,
+        origin: Option<&Arc<Origin>>,
         is_kv: bool,
     ) -> Result<Reply, Status> {
         // Each branch is boxed, so that a call keeps only the memory of its own handler.
         match method.name.grpc_method {
             "Range" if is_kv => Box::pin(kv::range(ctx, decode_request(request)?)).await,
-            "Put" if is_kv => Box::pin(kv::put(ctx, decode_request(request)?)).await,
-            "Txn" if is_kv => Box::pin(kv::txn(ctx, decode_request(request)?)).await,
-            "DeleteRange" if is_kv => Box::pin(kv::delete_range(ctx, decode_request(request)?)).await,
+            "Put" if is_kv => Box::pin(kv::put(ctx, decode_request(request)?, origin)).await,
+            "Txn" if is_kv => Box::pin(kv::txn(ctx, decode_request(request)?, origin)).await,
+            "DeleteRange" if is_kv => Box::pin(kv::delete_range(ctx, decode_request(request)?, origin)).await,
             _ => {
                 let CallHandler::Unary(handler) = self.handler(method)? else {
                     unreachable!("{} is listed as unary", method.path)
                 };
+                if let Some(origin) = origin {
+                    request.extensions_mut().insert(origin.clone());
+                }
                 let response = handler(request).await.map_err(|status| name_if_unsupported(status, method))?;
                 Ok(Reply::Complete(response.get_ref().framed(), None))
             }

@@ -24,6 +24,7 @@ const PROPOSERS_MAX: usize = 1 << 18;
 pub(super) struct CommandObserver {
     me: NodeId,
     metrics: Arc<Metrics>,
+    audit: Option<Arc<AuditLog>>,
     /// The commit index at startup. An earlier process has logged the commands up to there.
     replayed_index: u64,
     /// Empty unless the audit log is enabled.
@@ -50,14 +51,14 @@ struct LoggedCommand {
 }
 
 impl CommandObserver {
-    pub(super) fn new(me: NodeId, metrics: Arc<Metrics>, replayed_index: u64) -> CommandObserver {
-        CommandObserver { me, metrics, replayed_index, proposers: BTreeMap::new(), timed: None, logged: None }
+    pub(super) fn new(me: NodeId, metrics: Arc<Metrics>, audit: Option<Arc<AuditLog>>, replayed_index: u64) -> CommandObserver {
+        CommandObserver { me, metrics, audit, replayed_index, proposers: BTreeMap::new(), timed: None, logged: None }
     }
 }
 
 impl ApplyObserver<Machine> for CommandObserver {
     fn on_request(&mut self, token: Option<RequestToken>, id: RequestId) {
-        let Some(audit) = &self.metrics.request_log.audit else { return };
+        let Some(audit) = &self.audit else { return };
         let proposer = match token {
             Some(token) => audit.batch().remove(&token).map_or(Proposer::Member, Proposer::Client),
             None => Proposer::LeaseTimer,
@@ -110,7 +111,7 @@ impl ApplyObserver<Machine> for CommandObserver {
                 log.on_compaction(request.revision);
             }
         }
-        if let Some((audit, proposer)) = log.audit.as_ref().zip(logged.proposer.as_ref()) {
+        if let Some((audit, proposer)) = self.audit.as_ref().zip(logged.proposer.as_ref()) {
             logged.audit(audit, proposer, result);
         }
     }
@@ -119,11 +120,7 @@ impl ApplyObserver<Machine> for CommandObserver {
 impl LoggedCommand {
     fn audit(&self, audit: &AuditLog, proposer: &Proposer, result: &KeyspaceResult) {
         let command = self.command.inner();
-        let origin = match proposer {
-            // The member raises NOSPACE within the call that exceeds the quota.
-            Proposer::Client(origin) if origin.method == "Alarm" || !matches!(command, Command::Alarm(_)) => Some(&**origin),
-            _ => None,
-        };
+        let origin = if let Proposer::Client(origin) = proposer { Some(&**origin) } else { None };
         let error = result.as_ref().err().map(|error| Status::from(ClientError::from(error.clone())));
         let mut outcome = Outcome::of(error.as_ref());
         let mut changes = match (proposer, command, result) {

@@ -18,6 +18,7 @@ use crate::disk::{DataCommand, DataEvent, DiskThreadsEvent, ReadCommand, Snapsho
 use crate::error::FatalError;
 use crate::metrics::Metrics;
 use crate::peer::member_list::StoredMemberList;
+use crate::request_log::audit::AuditLog;
 use crate::shared::handle::{Operation, ReplicaRequest};
 use crate::shared::quota::Quota;
 use crate::shared::status::SharedStatus;
@@ -90,6 +91,7 @@ pub(crate) struct ReplicaLoop {
     now: Instant,
     wall: WallTime,
     outputs: ReplicaOutputs,
+    audit: Option<Arc<AuditLog>>,
     peer_kinds: PeerKinds,
     streams: Streams,
     pending: PendingRequests,
@@ -113,6 +115,7 @@ struct ReplicaInputBatch {
 }
 
 impl ReplicaLoop {
+    #[expect(clippy::too_many_arguments)]
     pub(crate) fn new(
         mut replica: Replica,
         housekeeping: Housekeeping<DurablePosition>,
@@ -121,12 +124,13 @@ impl ReplicaLoop {
         clock: Clock,
         streams: Streams,
         outputs: ReplicaOutputs,
+        audit: Option<Arc<AuditLog>>,
     ) -> ReplicaLoop {
         let configuration = replica.snapshot_metadata().configuration;
         outputs.status.set_voters(configuration.voters.iter().copied());
         let members = configuration.voters.into_iter().chain(configuration.learners);
         let peer_kinds = PeerKinds::new(members.filter(|&member| member != outputs.me));
-        let observer = CommandObserver::new(outputs.me, outputs.metrics.clone(), replica.status().committed.index);
+        let observer = CommandObserver::new(outputs.me, outputs.metrics.clone(), audit.clone(), replica.status().committed.index);
         replica.set_apply_observer(Box::new(observer));
         replica.machine_mut().set_lease_checkpoints(outputs.lease_checkpoints.unwrap_or(peer_kinds.all_run_quorate()));
         let replica_loop = ReplicaLoop {
@@ -142,6 +146,7 @@ impl ReplicaLoop {
             pending: PendingRequests::new(outputs.unsent.clone(), outputs.metrics.clone()),
             writes: WriteQueue::new(outputs.request_timeout),
             outputs,
+            audit,
             read_batching: ReadBatching::new(),
             step_budget: BackgroundWorkBudget::new(),
             data_file_lags: false,
@@ -391,7 +396,7 @@ impl ReplicaLoop {
             drop(permit);
             let register = |kind| {
                 let token = self.pending.add(response_tx, reservation, kind);
-                if let Some((audit, origin)) = self.outputs.metrics.request_log.audit.as_ref().zip(origin) {
+                if let Some((audit, origin)) = self.audit.as_ref().zip(origin) {
                     audit.batch().insert(token, origin);
                 }
                 token
@@ -444,7 +449,7 @@ impl ReplicaLoop {
         if !writes.is_empty() {
             self.handle(Event::Requests(writes));
         }
-        if let Some(audit) = &self.outputs.metrics.request_log.audit {
+        if let Some(audit) = &self.audit {
             // The remaining writes were rejected.
             audit.batch().clear();
         }

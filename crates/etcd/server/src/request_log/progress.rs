@@ -3,19 +3,16 @@
 //! A call's [`Progress`] is in a thread-local while its handler is polled. Unlike a task-local, it stays with the call if the
 //! handler is canceled. No allocation is needed, and the layers in between need no parameter.
 
-use super::audit::Origin;
 use logfile::{Phases, Timeline};
 use std::cell::RefCell;
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 thread_local! {
     static CURRENT: RefCell<Option<Progress>> = const { RefCell::new(None) };
 }
 
-#[derive(Clone)]
 pub(crate) struct Progress {
     pub(crate) received: Instant,
     /// When the read index was applied; otherwise `received`. `None` during the wait.
@@ -28,18 +25,11 @@ pub(crate) struct Progress {
     pub(crate) index: Option<u64>,
     /// Number of keys read or deleted, or of a transaction's executed operations.
     pub(crate) count: i64,
-    /// Present if the call is audited.
-    pub(crate) origin: Option<Arc<Origin>>,
 }
 
 /// Accesses the progress of the current call. Does nothing in a background task.
 pub(crate) fn with<T>(access: impl FnOnce(&mut Progress) -> T) -> Option<T> {
     CURRENT.with_borrow_mut(|progress| progress.as_mut().map(access))
-}
-
-/// A copy of the current progress, for [`inherit`].
-pub(crate) fn current() -> Option<Progress> {
-    with(|progress| progress.clone())
 }
 
 /// Makes `progress` current while `handler` is polled.
@@ -50,11 +40,6 @@ pub(crate) fn track<F: Future>(progress: &mut Option<Progress>, mut handler: Pin
         CURRENT.with_borrow_mut(|current| std::mem::swap(current, progress));
         poll
     })
-}
-
-/// Attributes the writes of a spawned task to the call that spawned it.
-pub(crate) async fn inherit<F: Future>(mut progress: Option<Progress>, task: F) -> F::Output {
-    track(&mut progress, pin!(task)).await
 }
 
 /// Records that the current call starts to wait for a read index.
@@ -69,7 +54,7 @@ pub(crate) fn end_read_index() {
 impl Progress {
     pub(crate) fn start() -> Progress {
         let received = Instant::now();
-        Progress { received, confirmed: Some(received), dequeued: None, submitted: None, index: None, count: 0, origin: None }
+        Progress { received, confirmed: Some(received), dequeued: None, submitted: None, index: None, count: 0 }
     }
 
     /// The time spent waiting for a read index by a call whose handler ended at `handled`.

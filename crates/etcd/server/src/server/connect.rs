@@ -21,6 +21,7 @@ use crate::loops::watch_streams::Streams;
 use crate::peer::member_list::StoredMemberList;
 use crate::peer::{Transport, TransportState};
 use crate::peer_port::PeerPortState;
+use crate::request_log::audit::AuditLog;
 use crate::shared::handle::ReplicaHandle;
 use crate::shared::quota::Quota;
 use crate::shared::status::SharedStatus;
@@ -62,6 +63,7 @@ pub(super) struct UnconnectedMemberParts {
     pub clock: Clock,
     pub status: SharedStatus,
     pub shared: Arc<TransportState>,
+    pub audit: Option<Arc<AuditLog>>,
 }
 
 /// The state recovered from disk, apart from the state machine.
@@ -83,7 +85,7 @@ pub(super) fn connect(
     parts: UnconnectedMemberParts,
     listeners: Listeners,
 ) -> Result<RunningMemberParts, StartError> {
-    let UnconnectedMemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, status, shared } = parts;
+    let UnconnectedMemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, status, shared, audit } = parts;
     let rke2 = if on_disk.awaited_snapshot.is_some() { None } else { Rke2Dir::prepare(config)? };
     let metrics = shared.metrics.clone();
     let me = shared.identity.me;
@@ -170,6 +172,7 @@ pub(super) fn connect(
         unsent: unsent.clone(),
         rejected_peers: transport.shared.rejected_peers.clone(),
         authenticator: authenticator.clone(),
+        audit: audit.clone(),
     };
     let client_port = ClientServiceContext::new(config.clone(), me, cluster_id, dependencies);
     let client_addresses = listeners.client_addresses();
@@ -242,7 +245,7 @@ pub(super) fn connect(
         authenticator,
         journal: journal.clone(),
     };
-    let task = ReplicaLoop::new(replica, housekeeping, startup, publisher, clock, streams, outputs);
+    let task = ReplicaLoop::new(replica, housekeeping, startup, publisher, clock, streams, outputs, audit);
     let (stopped_tx, replica_stopped) = oneshot::channel();
     let task = async move { drop(stopped_tx.send(task.run(ReplicaInputs { protocol: from_protocol, requests }).await)) };
     let replica = if loops_have_own_threads(config.threads) {

@@ -65,8 +65,8 @@ pub(super) async fn initialize(
     let OpenedMemberDir { identity, recovered, log, machine, awaited_snapshot, data_file_dir: dir, journal, lock } = store;
     let clock = Clock::new();
     let me = identity.member();
-    let request_log = RequestLog::new(config.warning_request_duration, config.warning_apply_duration, audit.clone());
-    let metrics = Arc::new(Metrics::new(me).with_request_log(request_log));
+    let request_log = RequestLog::new(config.warning_request_duration, config.warning_apply_duration);
+    let metrics = Arc::new(Metrics::new(me).with_request_log(request_log).with_audit_counters(audit.clone()));
     metrics.set_feature_gates(&config.reported_feature_gates);
     let rejected_peers = RejectedPeers::default();
     let (file, dir_ids) = DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;
@@ -119,5 +119,7 @@ pub(super) async fn initialize(
     let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
     let status = SharedStatus::new(replica.status(), replica.machine().revision());
     let cluster_id = identity.cluster();
-    connect(config, UnconnectedMemberParts { disk, cluster_id, protocol, replica, cluster, clock, status, shared }, listeners)
+    let parts =
+        UnconnectedMemberParts { disk, cluster_id, protocol, replica, cluster, clock, status, shared, audit: audit.clone() };
+    connect(config, parts, listeners)
 }

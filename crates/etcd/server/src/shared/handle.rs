@@ -110,20 +110,16 @@ impl ReplicaHandle {
 
     /// Sends a request and waits for the state machine's response. The replica enforces the timeout.
     pub(crate) async fn request(&self, operation: Operation) -> Result<KeyspaceResult, NoResponse> {
-        self.request_with_reservation(operation).await.map(|(response, _)| response)
+        machine_response(self.outcome(operation).await?)
     }
 
-    /// Like [`Self::request`]. The response counts as unsent until the returned reservation is dropped.
-    pub(crate) async fn request_with_reservation(
+    /// Like [`Self::request`]. The audit log attributes a write to `origin`, or to this member if there is none.
+    pub(crate) async fn request_for(
         &self,
         operation: Operation,
-    ) -> Result<(KeyspaceResult, ResponseReservation), NoResponse> {
-        let reservation = ResponseReservation::default();
-        match self.outcome_with_reservation(operation, reservation.clone()).await? {
-            RequestOutcome::Applied(_, response) | RequestOutcome::Read(_, response) => Ok((response, reservation)),
-            RequestOutcome::Rejected(rejection) => Err(NoResponse::Rejected(rejection)),
-            RequestOutcome::Transferred => Err(NoResponse::Stopped),
-        }
+        origin: Option<&Arc<Origin>>,
+    ) -> Result<KeyspaceResult, NoResponse> {
+        machine_response(self.send(operation, ResponseReservation::default(), origin).await?)
     }
 
     /// Waits for a read index, after which local reads are at least as recent as this call (Raft thesis §6.4). Calls made before
@@ -222,13 +218,15 @@ impl ReplicaHandle {
 
     /// Sends a request and waits for the raw outcome.
     pub(crate) async fn outcome(&self, operation: Operation) -> Result<RequestOutcome, NoResponse> {
-        self.outcome_with_reservation(operation, ResponseReservation::default()).await
+        self.send(operation, ResponseReservation::default(), None).await
     }
 
-    async fn outcome_with_reservation(
+    /// Like [`Self::outcome`]. The response counts as unsent until all clones of `reservation` are dropped.
+    pub(crate) async fn send(
         &self,
         operation: Operation,
         reservation: ResponseReservation,
+        origin: Option<&Arc<Origin>>,
     ) -> Result<RequestOutcome, NoResponse> {
         let permit = match &operation {
             Operation::Write(command) | Operation::DeferrableWrite(command, _) => self.permit(command.bytes())?,
@@ -243,16 +241,14 @@ impl ReplicaHandle {
             | Operation::Checksum(_) => self.queued.force_reserve(0),
         };
         let (response_tx, response_rx) = oneshot::channel();
-        let (is_read, mut origin) = (matches!(operation, Operation::Read(_)), None);
+        let is_read = matches!(operation, Operation::Read(_));
         if is_read {
             progress::begin_read_index();
         } else if matches!(operation, Operation::Write(_) | Operation::DeferrableWrite(..)) {
-            progress::with(|progress| {
-                (progress.submitted, progress.index, origin) = (Some(Instant::now()), None, progress.origin.clone())
-            });
+            progress::with(|progress| (progress.submitted, progress.index) = (Some(Instant::now()), None));
         }
         self.requests
-            .send(ReplicaRequest { operation, response_tx, reservation, permit, origin })
+            .send(ReplicaRequest { operation, response_tx, reservation, permit, origin: origin.cloned() })
             .map_err(|_| NoResponse::Stopped)?;
         let outcome = response_rx.await.map_err(|_| NoResponse::Stopped)?;
         if is_read {
@@ -261,6 +257,15 @@ impl ReplicaHandle {
             progress::with(|progress| progress.index = Some(position.index));
         }
         Ok(outcome)
+    }
+}
+
+/// The state machine's response, if the request reached it.
+pub(crate) fn machine_response(outcome: RequestOutcome) -> Result<KeyspaceResult, NoResponse> {
+    match outcome {
+        RequestOutcome::Applied(_, response) | RequestOutcome::Read(_, response) => Ok(response),
+        RequestOutcome::Rejected(rejection) => Err(NoResponse::Rejected(rejection)),
+        RequestOutcome::Transferred => Err(NoResponse::Stopped),
     }
 }
 

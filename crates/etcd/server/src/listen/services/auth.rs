@@ -39,7 +39,7 @@ impl AuthService {
 
     /// Submits an auth request and returns its header and result.
     async fn submit<T>(&self, request: &Request<T>, auth_request: AuthRequest) -> AuthReply {
-        auth_reply(&self.0, self.admit(request)?.submit(Operation::Write(Command::Auth(auth_request))).await?)
+        auth_reply(&self.0, self.admit(request)?.submit(Command::Auth(auth_request)).await?)
     }
 
     /// Submits an auth request and returns only its header.
@@ -57,7 +57,7 @@ impl AuthService {
         let ctx = self.admit(request)?;
         ctx.require(PermissionQuery::Root).await?;
         let hash = ctx.passwords.hash(password.to_owned()).await.map_err(hashing_error_status)?;
-        auth_reply(&ctx, ctx.submit(Operation::Write(Command::Auth(build_request(hash)))).await?).map(|(header, _)| header)
+        auth_reply(&ctx, ctx.submit(Command::Auth(build_request(hash))).await?).map(|(header, _)| header)
     }
 }
 
@@ -68,13 +68,13 @@ fn auth_reply(ctx: &ClientServiceContext, response: KeyspaceResponse) -> AuthRep
     }
 }
 
-/// Runs a step of an authentication. Repeating one is safe: a duplicate only leaves an unused token.
-async fn authentication_step(ctx: &ClientServiceContext, operation: impl Fn() -> Operation) -> Result<KeyspaceResponse, Status> {
+/// Runs a step of an authentication, which carries no identity. Repeating one is safe: a duplicate only leaves an unused token.
+async fn authentication_step(ctx: &CallerContext, operation: impl Fn() -> Operation) -> Result<KeyspaceResponse, Status> {
     let is_read = matches!(operation(), Operation::Read(_));
     let attempt = || async {
         let operation = operation();
         let timer = ctx.time_write(&operation);
-        let outcome = ctx.handle.request(operation).await;
+        let outcome = ctx.handle.request_for(operation, ctx.origin()).await;
         if let Some(timer) = timer {
             timer.finish(outcome.is_ok());
         }
@@ -110,7 +110,7 @@ impl Auth for AuthService {
         &self,
         request: Request<pb::AuthenticateRequest>,
     ) -> Result<Response<pb::AuthenticateResponse>, Status> {
-        let ctx = &self.0;
+        let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit_authentication(request.metadata())?;
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let user = Bytes::from(name.clone());

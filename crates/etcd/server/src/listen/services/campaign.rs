@@ -16,8 +16,6 @@ use crate::listen::caller::{CallerContext, CallerIdentity};
 use crate::listen::context::{known_error, unexpected_response};
 use crate::listen::limits::retry::{is_overloaded, wait_for_capacity};
 use crate::listen::reads::deferred::write_txn;
-use crate::request_log::progress::{self, Progress};
-use crate::shared::handle::Operation;
 use crate::shared::quota;
 use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use bytes::Bytes;
@@ -79,7 +77,7 @@ impl LockOrElectionHandle {
     /// stays, as after a lost response: a retry with the same lease may already rely on it.
     async fn try_enqueue(&self, key: Bytes, lease: i64, value: Bytes) -> Result<Candidate, Status> {
         let (ctx, oldest) = (self.ctx.clone(), Op::Range(self.oldest()));
-        let write = tokio::spawn(progress::inherit(progress::current(), async move {
+        let write = tokio::spawn(async move {
             let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
             let txn =
                 if_created(&ctx, &key, 0, vec![put, oldest.clone()], vec![Op::Range(single_key_request(&key)), oldest]).await?;
@@ -89,7 +87,7 @@ impl LockOrElectionHandle {
             let must_wait = first_kv(&txn, 1).is_some_and(|owner| owner.create_revision != created);
             let waiting = must_wait.then(|| CampaignKeyGuard::new(&ctx, key, created));
             Ok(Candidate { revision: txn.revision, created, existing_value: existing.map(|kv| kv.value.clone()), waiting })
-        }));
+        });
         write.await.map_err(|error| unknown(error.to_string()))?
     }
 
@@ -140,7 +138,7 @@ pub(super) async fn lease(ctx: &CallerContext, ids: &Mutex<RequestIdGenerator>, 
     ctx.check_quota(quota::LEASE_BYTES).await.map_err(step_error)?;
     ctx.require(PermissionQuery::Authenticated).await.map_err(step_error)?;
     let id = ids.lock().expect("lock is not poisoned").next_lease();
-    match submit(ctx, Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl: TTL }))).await? {
+    match ctx.submit(Command::LeaseGrant(LeaseGrantRequest { id, ttl: TTL })).await.map_err(step_error)? {
         KeyspaceResponse::LeaseGrant { id, .. } => Ok(id),
         other => Err(unexpected_response(&other)),
     }
@@ -169,7 +167,7 @@ pub(super) async fn if_created(
 }
 
 pub(super) async fn range(ctx: &CallerContext, request: RangeRequest) -> Result<RangeResult, Status> {
-    match submit(ctx, Operation::Read(Query::Range(request))).await? {
+    match ctx.read(Query::Range(request), false).await.map_err(step_error)? {
         KeyspaceResponse::Range(response) => Ok(response),
         other => Err(unexpected_response(&other)),
     }
@@ -183,7 +181,7 @@ pub(super) async fn range_when_admitted(ctx: &CallerContext, request: RangeReque
 /// Deletes a key; returns the revision.
 pub(super) async fn delete(ctx: &CallerContext, key: Bytes) -> Result<i64, Status> {
     let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
-    match submit(ctx, Operation::Write(Command::DeleteRange(request))).await? {
+    match ctx.submit(Command::DeleteRange(request)).await.map_err(step_error)? {
         KeyspaceResponse::DeleteRange(response) => Ok(response.revision),
         other => Err(unexpected_response(&other)),
     }
@@ -209,10 +207,6 @@ pub(super) fn unknown(text: impl Into<String>) -> Status {
 fn step_error(status: Status) -> Status {
     let is_stopped = KnownError::from_text(status.message()) == Some(KnownError::Stopped);
     if is_stopped || is_overloaded(&status) { status } else { unknown(status.message()) }
-}
-
-async fn submit(ctx: &CallerContext, operation: Operation) -> Result<KeyspaceResponse, Status> {
-    ctx.submit(operation).await.map_err(step_error)
 }
 
 /// A request to create a watch for `caller`. Permissions are checked when the watch starts, even if auth was enabled only just now.
@@ -280,12 +274,11 @@ pub(super) struct CampaignKeyGuard {
     ctx: CallerContext,
     key: Option<Bytes>,
     created: i64,
-    progress: Option<Progress>,
 }
 
 impl CampaignKeyGuard {
     pub(super) fn new(ctx: &CallerContext, key: Bytes, created: i64) -> CampaignKeyGuard {
-        CampaignKeyGuard { ctx: ctx.clone(), key: Some(key), created, progress: progress::current() }
+        CampaignKeyGuard { ctx: ctx.clone(), key: Some(key), created }
     }
 
     /// Disarms the guard, keeping the key.
@@ -303,11 +296,11 @@ impl CampaignKeyGuard {
 
     fn take_deletion(&mut self) -> Option<impl Future<Output = ()> + use<>> {
         let (key, ctx, created) = (self.key.take()?, self.ctx.clone(), self.created);
-        Some(progress::inherit(self.progress.take(), async move {
+        Some(async move {
             let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
             // If the delete fails, the key is removed when its lease expires.
             let _ = if_created(&ctx, &key, created, vec![delete], Vec::new()).await;
-        }))
+        })
     }
 }
 

@@ -5,6 +5,7 @@ use crate::listen::caller::CallerContext;
 use crate::listen::context::{
     ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
 };
+use crate::listen::reads::unchecked;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::cluster_server::Cluster;
 use keyspace::{KeyspaceResponse, MembersResult, PermissionQuery, Query};
@@ -27,7 +28,7 @@ impl Cluster for ClusterService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let serializable = !request.get_ref().linearizable;
-        let KeyspaceResponse::Members(response) = self.0.read(Query::Members, serializable).await? else {
+        let KeyspaceResponse::Members(response) = unchecked::read_on_replica(ctx, Query::Members, serializable).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         ctx.require_cluster_info("MemberList").await?;
@@ -35,10 +36,11 @@ impl Cluster for ClusterService {
     }
 
     async fn member_add(&self, request: Request<pb::MemberAddRequest>) -> Result<Response<pb::MemberAddResponse>, Status> {
-        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        CallerContext::for_request(&self.0, &request).require(PermissionQuery::Root).await?;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Root).await?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
-        let (id, response) = self.0.membership.add(&peer_ur_ls, is_learner).await.map_err(membership_error_status)?;
+        let (id, response) = ctx.membership.add(&peer_ur_ls, is_learner, ctx.origin()).await.map_err(membership_error_status)?;
         let members = members_to_proto(response);
         let member = members.iter().find(|member| member.id == id).cloned();
         Ok(Response::new(pb::MemberAddResponse { header: self.header(), member, members }))
@@ -48,9 +50,10 @@ impl Cluster for ClusterService {
         &self,
         request: Request<pb::MemberRemoveRequest>,
     ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
-        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        CallerContext::for_request(&self.0, &request).require(PermissionQuery::Root).await?;
-        let response = self.0.membership.remove(request.into_inner().id).await.map_err(membership_error_status)?;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Root).await?;
+        let response = ctx.membership.remove(request.into_inner().id, ctx.origin()).await.map_err(membership_error_status)?;
         Ok(Response::new(pb::MemberRemoveResponse { header: self.header(), members: members_to_proto(response) }))
     }
 
@@ -58,10 +61,11 @@ impl Cluster for ClusterService {
         &self,
         request: Request<pb::MemberUpdateRequest>,
     ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
-        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        CallerContext::for_request(&self.0, &request).require(PermissionQuery::Root).await?;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Root).await?;
         let pb::MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
-        let response = self.0.membership.update(id, &peer_ur_ls).await.map_err(membership_error_status)?;
+        let response = ctx.membership.update(id, &peer_ur_ls, ctx.origin()).await.map_err(membership_error_status)?;
         Ok(Response::new(pb::MemberUpdateResponse { header: self.header(), members: members_to_proto(response) }))
     }
 
@@ -69,9 +73,10 @@ impl Cluster for ClusterService {
         &self,
         request: Request<pb::MemberPromoteRequest>,
     ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
-        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
-        CallerContext::for_request(&self.0, &request).require(PermissionQuery::Root).await?;
-        let response = self.0.membership.promote(request.into_inner().id).await.map_err(membership_error_status)?;
+        let ctx = &CallerContext::for_request(&self.0, &request);
+        ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+        ctx.require(PermissionQuery::Root).await?;
+        let response = ctx.membership.promote(request.into_inner().id, ctx.origin()).await.map_err(membership_error_status)?;
         Ok(Response::new(pb::MemberPromoteResponse { header: self.header(), members: members_to_proto(response) }))
     }
 }

@@ -17,9 +17,9 @@ pub(super) async fn handle(ctx: &CallerContext, request: Request<pb::DowngradeRe
     let target = Version::parse_cluster(&version).ok_or_else(|| known_error(KnownError::WrongDowngradeVersionFormat));
     let result = match DowngradeAction::try_from(action) {
         Ok(DowngradeAction::Validate) => ctx.version.validate_downgrade(target?).await,
-        Ok(DowngradeAction::Enable) => ctx.version.enable_downgrade(target?).await,
-        Ok(DowngradeAction::Cancel) => ctx.version.cancel_downgrade().await,
-        Err(_) if action == UPGRADE_ACTION => ctx.version.upgrade(target?).await,
+        Ok(DowngradeAction::Enable) => ctx.version.enable_downgrade(target?, ctx.origin()).await,
+        Ok(DowngradeAction::Cancel) => ctx.version.cancel_downgrade(ctx.origin()).await,
+        Err(_) if action == UPGRADE_ACTION => ctx.version.upgrade(target?, ctx.origin()).await,
         Err(_) => return Err(Status::unknown("etcdserver: unknown method")),
     };
     let version = result.map_err(|rejection| match rejection {

@@ -11,8 +11,8 @@ use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{self, FIRST_BYTES, StartedResponse};
 use crate::listen::reads::{deferred, range_stream};
 use crate::metrics::RequestType;
+use crate::request_log::audit::Origin;
 use crate::request_log::progress;
-use crate::shared::handle::Operation;
 use crate::shared::quota;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Message as _;
@@ -37,7 +37,7 @@ pub(super) struct KvService(pub(super) Arc<ClientServiceContext>);
 
 /// `KV.Range`.
 pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: Request<pb::RangeRequest>) -> Result<Reply, Status> {
-    let ctx = &CallerContext::for_request(ctx, &request);
+    let ctx = &CallerContext::new(ctx, &request, None);
     let serializable = request.get_ref().serializable;
     ctx.admit(request.metadata(), if serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter })?;
     let request = validated_range(request.into_inner())?;
@@ -86,8 +86,12 @@ async fn read_local(ctx: &CallerContext, query: Query, large: bool) -> Result<(S
 }
 
 /// `KV.Put`.
-pub(super) async fn put(ctx: &Arc<ClientServiceContext>, request: Request<pb::PutRequest>) -> Result<Reply, Status> {
-    let ctx = &CallerContext::for_request(ctx, &request);
+pub(super) async fn put(
+    ctx: &Arc<ClientServiceContext>,
+    request: Request<pb::PutRequest>,
+    origin: Option<&Arc<Origin>>,
+) -> Result<Reply, Status> {
+    let ctx = &CallerContext::new(ctx, &request, origin);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
     let size = request.get_ref().encoded_len();
     let request = PutRequest::from(request.into_inner());
@@ -104,8 +108,9 @@ pub(super) async fn put(ctx: &Arc<ClientServiceContext>, request: Request<pb::Pu
 pub(super) async fn delete_range(
     ctx: &Arc<ClientServiceContext>,
     request: Request<pb::DeleteRangeRequest>,
+    origin: Option<&Arc<Origin>>,
 ) -> Result<Reply, Status> {
-    let ctx = &CallerContext::for_request(ctx, &request);
+    let ctx = &CallerContext::new(ctx, &request, origin);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
     let size = request.get_ref().encoded_len();
     let request = DeleteRangeRequest::from(request.into_inner());
@@ -116,8 +121,12 @@ pub(super) async fn delete_range(
 }
 
 /// `KV.Txn`.
-pub(super) async fn txn(ctx: &Arc<ClientServiceContext>, request: Request<pb::TxnRequest>) -> Result<Reply, Status> {
-    let ctx = &CallerContext::for_request(ctx, &request);
+pub(super) async fn txn(
+    ctx: &Arc<ClientServiceContext>,
+    request: Request<pb::TxnRequest>,
+    origin: Option<&Arc<Origin>>,
+) -> Result<Reply, Status> {
+    let ctx = &CallerContext::new(ctx, &request, origin);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
     let size = request.get_ref().encoded_len();
     let sort_options = check_txn_sort_options(request.get_ref());
@@ -165,7 +174,7 @@ impl Kv for KvService {
         ctx.require(PermissionQuery::Root).await?;
         let request = CompactRequest::from(request.into_inner());
         let physical = request.physical;
-        let response = ctx.submit(Operation::Write(Command::Compact(request))).await;
+        let response = ctx.submit(Command::Compact(request)).await;
         // As in etcd, wait for physical removal even if the revision was already compacted.
         if physical && response.as_ref().err().is_none_or(|status| status.message() == KnownError::Compacted.text()) {
             ctx.handle.wait_for_sweep().await.map_err(|reason| replica_error_status(reason, false))?;

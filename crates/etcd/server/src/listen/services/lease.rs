@@ -7,7 +7,6 @@ use crate::listen::context::{ClientServiceContext, VoterRequirement, known_error
 use crate::listen::limits::retry::wait_for_capacity;
 use crate::listen::limits::streams::{StreamBudget, StreamReservation};
 use crate::peer::lease::{LeaderReply, LeaseQuery};
-use crate::shared::handle::Operation;
 use crate::shared::quota::LEASE_BYTES;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Streaming;
@@ -58,7 +57,7 @@ impl Lease for LeaseService {
         ctx.require(PermissionQuery::Authenticated).await?;
         let &pb::LeaseGrantRequest { ttl, id } = request.get_ref();
         let id = if id == 0 { self.ids.lock().expect("lock is not poisoned").next_lease() } else { id };
-        match ctx.submit(Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))).await? {
+        match ctx.submit(Command::LeaseGrant(LeaseGrantRequest { id, ttl })).await? {
             KeyspaceResponse::LeaseGrant { revision, id, ttl } => {
                 let header = Some(ctx.header().at(revision));
                 Ok(Response::new(pb::LeaseGrantResponse { header, id, ttl, error: String::new() }))
@@ -72,7 +71,7 @@ impl Lease for LeaseService {
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Authenticated).await?;
         let id = request.get_ref().id;
-        match ctx.submit(Operation::Write(Command::LeaseRevoke { id })).await? {
+        match ctx.submit(Command::LeaseRevoke { id }).await? {
             KeyspaceResponse::LeaseRevoke { revision } => {
                 Ok(Response::new(pb::LeaseRevokeResponse { header: Some(ctx.header().at(revision)) }))
             }

@@ -5,7 +5,7 @@ use crate::cluster::diagnosis::alarm_name;
 use crate::disk::BoltSnapshotReader;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known_error, replica_error_status, unexpected_response};
-use crate::shared::handle::Operation;
+use crate::listen::reads::unchecked;
 use consensus::{NodeId, Role};
 use etcd_member::ChecksumScope;
 use etcd_member::StartupState;
@@ -37,7 +37,7 @@ impl Maintenance for MaintenanceService {
         ctx.admit(request.metadata(), VoterRequirement::AnyMember)?;
         ctx.require_cluster_info("Status").await?;
         let startup = ctx.status.startup();
-        let KeyspaceResponse::Status(machine) = self.0.read(Query::Status, true).await? else {
+        let KeyspaceResponse::Status(machine) = unchecked::read_on_replica(ctx, Query::Status, true).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         let status = ctx.status.status();
@@ -80,7 +80,7 @@ impl Maintenance for MaintenanceService {
         } else {
             ctx.require(PermissionQuery::Root).await?;
         }
-        let KeyspaceResponse::Alarm(alarms) = ctx.submit(Operation::Write(Command::Alarm(request))).await? else {
+        let KeyspaceResponse::Alarm(alarms) = ctx.submit(Command::Alarm(request)).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         let alarms =
@@ -94,7 +94,7 @@ impl Maintenance for MaintenanceService {
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
         let revision = request.get_ref().revision;
-        let KeyspaceResponse::HashKv(response) = ctx.submit(Operation::Checksum(ChecksumScope::History(revision))).await? else {
+        let KeyspaceResponse::HashKv(response) = unchecked::checksum(ctx, ChecksumScope::History(revision)).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         Ok(Response::new(pb::HashKvResponse {
@@ -124,7 +124,7 @@ impl Maintenance for MaintenanceService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
-        let KeyspaceResponse::HashKv(response) = ctx.submit(Operation::Checksum(ChecksumScope::Backend)).await? else {
+        let KeyspaceResponse::HashKv(response) = unchecked::checksum(ctx, ChecksumScope::Backend).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         Ok(Response::new(pb::HashResponse { header: Some(ctx.header().at(response.revision)), hash: response.hash }))

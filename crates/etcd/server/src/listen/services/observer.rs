@@ -10,7 +10,7 @@ use crate::auth::TokenLookup;
 use crate::listen::caller::token;
 use crate::listen::context::ClientServiceContext;
 use crate::net::acceptor::ClientCertificateUser;
-use crate::request_log::audit::{AuditEvent, Outcome};
+use crate::request_log::audit::{AuditEvent, Origin, Outcome};
 use crate::request_log::changes::Change;
 use crate::request_log::progress::{self, Progress};
 use crate::request_log::{admin, attempts};
@@ -45,6 +45,8 @@ pub(crate) struct CallObserver<'a> {
     client: Cow<'a, Client>,
     /// `None` until the request message has arrived.
     progress: Option<Progress>,
+    /// Present if the call is audited.
+    origin: Option<Arc<Origin>>,
     /// Kept only if auth is enabled.
     token: Option<AsciiMetadataValue>,
     /// Resolved in advance for a call that may invalidate its token.
@@ -84,6 +86,7 @@ impl<'a> CallObserver<'a> {
             method,
             client,
             progress: None,
+            origin: None,
             token: None,
             user: None,
             message: Bytes::new(),
@@ -97,16 +100,15 @@ impl<'a> CallObserver<'a> {
 
     /// Starts the clock. A message that is not admitted may be too expensive to decode.
     pub(super) fn begin(&mut self, metadata: &MetadataMap, message: &Bytes, is_admitted: bool) {
-        let mut progress = Progress::start();
+        self.progress = Some(Progress::start());
         self.set_credentials(metadata);
         (self.message, self.request_bytes) = (message.clone(), message.len());
         if self.method.class == MethodClass::Administrative {
             self.user = self.user();
         }
-        if let Some(audit) = self.ctx.metrics.request_log.audit.as_ref().filter(|_| self.method.class != MethodClass::Read) {
-            progress.origin = Some(audit.origin(self.name(), self.client.address, self.user()));
+        if let Some(audit) = self.ctx.audit.as_ref().filter(|_| self.method.class != MethodClass::Read) {
+            self.origin = Some(audit.origin(self.name(), self.client.address, self.user()));
         }
-        self.progress = Some(progress);
         if !is_admitted || message.len() > KEPT_BYTES_MAX {
             self.summarize(is_admitted);
         }
@@ -116,6 +118,10 @@ impl<'a> CallObserver<'a> {
         if self.ctx.authenticator.is_enabled() {
             self.token = token(metadata).cloned();
         }
+    }
+
+    pub(super) fn origin(&self) -> Option<Arc<Origin>> {
+        self.origin.clone()
     }
 
     /// Runs the call's handler.
@@ -154,10 +160,10 @@ impl<'a> CallObserver<'a> {
 
     /// Writes the administrative line, and the audit records that no applied entry has produced. Only the first call has an effect.
     pub(super) fn record(&mut self, error: Option<&Status>) {
-        if std::mem::replace(&mut self.is_recorded, true) || !self.may_be_recorded() {
+        if std::mem::replace(&mut self.is_recorded, true) || !self.may_be_recorded() || self.progress.is_none() {
             return;
         }
-        let Some(origin) = self.progress.as_ref().map(|progress| progress.origin.clone()) else { return };
+        let origin = self.origin.take();
         let is_administrative = self.method.class == MethodClass::Administrative;
         // The entries of a lock or a campaign do not show whether it was won.
         let is_audited =
@@ -177,7 +183,7 @@ impl<'a> CallObserver<'a> {
             let summarized = self.summary.as_mut().and_then(|summary| summary.read.take());
             changes.push(summarized.unwrap_or_else(|| attempts::read(self.name(), &self.message)));
         }
-        if let Some(audit) = self.ctx.metrics.request_log.audit.as_ref().filter(|_| !is_audited && !changes.is_empty()) {
+        if let Some(audit) = self.ctx.audit.as_ref().filter(|_| !is_audited && !changes.is_empty()) {
             let origin = origin.unwrap_or_else(|| audit.origin(self.name(), self.client.address, None));
             let (user, error) = (self.user(), error.map(Status::message));
             audit.record(
@@ -188,7 +194,7 @@ impl<'a> CallObserver<'a> {
     }
 
     fn may_be_recorded(&self) -> bool {
-        self.method.class == MethodClass::Administrative || self.ctx.metrics.request_log.audit.is_some()
+        self.method.class == MethodClass::Administrative || self.ctx.audit.is_some()
     }
 
     fn log_administrative(&self, outcome: Outcome, error: Option<&Status>) {

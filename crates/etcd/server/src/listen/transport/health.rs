@@ -2,6 +2,7 @@
 
 use crate::cluster::diagnosis::alarm_name;
 use crate::listen::context::ClientServiceContext;
+use crate::listen::reads::unchecked;
 use bytes::Bytes;
 use consensus::Role;
 use etcd_member::StartupState;
@@ -88,7 +89,7 @@ pub(super) async fn check_health(ctx: &ClientServiceContext, excluded: &[&str], 
 }
 
 async fn alarms(ctx: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
-    match ctx.read(Query::Status, true).await? {
+    match unchecked::read_on_replica(ctx, Query::Status, true).await? {
         KeyspaceResponse::Status(status) => Ok(status.alarms.into_iter().map(|alarm| alarm.alarm).collect()),
         _ => Ok(Vec::new()),
     }
@@ -97,5 +98,8 @@ async fn alarms(ctx: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
 /// Probes the read path with a key that is not expected to exist.
 async fn read(ctx: &ClientServiceContext, serializable: bool) -> Result<(), String> {
     let request = RangeRequest { key: Bytes::from_static(b"\0"), keys_only: true, limit: 1, ..RangeRequest::default() };
-    ctx.read(Query::Range(request), serializable).await.map(drop).map_err(|status| status.message().to_owned())
+    unchecked::read_on_replica(ctx, Query::Range(request), serializable)
+        .await
+        .map(drop)
+        .map_err(|status| status.message().to_owned())
 }
