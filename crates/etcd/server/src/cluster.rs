@@ -5,6 +5,7 @@ pub(crate) mod compactor;
 pub(crate) mod corruption;
 pub(crate) mod data_repair;
 pub(crate) mod diagnosis;
+pub(crate) mod handles;
 pub(crate) mod lessor;
 pub(crate) mod membership;
 pub(crate) mod promotion;

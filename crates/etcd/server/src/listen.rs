@@ -17,7 +17,7 @@ mod reads;
 mod services;
 mod transport;
 
-pub(crate) use context::{ClientServiceContext, ClientServiceDependencies};
+pub(crate) use context::ClientServiceContext;
 
 use crate::config::Config;
 use crate::error::StartError;

@@ -2,7 +2,7 @@
 
 mod apply_observer;
 pub(crate) mod codec;
-mod messages;
+pub(crate) mod messages;
 mod pending;
 pub(crate) mod protocol;
 mod read_batching;

@@ -8,6 +8,7 @@ mod lease;
 
 use crate::budget::ByteBudget;
 use crate::cluster::diagnosis::Diagnosis;
+use crate::cluster::handles::MemberHandles;
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::{MembershipChangeHandle, MembershipRejection};
 use crate::cluster::version::ClusterVersionHandle;
@@ -74,16 +75,17 @@ pub(crate) struct PeerPortState {
 }
 
 impl PeerPortState {
-    pub(crate) fn new(
-        transport: Arc<Transport>,
-        membership: MembershipChangeHandle,
-        version: ClusterVersionHandle,
-        snapshots: Arc<SnapshotTransfers>,
-        status: SharedStatus,
-        lessor: LeaseQueryForwarder,
-        diagnosis: Arc<Diagnosis>,
-    ) -> PeerPortState {
-        PeerPortState { transport, membership, version, snapshots, status, lessor, diagnosis, body_budget: body::budget() }
+    pub(crate) fn new(member: &MemberHandles) -> PeerPortState {
+        PeerPortState {
+            transport: member.transport.clone(),
+            membership: member.membership.clone(),
+            version: member.version.clone(),
+            snapshots: member.snapshots.clone(),
+            status: member.status.clone(),
+            lessor: member.lessor.clone(),
+            diagnosis: member.diagnosis.clone(),
+            body_budget: body::budget(),
+        }
     }
 }
 

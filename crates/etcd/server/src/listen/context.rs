@@ -4,6 +4,7 @@ use super::limits::responses::ClientBudgets;
 use super::limits::retry::{Backoff, overloaded, wait_for_capacity};
 use crate::auth::{Authenticator, PasswordWorkers};
 use crate::cluster::diagnosis::Diagnosis;
+use crate::cluster::handles::MemberHandles;
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::MembershipChangeHandle;
 use crate::cluster::version::ClusterVersionHandle;
@@ -16,7 +17,6 @@ use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::quota::{self, Quota};
 use crate::shared::status::SharedStatus;
 use crate::shared::top::MemberUsage;
-use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
 use crate::shared::watch::{MessageToWatchStream, WatchHandle};
 use crate::shared::workers::Workers;
@@ -67,27 +67,6 @@ pub(crate) struct ClientServiceContext {
     pub(super) audit: Option<Arc<AuditLog>>,
 }
 
-/// The components that the client port passes requests to.
-pub(crate) struct ClientServiceDependencies {
-    pub(crate) handle: ReplicaHandle,
-    pub(crate) views: Arc<PublishedView>,
-    pub(crate) workers: Arc<Workers>,
-    pub(crate) usage: Arc<MemberUsage>,
-    pub(crate) membership: MembershipChangeHandle,
-    pub(crate) version: ClusterVersionHandle,
-    pub(crate) watches: WatchHandle,
-    pub(crate) status: SharedStatus,
-    pub(crate) lessor: LeaseQueryForwarder,
-    pub(crate) diagnosis: Arc<Diagnosis>,
-    pub(crate) snapshotting: Arc<SnapshotTransfers>,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) quota: Arc<Quota>,
-    pub(crate) unsent: UnsentResponses,
-    pub(crate) rejected_peers: RejectedPeers,
-    pub(crate) authenticator: Arc<Authenticator>,
-    pub(crate) audit: Option<Arc<AuditLog>>,
-}
-
 /// Which members may serve a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum VoterRequirement {
@@ -98,56 +77,31 @@ pub(super) enum VoterRequirement {
 }
 
 impl ClientServiceContext {
-    pub(crate) fn new(
-        config: Arc<Config>,
-        member_id: NodeId,
-        cluster: u64,
-        dependencies: ClientServiceDependencies,
-    ) -> ClientServiceContext {
-        let ClientServiceDependencies {
-            handle,
-            views,
-            workers,
-            usage,
-            membership,
-            version,
-            watches,
-            status,
-            lessor,
-            diagnosis,
-            snapshotting,
-            metrics,
-            quota,
-            unsent,
-            rejected_peers,
-            authenticator,
-            audit,
-        } = dependencies;
-        let budgets = Arc::new(ClientBudgets::new(unsent));
-        let passwords = Arc::new(PasswordWorkers::new(config.bcrypt_cost));
+    pub(crate) fn new(config: Arc<Config>, member: &MemberHandles) -> ClientServiceContext {
+        let shared = &member.transport.shared;
         ClientServiceContext {
-            config,
-            member_id,
-            cluster,
-            handle,
-            views,
-            workers,
-            usage,
-            membership,
-            version,
-            watches,
-            status,
-            lessor,
-            diagnosis,
-            snapshotting,
-            metrics,
-            budgets,
-            rejected_peers,
-            authenticator,
-            audit,
-            passwords,
+            member_id: shared.identity.me,
+            cluster: shared.identity.cluster,
+            handle: member.replica.clone(),
+            views: member.views.clone(),
+            workers: member.workers.clone(),
+            usage: member.usage.clone(),
+            membership: member.membership.clone(),
+            version: member.version.clone(),
+            watches: member.watches.clone(),
+            status: member.status.clone(),
+            lessor: member.lessor.clone(),
+            diagnosis: member.diagnosis.clone(),
+            snapshotting: member.snapshots.clone(),
+            metrics: member.metrics.clone(),
+            budgets: Arc::new(ClientBudgets::new(member.unsent.clone())),
+            rejected_peers: shared.rejected_peers.clone(),
+            authenticator: member.authenticator.clone(),
+            passwords: Arc::new(PasswordWorkers::new(config.bcrypt_cost)),
             anonymous_warning_at: Arc::default(),
-            quota,
+            quota: member.quota.clone(),
+            audit: member.audit.clone(),
+            config,
         }
     }
 

@@ -68,6 +68,9 @@ pub(super) async fn initialize(
     let request_log = RequestLog::new(config.warning_request_duration, config.warning_apply_duration);
     let metrics = Arc::new(Metrics::new(me).with_request_log(request_log).with_audit_counters(audit.clone()));
     metrics.set_feature_gates(&config.reported_feature_gates);
+    if let Some(bytes) = config.quota_backend_bytes {
+        metrics.quota(bytes);
+    }
     let rejected_peers = RejectedPeers::default();
     let (file, dir_ids) = DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;
     let shared = Arc::new(TransportState {
@@ -118,8 +121,6 @@ pub(super) async fn initialize(
     };
     let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
     let status = SharedStatus::new(replica.status(), replica.machine().revision());
-    let cluster_id = identity.cluster();
-    let parts =
-        UnconnectedMemberParts { disk, cluster_id, protocol, replica, cluster, clock, status, shared, audit: audit.clone() };
+    let parts = UnconnectedMemberParts { disk, protocol, replica, cluster, clock, status, shared, audit: audit.clone() };
     connect(config, parts, listeners)
 }
