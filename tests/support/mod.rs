@@ -16,12 +16,13 @@ pub mod realm;
 pub mod watching;
 pub mod zookeeper;
 
+use cli::processes::{MemberProcess, etcd_flags};
 use rustix::process::{Pid, Signal, kill_process};
-use std::fs::{self, File};
+use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 pub use originals::peer;
@@ -62,10 +63,9 @@ pub struct Member {
     pub name: String,
     pub client: String,
     pub peer: String,
-    log: PathBuf,
     flags: Vec<String>,
     environment: Vec<(String, String)>,
-    child: Option<Child>,
+    process: MemberProcess,
 }
 
 /// A member's listen and advertise URLs.
@@ -120,28 +120,18 @@ impl Cluster {
         let mut members = Vec::new();
         for (i, (&kind, urls)) in kinds.iter().zip(addresses).enumerate() {
             let name = format!("m{}", i + 1);
-            let dir = root.path().join(&name);
-            let mut flags: Vec<String> = vec![
-                format!("--name={name}"),
-                format!("--data-dir={}", dir.display()),
-                format!("--listen-client-urls={}", urls.listen_client),
-                format!("--advertise-client-urls={}", urls.client),
-                format!("--listen-peer-urls={}", urls.listen_peer),
-                format!("--initial-advertise-peer-urls={}", urls.peer),
-                format!("--initial-cluster={}", initial.join(",")),
-                "--initial-cluster-state=new".into(),
-                "--initial-cluster-token=tests".into(),
-            ];
+            let mut flags = etcd_flags(root.path(), &name, [&urls.listen_client, &urls.client], [&urls.listen_peer, &urls.peer]);
+            flags.push(format!("--initial-cluster={}", initial.join(",")));
+            flags.extend(["--initial-cluster-state=new".into(), "--initial-cluster-token=tests".into()]);
             flags.extend(extra_flags.iter().map(|flag| flag.to_string()));
             members.push(Member {
                 kind,
-                log: root.path().join(format!("{name}.log")),
+                process: MemberProcess::new(root.path(), &name),
                 client: urls.listen_client.replace("0.0.0.0", network::host(&name)),
                 peer: urls.listen_peer.replace("0.0.0.0", network::host(&name)),
                 name,
                 flags,
                 environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
-                child: None,
             });
         }
         Cluster { members, _root: root }
@@ -152,17 +142,10 @@ impl Cluster {
         let ports = free_ports(2);
         let [client, peer] = [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
         let name = format!("m{}", self.members.len() + 1);
-        let flags = vec![
-            format!("--name={name}"),
-            format!("--data-dir={}", self._root.path().join(&name).display()),
-            format!("--listen-client-urls={client}"),
-            format!("--advertise-client-urls={client}"),
-            format!("--listen-peer-urls={peer}"),
-            format!("--initial-advertise-peer-urls={peer}"),
-            "--initial-cluster-state=existing".into(),
-        ];
-        let log = self._root.path().join(format!("{name}.log"));
-        self.members.push(Member { kind, name, client, peer, log, flags, environment: Vec::new(), child: None });
+        let mut flags = etcd_flags(self._root.path(), &name, [&client, &client], [&peer, &peer]);
+        flags.push("--initial-cluster-state=existing".into());
+        let process = MemberProcess::new(self._root.path(), &name);
+        self.members.push(Member { kind, name, client, peer, flags, environment: Vec::new(), process });
         self.members.len() - 1
     }
 
@@ -195,12 +178,8 @@ impl Cluster {
 
     /// Kills all members at once, approximating a power failure.
     pub fn kill_all(&mut self) {
-        for member in &mut self.members {
-            member.signal_kill();
-        }
-        for member in &mut self.members {
-            member.reap();
-        }
+        self.members.iter().for_each(|member| member.process.signal(Signal::KILL));
+        self.members.iter_mut().for_each(Member::kill);
     }
 
     pub fn respawn_all(&mut self) {
@@ -218,7 +197,7 @@ impl Drop for Cluster {
         self.kill_all();
         if std::thread::panicking() {
             for member in &self.members {
-                eprintln!("--- log tail of {}\n{}", member.name, tail(&member.log, 4_000));
+                eprintln!("--- log tail of {}\n{}", member.name, tail(&member.process.log, 4_000));
             }
         }
     }
@@ -243,11 +222,7 @@ impl Member {
     }
 
     pub fn has_exited(&mut self) -> bool {
-        let exited = self.child.as_mut().is_none_or(|child| child.try_wait().expect("poll child process").is_some());
-        if exited {
-            self.child = None;
-        }
-        exited
+        self.process.has_exited()
     }
 
     pub fn data_dir(&self) -> PathBuf {
@@ -264,7 +239,6 @@ impl Member {
                 .expect("Go etcd is available"),
             Kind::OldGo => peer("etcd-3.4.23/etcd").expect("Go etcd 3.4.23 is available"),
         };
-        let log = File::options().create(true).append(true).open(&self.log).expect("open log file");
         let mut command = network::command(&self.name, program);
         if self.kind == Kind::Quorate {
             command.arg("etcd").envs(self.environment.iter().map(|(key, value)| (key, value)));
@@ -272,39 +246,19 @@ impl Member {
                 command.arg(format!("--threads={THREADS}"));
             }
         }
-        let child = command
-            .args(&self.flags)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("clone log handle"))
-            .stderr(log)
-            .spawn()
-            .unwrap_or_else(|error| panic!("failed to spawn {}: {error}", self.name));
-        self.child = Some(child);
+        self.process.spawn(command.args(&self.flags)).expect("start member");
     }
 
     pub fn is_running(&self) -> bool {
-        self.child.is_some()
+        self.process.pid().is_some()
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.as_ref().expect("member is running").id()
+        self.process.pid().expect("member is running")
     }
 
     pub fn kill(&mut self) {
-        self.signal_kill();
-        self.reap();
-    }
-
-    fn signal_kill(&mut self) {
-        if let Some(child) = &mut self.child {
-            child.kill().expect("kill member");
-        }
-    }
-
-    fn reap(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.wait().expect("wait for member");
-        }
+        self.process.kill();
     }
 
     /// Whether the member's log contains any of `needles`.
@@ -314,11 +268,11 @@ impl Member {
     }
 
     pub fn log_text(&self) -> String {
-        String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
+        self.process.log_text()
     }
 
     pub fn wait_healthy(&self) {
-        wait(&format!("{} to be healthy; log tail:\n{}", self.name, tail(&self.log, 2_000)), || {
+        wait(&format!("{} to be healthy; log tail:\n{}", self.name, tail(&self.process.log, 2_000)), || {
             http_get(&self.client, "/health").is_some_and(|response| response.contains(r#""health":"true""#))
         });
     }

@@ -146,12 +146,8 @@ impl Ensemble {
 
     /// Kills all servers at once, approximating a power failure.
     pub fn kill_all(&mut self) {
-        for server in &mut self.servers {
-            server.signal_kill();
-        }
-        for server in &mut self.servers {
-            server.reap();
-        }
+        self.servers.iter().for_each(|server| server.process.signal(rustix::process::Signal::KILL));
+        self.servers.iter_mut().for_each(Server::kill);
     }
 
     pub fn respawn_all(&mut self) {

@@ -1,12 +1,13 @@
 //! A single ZooKeeper server: its data directory, process and four-letter-word queries.
 
 use crate::support::{self, network, peer, tail, wait};
+use cli::processes::MemberProcess;
 use rustix::process::Signal;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 /// The implementation that a server runs.
@@ -41,10 +42,9 @@ pub struct Server {
     pub config: PathBuf,
     /// The initial content of zoo.cfg.
     template: String,
-    log: PathBuf,
     /// Environment variables for the next start.
     pub environment: Vec<(String, String)>,
-    child: Option<Child>,
+    pub(super) process: MemberProcess,
     /// Number of times the server has been started.
     pub starts: u32,
 }
@@ -82,16 +82,15 @@ impl Server {
             line,
             config,
             template,
-            log: root.join(format!("{name}.log")),
+            process: MemberProcess::new(root, &name),
             environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
-            child: None,
             starts: 0,
             name,
         }
     }
 
     pub fn spawn(&mut self) {
-        assert!(self.child.is_none(), "{} is already running", self.name);
+        assert!(!self.is_running(), "{} is already running", self.name);
         self.starts += 1;
         let command = match self.kind {
             Kind::Quorate => {
@@ -109,17 +108,9 @@ impl Server {
             }
             Kind::Java380 => java("zookeeper-3.8.0", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
         };
-        let log = File::options().create(true).append(true).open(&self.log).expect("open log file");
-        let child = network::command(&self.name, command.get_program())
-            .args(command.get_args())
-            .envs(self.environment.iter().map(|(key, value)| (key, value)))
-            .arg(&self.config)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("clone log handle"))
-            .stderr(log)
-            .spawn()
-            .unwrap_or_else(|error| panic!("failed to spawn {}: {error}", self.name));
-        self.child = Some(child);
+        let mut on_host = network::command(&self.name, command.get_program());
+        on_host.args(command.get_args()).envs(self.environment.iter().map(|(key, value)| (key, value))).arg(&self.config);
+        self.process.spawn(&mut on_host).expect("start server");
     }
 
     /// Restores the initial zoo.cfg and deletes the dynamic configuration files, as a new container does.
@@ -143,33 +134,19 @@ impl Server {
     }
 
     pub fn is_running(&self) -> bool {
-        self.child.is_some()
+        self.process.pid().is_some()
     }
 
     pub fn has_exited(&mut self) -> bool {
-        self.child.take_if(|child| child.try_wait().expect("poll child process").is_some());
-        self.child.is_none()
+        self.process.has_exited()
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.as_ref().expect("server is running").id()
+        self.process.pid().expect("server is running")
     }
 
     pub fn kill(&mut self) {
-        self.signal_kill();
-        self.reap();
-    }
-
-    pub(super) fn signal_kill(&mut self) {
-        if let Some(child) = &mut self.child {
-            child.kill().expect("kill server");
-        }
-    }
-
-    pub(super) fn reap(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.wait().expect("wait for server");
-        }
+        self.process.kill();
     }
 
     /// Sends SIGSTOP and waits for all threads to stop. Until the kernel stops it, a running thread can still send messages.
@@ -185,14 +162,12 @@ impl Server {
     /// Sends SIGTERM and waits for the server to exit.
     pub fn terminate(&mut self) {
         support::signal(self.pid(), Signal::TERM);
-        let child = self.child.as_mut().expect("server is running");
-        wait("the server to stop", || child.try_wait().expect("poll child process").is_some());
-        self.child = None;
+        wait("the server to stop", || self.has_exited());
     }
 
     /// Restarts on the same data directory with another implementation. Does not wait until the server is serving.
     pub fn restart_as(&mut self, kind: Kind) {
-        if self.child.is_some() {
+        if self.is_running() {
             self.terminate();
         }
         self.kind = kind;
@@ -238,7 +213,7 @@ impl Server {
 
     /// Returns the log output of all runs, across implementations.
     pub fn log(&self) -> String {
-        String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
+        self.process.log_text()
     }
 
     /// Whether this Java server hit ZOOKEEPER-4394: a proposal arrived before NEWLEADER, and its COMMIT after it.
@@ -263,7 +238,7 @@ impl Server {
     }
 
     pub fn log_tail(&self, bytes: usize) -> String {
-        tail(&self.log, bytes)
+        tail(&self.process.log, bytes)
     }
 }
 

@@ -1,8 +1,11 @@
 //! Member processes and their ports. A member is started so that it dies with its parent process.
 
+mod member;
+pub mod namespaces;
 mod ports;
 mod watchdog;
 
+pub use member::{MemberProcess, etcd_flags, open_log};
 pub use ports::{free_ports, listener, port_owner, wait_until_free};
 
 use rustix::io::Errno;
@@ -54,6 +57,15 @@ pub fn supervised_command<A: AsRef<OsStr>>(program: &Path, arguments: impl IntoI
     command.arg(SUPERVISED_SUBCOMMAND).arg(std::process::id().to_string()).arg(program).args(arguments);
     // Use a separate process group, so that Ctrl-C reaches only the parent, which then stops the members in order.
     command.process_group(0);
+    command
+}
+
+/// A [`supervised_command`] for a member, which must not inherit `ETCD_*` variables intended for a real deployment.
+pub fn member_command<A: AsRef<OsStr>>(program: &Path, arguments: impl IntoIterator<Item = A>) -> Command {
+    let mut command = supervised_command(program, arguments);
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
+        command.env_remove(name);
+    }
     command
 }
 

@@ -2,7 +2,7 @@
 
 use super::member::{Member, peer};
 use crate::layout::{ClusterLayout, MemberLayout};
-use cli::processes::current_executable;
+use cli::processes::{current_executable, etcd_flags};
 use dev::certificates::CertificateDir;
 use etcd_client::{Endpoint, TlsArgs};
 use etcd_wire::pb::etcdserverpb::StatusResponse;
@@ -42,16 +42,9 @@ impl LocalEtcdCluster {
             let (name, peer) = (format!("m{number}"), peer_url(member));
             let client = url(client_tls, &member.client_ip.to_string(), member.client_port);
             let listen = if member.namespace.is_some() { url(peer_tls, "0.0.0.0", member.peer_port) } else { peer.clone() };
-            let flags = [
-                format!("--name={name}"),
-                format!("--data-dir={}", work_dir.join(&name).display()),
-                format!("--listen-client-urls={client}"),
-                format!("--advertise-client-urls={client}"),
-                format!("--listen-peer-urls={listen}"),
-                format!("--initial-advertise-peer-urls={peer}"),
-                format!("--initial-cluster={}", initial.join(",")),
-                format!("--initial-cluster-token={}", work_dir.display()),
-            ];
+            let mut flags = etcd_flags(&work_dir, &name, [&client, &client], [&listen, &peer]);
+            flags.push(format!("--initial-cluster={}", initial.join(",")));
+            flags.push(format!("--initial-cluster-token={}", work_dir.display()));
             let subcommand = program.subcommand.iter().map(|arg| (*arg).to_owned());
             let arguments = subcommand.chain(flags).chain(tls_flags.iter().cloned()).chain(extra_flags.iter().cloned()).collect();
             Member::new(name, client, program.path.clone(), arguments, &work_dir).in_namespace(member.namespace.as_deref())

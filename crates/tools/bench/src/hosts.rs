@@ -31,7 +31,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
-use tokio::process::Child;
+use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
 pub(super) async fn measure(options: &FailoverArgs) -> Result<String, String> {
@@ -40,7 +40,7 @@ pub(super) async fn measure(options: &FailoverArgs) -> Result<String, String> {
         let run = runs.iter().find(|run| dir.ends_with(run.name())).ok_or("--worker is for internal use")?;
         return serde_json::to_string(&work(options, *run, dir).await).map_err(|error| error.to_string());
     }
-    isolation::check_support().await?;
+    isolation::check_support()?;
     runs.iter().try_for_each(|run| FailoverTestCluster::check_installed(run.server, options))?;
     let listen = |kind| signal(kind).map_err(|error| format!("cannot handle signals: {error}"));
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
@@ -91,7 +91,8 @@ async fn run_batches(options: &FailoverArgs, runs: &[Run], dir: &Path) -> Result
 }
 
 fn spawn_worker(dir: &Path) -> Result<Child, String> {
-    let mut command = isolation::command(&cli::processes::current_executable());
+    let mut command = Command::from(isolation::command());
+    command.arg(cli::processes::current_executable()).kill_on_drop(true);
     command.args(std::env::args_os().skip(1)).arg("--worker").arg(dir).stdin(Stdio::piped()).stdout(Stdio::piped());
     command.spawn().map_err(|error| format!("cannot start a worker process: {error}"))
 }

@@ -1,11 +1,9 @@
 //! One server process under test: Quorate, etcd or ZooKeeper.
 
-use cli::processes::{current_executable, send, supervised_command};
+use cli::processes::{MemberProcess, current_executable, member_command};
 use rustix::process::Signal;
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use tokio::process::{Child, Command};
+use std::time::Duration;
 
 /// A restartable member process, which exits when this process does.
 pub(super) struct Member {
@@ -14,14 +12,13 @@ pub(super) struct Member {
     pub(super) client: String,
     program: PathBuf,
     arguments: Vec<String>,
-    log: PathBuf,
-    child: Option<Child>,
+    process: MemberProcess,
 }
 
 impl Member {
     /// Creates a member that logs to `dir`, without starting it.
     pub(super) fn new(name: String, client: String, program: PathBuf, arguments: Vec<String>, dir: &Path) -> Member {
-        Member { log: dir.join(format!("{name}.log")), name, client, program, arguments, child: None }
+        Member { process: MemberProcess::new(dir, &name), name, client, program, arguments }
     }
 
     /// Makes the member run in the network namespace that is mounted at this path, if any.
@@ -35,31 +32,24 @@ impl Member {
     }
 
     pub(super) fn spawn(&mut self) -> Result<(), String> {
-        let log = File::options().create(true).append(true).open(&self.log);
-        let log = log.map_err(|error| format!("cannot write {}: {error}", self.log.display()))?;
-        let mut command = supervised_command(&self.program, &self.arguments);
-        let variables = std::env::vars_os().map(|(name, _)| name).filter(|name| name.to_string_lossy().starts_with("ETCD_"));
-        for variable in variables.collect::<Vec<_>>() {
-            command.env_remove(variable);
-        }
-        let stdout = log.try_clone().map_err(|error| format!("cannot write {}: {error}", self.log.display()))?;
-        command.stdin(Stdio::null()).stdout(stdout).stderr(log);
-        let child = Command::from(command).kill_on_drop(true).spawn();
-        self.child = Some(child.map_err(|error| format!("cannot start {}: {error}", self.name))?);
-        Ok(())
+        self.process.spawn(&mut member_command(&self.program, &self.arguments))
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        if let Some(pid) = self.child.as_ref().and_then(Child::id) {
-            send(pid, signal);
-        }
+        self.process.signal(signal);
     }
 
     /// Waits for the killed process to exit.
     pub(super) async fn reap(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.wait().await;
+        while !self.process.has_exited() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.process.kill();
     }
 }
 

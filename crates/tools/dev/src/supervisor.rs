@@ -9,12 +9,12 @@ use super::page::ClusterViewPublisher;
 use super::plan::MemberPlan;
 use super::writer::{BackgroundWriterHandle, FinishedWrite};
 use crate::certificates::CertificateDir;
-use cli::processes::{current_executable, send, supervised_command};
+use cli::processes::{current_executable, member_command, open_log, send};
 use etcd_server::FatalError;
 use runtime::cuts::CUT_ENV_VAR;
 use runtime::status_client::{MemberReport, StatusClient};
 use rustix::process::Signal;
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -120,16 +120,9 @@ impl Supervisor {
     /// Spawns a member's process, which is killed when the supervisor exits.
     pub(super) fn spawn(&mut self, member: usize) -> Result<(), String> {
         let plan = &self.plans[member];
-        let log = File::options().create(true).append(true).open(&plan.log);
-        let log = log.map_err(|error| format!("cannot write {}: {error}", plan.log.display()))?;
-        let mut command = supervised_command(&current_executable(), plan.flavor.arguments(plan));
-        // Dev members must not inherit `ETCD_*` variables intended for a real deployment.
-        let variables = std::env::vars_os().map(|(name, _)| name).filter(|name| name.to_string_lossy().starts_with("ETCD_"));
-        for variable in variables.collect::<Vec<_>>() {
-            command.env_remove(variable);
-        }
+        let mut command = member_command(&current_executable(), plan.flavor.arguments(plan));
         command.env(CUT_ENV_VAR, self.links.blocked_addresses(member, &self.plans));
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(open_log(&plan.log)?);
         let mut child =
             Command::from(command).kill_on_drop(true).spawn().map_err(|error| format!("cannot start {}: {error}", plan.name))?;
         let pid = child.id().ok_or_else(|| format!("{} exited immediately", plan.name))?;

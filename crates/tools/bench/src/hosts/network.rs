@@ -9,15 +9,14 @@
 //! A partition is a set of blackhole rules between peer addresses, so senders get no error and clients are not affected. All
 //! three subnets are reserved for documentation (RFC 5737).
 
-use super::isolation::{self, execute};
-use super::proxy;
+use super::{isolation, proxy};
 use crate::layout::{ClusterLayout, MemberLayout};
+use cli::processes::namespaces;
 use dev::certificates::CertificateDir;
-use std::fs::{self, File};
-use std::io::Write;
+use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use tokio::process::Command;
+use std::process::Command;
 
 const ROUTER: Ipv4Addr = Ipv4Addr::new(198, 51, 100, 254);
 const CLIENT_PORT: u16 = 2379;
@@ -47,20 +46,21 @@ struct Host {
 impl Network {
     /// Creates `count` hosts. With proxies, the name of each host resolves to its proxy.
     pub(super) async fn create(dir: &Path, count: usize, has_proxies: bool) -> Result<Network, String> {
-        isolation::verify().await?;
+        isolation::verify()?;
         fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
         let hosts = (1..).take(count).map(|number| Host { number, address_index: 0 }).collect();
         let network = Network { dir: dir.to_owned(), hosts, has_proxies, blocked: Vec::new() };
         // Reverse path filtering would extend a one-way partition to both directions.
         for (setting, value) in [("ip_forward", "1"), ("conf/all/rp_filter", "0"), ("conf/default/rp_filter", "0")] {
-            overwrite(&Path::new("/proc/sys/net/ipv4").join(setting), value)?;
+            let path = format!("/proc/sys/net/ipv4/{setting}");
+            fs::write(&path, value).map_err(|error| format!("cannot write {path}: {error}"))?;
         }
-        configure_router(&format!("link set lo up\naddress add {ROUTER} dev lo\nroute add blackhole default\n")).await?;
-        network.configure_resolver().await?;
+        configure_router(format!("link set lo up\naddress add {ROUTER} dev lo\nroute add blackhole default\n")).await?;
+        namespaces::mount_names(dir, &network.names())?;
         for (index, host) in network.hosts.iter().enumerate() {
             network.add_host(index).await?;
             if has_proxies {
-                configure_router(&format!("address add {} dev lo\n", host.proxy_ip())).await?;
+                configure_router(format!("address add {} dev lo\n", host.proxy_ip())).await?;
                 for port in [PEER_PORT, ELECTION_PORT] {
                     proxy::start((host.proxy_ip(), port).into(), (host.peer_ip(), port).into()).await?;
                 }
@@ -86,7 +86,7 @@ impl Network {
             peer_host: host.name(),
             peer_port: PEER_PORT,
             election_port: ELECTION_PORT,
-            namespace: Some(self.namespace(host)),
+            namespace: Some(namespaces::path(&self.dir, &host.name())),
         });
         Ok(ClusterLayout { dir: self.dir.clone(), members: members.collect(), client_tls: false, peer_tls })
     }
@@ -104,7 +104,7 @@ impl Network {
         let rules = |action: &str, links: &[(Ipv4Addr, Ipv4Addr)]| -> String {
             links.iter().map(|(from, to)| format!("rule {action} from {from} to {to} blackhole\n")).collect()
         };
-        configure_router(&(rules("delete", &self.blocked) + &rules("add", &blocked))).await?;
+        configure_router(rules("delete", &self.blocked) + &rules("add", &blocked)).await?;
         self.blocked = blocked;
         Ok(())
     }
@@ -112,60 +112,33 @@ impl Network {
     /// Replaces a host's namespace, so that its kernel state is lost as in a power failure.
     pub(super) async fn reboot(&mut self, index: usize, changes_address: bool) -> Result<(), String> {
         let host = self.hosts[index];
-        configure_router(&format!("link delete dev {}\n", host.name())).await?;
-        execute(Command::new("umount").args(["--no-mtab", "--lazy"]).arg(self.namespace(host)), "").await?;
+        configure_router(format!("link delete dev {}\n", host.name())).await?;
+        let namespace = namespaces::path(&self.dir, &host.name());
+        blocking(|| namespaces::execute(Command::new("umount").args(["--no-mtab", "--lazy"]).arg(namespace), "").map(drop))
+            .await?;
         if changes_address {
             self.hosts[index].address_index = (host.address_index + 1) % ADDRESSES_PER_HOST;
-            self.publish_names()?;
+            namespaces::update_names(&self.dir, &self.names())?;
         }
         self.add_host(index).await
     }
 
     async fn add_host(&self, index: usize) -> Result<(), String> {
         let host = self.hosts[index];
-        let (name, peer_ip, client_ip, namespace) = (host.name(), host.peer_ip(), host.client_ip(), self.namespace(host));
-        overwrite(&namespace, "")?;
-        // Without segmentation offload, the router sees packets of their size on a wire.
+        let (dir, name, peer_ip, client_ip) = (self.dir.clone(), host.name(), host.peer_ip(), host.client_ip());
         let commands = format!(
-            "link add eth0 gso_max_segs 1 type veth peer name {name} netns {router_pid}\n\
-             link set lo up\nlink set eth0 up\naddress add {peer_ip} dev eth0\naddress add {client_ip}/24 dev eth0\n\
-             route add default via {ROUTER} src {peer_ip}\n",
-            router_pid = std::process::id()
+            "address add {peer_ip} dev eth0\naddress add {client_ip}/24 dev eth0\nroute add default via {ROUTER} src {peer_ip}\n"
         );
-        let mut unshare = Command::new("unshare");
-        unshare.arg(format!("--net={}", namespace.display())).args(["ip", "-batch", "-"]);
-        execute(&mut unshare, &commands).await.map_err(|error| format!("cannot create host {name}: {error}"))?;
         let routes = [peer_ip, client_ip].map(|ip| format!("route add {ip} dev {name} src {ROUTER}\n"));
-        configure_router(&format!("link set dev {name} up\n{}", routes.concat())).await
+        // Without segmentation offload, the router sees packets of their size on a wire.
+        blocking(move || namespaces::add_host(&dir, &name, &name, "gso_max_segs 1", &commands)).await?;
+        configure_router(routes.concat()).await
     }
 
-    async fn configure_resolver(&self) -> Result<(), String> {
-        self.publish_names()?;
-        overwrite(&self.dir.join("nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n")?;
-        for name in ["hosts", "nsswitch.conf"] {
-            let target = Path::new("/etc").join(name);
-            if name == "hosts" || target.exists() {
-                execute(Command::new("mount").args(["--no-mtab", "--bind"]).args([self.dir.join(name), target]), "").await?;
-            }
-        }
-        // nscd would resolve names from the machine's files.
-        if Path::new("/run/nscd").is_dir() {
-            execute(Command::new("mount").args(["--no-mtab", "-t", "tmpfs", "none", "/run/nscd"]), "").await?;
-        }
-        Ok(())
-    }
-
-    /// The file keeps its length, so a concurrent lookup never finds it truncated.
-    fn publish_names(&self) -> Result<(), String> {
-        let machine = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let line =
-            |host: &Host| format!("{:15} {}\n", if self.has_proxies { host.proxy_ip() } else { host.peer_ip() }, host.name());
-        let lines: String = self.hosts.iter().map(line).collect();
-        overwrite(&self.dir.join("hosts"), &format!("{lines}127.0.0.1 localhost {}\n", machine.trim()))
-    }
-
-    fn namespace(&self, host: Host) -> PathBuf {
-        self.dir.join(format!("{}.netns", host.name()))
+    /// The lines of `/etc/hosts`. Their length does not depend on the addresses.
+    fn names(&self) -> String {
+        let ip = |host: &Host| if self.has_proxies { host.proxy_ip() } else { host.peer_ip() };
+        self.hosts.iter().map(|host| format!("{:15} {}\n", ip(host), host.name())).collect()
     }
 }
 
@@ -187,12 +160,11 @@ impl Host {
     }
 }
 
-async fn configure_router(commands: &str) -> Result<(), String> {
-    let result = execute(Command::new("ip").args(["-batch", "-"]), commands).await;
-    result.map(drop).map_err(|error| format!("cannot configure the router with {commands:?}: {error}"))
+async fn configure_router(commands: String) -> Result<(), String> {
+    blocking(move || namespaces::ip(&commands)).await
 }
 
-fn overwrite(path: &Path, text: &str) -> Result<(), String> {
-    let file = File::options().write(true).create(true).truncate(false).open(path);
-    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(|error| format!("cannot write {}: {error}", path.display()))
+/// Keeps the clients and proxies running during `step`.
+async fn blocking(step: impl FnOnce() -> Result<(), String> + Send + 'static) -> Result<(), String> {
+    tokio::task::spawn_blocking(step).await.map_err(|error| error.to_string())?
 }
