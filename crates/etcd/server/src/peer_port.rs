@@ -8,6 +8,7 @@ mod lease;
 
 use crate::budget::ByteBudget;
 use crate::cluster::diagnosis::Diagnosis;
+use crate::cluster::handles::MemberHandles;
 use crate::cluster::lessor::LeaseQueryForwarder;
 use crate::cluster::membership::{MembershipChangeHandle, MembershipRejection};
 use crate::cluster::version::ClusterVersionHandle;
@@ -74,16 +75,17 @@ pub(crate) struct PeerPortState {
 }
 
 impl PeerPortState {
-    pub(crate) fn new(
-        transport: Arc<Transport>,
-        membership: MembershipChangeHandle,
-        version: ClusterVersionHandle,
-        snapshots: Arc<SnapshotTransfers>,
-        status: SharedStatus,
-        lessor: LeaseQueryForwarder,
-        diagnosis: Arc<Diagnosis>,
-    ) -> PeerPortState {
-        PeerPortState { transport, membership, version, snapshots, status, lessor, diagnosis, body_budget: body::budget() }
+    pub(crate) fn new(member: &MemberHandles) -> PeerPortState {
+        PeerPortState {
+            transport: member.transport.clone(),
+            membership: member.membership.clone(),
+            version: member.version.clone(),
+            snapshots: member.snapshots.clone(),
+            status: member.status.clone(),
+            lessor: member.lessor.clone(),
+            diagnosis: member.diagnosis.clone(),
+            body_budget: body::budget(),
+        }
     }
 }
 
@@ -408,7 +410,7 @@ async fn promote(id: &str, ctx: &PeerPortState) -> PeerResponse {
     let Ok(id) = id.parse() else {
         return text(StatusCode::NOT_FOUND, format!("member {id} not found in cluster\n"));
     };
-    let error = match ctx.membership.promote(id).await {
+    let error = match ctx.membership.promote(id, None).await {
         Ok(response) => {
             let members: Vec<Member> = response.members.into_iter().map(Member::from).collect();
             return json_response(json::to_string(&members) + "\n");
