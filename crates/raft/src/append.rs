@@ -1,10 +1,9 @@
 //! The follower's side of replication (Raft §5.3).
 
-use crate::mutant::Mutant;
 use crate::{Body, Decision, Raft};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Entry, NodeId, Position, Ticket};
+use consensus::{Entry, NodeId, Position};
 
 impl Raft {
     /// Handles an append from the current leader.
@@ -31,11 +30,8 @@ impl Raft {
             self.reject_append(leader, previous);
             return;
         }
-        let commit = if entries.is_empty() && self.config.has_mutation(Mutant::MissesLastCommit) { 0 } else { commit };
-        let known = entries.iter().take_while(|entry| self.history.contains(entry.position)).count();
         // Keep matching entries: the append may be stale, and the log may have newer entries after it (§5.3).
-        let known =
-            if self.config.has_mutation(Mutant::TruncateOnAnyAppend) && previous.index + 1 > self.committed { 0 } else { known };
+        let known = entries.iter().take_while(|entry| self.history.contains(entry.position)).count();
         entries.truncate(self.acceptable_entry_count(&entries, known));
         let upto = previous.index + entries.len() as u64;
         if let Some(first) = entries.get(known) {
@@ -47,8 +43,6 @@ impl Raft {
             let after = if known == 0 { previous } else { entries[known - 1].position };
             let rest = entries.into_iter().skip(known).collect();
             self.extend_log(after, rest);
-        } else if self.config.has_mutation(Mutant::TruncateOnAnyAppend) && upto < self.history.last().index {
-            self.extend_log(Position::new(self.history.term_at(upto).unwrap_or(0), upto), Vec::new());
         }
         // Beyond `upto`, the log may differ from the leader's.
         self.commit_to(commit.min(upto));
@@ -61,7 +55,7 @@ impl Raft {
         self.on_witness_heartbeat();
         if commit > self.history.last().index {
             self.explain(Decision::Nonsense { from: leader, what: "commit index is beyond the end of the local log" });
-        } else if self.installing.is_none() && !self.config.has_mutation(Mutant::MissesLastCommit) {
+        } else if self.installing.is_none() {
             self.commit_to(commit);
         }
         // An abstaining member must not count toward the leader's quorum.
@@ -86,9 +80,8 @@ impl Raft {
     pub(crate) fn ack_append(&mut self, leader: NodeId, upto: u64) {
         // An abstaining member acknowledges only entries that were committed without it.
         let upto = if self.abstains() { upto.min(self.committed) } else { upto };
-        let until =
-            if self.config.has_mutation(Mutant::AppendAnsweredBeforeSync) { Ticket(0) } else { self.disk.ticket_for_index(upto) };
-        self.send_at(self.term, leader, Body::Appended { upto }, until.max(self.disk.hard_state_ticket()));
+        let until = self.disk.ticket_for_index(upto).max(self.disk.hard_state_ticket());
+        self.send_at(self.term, leader, Body::Appended { upto }, until);
     }
 
     fn reject_append(&mut self, leader: NodeId, previous: Position) {

@@ -23,7 +23,6 @@
 //! The crate also supports joint consensus, for embedders.
 
 use crate::members::Members;
-use crate::mutant::{MembershipMutant, Mutant};
 use crate::role::{DeferredCandidacy, Role};
 use crate::{CampaignReason, Decision, Ineligibility, Joint, Progress, Raft, RaftOutput, StepDownReason};
 use alloc::boxed::Box;
@@ -83,8 +82,7 @@ impl Raft {
             // The automatic exit from the joint configuration must happen first.
             return self.drop_request(Dropped::Reconfiguration, DropReason::Busy);
         }
-        let pending = self.pending_change().filter(|_| !self.config.has_mutation(Mutant::TakesSecondChange));
-        let Some(entry) = pending else { return self.append_change(change) };
+        let Some(entry) = self.pending_change() else { return self.append_change(change) };
         let applied = self.applied;
         let reported = self.role.leading_mut().map(|leading| core::mem::replace(&mut leading.reported_conf_index, entry));
         if reported != Some(entry) {
@@ -122,17 +120,12 @@ impl Raft {
     pub(crate) fn acceptable_entry_count(&self, entries: &[Entry], known: usize) -> usize {
         let truncates = entries.get(known).is_some_and(|first| first.position.index <= self.history.last().index);
         let second = entries.iter().enumerate().skip(known).filter(|(_, entry)| is_change(entry)).nth(1);
-        second
-            .filter(|_| truncates && !self.has_mutation(MembershipMutant::TruncatesWithTwoChanges))
-            .map_or(entries.len(), |(at, _)| at)
+        second.filter(|_| truncates).map_or(entries.len(), |(at, _)| at)
     }
 
     /// Whether a committed change may still be unapplied, which prevents campaigning (rule 3).
     pub(crate) fn has_unapplied_change(&self) -> bool {
-        if self.has_mutation(MembershipMutant::ForgetsRecoveredChanges) {
-            return self.changes.has_change_in(self.applied, self.committed);
-        }
-        self.changes.may_have_change_in(self.applied, self.committed) && !self.config.has_mutation(Mutant::StandsBeforeChange)
+        self.changes.may_have_change_in(self.applied, self.committed)
     }
 
     /// Defers a campaign until the pending change is applied. The campaign is dropped if a leader emerges first.
@@ -221,12 +214,7 @@ impl Raft {
         self.restart_election_timer();
     }
 
-    pub(crate) fn change_members(&mut self, now: Instant, mut members: Members, out: &mut Vec<RaftOutput>) {
-        if let Members::Joint(joint) = &members
-            && self.config.has_mutation(Mutant::LeavesJointEarly)
-        {
-            members = Members::Simple(joint.members().clone());
-        }
+    pub(crate) fn change_members(&mut self, now: Instant, members: Members, out: &mut Vec<RaftOutput>) {
         core::mem::swap(&mut self.out, out);
         self.now = self.now.max(now);
         self.detect_pause();

@@ -18,7 +18,6 @@
 //! lost packets in a row stall a connection for 1.4 s. A leader that has recently seen a shorter stall of its quorum waits for 1.75
 //! election timeouts. (etcd always waits for one to two.)
 
-use crate::mutant::{MembershipMutant, Mutant};
 use crate::progress::RequestKind;
 use crate::role::LeaderState;
 use crate::{Body, Decision, Progress, Raft, StepDownReason};
@@ -40,15 +39,10 @@ const HUNG_DISK_TIMEOUTS: u32 = 10;
 const HUNG_DISK_AGE_MIN: Duration = Duration::from_secs(10);
 
 impl Raft {
-    /// Whether Check Quorum is enabled.
-    pub(crate) fn checks_quorum(&self) -> bool {
-        self.config.check_quorum && !self.config.has_mutation(Mutant::LeaseWithoutCheckQuorum)
-    }
-
     /// Steps down after the quorum timeout without quorum contact, since another leader may have been elected.
     pub(crate) fn check_quorum(&mut self) {
         let Some(leading) = self.role.leading().filter(|leading| !self.has_quorum_at(leading, self.now)) else { return };
-        let Some(last_quorum_contact) = self.last_quorum_contact(leading).filter(|_| self.checks_quorum()) else { return };
+        let Some(last_quorum_contact) = self.last_quorum_contact(leading).filter(|_| self.config.check_quorum) else { return };
         let lasted = self.now.since(last_quorum_contact);
         if self.now < self.pause_grace_until() {
             return;
@@ -75,7 +69,9 @@ impl Raft {
         };
         // Responses could not be received during this member's own pause. If all disks are stalled, no election can succeed.
         let is_excused = self.now < self.pause_grace_until() || self.disk.oldest_write_age(self.now) > timeout;
-        if is_excused || !self.checks_quorum() || self.members.is_quorum(|id| leading.progress.get(&id).is_none_or(is_responsive))
+        if is_excused
+            || !self.config.check_quorum
+            || self.members.is_quorum(|id| leading.progress.get(&id).is_none_or(is_responsive))
         {
             return;
         }
@@ -140,9 +136,7 @@ impl Raft {
     /// Whether a quorum was active within the quorum timeout before `time`. Runs on every step, so it avoids sorting.
     pub(crate) fn has_quorum_at(&self, leading: &LeaderState, time: Instant) -> bool {
         let timeout = self.quorum_timeout(leading);
-        let is_active = |id| time.since(self.last_contact(leading, id)) <= timeout;
-        self.members.is_quorum(is_active)
-            || self.has_mutation(MembershipMutant::LearnerSustainsLeader) && self.members.is_majority_with_learners(is_active)
+        self.members.is_quorum(|id| time.since(self.last_contact(leading, id)) <= timeout)
     }
 
     fn last_contact(&self, leading: &LeaderState, id: NodeId) -> Instant {

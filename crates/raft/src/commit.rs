@@ -1,47 +1,37 @@
 //! Commits entries and passes them to the state machine (Raft §5.3, §5.4.2).
 
-use crate::Raft;
-use crate::mutant::{MembershipMutant, Mutant};
+use crate::{Progress, Raft};
 use alloc::vec::Vec;
-use consensus::{Configuration, Entry, Fetch, FetchRecipient, NodeId, Output, Position};
+use consensus::{Entry, Fetch, FetchRecipient, Output, Position};
 
 /// Maximum cached bytes of entries that all followers already have. They are kept for followers in a later term.
 const REPLICATED_CACHE_BYTES_MAX: usize = 1 << 20;
 
 impl Raft {
-    /// Advances the commit index to the quorum's match index. The leader counts only the synced part of its own log.
+    /// Commits the entries that a quorum has synced.
     pub(crate) fn advance_commit(&mut self) {
-        let id = self.id();
-        let local_match = if self.config.has_mutation(Mutant::AppendAnsweredBeforeSync) {
-            self.history.last().index
-        } else {
-            self.disk.synced()
-        };
-        let Some(leading) = self.role.leading() else { return };
-        let matched = |member: NodeId| {
-            if member == id { local_match } else { leading.progress.get(&member).map_or(0, |progress| progress.matched()) }
-        };
-        let matched = if self.config.has_mutation(Mutant::CountsLearners) {
-            Configuration::of(self.configuration().members()).reached(matched)
-        } else if self.has_mutation(MembershipMutant::RemovedLeaderCountsItself) {
-            Configuration::of(self.members.voters().into_iter().chain([id])).reached(matched)
-        } else {
-            self.members.reached(matched)
-        };
-        let Some(matched) = matched else { return };
-        if matched <= self.committed {
-            return;
-        }
+        let Some(index) = self.quorum_match_index() else { return };
         // Only entries of the current term are committed by counting replicas; earlier ones commit with them (§5.4.2, figure 8).
-        if self.history.term_at(matched) != Some(self.term) && !self.config.has_mutation(Mutant::CommitOldTermByCounting) {
-            return;
+        if index > self.committed && self.history.term_at(index) == Some(self.term) {
+            self.commit_and_notify(index);
         }
+    }
+
+    /// The highest index that a quorum has synced, or `None` unless this member leads. The leader counts only the synced part of
+    /// its own log.
+    fn quorum_match_index(&self) -> Option<u64> {
+        let followers = &self.role.leading()?.progress;
+        self.members
+            .reached(|id| if id == self.id() { self.disk.synced() } else { followers.get(&id).map_or(0, Progress::matched) })
+    }
+
+    /// Commits up to `index`, and tells the followers that can use the new commit index.
+    fn commit_and_notify(&mut self, index: u64) {
         // If this commits a membership change, it is the last chance to notify a removed member.
-        let change = self.changes.has_change_in(self.committed, matched);
-        self.commit_to(matched);
+        let has_change = self.changes.has_change_in(self.committed, index);
+        self.commit_to(index);
         for peer in self.followers() {
-            let committed = self.committed;
-            if change || self.follower(peer).is_some_and(|progress| progress.can_learn_commit(committed)) {
+            if has_change || self.follower(peer).is_some_and(|progress| progress.can_learn_commit(index)) {
                 self.replicate(peer, true);
             }
         }

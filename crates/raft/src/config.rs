@@ -55,9 +55,6 @@ pub struct Config {
     pub uncommitted_bytes_max: usize,
     /// Maximum entry bytes per `Output::Apply`. A larger entry is applied alone.
     pub apply_bytes_max: usize,
-    /// The bug to inject for mutation testing.
-    #[cfg(feature = "mutants")]
-    pub mutant: Option<crate::Mutant>,
 }
 
 impl Config {
@@ -82,8 +79,6 @@ impl Config {
             catching_up: Duration::from_secs(30),
             uncommitted_bytes_max: 64 << 20,
             apply_bytes_max: 1 << 20,
-            #[cfg(feature = "mutants")]
-            mutant: None,
         }
     }
 }

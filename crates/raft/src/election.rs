@@ -11,12 +11,11 @@
 //! A leader steps down if it loses contact with a quorum: see [`crate::check_quorum`]. If a follower then responds after all, the
 //! former leader campaigns at once: see [`crate::lease`].
 
-use crate::mutant::{MembershipMutant, Mutant};
 use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role, UncommittedBytes};
 use crate::vote::VoteRequest;
 use crate::{Body, CampaignReason, Decision, Ineligibility, Progress, Raft, StepDownReason, VoteKind};
 use alloc::collections::BTreeMap;
-use consensus::{Consensus, DropReason, EntryKind, Instant, LinkLoss, MonitoredLeader, NodeId, SmallMap, Ticket, VoteResult};
+use consensus::{Consensus, DropReason, EntryKind, Instant, LinkLoss, MonitoredLeader, NodeId, SmallMap, VoteResult};
 
 impl Raft {
     /// Handles expired timers. Runs at the start of every step, so that a paused process does not act on an outdated role.
@@ -62,7 +61,7 @@ impl Raft {
         match &self.role {
             Role::Leader(leading) => {
                 let mut deadline = leading.heartbeat_at;
-                if self.checks_quorum() {
+                if self.config.check_quorum {
                     if !self.has_quorum_at(leading, deadline)
                         && let Some(last_contact) = self.last_quorum_contact(leading)
                     {
@@ -172,7 +171,7 @@ impl Raft {
             Role::Follower(following) if following.leader == Some(leader) => {
                 if !self.is_promotable() {
                     self.explain(Decision::DidNotStand(Ineligibility::NotAVoter));
-                } else if !self.has_mutation(MembershipMutant::TransferIgnoresUnappliedChange) && self.has_unapplied_change() {
+                } else if self.has_unapplied_change() {
                     self.defer_campaign(CampaignReason::Transfer { leader }, true);
                 } else if self.check_eligibility() {
                     self.become_candidate(CampaignReason::Transfer { leader }, true);
@@ -204,9 +203,8 @@ impl Raft {
     /// Counts this candidate's own vote once it is durable.
     pub(crate) fn count_own_vote(&mut self) {
         let id = self.id();
-        let mutated = self.config.has_mutation(Mutant::VoteBeforeSync);
         let Role::Candidate(candidacy) = &mut self.role else { return };
-        if !candidacy.responses.contains_key(&id) && (self.disk.is_synced(candidacy.own_vote) || mutated) {
+        if !candidacy.responses.contains_key(&id) && self.disk.is_synced(candidacy.own_vote) {
             candidacy.responses.insert(id, true);
             self.tally_votes(VoteKind::Real);
         }
@@ -366,8 +364,7 @@ impl Raft {
     fn request_vote(&mut self, peer: NodeId) {
         let Role::Candidate(Candidacy { transfer, .. }) = self.role else { return };
         let last = self.history.last();
-        let until = if self.config.has_mutation(Mutant::VoteBeforeSync) { Ticket(0) } else { self.disk.hard_state_ticket() };
-        self.send_at(self.term, peer, Body::RequestVote { last, transfer }, until);
+        self.send_at(self.term, peer, Body::RequestVote { last, transfer }, self.disk.hard_state_ticket());
     }
 
     fn tally_votes(&mut self, kind: VoteKind) {
@@ -416,7 +413,7 @@ impl Raft {
             lossy_until: Instant::ZERO,
             stalled_write_index: None,
             uncommitted: UncommittedBytes::default(),
-            pending_conf_index: if self.has_mutation(MembershipMutant::ChangesBeforeFirstCommit) { 0 } else { last + 1 },
+            pending_conf_index: last + 1,
             reported_conf_index: 0,
             last_transfer_target: None,
         }));

@@ -125,7 +125,6 @@ mod lease;
 mod lost_entries;
 mod members;
 mod message;
-mod mutant;
 mod pause;
 mod progress;
 mod read;
@@ -144,8 +143,6 @@ pub use decision::{CampaignReason, Decision, Ineligibility, StepDownReason, Vote
 pub use former_names::{Ballot, Downfall, Pace, Refusal, Unfit, Why};
 pub use members::Joint;
 pub use message::{Body, Message};
-#[cfg(feature = "mutants")]
-pub use mutant::{MembershipMutant, Mutant};
 pub use progress::{Progress, ReplicationMode};
 
 use abstain::Abstention;
@@ -181,7 +178,6 @@ const TERM_JUMP_MAX: u64 = 1 << 32;
 #[derive(Clone, Debug)]
 pub struct Raft {
     config: Config,
-    mutant: Option<mutant::MembershipMutant>,
     rng: Rng,
     /// Time of the last step.
     now: Instant,
@@ -288,7 +284,6 @@ impl Raft {
             lost: None,
             unfit: SmallSet::new(),
             config,
-            mutant: None,
             forwarded_transfer: None,
             witness: None,
             committed,
@@ -537,7 +532,7 @@ impl Raft {
             // A snapshot contains only committed entries, so it is valid in any term (§5.4.3). Its sender is not treated as the
             // leader.
             self.on_stale_leader(from, message.term);
-            if self.role.leading().is_some() || self.config.has_mutation(mutant::Mutant::DropsOldLeadersSnapshot) {
+            if self.role.leading().is_some() {
                 // A leader already has all committed entries, and must keep its log for those that it commits.
                 return self.reject_snapshot(from, position.index, DropReason::Stale);
             }

@@ -111,11 +111,6 @@ impl Members {
         self.voter_configs().iter().all(|configuration| configuration.is_quorum(&predicate))
     }
 
-    /// A wrong quorum, for mutation testing.
-    pub(crate) fn is_majority_with_learners(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
-        self.all().members().filter(|&id| predicate(id)).count() >= self.all().majority()
-    }
-
     /// See [`Configuration::reached`].
     pub(crate) fn reached<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         // A configuration without voters yields `None`, which sorts below any value.

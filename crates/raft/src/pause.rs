@@ -12,7 +12,6 @@
 //! There is only one grace period per loss of contact, so a machine that is always late still detects failures. Guarantees that
 //! depend on the clock are not extended: a read lease expires on time.
 
-use crate::mutant::Mutant;
 use crate::role::Role;
 use crate::{Decision, Raft};
 use consensus::Instant;
@@ -21,7 +20,7 @@ use core::time::Duration;
 impl Raft {
     /// Starts a grace period if the timer is so overdue that the process must have been paused.
     pub(crate) fn detect_pause(&mut self) {
-        if self.is_sole_voter() || self.config.has_mutation(Mutant::BlamesOthersForAbsence) {
+        if self.is_sole_voter() {
             return;
         }
         let heartbeat = self.config.heartbeat_interval;

@@ -14,7 +14,6 @@
 //!
 //! Lease reads skip the round while a quorum is known to reject votes: see [`crate::lease`].
 
-use crate::mutant::{MembershipMutant, Mutant};
 use crate::{Body, Decision, Raft};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -238,11 +237,7 @@ impl Raft {
         if let Some(in_flight) = self.reads.in_flight.as_mut() {
             if deadline <= self.now {
                 in_flight.since = self.now;
-                let mut context = in_flight.context.clone();
-                if self.config.has_mutation(Mutant::AsksAnewEachTime) {
-                    context = self.unique_context();
-                    self.reads.in_flight.iter_mut().for_each(|in_flight| in_flight.context = context.clone());
-                }
+                let context = in_flight.context.clone();
                 self.send_without_term(leader, Body::ReadIndex { context });
             }
             return;
@@ -257,18 +252,16 @@ impl Raft {
     }
 
     fn start_round(&mut self) {
-        let committed_in_term = self.history.term_at(self.committed) == Some(self.term);
-        let Some(leading) = self.role.leading_mut() else { return };
+        let Some(leading) = self.role.leading() else { return };
         let has_waiting = !self.reads.waiting.is_empty() || !leading.rounds.waiting.is_empty();
         if leading.rounds.current.is_some() || !has_waiting {
             return;
         }
         // The commit index is current only after the leader has committed an entry in its term (thesis §6.4, step 1).
-        if !committed_in_term && !self.config.has_mutation(Mutant::ReadIndexBeforeFirstCommit) {
+        if self.history.term_at(self.committed) != Some(self.term) {
             return;
         }
-        let mutated = self.config.has_mutation(Mutant::RoundsShareContext);
-        let context = if mutated { Bytes::from_static(b"round") } else { self.unique_context() };
+        let context = self.unique_context();
         let Some(leading) = self.role.leading_mut() else { return };
         leading.rounds.current = Some(ReadIndexRound {
             context,
@@ -288,11 +281,9 @@ impl Raft {
     pub(crate) fn try_complete_round(&mut self) -> bool {
         let leased = self.lease_until().is_some_and(|until| self.now < until);
         let id = self.id();
-        let mutated = self.has_mutation(MembershipMutant::LearnerConfirmsReads);
         let Some(leading) = self.role.leading_mut() else { return true };
         let Some(round) = leading.rounds.current.take() else { return true };
-        let has_acked = |member| member == id || round.acks.contains(&member);
-        let is_confirmed = self.members.is_quorum(has_acked) || mutated && self.members.is_majority_with_learners(has_acked);
+        let is_confirmed = self.members.is_quorum(|member| member == id || round.acks.contains(&member));
         if !leased && !is_confirmed {
             leading.rounds.current = Some(round);
             return false;

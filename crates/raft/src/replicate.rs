@@ -1,6 +1,5 @@
 //! The leader's side of replication (Raft §5.3).
 
-use crate::mutant::Mutant;
 use crate::progress::{RejectionOutcome, RequestKind};
 use crate::{Body, Decision, Raft, ReplicationMode};
 use alloc::vec;
@@ -201,7 +200,6 @@ impl Raft {
             if next <= last && !full {
                 match self.cache.slice(next, last, message_bytes_max) {
                     Some(cached) => entries = cached,
-                    None if self.config.has_mutation(Mutant::StarvesLaggards) && self.committed < last => return,
                     None => {
                         let upto = last.min(self.cache.first() - 1);
                         // Read ahead a full window, so that disk latency does not limit throughput.

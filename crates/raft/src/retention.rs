@@ -11,7 +11,6 @@
 //! A follower that is down, paused or too slow does not delay compaction, and gets a snapshot instead.
 
 use crate::Raft;
-use crate::mutant::Mutant;
 use consensus::Instant;
 
 /// Keeps the log entries that follow a snapshot sent to a peer.
@@ -25,9 +24,6 @@ pub(crate) struct SnapshotLogPin {
 impl Raft {
     /// The index after which followers still need the log.
     pub(crate) fn retain_after(&self) -> u64 {
-        if self.config.has_mutation(Mutant::CutsAheadOfReceivers) {
-            return u64::MAX;
-        }
         let pinned = self.log_pins.values().filter(|pin| pin.until > self.now).map(|pin| pin.after);
         let (last, timeout) = (self.history.last().index, self.config.election_timeout);
         let followers = self.role.leading().into_iter().flat_map(|leading| leading.progress.values());

@@ -10,7 +10,6 @@
 //!     │◀──────────────── max(election timeout, 3 × T) ──────────────▶│
 //! ```
 
-use crate::mutant::Mutant;
 use crate::{Decision, Ineligibility, Raft, StepDownReason};
 use consensus::Instant;
 use core::time::Duration;
@@ -26,11 +25,7 @@ impl Raft {
         let leading = self.role.leading().filter(|leading| leading.transfer.is_none() && !self.is_sole_voter());
         let (Some(_), Some(oldest)) = (leading, self.disk.oldest_append()) else { return Instant::NEVER };
         let timeout = self.config.election_timeout;
-        if self.config.has_mutation(Mutant::LeavesAnySlowDisk) {
-            return oldest.since + timeout;
-        }
-        let Some(quorum_acked_at) = oldest.quorum_acked_at.filter(|_| !self.config.has_mutation(Mutant::StaysWithStuckDisk))
-        else {
+        let Some(quorum_acked_at) = oldest.quorum_acked_at else {
             return Instant::NEVER;
         };
         let relative_deadline = oldest.since + quorum_acked_at.since(oldest.since) * STALL_FACTOR;
@@ -47,7 +42,7 @@ impl Raft {
 
     /// Transfers leadership, or else steps down, if a log write has stalled. A sole voter remains leader.
     pub(crate) fn check_disk(&mut self) {
-        if !self.checks_quorum() || self.now <= self.disk_deadline() {
+        if !self.config.check_quorum || self.now <= self.disk_deadline() {
             return;
         }
         let Some(oldest) = self.disk.oldest_append() else { return };

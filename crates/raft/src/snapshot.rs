@@ -6,7 +6,6 @@
 //! ```
 
 use crate::members::Members;
-use crate::mutant::MembershipMutant;
 use crate::progress::RequestKind;
 use crate::retention::SnapshotLogPin;
 use crate::{Body, Decision, Message, Raft};
@@ -107,9 +106,7 @@ impl Raft {
         }
         assert!(position.index > self.committed, "installed snapshot {position} is not ahead of the commit index");
         // The snapshot's configuration replaces the entire membership.
-        if !self.has_mutation(MembershipMutant::IgnoresSnapshotMembership) {
-            self.members = Members::Simple(snapshot.configuration.clone());
-        }
+        self.members = Members::Simple(snapshot.configuration.clone());
         self.snapshot = snapshot;
         self.history.reset(position);
         self.changes = crate::change::ConfChangeIndexes::new(position.index);

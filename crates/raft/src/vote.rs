@@ -1,9 +1,8 @@
 //! Decides on vote requests (Raft §5.2, §5.4.1; Pre-Vote: thesis §9.6).
 
-use crate::mutant::Mutant;
 use crate::role::DeferredPreVote;
 use crate::{Body, Decision, Raft, VoteKind, VoteRejection};
-use consensus::{NodeId, Position, SmallMap, Ticket};
+use consensus::{NodeId, Position, SmallMap};
 use core::mem;
 
 /// A request for a vote or a pre-vote.
@@ -60,9 +59,7 @@ impl Raft {
                     self.disk.on_hard_state_changed(self.term);
                 }
                 self.restart_election_timer();
-                let until =
-                    if self.config.has_mutation(Mutant::VoteBeforeSync) { Ticket(0) } else { self.disk.hard_state_ticket() };
-                self.send_at(term, candidate, vote_response(kind, true), until);
+                self.send_at(term, candidate, vote_response(kind, true), self.disk.hard_state_ticket());
             }
         }
     }
@@ -118,11 +115,7 @@ impl Raft {
     /// Whether a log that ends at `last` is at least as up to date as ours (§5.4.1). The ordering of `Position` implements this
     /// rule.
     pub(crate) fn is_up_to_date(&self, last: Position) -> bool {
-        let local = self.voting_position();
-        if self.config.has_mutation(Mutant::VoteComparesIndexBeforeTerm) {
-            return (last.index, last.epoch) >= (local.index, local.epoch);
-        }
-        last >= local
+        last >= self.voting_position()
     }
 
     /// Returns `None` if the vote is granted.
@@ -138,8 +131,7 @@ impl Raft {
                 return Some(VoteRejection::LeaderKnown { leader });
             }
         }
-        let unchecked = kind == VoteKind::Pre && self.config.has_mutation(Mutant::PreVoteWithoutLogCheck);
-        if !self.is_up_to_date(last) && !unchecked {
+        if !self.is_up_to_date(last) {
             return Some(VoteRejection::LogBehind { theirs: last, mine: self.voting_position() });
         }
         // Concurrent pre-candidates that granted each other's requests would split the vote, so only the higher-ranked one

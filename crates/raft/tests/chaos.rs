@@ -97,7 +97,7 @@ struct Simulation {
 }
 
 impl Simulation {
-    fn new(seed: u64, mutate: &dyn Fn(&mut Config)) -> Simulation {
+    fn new(seed: u64) -> Simulation {
         let mut rng = Rng::new(seed);
         let count = [1, 2, 3, 3, 4, 5, 5][rng.below(7) as usize];
         let (pre_vote, lease, early) = (rng.one_in(3, 4), rng.one_in(3, 4), rng.one_in(1, 2));
@@ -113,7 +113,6 @@ impl Simulation {
             config.check_quorum = lease;
             config.early_election = early;
             config.lease_reads = lease_reads;
-            mutate(config);
             if small {
                 config.cache_bytes_max = 200;
                 config.message_bytes_max = 3;
@@ -495,8 +494,8 @@ impl Simulation {
 }
 
 /// Runs one seed. Returns the numbers of applied entries, leaders and membership changes.
-pub(crate) fn run(seed: u64, mutate: &dyn Fn(&mut Config)) -> [usize; 3] {
-    let mut sim = Simulation::new(seed, mutate);
+fn run(seed: u64) -> [usize; 3] {
+    let mut sim = Simulation::new(seed);
     for number in 1..=sim.count {
         for other in (1..=sim.count).filter(|&other| other != number) {
             sim.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: 1 });
@@ -520,7 +519,7 @@ fn invariants_hold_under_random_faults() {
     let mut total = [0; 3];
     for seed in first..first + seeds {
         eprintln!("seed {seed}");
-        for (total, more) in total.iter_mut().zip(run(seed, &|_| {})) {
+        for (total, more) in total.iter_mut().zip(run(seed)) {
             *total += more;
         }
     }

@@ -7,8 +7,6 @@ mod cluster;
 mod flow;
 mod former_names;
 mod hostile;
-#[cfg(feature = "mutants")]
-mod mutants;
 mod noise;
 mod paper;
 mod reads;
