@@ -101,8 +101,6 @@ pub(crate) struct AuthStoreAndEvents {
     /// Shared with read views.
     pub(crate) store: Arc<AuthStore>,
     pub(crate) events: LoginEventQueue,
-    #[cfg(feature = "mutants")]
-    pub(crate) skips_failure_branch: bool,
 }
 
 impl AuthStoreAndEvents {

@@ -117,8 +117,6 @@ pub(crate) struct LeaseExpiryTracker {
     pub(crate) counts: LeaseCounts,
     now: Instant,
     timers: Option<LeaseTimers>,
-    #[cfg(feature = "mutants")]
-    pub(crate) resets_ttls: bool,
 }
 
 /// A leader's timers: one for each lease.
@@ -170,9 +168,8 @@ impl LeaseExpiryTracker {
     pub(crate) fn promote(&mut self, now: Instant, leases: &Leases) {
         self.now = now;
         let settings = self.settings;
-        let remaining_secs = |stored: StoredLeaseTtl| if self.resets_ttls() { stored.ttl } else { stored.effective_ttl() };
         let mut expiry: Vec<(Instant, i64)> =
-            leases.ttls().map(|(id, stored)| (now + seconds(remaining_secs(stored).max(1)) + settings.extension, id)).collect();
+            leases.ttls().map(|(id, stored)| (now + seconds(stored.effective_ttl().max(1)) + settings.extension, id)).collect();
         expiry.sort_unstable();
         for index in FAILOVER_EXPIRY_RATE_MAX..expiry.len() {
             expiry[index].0 = expiry[index].0.max(expiry[index - FAILOVER_EXPIRY_RATE_MAX].0 + Duration::from_secs(1));
@@ -182,14 +179,6 @@ impl LeaseExpiryTracker {
             timers.set(id, expiry, now, settings.checkpoints);
         }
         self.timers = Some(timers);
-    }
-
-    /// Injected bug for mutation testing: a new leader resets every lease to its full TTL.
-    fn resets_ttls(&self) -> bool {
-        #[cfg(feature = "mutants")]
-        return self.resets_ttls;
-        #[cfg(not(feature = "mutants"))]
-        false
     }
 
     /// Discards all timers on losing leadership.

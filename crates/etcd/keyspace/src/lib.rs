@@ -170,8 +170,6 @@ pub struct Keyspace<V = MemoryValues> {
     /// For each snapshot or hash in progress, the compaction revision at its start, by pin id.
     pins: SmallMap<u64, i64>,
     next_pin: u64,
-    #[cfg(feature = "mutants")]
-    fetches_all: bool,
 }
 
 impl<V: ValueStore + Default> Keyspace<V> {
@@ -221,8 +219,6 @@ impl<V: ValueStore> Keyspace<V> {
             hashes: VecDeque::new(),
             pins: SmallMap::new(),
             next_pin: 0,
-            #[cfg(feature = "mutants")]
-            fetches_all: false,
         }
     }
 
@@ -255,8 +251,6 @@ impl<V: ValueStore> Keyspace<V> {
             hashes: self.hashes,
             pins: self.pins,
             next_pin: self.next_pin,
-            #[cfg(feature = "mutants")]
-            fetches_all: false,
         }
     }
 
@@ -291,30 +285,6 @@ impl<V: ValueStore> Keyspace<V> {
     /// Makes a command return [`KeyspaceResponse::Deferred`] if its range reads total more than `keys` keys.
     pub fn defer_reads_above(&mut self, keys: usize) {
         self.inline_read_keys_max = keys;
-    }
-
-    /// Injects a bug for mutation testing: a new leader resets every lease to its full TTL.
-    #[cfg(feature = "mutants")]
-    pub fn inject_lease_ttl_reset(&mut self) {
-        self.expiry.resets_ttls = true;
-    }
-
-    /// Injects a bug for mutation testing: values are fetched even if the response omits them.
-    #[cfg(feature = "mutants")]
-    pub fn inject_fetch_all(&mut self) {
-        self.fetches_all = true;
-    }
-
-    /// Injects a bug for mutation testing: the stored alarms are not loaded.
-    #[cfg(feature = "mutants")]
-    pub fn inject_alarm_loss(&mut self) {
-        self.alarms = Alarms::default();
-    }
-
-    /// Injects a bug for mutation testing: the failure branch of a transaction needs no permissions.
-    #[cfg(feature = "mutants")]
-    pub fn inject_unchecked_failure_branch(&mut self) {
-        self.auth.skips_failure_branch = true;
     }
 
     /// Enables or disables lease checkpoints. See [`LeaseFailoverSettings::checkpoints`].
@@ -404,14 +374,7 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     fn view(&self) -> BorrowedKeyspaceView<'_, V> {
-        BorrowedKeyspaceView {
-            index: &self.index,
-            values: &self.values,
-            revision: self.revision,
-            compacted: self.compacted,
-            #[cfg(feature = "mutants")]
-            fetches_all: self.fetches_all,
-        }
+        BorrowedKeyspaceView { index: &self.index, values: &self.values, revision: self.revision, compacted: self.compacted }
     }
 }
 

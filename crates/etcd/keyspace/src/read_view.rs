@@ -33,8 +33,6 @@ pub struct ReadView<V> {
     applied: Position,
     revision: i64,
     compacted: i64,
-    #[cfg(feature = "mutants")]
-    fetches_all: bool,
 }
 
 impl<V: FreezableValueStore> Keyspace<V> {
@@ -47,8 +45,6 @@ impl<V: FreezableValueStore> Keyspace<V> {
             applied: self.applied,
             revision: self.revision,
             compacted: self.compacted,
-            #[cfg(feature = "mutants")]
-            fetches_all: self.fetches_all,
         }
     }
 
@@ -118,13 +114,6 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     fn view_of<'a, W>(&'a self, values: &'a W) -> BorrowedKeyspaceView<'a, W> {
-        BorrowedKeyspaceView {
-            index: &self.index,
-            values,
-            revision: self.revision,
-            compacted: self.compacted,
-            #[cfg(feature = "mutants")]
-            fetches_all: self.fetches_all,
-        }
+        BorrowedKeyspaceView { index: &self.index, values, revision: self.revision, compacted: self.compacted }
     }
 }

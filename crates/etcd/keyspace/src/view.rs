@@ -19,9 +19,6 @@ pub(crate) struct BorrowedKeyspaceView<'a, V> {
     pub(crate) revision: i64,
     /// The compaction revision.
     pub(crate) compacted: i64,
-    /// Injected bug for mutation testing: fetches values that the response omits.
-    #[cfg(feature = "mutants")]
-    pub(crate) fetches_all: bool,
 }
 
 /// A key matched by a range.
@@ -51,10 +48,6 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         let at = self.revision_to_read(request.revision)?;
         let range = KeyRange::new(&request.key, &request.range_end);
         let result = RangeResult { revision: self.revision, ..RangeResult::default() };
-        #[cfg(feature = "mutants")]
-        if self.fetches_all {
-            self.current_kvs(range).for_each(drop);
-        }
         if request.count_only {
             let count = self.index.count(range, at);
             return Ok(RangeFetch { result: RangeResult { count, ..result }, ..RangeFetch::default() });

@@ -44,13 +44,6 @@ impl<V: ValueStore> Keyspace<V> {
         if !self.auth.store.is_enabled() {
             return Ok(());
         }
-        #[cfg(feature = "mutants")]
-        if let Command::Txn(txn) = command
-            && self.auth.skips_failure_branch
-            && !txn.failure.is_empty()
-        {
-            return self.authorize(caller, &Command::Txn(TxnRequest { failure: alloc::vec::Vec::new(), ..txn.clone() }));
-        }
         let anonymous = Caller::default();
         self.authorizer(caller.unwrap_or(&anonymous)).command(command).map_err(KeyspaceError::from)
     }
