@@ -225,11 +225,7 @@ impl Tree {
             return Err(ErrorCode::NotEmpty);
         }
         // A client may have modified or replaced the node since the scan. Java would delete it, and lose that write.
-        let is_expired = self.is_expired(&node.stat);
-        #[cfg(feature = "mutants")]
-        let is_expired = is_expired
-            || self.deletes_renewed_nodes && matches!(self.owner(&node.stat), EphemeralOwner::Container | EphemeralOwner::Ttl(_));
-        if !is_expired {
+        if !self.is_expired(&node.stat) {
             return Err(ErrorCode::BadVersion);
         }
         self.stage_delete(ctx, node, parent);

@@ -23,9 +23,6 @@ use core::fmt;
 /// and `ContainerManager`).
 pub struct Tree {
     pub(crate) settings: Settings,
-    /// A bug for mutation testing: a container or TTL node is deleted even if it was renewed after the scan.
-    #[cfg(feature = "mutants")]
-    pub deletes_renewed_nodes: bool,
     pub(crate) applied: Position,
     pub(crate) now: Instant,
     /// Milliseconds since the Unix epoch.
@@ -106,8 +103,6 @@ impl Tree {
             prepared_reconfig: Position::ZERO,
             internal_requests: 0,
             move_record: None,
-            #[cfg(feature = "mutants")]
-            deletes_renewed_nodes: false,
             settings,
         }
     }
