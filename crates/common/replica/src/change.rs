@@ -1,6 +1,6 @@
 //! Membership changes. They go into the log one at a time, and take effect when they are applied (as in etcd).
 
-use crate::request::{UnsentRequests, WriteRequest};
+use crate::request::{UnsentRequests, WriteRequest, weight};
 use crate::respond::reject;
 use crate::{Codec, Effect, Effects, ProtocolCommand, Rejection, Replica};
 use consensus::{DropReason, Position, StateMachine};
@@ -63,7 +63,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         match result {
             Ok(()) => {
                 let WriteRequest { id, token, deadline, encoded, .. } = request;
-                self.waiting.insert(id, token, epoch, None, deadline, encoded);
+                self.waiting.insert(id, token, epoch, None, deadline, weight(&encoded));
                 if let Some(next) = self.next() {
                     self.proposed_until = Position::new(next.epoch, next.index + 1);
                 }

@@ -104,9 +104,6 @@ pub struct Options {
     pub snapshot_chunk_bytes: usize,
     /// Number of entries before a snapshot to retain for slow followers.
     pub entries_kept: u64,
-    /// The bug to inject, for mutation testing.
-    #[cfg(feature = "mutants")]
-    pub mutant: Option<Mutant>,
 }
 
 impl Default for Options {
@@ -126,22 +123,8 @@ impl Default for Options {
             snapshot_bytes: 256 << 20,
             snapshot_chunk_bytes: 64 << 10,
             entries_kept: 5_000,
-            #[cfg(feature = "mutants")]
-            mutant: None,
         }
     }
-}
-
-/// A known bug that the simulator must find.
-#[cfg(feature = "mutants")]
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mutant {
-    /// Requests forwarded to a failed leader are forwarded again to its successor.
-    ForwardTwice,
-    /// Commands from timers wait for the next leader, like client requests.
-    ForwardDue,
-    /// Commands prepared under an earlier leadership are still proposed or sent.
-    IgnoresLeadership,
 }
 
 /// The status of a replica, for status pages and metrics.

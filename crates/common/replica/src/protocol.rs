@@ -267,10 +267,6 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     fn is_current(&self, leadership: u64) -> bool {
-        #[cfg(feature = "mutants")]
-        if self.options.mutant == Some(crate::Mutant::IgnoresLeadership) {
-            return true;
-        }
         leadership == self.leadership
     }
 

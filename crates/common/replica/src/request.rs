@@ -223,7 +223,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Proposes or forwards the unsent requests, if a leader can accept them.
     pub(crate) fn dispatch_unsent(&mut self, effects: &mut Effects<M>) {
         self.maybe_start_leading();
-        if self.role != Role::Leader && !self.forwards_timer_requests() {
+        if self.role != Role::Leader {
             self.return_to_forwarders(effects);
         }
         self.release_barriers(effects);
@@ -249,14 +249,6 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Whether a request forwarded now could reach `leader` while it is still the leader.
     fn can_forward_to(&self, leader: NodeId) -> bool {
         leader != self.me && self.connected_peers.contains(&leader) && self.returned_in_epoch != Some(self.epoch)
-    }
-
-    /// Injected bug for mutation testing: timer-generated requests outlive their term.
-    fn forwards_timer_requests(&self) -> bool {
-        #[cfg(feature = "mutants")]
-        return self.options.mutant == Some(crate::Mutant::ForwardDue);
-        #[cfg(not(feature = "mutants"))]
-        false
     }
 
     pub(crate) fn begin_request(&mut self, token: Option<RequestToken>, request: M::Request) -> WriteRequest<M::Request> {
@@ -291,7 +283,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             bytes += command.len();
             commands.push(command);
             if token.is_some() {
-                self.waiting.insert(id, token, next.epoch, None, self.response_deadline(deadline), encoded.clone());
+                self.waiting.insert(id, token, next.epoch, None, self.response_deadline(deadline), weight(&encoded));
             }
             requests.push(EncodedRequest { id, from, kind, encoded });
         }
@@ -307,18 +299,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         while bytes < self.options.batch_bytes_max {
             let Some(WriteRequest { id, token, from, deadline, encoded, kind, .. }) = self.unsent.pop() else { break };
             bytes += encoded.len();
-            requests.push(EncodedRequest { id, from, kind, encoded: encoded.clone() });
-            self.waiting.insert(id, token, self.epoch, Some(leader), self.response_deadline(deadline), encoded);
+            self.waiting.insert(id, token, self.epoch, Some(leader), self.response_deadline(deadline), weight(&encoded));
+            requests.push(EncodedRequest { id, from, kind, encoded });
         }
         effects.push(Effect::Command(ProtocolCommand::Forward { leadership: self.leadership, requests }));
-    }
-
-    /// Injected bug: resends a request already forwarded to a failed leader, so it may be applied twice.
-    #[cfg(feature = "mutants")]
-    pub(crate) fn forward_again(&mut self, id: RequestId, token: Option<RequestToken>, deadline: Instant, encoded: Bytes) {
-        let kind = EntryKind::Command;
-        if let Ok((_, request)) = self.codec.decode_request(kind, &encoded) {
-            self.unsent.push(WriteRequest { id, token, from: self.me, deadline, encoded, kind, request });
-        }
     }
 }

@@ -3,11 +3,9 @@
 //! A proposal that was forwarded to a failed leader is never resent. Its client gets a response when the next leader's first
 //! entry is applied.
 
-use crate::request::weight;
 use crate::{Codec, Effect, Effects, Rejection, Replica, RequestId, RequestResult, RequestToken};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use bytes::Bytes;
 use consensus::{DropReason, Instant, NodeId, SmallSet, StateMachine};
 
 /// A former leader has `lost_link_timeout` divided by this value to return unproposed requests.
@@ -35,7 +33,8 @@ struct PendingWrite {
     deadline: Instant,
     /// The initial value of `deadline`, which may since have been shortened.
     original_deadline: Instant,
-    encoded: Bytes,
+    /// The memory charged for the request.
+    weight: usize,
 }
 
 fn shorten_deadline(
@@ -71,13 +70,13 @@ impl PendingWrites {
         epoch: u64,
         forwarded_to: Option<NodeId>,
         deadline: Instant,
-        encoded: Bytes,
+        weight: usize,
     ) {
         // The originating member responds to its own clients.
         if token.is_none() {
             return;
         }
-        self.bytes += weight(&encoded);
+        self.bytes += weight;
         self.deadlines.insert((deadline, id));
         let previous = self.pending.insert(
             id,
@@ -89,7 +88,7 @@ impl PendingWrites {
                 leader_suspected: false,
                 deadline,
                 original_deadline: deadline,
-                encoded,
+                weight,
             },
         );
         assert!(previous.is_none(), "duplicate request id {id:?}");
@@ -98,7 +97,7 @@ impl PendingWrites {
     fn remove(&mut self, id: RequestId) -> Option<PendingWrite> {
         let pending = self.pending.remove(&id)?;
         self.deadlines.remove(&(pending.deadline, id));
-        self.bytes -= weight(&pending.encoded);
+        self.bytes -= pending.weight;
         Some(pending)
     }
 
@@ -179,11 +178,6 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     fn reject_pending(&mut self, id: RequestId, effects: &mut Effects<M>) {
         let pending = self.waiting.remove(id).expect("request is pending");
-        #[cfg(feature = "mutants")]
-        if self.options.mutant == Some(crate::Mutant::ForwardTwice) && pending.forwarded_to.is_some() {
-            self.forward_again(id, pending.token, pending.deadline, pending.encoded);
-            return;
-        }
         reject(pending.token, Rejection::LeaderChanged, effects);
     }
 

@@ -40,11 +40,6 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.keep_sessions_alive(effects);
         for request in self.machine.due(requested_at) {
             let request = self.begin_request(None, request);
-            #[cfg(feature = "mutants")]
-            if self.options.mutant == Some(crate::Mutant::ForwardDue) {
-                self.unsent.push(request);
-                continue;
-            }
             self.timer_commands.push_back(request);
         }
     }
