@@ -14,7 +14,6 @@
 //! at once. With jitter, a quorum of the other members can keep committing.
 
 use crate::Options;
-use crate::mutant::Mutant;
 use consensus::{Instant, Position, Rng, Snapshot, StateMachine};
 use core::time::Duration;
 use keyspace::{FlushBatch, Keyspace, ValueStore};
@@ -130,9 +129,6 @@ impl<Proof: Copy> Flusher<Proof> {
         let snapshot = self.flushing.take().expect("a flush is in flight");
         assert_eq!(snapshot.position, position, "the durable position matches the in-flight flush");
         (self.durable, self.latest_proof, self.latest_flush) = (position, Some(proof), Some(snapshot.clone()));
-        if self.options.has_mutation(Mutant::CompactsAheadOfFlush) {
-            return Some(Snapshot { position: machine.applied(), ..snapshot });
-        }
         let entries = position.index - self.reported_index;
         if self.installing
             || (entries < self.options.compact_log_entries && self.unreported_bytes < self.options.compact_log_bytes)
@@ -141,11 +137,6 @@ impl<Proof: Copy> Flusher<Proof> {
         }
         (self.reported_index, self.unreported_bytes) = (position.index, 0);
         Some(snapshot)
-    }
-
-    /// Returns the position of the in-flight flush.
-    pub(crate) fn in_flight(&self) -> Option<Position> {
-        self.flushing.as_ref().map(|snapshot| snapshot.position)
     }
 
     /// The last entry whose effect is durable.

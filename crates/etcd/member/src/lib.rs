@@ -22,10 +22,10 @@
 extern crate alloc;
 
 mod flusher;
+mod leaderless;
 mod learner_limit;
 mod link;
 mod membership;
-mod mutant;
 mod options;
 mod overload;
 mod peers;
@@ -41,11 +41,10 @@ mod testing;
 mod token_grace;
 mod watchers;
 
+pub use leaderless::{closes_require_leader_streams, leaderless_timeout};
 pub use learner_limit::LearnerLimit;
 pub use link::{LinkState, SinglePeerLinkTracker};
 pub use membership::MembershipCheck;
-#[cfg(feature = "mutants")]
-pub use mutant::Mutant;
 pub use options::Options;
 pub use overload::{DequeuedWrite, WriteQueue, overload_retry_delay};
 pub use peers::PeerKinds;
@@ -142,7 +141,6 @@ pub struct Housekeeping<Proof> {
     /// Requests waiting for the data file to be durable up to an index.
     durability_waiters: Vec<(u64, RequestToken)>,
     file: DataFileId,
-    options: Options,
 }
 
 impl<Proof: Copy> Housekeeping<Proof> {
@@ -151,10 +149,9 @@ impl<Proof: Copy> Housekeeping<Proof> {
         Housekeeping {
             watchers: Watchers::new(watches),
             sweeper: Sweeper::new(options.step_size),
-            flusher: Flusher::new(applied, options.clone()),
+            flusher: Flusher::new(applied, options),
             durability_waiters: Vec::new(),
             file: DataFileId::default(),
-            options,
         }
     }
 
@@ -167,26 +164,17 @@ impl<Proof: Copy> Housekeeping<Proof> {
         replica: &mut Replica<M, K>,
         driver: &mut impl HousekeepingExecutor<M::Values>,
     ) -> Result<(), UnreadableDataFile> {
-        if self.options.has_mutation(mutant::Mutant::SweepBeforeWatches) {
-            while replica.machine_mut().keyspace_mut().sweep(1_000) && !replica.machine().keyspace().is_sweep_blocked() {}
-        }
         self.watchers.run_iteration(now, replica.machine().keyspace());
-        self.check_readable(replica.machine().keyspace())?;
+        check_readable(replica.machine().keyspace())?;
         self.watchers.emit_effects(self.file, replica.machine().keyspace(), driver);
 
         let has_capacity = self.flusher.has_capacity(replica.machine().keyspace());
         self.sweeper.run_iteration(now, busy, has_capacity, replica.machine_mut().keyspace_mut(), driver);
-        self.check_readable(replica.machine().keyspace())?;
+        check_readable(replica.machine().keyspace())?;
         self.sweeper.emit_effects(self.file, replica.machine().keyspace(), driver);
 
         self.flush(now, replica, driver);
         Ok(())
-    }
-
-    /// Keeps responses based on a failed data file read from leaving this member.
-    fn check_readable<V: ValueStore>(&self, machine: &Keyspace<V>) -> Result<(), UnreadableDataFile> {
-        let is_readable = machine.values().is_intact() || self.options.has_mutation(mutant::Mutant::IgnoresReadErrors);
-        if is_readable { Ok(()) } else { Err(UnreadableDataFile) }
     }
 
     /// Starts a flush if one is due, and responds to the waiters whose data is durable.
@@ -254,11 +242,9 @@ impl<Proof: Copy> Housekeeping<Proof> {
         proof: Proof,
         machine: &mut Keyspace<V>,
     ) -> Option<Snapshot> {
-        let mut position = position;
         if file != self.file {
             // A peer's snapshot has replaced that file.
-            let in_flight = self.flusher.in_flight().filter(|_| self.options.has_mutation(mutant::Mutant::AcceptsStaleFlush));
-            position = in_flight?;
+            return None;
         }
         self.sweeper.on_flushed();
         self.flusher.on_flushed(position, proof, machine)
@@ -315,6 +301,11 @@ impl<Proof: Copy> Housekeeping<Proof> {
 /// The response to a request that waited for local work. It carries the applied position at completion.
 fn done_response(applied: Position) -> RequestResult<KeyspaceResult> {
     RequestResult::Read(applied, Ok(keyspace::KeyspaceResponse::Done))
+}
+
+/// Keeps responses based on a failed data file read from leaving this member.
+fn check_readable<V: ValueStore>(machine: &Keyspace<V>) -> Result<(), UnreadableDataFile> {
+    if machine.values().is_intact() { Ok(()) } else { Err(UnreadableDataFile) }
 }
 
 #[cfg(test)]

@@ -2,8 +2,7 @@
 //!
 //! These checks use one member's view, and protect availability only. The state machine validates each change again.
 
-use crate::mutant::Mutant;
-use crate::{LearnerLimit, Options};
+use crate::LearnerLimit;
 use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{NodeId, SmallMap};
@@ -25,8 +24,6 @@ pub struct MembershipCheck<'a> {
     pub connected: SmallMap<NodeId, Duration>,
     /// Whether to reject changes that would cause quorum loss (`--strict-reconfig-check`).
     pub strict: bool,
-    /// Selects a mutant in the simulator.
-    pub options: Options,
 }
 
 impl MembershipCheck<'_> {
@@ -97,8 +94,7 @@ impl MembershipCheck<'_> {
         if started_voters < quorum(voter_count + 1) && !(started_voters == 1 && voter_count == 1) {
             return Err(KnownError::MemberNotEnoughStarted);
         }
-        let counts_new_member = votes_immediately && !self.options.has_mutation(Mutant::AdditionKeepsOldQuorum);
-        if voter_count > 1 && self.healthy_voters() < quorum(voter_count + usize::from(counts_new_member)) {
+        if voter_count > 1 && self.healthy_voters() < quorum(voter_count + usize::from(votes_immediately)) {
             return Err(KnownError::Unhealthy);
         }
         Ok(())
@@ -112,8 +108,7 @@ impl MembershipCheck<'_> {
         }
         // Removing a member that is down does not shrink the active quorum.
         let is_down = id != self.local_id.0 && !self.connected.contains_key(&NodeId(id));
-        let removed = usize::from(!self.options.has_mutation(Mutant::RemovalCountsRemovedMember));
-        if !is_down && self.healthy_voters().saturating_sub(removed) < quorum(self.voters().count().saturating_sub(1)) {
+        if !is_down && self.healthy_voters().saturating_sub(1) < quorum(self.voters().count().saturating_sub(1)) {
             return Err(KnownError::Unhealthy);
         }
         Ok(())

@@ -1,11 +1,6 @@
 //! Housekeeping settings.
 
-use crate::mutant::Mutant;
 use core::time::Duration;
-
-/// Time, in election timeouts, that a require-leader stream survives without a leader, as in etcd (v3rpc's monitorLeader).
-/// Reopening a stream costs the client much more than waiting.
-const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 
 /// Settings of a member's housekeeping.
 #[derive(Clone, Debug)]
@@ -30,9 +25,6 @@ pub struct Options {
     pub reject_writes_bytes: usize,
     /// Number of keys or rows per step of background work.
     pub step_size: usize,
-    /// A deliberate bug to enable.
-    #[cfg(feature = "mutants")]
-    pub mutant: Option<Mutant>,
 }
 
 impl Default for Options {
@@ -47,24 +39,6 @@ impl Default for Options {
             throttle_sweep_bytes: 32 << 20,
             reject_writes_bytes: 256 << 20,
             step_size: 64,
-            #[cfg(feature = "mutants")]
-            mutant: None,
         }
-    }
-}
-
-impl Options {
-    /// Returns how long an open or new require-leader stream survives without a leader.
-    pub fn leaderless_timeout(&self, election_timeout: Duration) -> Duration {
-        if self.has_mutation(Mutant::ClosesStreamsImmediately) {
-            Duration::ZERO
-        } else {
-            LEADERLESS_TIMEOUTS_MAX * election_timeout
-        }
-    }
-
-    /// Whether to close require-leader streams and reject new ones, given the time without a leader.
-    pub fn closes_require_leader_streams(&self, leaderless: Duration, election_timeout: Duration) -> bool {
-        leaderless >= self.leaderless_timeout(election_timeout)
     }
 }

@@ -6,8 +6,6 @@
 //! The thesis aborts the change after ten rounds. Here the addition has already been acknowledged to the operator, so rounds
 //! continue and the promotion is reported as overdue.
 
-use crate::Options;
-use crate::mutant::Mutant;
 use consensus::{Instant, NodeId};
 use core::time::Duration;
 use keyspace::Member;
@@ -40,7 +38,6 @@ impl LearnerProgress {
 pub struct AutoPromotion {
     election_timeout: Duration,
     pending: Option<(u64, CatchUp)>,
-    skips_catch_up: bool,
 }
 
 /// The state of a learner that was added as a voter.
@@ -70,8 +67,8 @@ impl AutoPromotion {
     pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
     /// Creates the state for a new process.
-    pub fn new(election_timeout: Duration, options: &Options) -> AutoPromotion {
-        AutoPromotion { election_timeout, pending: None, skips_catch_up: options.has_mutation(Mutant::PromotesWithoutCatchUp) }
+    pub fn new(election_timeout: Duration) -> AutoPromotion {
+        AutoPromotion { election_timeout, pending: None }
     }
 
     /// Takes a sample of the applied membership. `learners` is empty unless this member is the leader.
@@ -87,7 +84,6 @@ impl AutoPromotion {
         let (_, catch_up) = self.pending.get_or_insert_with(|| (member.id, CatchUp::new(now, self.election_timeout)));
         let progress = learners.iter().find(|learner| learner.id.0 == member.id).filter(|learner| is_connected(learner.id));
         let action = match progress {
-            _ if self.skips_catch_up && !learners.is_empty() => PromotionAction::Promote,
             // The member has not published its attributes yet.
             _ if member.name.is_empty() => PromotionAction::Wait,
             None => PromotionAction::DeferToLeader,

@@ -11,8 +11,6 @@
 //! The state machine copies on write while a view shares its data. To avoid that cost, the view is withdrawn during the iteration
 //! unless another thread is likely to need it.
 
-use crate::Options;
-use crate::mutant::Mutant;
 use consensus::Instant;
 use core::time::Duration;
 
@@ -20,23 +18,13 @@ use core::time::Duration;
 const VIEW_RETENTION: Duration = Duration::from_millis(100);
 
 /// Decides when a view is withdrawn and published. A view is always published at the end of an iteration.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Publisher {
     retain_until: Instant,
     is_retained: bool,
-    publishes_late: bool,
 }
 
 impl Publisher {
-    /// Creates a publisher with no recent readers.
-    pub fn new(options: &Options) -> Publisher {
-        Publisher {
-            retain_until: Instant::ZERO,
-            is_retained: false,
-            publishes_late: options.has_mutation(Mutant::RespondsBeforePublishing),
-        }
-    }
-
     /// Starts an iteration and returns whether to withdraw the view. `was_requested` is true if another thread requested a view
     /// since the previous iteration started.
     pub fn should_withdraw(&mut self, now: Instant, was_requested: bool) -> bool {
@@ -49,6 +37,6 @@ impl Publisher {
 
     /// Whether to publish a view between applying the iteration's entries and sending its responses.
     pub fn should_publish_before_responses(&self) -> bool {
-        self.is_retained && !self.publishes_late
+        self.is_retained
     }
 }

@@ -3,8 +3,6 @@
 //! A read may share a request only until the replica dequeues it. After that, the read index may precede a write that was
 //! acknowledged before the read arrived.
 
-use crate::Options;
-use crate::mutant::Mutant;
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicBool, Ordering};
 use keyspace::{PermissionQuery, Query};
@@ -13,7 +11,6 @@ use keyspace::{PermissionQuery, Query};
 #[derive(Debug)]
 pub struct SharedReadIndex<Waiter> {
     latest: Option<(Arc<AtomicBool>, Waiter)>,
-    joins_started_request: bool,
 }
 
 /// A read index request in the replica's queue.
@@ -22,18 +19,16 @@ pub struct ReadIndexRequest {
     is_started: Arc<AtomicBool>,
 }
 
-impl<Waiter: Clone> SharedReadIndex<Waiter> {
-    /// Creates the state for a new process.
-    pub fn new(options: &Options) -> SharedReadIndex<Waiter> {
-        SharedReadIndex { latest: None, joins_started_request: options.has_mutation(Mutant::JoinsStartedReadIndex) }
+impl<Waiter> Default for SharedReadIndex<Waiter> {
+    fn default() -> SharedReadIndex<Waiter> {
+        SharedReadIndex { latest: None }
     }
+}
 
+impl<Waiter: Clone> SharedReadIndex<Waiter> {
     /// Returns the waiter for a read that arrives now. Calls `enqueue` if the read needs a new request.
     pub fn join(&mut self, enqueue: impl FnOnce(ReadIndexRequest) -> Waiter) -> Waiter {
-        let started = self.latest.take_if(|(is_started, _)| is_started.load(Ordering::SeqCst));
-        if let Some((_, waiter)) = started.filter(|_| self.joins_started_request) {
-            return waiter;
-        }
+        self.latest.take_if(|(is_started, _)| is_started.load(Ordering::SeqCst));
         let (_, waiter) = self.latest.get_or_insert_with(|| {
             let is_started = Arc::<AtomicBool>::default();
             (is_started.clone(), enqueue(ReadIndexRequest { is_started }))

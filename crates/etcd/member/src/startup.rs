@@ -7,8 +7,6 @@
 //! Replaying is not enough: the commit index is not synced on its own, so it can be lower than a write that this member acknowledged. The
 //! announcement is proposed after the start, so it follows every entry that was committed before (etcd: `publishV3` closes `readych`).
 
-use crate::Options;
-use crate::mutant::Mutant;
 use consensus::{NodeId, StateMachine};
 use keyspace::{Keyspace, ValueStore};
 
@@ -64,9 +62,8 @@ pub struct Startup {
 
 impl Startup {
     /// Creates the state for a member whose stored commit index is `committed`.
-    pub fn new(me: NodeId, committed: u64, options: &Options) -> Startup {
-        let is_announced = options.has_mutation(Mutant::ServesBeforeJoining);
-        Startup { me, state: StartupState::Replaying, replay_until: committed, is_announced }
+    pub fn new(me: NodeId, committed: u64) -> Startup {
+        Startup { me, state: StartupState::Replaying, replay_until: committed, is_announced: false }
     }
 
     /// Creates the state for a member without a usable data file.
@@ -108,7 +105,7 @@ mod tests {
 
     #[test]
     fn member_serves_after_replay_and_announcement() {
-        let (mut startup, mut machine) = (Startup::new(NodeId(1), 1, &Options::default()), Machine::new());
+        let (mut startup, mut machine) = (Startup::new(NodeId(1), 1), Machine::new());
         assert_eq!(startup.advance(&machine), StartupState::Replaying);
         put(&mut machine, b"key", 1);
         assert_eq!(startup.advance(&machine), StartupState::Joining);
@@ -119,7 +116,7 @@ mod tests {
     #[test]
     fn pending_voter_waits_for_promotion_but_learner_does_not() {
         for (becomes_voter, expected) in [(true, StartupState::Joining), (false, StartupState::Serving)] {
-            let (mut startup, mut machine) = (Startup::new(NodeId(1), 0, &Options::default()), Machine::new());
+            let (mut startup, mut machine) = (Startup::new(NodeId(1), 0), Machine::new());
             let member = Member { id: 1, is_learner: true, becomes_voter, ..Member::default() };
             machine.apply(Position::new(1, 1), Command::Member(MemberChange::Add(member)), &mut Vec::new()).unwrap();
             startup.on_announced();

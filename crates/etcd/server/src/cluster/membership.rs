@@ -9,7 +9,7 @@ use crate::peer::version::member_versions;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::status::SharedStatus;
 use consensus::NodeId;
-use etcd_member::{LearnerLimit, LearnerProgress, MembershipCheck, Options};
+use etcd_member::{LearnerLimit, LearnerProgress, MembershipCheck};
 use etcd_wire::bootstrap::member_id;
 use etcd_wire::error::KnownError;
 use etcd_wire::peer::http::{CLUSTER_ID, DOWNGRADE_ENABLED, parse_id, promote_path};
@@ -236,7 +236,7 @@ impl MembershipChangeHandle {
         let mut connected = self.transport.connected();
         // Go etcd would have stopped instead of repairing or suspending.
         connected.retain(|&peer, _| self.transport.condition_of(peer).is_fit());
-        MembershipCheck { local_id: self.local_id(), members, connected, strict: self.strict, options: Options::default() }
+        MembershipCheck { local_id: self.local_id(), members, connected, strict: self.strict }
     }
 
     async fn change(&self, change: MemberChange) -> Result<MembersResult, MembershipRejection> {

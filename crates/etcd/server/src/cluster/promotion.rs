@@ -3,7 +3,7 @@
 use super::membership::MembershipChangeHandle;
 use crate::decision_log::DecisionLogger;
 use consensus::NodeId;
-use etcd_member::{AutoPromotion, Options, PendingPromotion, PromotionAction};
+use etcd_member::{AutoPromotion, PendingPromotion, PromotionAction};
 use journal::Event;
 use keyspace::Member;
 use runtime::clock::Clock;
@@ -17,7 +17,7 @@ const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs on every member until it stops.
 pub(crate) async fn run_auto_promotion(membership: MembershipChangeHandle, journal: DecisionLogger) {
     let (clock, shared) = (Clock::new(), &membership.transport.shared);
-    let mut promotion = AutoPromotion::new(shared.election_timeout, &Options::default());
+    let mut promotion = AutoPromotion::new(shared.election_timeout);
     loop {
         sleep(AutoPromotion::SAMPLE_INTERVAL).await;
         // An overloaded replica rejects this read, too.

@@ -20,7 +20,6 @@ use crate::shared::views::PublishedView;
 use crate::shared::watch::{MessageToWatchStream, WatchHandle};
 use crate::shared::workers::Workers;
 use consensus::{NodeId, Role};
-use etcd_member::Options;
 use etcd_wire::error::{ClientError, KnownError};
 use etcd_wire::kv::ResponseHeaderWithoutRevision;
 use keyspace::{KeyspaceError, KeyspaceResponse, Query, StreamId};
@@ -320,5 +319,5 @@ pub(super) fn unexpected_response(response: &KeyspaceResponse) -> Status {
 /// Whether the member has been without a leader for too long to serve streams that require one.
 fn is_leaderless_too_long(ctx: &ClientServiceContext) -> bool {
     let leaderless = ctx.status.leadership().borrow().leaderless_since;
-    leaderless.is_some_and(|since| Options::default().closes_require_leader_streams(since.elapsed(), ctx.config.election_timeout))
+    leaderless.is_some_and(|since| etcd_member::closes_require_leader_streams(since.elapsed(), ctx.config.election_timeout))
 }

@@ -202,9 +202,8 @@ pub(super) fn connect(
         idle_flush_delay: Some(IDLE_FLUSH_DELAY),
         ..etcd_member::Options::default()
     };
-    let startup =
-        if data_repair.is_some() { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index, &options) };
-    let publisher = Publisher::new(&options);
+    let startup = if data_repair.is_some() { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index) };
+    let publisher = Publisher::default();
     let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
     let streams = Streams::new(watch_commands, metrics.clone());
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());

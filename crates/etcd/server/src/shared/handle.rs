@@ -9,7 +9,7 @@ use crate::budget::{BudgetReservation, ByteBudget};
 use crate::request_log::audit::Origin;
 use crate::request_log::progress;
 use consensus::{NodeId, StateMachine};
-use etcd_member::{ChecksumScope, Options, ReadIndexRequest, SharedReadIndex};
+use etcd_member::{ChecksumScope, ReadIndexRequest, SharedReadIndex};
 use futures_util::FutureExt;
 use futures_util::future::Shared;
 use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query};
@@ -94,7 +94,7 @@ impl ReplicaHandle {
             requests,
             queued: ByteBudget::new(QUEUED_BYTES_MAX),
             reads: ByteBudget::new(READ_BYTES_MAX),
-            read_index: Arc::new(Mutex::new(SharedReadIndex::new(&Options::default()))),
+            read_index: Arc::default(),
         }
     }
 

@@ -2,7 +2,6 @@
 
 use crate::listen::context::{ClientServiceContext, known_error};
 use crate::shared::status::{Leadership, SharedStatus};
-use etcd_member::Options;
 use etcd_wire::error::KnownError;
 use futures_util::stream::{self, Stream, StreamExt};
 use std::future::Future;
@@ -43,5 +42,5 @@ async fn leaderless_timeout(status: SharedStatus, election_timeout: Duration) {
 
 /// The end of the grace period, or `None` if there is a leader.
 fn deadline(leadership: &Leadership, election_timeout: Duration) -> Option<Instant> {
-    Some(leadership.leaderless_since? + Options::default().leaderless_timeout(election_timeout))
+    Some(leadership.leaderless_since? + etcd_member::leaderless_timeout(election_timeout))
 }
