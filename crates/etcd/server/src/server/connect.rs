@@ -221,8 +221,8 @@ impl Wiring<'_> {
             ..etcd_member::Options::default()
         };
         let startup =
-            if is_repairing { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index, &options) };
-        let publisher = Publisher::new(&options);
+            if is_repairing { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index) };
+        let publisher = Publisher::default();
         let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
         let streams = Streams::new(clients.watches, self.member.metrics.clone());
         let (outputs, audit) = (self.replica_outputs(to_protocol), self.member.audit.clone());
