@@ -4,7 +4,6 @@
 use crate::lead::{Leader, Leading};
 use crate::learner::Stage;
 use crate::log::Log;
-use crate::mutant::MembershipMutant;
 use crate::{Config, DropLearnerReason, Packet, pacing};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -97,12 +96,7 @@ impl Leader<'_> {
         }
         let local = self.log.disk.synced();
         let acked = |id| if id == me { local } else { self.leading.acked(id) };
-        let mut committable = self.ensemble.lists.reached(acked);
-        if self.ensemble.has_mutation(MembershipMutant::CountsRemovedFollowers) {
-            let removed = self.leading.peers().into_iter().filter(|&id| !self.ensemble.config.configuration.contains(id));
-            let counted = consensus::Configuration::of(self.ensemble.lists.voters().chain(removed));
-            committable = committable.max(counted.reached(acked).unwrap_or(Position::ZERO));
-        }
+        let committable = self.ensemble.lists.reached(acked);
         Some(committable.min(self.log.last())).filter(|&committable| committable > self.log.committed())
     }
 

@@ -13,7 +13,6 @@
 //! installed snapshot cannot be truncated; see `request_snapshot`.
 
 use crate::follow::{Follower, Stage};
-use crate::mutant::Mutant;
 use crate::outputs::Outputs;
 use crate::{Decision, LeaveReason, Packet, SyncMode};
 use alloc::vec::Vec;
@@ -24,7 +23,8 @@ impl Follower<'_> {
     pub(crate) fn on_diff(&mut self, upto: Position) -> Result<(), LeaveReason> {
         let last = self.log.last();
         let leader = self.begin_catching_up(last)?;
-        if self.log.needs_snapshot() {
+        // DIFF and TRUNC are useless during a repair, because they continue the lost history.
+        if self.log.is_repairing() {
             return self.request_snapshot(Position::ZERO);
         }
         self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Diff { upto } });
@@ -35,7 +35,7 @@ impl Follower<'_> {
     pub(crate) fn on_truncate(&mut self, to: Position) -> Result<(), LeaveReason> {
         let last = self.log.last();
         let leader = self.begin_catching_up(to)?;
-        if self.log.needs_snapshot() {
+        if self.log.is_repairing() {
             return self.request_snapshot(Position::ZERO);
         }
         if to > last {
@@ -239,14 +239,8 @@ impl Follower<'_> {
 
     /// Persists currentEpoch, ordered after the pending log writes.
     fn persist_epoch(&mut self) {
-        let (leader, epoch) = (self.following.leader, self.following.epoch);
-        self.log.adopt_epoch(epoch);
+        self.log.adopt_epoch(self.following.epoch);
         self.log.end_repair();
-        if self.ensemble.config.has_mutation(Mutant::NewLeaderAckedBeforeSync) {
-            self.following.stage = Stage::Acked;
-            self.out.send(leader, Packet::Ack { position: Position::new(epoch, 0) });
-            return;
-        }
         self.following.stage = Stage::Persisting { until: self.log.disk.latest_ticket() };
     }
 

@@ -64,9 +64,6 @@ pub struct Config {
     /// Keeps the epoch across restarts so that zxids stay consecutive, as in Java's standalone mode. Only for a single server
     /// that never has learners. Off by default.
     pub goes_on: bool,
-    /// The bug to inject, for mutation testing.
-    #[cfg(feature = "mutants")]
-    pub mutant: Option<crate::Mutant>,
 }
 
 impl Config {
@@ -95,8 +92,6 @@ impl Config {
             apply_bytes_max: 1 << 20,
             epoch_entries_max: 0xffff_ffff - (1 << 18),
             goes_on: false,
-            #[cfg(feature = "mutants")]
-            mutant: None,
         }
     }
 

@@ -6,7 +6,6 @@ pub(crate) mod memberships;
 
 use crate::lists::ServerLists;
 use crate::log::Log;
-use crate::mutant::{MembershipMutant, Mutant};
 use crate::role::RoleState;
 use crate::{Config, Notification, ObserverConfig, State, Vote};
 use alloc::vec::Vec;
@@ -17,7 +16,6 @@ use memberships::Memberships;
 #[derive(Clone, Debug)]
 pub(crate) struct Ensemble {
     pub(crate) config: Config,
-    pub(crate) mutant: Option<MembershipMutant>,
     pub(crate) observer_config: ObserverConfig,
     pub(crate) lists: ServerLists,
     /// `Some` if dynamic reconfiguration is enabled.
@@ -33,11 +31,9 @@ pub(crate) struct Ensemble {
 
 impl Ensemble {
     pub(crate) fn new(config: Config, memberships: Option<Memberships>, log: &Log) -> Ensemble {
-        let earlier = if config.has_mutation(Mutant::OnlyOneListCounts) { Vec::new() } else { config.earlier.clone() };
-        let lists = ServerLists::new(config.id, config.configuration.clone(), earlier);
+        let lists = ServerLists::new(config.id, config.configuration.clone(), config.earlier.clone());
         let mut ensemble = Ensemble {
             config,
-            mutant: None,
             observer_config: ObserverConfig::default(),
             lists,
             memberships,
@@ -99,17 +95,11 @@ impl Ensemble {
 
     /// `totalOrderPredicate`: compares epoch, then zxid, then id. A candidate with zero weight never wins.
     pub(crate) fn is_better(&self, new: Vote, current: Vote) -> bool {
-        if !u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) {
-            return false;
-        }
-        if self.config.has_mutation(Mutant::VoteComparesIdBeforeZxid) {
-            return (new.leader, new.epoch, new.zxid) > (current.leader, current.epoch, current.zxid);
-        }
-        self.outranks(new, current)
+        u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) && self.outranks(new, current)
     }
 
     pub(crate) fn record_peer_lists(&mut self, log: &Log, server: NodeId, lists: &[Configuration]) {
-        if self.memberships.is_none() && server != self.id() && !self.config.has_mutation(Mutant::OnlyOneListCounts) {
+        if self.memberships.is_none() && server != self.id() {
             self.lists.record(server, lists, log.is_fresh());
         }
     }

@@ -6,7 +6,6 @@ use crate::ensemble::Ensemble;
 use crate::links::LearnerLinks;
 use crate::log::Log;
 use crate::master::{ObserverMaster, SyncRequester};
-use crate::mutant::Mutant;
 use crate::outputs::Outputs;
 use crate::suspicion::LeaderHealth;
 use crate::unleased::UnleasedServers;
@@ -308,9 +307,6 @@ impl Follower<'_> {
         if epoch > accepted {
             self.log.accept_epoch(epoch);
             self.out.report_role(epoch, self.following.public_role(self.ensemble));
-        }
-        if self.ensemble.config.has_mutation(Mutant::CurrentEpochBeforeHistory) {
-            self.log.adopt_epoch(epoch);
         }
         let ack = if self.log.is_repairing() {
             self.log.repair_ack_epoch(self.ballot.vote, epoch > accepted)

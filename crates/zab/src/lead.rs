@@ -16,7 +16,6 @@ use crate::ensemble::Ensemble;
 use crate::learner::{Host, Learner, Stage};
 use crate::links::LearnerLinks;
 use crate::log::Log;
-use crate::mutant::{MembershipMutant, Mutant};
 use crate::outputs::Outputs;
 use crate::read::PendingSync;
 use crate::transfer::Transfer;
@@ -296,7 +295,7 @@ impl Leader<'_> {
         // `None` (-1 on the wire) means that the epoch was already accepted, which does not count toward the quorum.
         if let Some(current) = current {
             let theirs = (current, last.unwrap_or(Position::ZERO));
-            if is_ahead(theirs, mine) && !self.ensemble.config.has_mutation(Mutant::VoteComparesIdBeforeZxid) {
+            if is_ahead(theirs, mine) {
                 // A follower with newer data should lead. Java only disconnects it and waits for others, which times out if the
                 // quorum needs that follower.
                 if voter {
@@ -316,7 +315,6 @@ impl Leader<'_> {
 
     /// Once a quorum has accepted the epoch, makes the leader's history the epoch's initial history (Zab paper, step l.1.2).
     fn count_epoch_acks(&mut self) {
-        let mutated = self.ensemble.has_mutation(MembershipMutant::DiscoversWithOldQuorum);
         let me = self.ensemble.id();
         let Some(epoch) = self.leading.epoch.filter(|_| self.leading.phase == Some(EpochPhase::AckEpoch)) else { return };
         if self.leading.accepted_epoch_write.is_some_and(|ticket| self.log.disk.is_synced(ticket)) {
@@ -324,9 +322,7 @@ impl Leader<'_> {
         }
         let electing = &self.leading.electing;
         let has_accepted = |id| electing.contains(&id);
-        let is_quorum =
-            self.ensemble.lists.is_quorum(has_accepted) || mutated && self.ensemble.config.configuration.is_quorum(has_accepted);
-        if !has_accepted(me) || !is_quorum {
+        if !has_accepted(me) || !self.ensemble.lists.is_quorum(has_accepted) {
             return;
         }
         self.leading.phase = Some(EpochPhase::NewLeader);
@@ -361,10 +357,7 @@ impl Leader<'_> {
         }
         let (epoch_start, local) = (self.leading.epoch_start(), self.local_ack());
         let is_synced = |id: NodeId| if id == me { local >= epoch_start } else { self.leading.has_history(id) };
-        let is_quorum = self.ensemble.lists.is_quorum(is_synced)
-            || self.ensemble.has_mutation(MembershipMutant::EstablishesWithOldQuorum)
-                && self.ensemble.config.configuration.is_quorum(is_synced);
-        if local < epoch_start || !is_quorum {
+        if local < epoch_start || !self.ensemble.lists.is_quorum(is_synced) {
             return;
         }
         let have = self.ensemble.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();

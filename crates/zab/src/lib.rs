@@ -145,7 +145,6 @@ mod lists;
 mod log;
 mod master;
 mod message;
-mod mutant;
 mod observe;
 mod outputs;
 mod pacing;
@@ -171,8 +170,6 @@ pub use ensemble::memberships::{Membership, ReconfigInfo, ReconfigSetup};
 #[expect(deprecated)]
 pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason, Leaving, Reconfiguration, Step, Sync};
 pub use message::{Message, Notification, Packet, State};
-#[cfg(feature = "mutants")]
-pub use mutant::{MembershipMutant, Mutant, RepairMutant};
 pub use observe::ObserverConfig;
 pub use reason::{DropLearnerReason, EpochPhase, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode};
 pub use status::LearnerStatus;

@@ -4,7 +4,6 @@
 
 use crate::disk::PersistTracker;
 use crate::history::LogTail;
-use crate::mutant::RepairMutant;
 use crate::outputs::Outputs;
 use crate::{EPOCH_MAX, Packet, Recovered};
 use consensus::{Entry, HardState, Instant, NodeId, Persist, Position, Ticket};
@@ -23,7 +22,6 @@ pub(crate) struct Log {
     trusted: bool,
     /// An upper bound of the lost history; see `repair`.
     repair_bound: Option<Position>,
-    pub(crate) repair_mutant: Option<RepairMutant>,
     /// The newest durable snapshot.
     snapshot: Position,
     /// Position of the snapshot being installed.
@@ -49,7 +47,6 @@ impl Log {
             committed: snapshot,
             trusted,
             repair_bound,
-            repair_mutant: None,
             snapshot,
             installing: None,
             recovered: last,

@@ -8,7 +8,6 @@
 use crate::disk::PersistTracker;
 use crate::ensemble::Ensemble;
 use crate::learner::Stage;
-use crate::mutant::Mutant;
 use crate::outputs::Outputs;
 use crate::role::RoleState;
 use crate::{Decision, follow};
@@ -30,9 +29,6 @@ pub(crate) fn detect_pause(
     now: Instant,
     resumed_at: Instant,
 ) -> bool {
-    if ensemble.config.has_mutation(Mutant::BlamesOthersForAbsence) {
-        return false;
-    }
     let half_tick = ensemble.config.tick / 2;
     let (serving, joining) = (ensemble.config.sync_timeout() / 2, ensemble.config.init_timeout() / 2);
     let overdue = match role {

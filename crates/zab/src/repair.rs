@@ -16,7 +16,6 @@
 //! outstanding proposals, which it sends between the two.
 
 use crate::log::Log;
-use crate::mutant::RepairMutant;
 use crate::{Packet, Vote};
 use consensus::Position;
 
@@ -33,20 +32,12 @@ impl Log {
 
     /// The currentEpoch and last transaction that a candidate needs for this server's support.
     fn required_history(&self) -> (u64, Position) {
-        match self.repair_bound() {
-            Some(_) if self.repair_mutant == Some(RepairMutant::ForgetsAcknowledgements) => (0, Position::ZERO),
-            bound => (self.current(), bound.unwrap_or(self.last())),
-        }
+        (self.current(), self.repair_bound().unwrap_or(self.last()))
     }
 
     /// ACKEPOCH during a repair. A bound beyond the leader's history would make it step down, so it is not reported.
     pub(crate) fn repair_ack_epoch(&self, vote: Vote, is_new_epoch: bool) -> Packet {
         let (current, last) = (is_new_epoch && self.is_up_to_date(vote)).then(|| self.required_history()).unzip();
         Packet::AckEpoch { current, last }
-    }
-
-    /// Whether DIFF and TRUNC are useless, because they continue the lost history.
-    pub(crate) fn needs_snapshot(&self) -> bool {
-        self.is_repairing() && self.repair_mutant != Some(RepairMutant::AcceptsDiff)
     }
 }

@@ -18,7 +18,6 @@
 
 use crate::apply::READ_BYTES_LIMIT;
 use crate::learner::{Host, Stage};
-use crate::mutant::Mutant;
 use crate::{Decision, DropLearnerReason, Message, Packet, SyncMode};
 use alloc::vec::Vec;
 use consensus::{Entry, Fetch, FetchRecipient, NodeId, Output, Position, SmallMap, SmallSet};
@@ -80,10 +79,7 @@ impl Host<'_> {
             }
         };
         let (packet, sent) = match sync {
-            SyncMode::Truncate { to } if !self.ensemble.config.has_mutation(Mutant::DiffWhereTruncWasDue) => {
-                (Packet::Truncate { to }, to)
-            }
-            SyncMode::Truncate { to } => (Packet::Diff { upto }, to),
+            SyncMode::Truncate { to } => (Packet::Truncate { to }, to),
             _ => (Packet::Diff { upto }, last),
         };
         self.out.explain(Decision::BringsUpToDate { learner: to, from: Some(last), sync });

@@ -8,8 +8,6 @@ mod fuzz;
 mod leader;
 mod learner;
 mod masters;
-#[cfg(feature = "mutants")]
-mod mutants;
 mod overload;
 mod reads;
 mod slow_disk;

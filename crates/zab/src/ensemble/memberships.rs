@@ -18,7 +18,6 @@ use crate::ensemble::Ensemble;
 use crate::follow::Following;
 use crate::lead::Leading;
 use crate::log::Log;
-use crate::mutant::MembershipMutant;
 use crate::outputs::Outputs;
 use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote};
 use alloc::vec::Vec;
@@ -209,9 +208,6 @@ impl Ensemble {
 
     /// Discards the reconfigs in `(to, last]`. Truncated entries were never committed.
     pub(crate) fn truncate_reconfigs(&mut self, log: &Log, to: Position, last: Position) {
-        if self.has_mutation(MembershipMutant::KeepsTruncatedReconfig) {
-            return;
-        }
         let Some(memberships) = &mut self.memberships else { return };
         memberships.pending.retain(|pending| {
             let version = pending.membership.version;
@@ -249,9 +245,6 @@ impl Ensemble {
     }
 
     fn discard_unannounced(&mut self, log: &Log, epoch: u64, is_selected: impl Fn(&PendingReconfig) -> bool) {
-        if self.has_mutation(MembershipMutant::KeepsReplacedReconfig) {
-            return;
-        }
         let Some(memberships) = self.memberships.as_mut().filter(|memberships| memberships.announced != Position::ZERO) else {
             return;
         };
@@ -281,11 +274,8 @@ impl Ensemble {
         let present = memberships.present.configuration.clone();
         self.config.configuration_version = memberships.present.version.zxid();
         self.config.configuration = present.clone();
-        let present =
-            if self.has_mutation(MembershipMutant::OnlyNewQuorum) { memberships.latest().configuration.clone() } else { present };
-        let include_pending = !self.config.has_mutation(crate::mutant::Mutant::PendingListDoesNotCount);
-        let pending = memberships.pending.iter().filter(|_| include_pending);
-        self.lists.replace(present, pending.map(|pending| pending.membership.configuration.clone()).collect());
+        let pending = memberships.pending.iter().map(|pending| pending.membership.configuration.clone());
+        self.lists.replace(present, pending.collect());
     }
 
     /// Activates the latest reconfig committed up to `upto`. Returns whether the membership changed.
@@ -346,15 +336,11 @@ impl Ensemble {
 
     /// Records the membership announced in NEWLEADER.
     pub(crate) fn record_announced_membership(&mut self, log: &Log) {
-        let mutated = self.has_mutation(MembershipMutant::IgnoresAnnouncedMembership);
         let Some(memberships) = &mut self.memberships else { return };
         memberships.announced = Position::ZERO;
         let Some(membership) = memberships.received.membership.take() else { return };
         memberships.announced = membership.version;
         memberships.announced_in = log.accepted();
-        if mutated && membership.version.index > 0 {
-            return;
-        }
         if !membership.configuration.voters.is_empty() && memberships.add(membership, false) {
             self.update_quorum_config(log);
         }
