@@ -28,8 +28,6 @@ pub(crate) struct Backpressure {
     pub(crate) is_overloaded: bool,
     /// Bytes buffered across all connections.
     pub(crate) buffered_bytes: usize,
-    #[cfg(feature = "mutants")]
-    pub(crate) touches_only_on_input: bool,
 }
 
 impl Backpressure {
@@ -69,10 +67,6 @@ impl Backpressure {
 
     /// Whether to read requests that cannot be served yet. If the socket is full, only input shows that the client is alive.
     fn reads_ahead(&self, connection: &Connection) -> bool {
-        #[cfg(feature = "mutants")]
-        if self.touches_only_on_input {
-            return false;
-        }
         let limit = if self.buffered_bytes < OPTIONAL_BYTES_MAX { READ_AHEAD_BYTES_HIGH } else { SMALL_BUFFER_BYTES };
         connection.is_socket_full && connection.input.len() < limit
     }

@@ -85,8 +85,6 @@ pub struct Connections {
     pub(crate) tracer: Tracer,
     pub(crate) load_observer: Option<Arc<dyn LoadObserver>>,
     pub(crate) counters: Counters,
-    #[cfg(feature = "mutants")]
-    pub(crate) mutant: Option<crate::Mutant>,
 }
 
 /// A connection, as `cons` reports it.
@@ -134,16 +132,7 @@ impl Connections {
             load_observer: None,
             counters: Counters::default(),
             settings,
-            #[cfg(feature = "mutants")]
-            mutant: None,
         }
-    }
-
-    /// Injects a known bug.
-    #[cfg(feature = "mutants")]
-    pub fn inject_mutant(&mut self, mutant: crate::Mutant) {
-        self.mutant = Some(mutant);
-        self.table.mutant = Some(mutant);
     }
 
     /// Accepts a connection at monotonic time `now` and wall-clock time `wall`. Returns `None` if a connection limit is reached.
@@ -331,10 +320,6 @@ impl Connections {
 
     /// Closes a connection whose session is no longer kept alive. Its client would trust it for as long as it receives a backlog.
     pub(crate) fn close_without_backlog(&mut self, id: ConnectionId) {
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::TouchesOnlyOnInput) {
-            return self.close(id);
-        }
         if self.table.get(id).is_some_and(|connection| connection.is_socket_full) {
             self.reset(id);
         } else {

@@ -101,11 +101,8 @@ impl Connections {
         if let Some(old) = self.table.bind_session(id, session) {
             self.close(old);
         }
-        let has_pending_writes = self.submissions.has_pending_writes(session);
-        #[cfg(feature = "mutants")]
-        let has_pending_writes = has_pending_writes && self.mutant != Some(crate::Mutant::ReadsPassEarlierConnection);
         if let Some(connection) = self.table.get_mut(id) {
-            connection.awaits_earlier_writes = has_pending_writes;
+            connection.awaits_earlier_writes = self.submissions.has_pending_writes(session);
         }
     }
 

@@ -91,16 +91,10 @@ impl Connections {
     ) -> Option<SessionNote> {
         match event {
             Event::Report(ProtocolReport::Apply(entries)) => self.track_ownership(entries),
-            #[cfg(feature = "mutants")]
-            Event::Report(ProtocolReport::Installing) if self.mutant == Some(crate::Mutant::HoldsThroughSnapshot) => {}
             Event::Report(ProtocolReport::Installing) => self.on_replacing_tree(),
             _ => {}
         }
-        let is_leader = role == Role::Leader;
-        let is_due = needs_session_touches(event, role);
-        #[cfg(feature = "mutants")]
-        let is_due = is_due && !(is_leader && self.mutant == Some(crate::Mutant::ExpiresBeforeTouches));
-        if is_due { self.report_touches(is_leader, now) } else { None }
+        if needs_session_touches(event, role) { self.report_touches(role == Role::Leader, now) } else { None }
     }
 
     pub(crate) fn track_ownership(&mut self, entries: &[Entry]) {
@@ -115,10 +109,6 @@ impl Connections {
 
     /// Touches the sessions whose requests wait for this server.
     pub(crate) fn touch_waiting(&mut self, now: Instant) {
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::TouchesOnlyOnInput) {
-            return;
-        }
         let backpressure = self.backpressure();
         self.table.all_mut().for_each(|connection| connection.touch_if_waiting(backpressure, now));
     }
@@ -162,10 +152,6 @@ impl Connections {
 
     /// Sends all results of the iteration to the clients, then serves the queued reads from the tree.
     pub fn finish_iteration(&mut self, view: &ServerView<'_>) {
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::RepliesBeforeWatches) {
-            self.outputs.sort_by_key(|output| !matches!(output, IterationOutput::Response(..)));
-        }
         let mut outputs = core::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             match output {
@@ -199,10 +185,6 @@ impl Connections {
     /// Runs `work`, which may read the current server state. No results may be buffered.
     pub(crate) fn with_view(&mut self, view: &ServerView<'_>, work: impl FnOnce(&mut Connections)) {
         assert!(self.outputs.is_empty(), "client request processed before the iteration's results were sent");
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::KeepsReadOnlyConnections) {
-            self.was_read_only = false;
-        }
         if core::mem::replace(&mut self.was_read_only, view.read_only) && !view.read_only {
             // There may be a leader now, so make read-only clients reconnect.
             self.close_all();
@@ -300,7 +282,7 @@ impl Connections {
                     self.serve_delayed(view, id, *request, received_at)
                 }
                 (WaitingRequest::Encoded(reply), _) => {
-                    self.responder().append(id, None, |out| out.extend_from_slice(&reply.bytes));
+                    self.responder().append(id, |out| out.extend_from_slice(&reply.bytes));
                     if reply.then_close {
                         self.close(id);
                     }

@@ -45,10 +45,9 @@ impl Connections {
 
     /// Called when a connection requests a global session.
     pub(crate) fn begin_lease(&mut self, view: &ServerView<'_>, id: ConnectionId) {
-        let is_enabled = self.settings.session_leases;
-        #[cfg(feature = "mutants")]
-        let is_enabled = is_enabled && self.mutant != Some(crate::Mutant::RepliesWithoutLease);
-        if is_enabled && let Some(connection) = self.table.get_mut(id) {
+        if self.settings.session_leases
+            && let Some(connection) = self.table.get_mut(id)
+        {
             self.confirmations.begin_lease(view, connection);
         }
     }
@@ -140,25 +139,15 @@ impl Connections {
             return;
         }
         for id in self.table.ids() {
-            let Some(connection) = self.table.get(id) else { continue };
+            let Some(connection) = self.table.get_mut(id) else { continue };
             if connection.lease.is_some() && now.since(connection.active_before_hold) >= connection.read_timeout() {
                 self.close(id);
             } else if connection.stage == ConnectionStage::Opening {
                 self.claim_session(id);
-            } else {
-                self.fence_unless_recorded(id);
+            } else if connection.fence_unless_recorded() {
+                self.close_fenced(id);
             }
             self.table.mark_dirty(id);
-        }
-    }
-
-    fn fence_unless_recorded(&mut self, id: ConnectionId) {
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::HoldsMovedSession) {
-            return;
-        }
-        if self.table.get_mut(id).is_some_and(Connection::fence_unless_recorded) {
-            self.close_fenced(id);
         }
     }
 

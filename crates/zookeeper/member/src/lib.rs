@@ -92,49 +92,5 @@ pub use summary::{AvgMinMax, Distribution, PacketSizes};
 pub use trace::{RequestTrace, operation_name};
 pub use view::{ServerView, is_read_only, reported_position};
 
-/// A known bug that the simulator must find.
-#[cfg(feature = "mutants")]
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mutant {
-    /// At the end of an iteration, replies are sent before watch events.
-    RepliesBeforeWatches,
-    /// A read does not wait for the session's earlier writes.
-    ReadsPassWrites,
-    /// The leader expires sessions before it has collected session touches from its own clients.
-    ExpiresBeforeTouches,
-    /// Changed nodes are withdrawn only after replies and watch events were sent.
-    WithdrawsAfterReplies,
-    /// A zxid is published before the watch events up to that zxid are sent.
-    PublishesBeforeEvents,
-    /// Reads served by a relay do not keep the session alive.
-    IgnoresRelayedReads,
-    /// A session gets output for as long as its server is serving, as in Java.
-    RepliesWithoutLease,
-    /// Connections stay open while a snapshot replaces the tree.
-    HoldsThroughSnapshot,
-    /// A held connection may write although its session has moved to another server.
-    HoldsMovedSession,
-    /// Only a write through another server shows that a session has moved.
-    IgnoresMoveRecords,
-    /// After a reconnect, reads do not wait for the writes of the previous connection.
-    ReadsPassEarlierConnection,
-    /// Only a socket read touches a session, and backpressure stops all reading.
-    TouchesOnlyOnInput,
-    /// A watcher gets events for nodes that it may not read.
-    NotifiesWithoutReadPermission,
-    /// setWatches2 restores no persistent watches.
-    ForgetsPersistentWatches,
-    /// setWatches restores child watches as data watches.
-    RestoresChildWatchesAsDataWatches,
-    /// A local session is not upgraded before it creates an ephemeral node.
-    SkipsSessionUpgrade,
-    /// Read-only connections stay open when read-only mode ends.
-    KeepsReadOnlyConnections,
-    /// A rejection that waits for earlier writes keeps the zxid from before them.
-    RejectsWithOldZxid,
-    /// A sync that waits for earlier reads keeps the zxid from before them.
-    SyncsWithOldZxid,
-}
-
 /// The result of a client's request.
 pub type Outcome = replica::RequestResult<znodes::Response>;

@@ -91,13 +91,6 @@ impl ConnectionTable {
         for entry in entries {
             let Some(write_id) = txn::origin_of(&entry.data) else { continue };
             let Some(id) = self.of_session(write_id.0).filter(|_| !submissions.is_in_flight(write_id)) else { continue };
-            #[cfg(feature = "mutants")]
-            if self.mutant == Some(crate::Mutant::IgnoresMoveRecords)
-                && write_id.1 < 0
-                && self.get(id).is_some_and(|connection| connection.ownership == Ownership::Recorded)
-            {
-                continue;
-            }
             let Some(connection) = self.get_mut(id) else { continue };
             match connection.ownership {
                 Ownership::Recorded => connection.ownership = Ownership::Uncertain,

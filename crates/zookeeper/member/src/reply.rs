@@ -41,7 +41,7 @@ pub(crate) struct Responder<'a> {
 impl Responder<'_> {
     /// Appends a reply and updates the statistics.
     pub(crate) fn reply(&mut self, to: ReplyTarget, zxid: i64, now: Instant, encode: impl FnOnce(&mut BytesMut)) {
-        let Some(bytes) = self.append(to.id, Some(to.op), encode) else { return };
+        let Some(bytes) = self.append(to.id, encode) else { return };
         self.counters.mntr.response_bytes += bytes as u64;
         let latency = self.record_latency(to, zxid, now);
         if is_write(to.op) {
@@ -63,19 +63,11 @@ impl Responder<'_> {
     ///
     /// A reply may have waited behind replies and events with later zxids. Clients adopt its zxid, so an older one would let them
     /// reconnect to a server that lacks data which they have seen.
-    #[cfg_attr(not(feature = "mutants"), expect(unused_variables, reason = "only mutants distinguish operations"))]
-    pub(crate) fn append(&mut self, id: ConnectionId, op: Option<i32>, encode: impl FnOnce(&mut BytesMut)) -> Option<usize> {
-        let zxid_min = self.table.get(id)?.zxid_seen;
-        #[cfg(feature = "mutants")]
-        let zxid_min = match (self.table.mutant, op) {
-            (Some(crate::Mutant::RejectsWithOldZxid), None)
-            | (Some(crate::Mutant::SyncsWithOldZxid), Some(zookeeper_wire::opcode::SYNC)) => 0,
-            _ => zxid_min,
-        };
+    pub(crate) fn append(&mut self, id: ConnectionId, encode: impl FnOnce(&mut BytesMut)) -> Option<usize> {
         let connection = self.table.get_mut(id)?;
         let start = connection.output.len();
         encode(&mut connection.output);
-        connection.zxid_seen = connection.zxid_seen.max(raise_zxid(&mut connection.output[start..], zxid_min));
+        connection.zxid_seen = connection.zxid_seen.max(raise_zxid(&mut connection.output[start..], connection.zxid_seen));
         connection.reply_bytes = connection.output.len();
         connection.stats.sent += 1;
         let bytes = connection.output.len() - start - 4;

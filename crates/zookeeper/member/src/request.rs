@@ -207,8 +207,6 @@ impl Connections {
                     );
                     return true;
                 }
-                #[cfg(feature = "mutants")]
-                LocalWriteAction::Upgrade if self.mutant == Some(crate::Mutant::SkipsSessionUpgrade) => {}
                 LocalWriteAction::Upgrade => {
                     if !self.submissions.poll_write_id(id, (session, UPGRADE_XID)) {
                         return false;
@@ -267,12 +265,6 @@ impl Connections {
             }
             request => {
                 let call = RequestWithHeader { xid, op, request };
-                #[cfg(feature = "mutants")]
-                if self.mutant == Some(crate::Mutant::ReadsPassWrites) {
-                    self.serve_too_early(view, id, call);
-                    return true;
-                }
-                let Some(connection) = self.table.get(id) else { return true };
                 let received_at = self.tracer.frame_arrived_at;
                 if connection.queue.is_empty() {
                     self.serve_locally(view, id, call, received_at);
@@ -350,17 +342,6 @@ impl Connections {
         let Some(connection) = self.table.get_mut(id) else { return };
         connection.ignores_input |= reply.then_close;
         self.table.enqueue(id, WaitingRequest::Encoded(reply));
-        self.reply_to_queued(view, id);
-    }
-
-    /// Executes a read ahead of earlier requests, but still sends the reply in order.
-    #[cfg(feature = "mutants")]
-    fn serve_too_early(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader) {
-        let before = self.table.get(id).map_or(0, |connection| connection.output.len());
-        self.serve_locally(view, id, call, view.now);
-        let Some(connection) = self.table.get_mut(id) else { return };
-        let bytes = connection.output.split_off(before).freeze();
-        self.table.enqueue(id, WaitingRequest::Encoded(EncodedReply { bytes, then_close: false }));
         self.reply_to_queued(view, id);
     }
 

@@ -49,16 +49,8 @@ pub enum SendResult {
 impl Connections {
     /// Writes pending output to the sockets. Call this after all other processing.
     pub fn flush(&mut self, sockets: &mut dyn Sockets) {
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::WithdrawsAfterReplies) {
-            self.send_dirty(sockets);
-        }
         if let Some(publisher) = &mut self.publisher {
             publisher.withdraw(sockets);
-            #[cfg(feature = "mutants")]
-            if self.mutant == Some(crate::Mutant::PublishesBeforeEvents) {
-                publisher.publish(sockets, self.settings.tree.tick);
-            }
         }
         self.send_dirty(sockets);
         if let Some(publisher) = &mut self.publisher {
@@ -94,13 +86,7 @@ impl Connections {
         let result = sockets.send(id, &mut connection.output, permit);
         let sent_bytes = output_bytes - connection.output.len();
         self.tracer.on_sent(connection, sent_bytes);
-        #[cfg(feature = "mutants")]
-        let activity = (connection.last_active, connection.touched_at);
         connection.on_sent(sent_bytes, now);
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::TouchesOnlyOnInput) {
-            (connection.last_active, connection.touched_at) = activity;
-        }
         match result {
             SendResult::All if connection.stage == ConnectionStage::Closing => {
                 return sockets.hang_up(id, self.confirmations.reset_at(connection, is_holding));
@@ -163,8 +149,6 @@ impl Connections {
             is_holding: self.is_holding(),
             is_overloaded: self.table.outstanding() > self.settings.outstanding_max || self.submissions.window.is_half_full(),
             buffered_bytes: self.table.buffered_bytes(),
-            #[cfg(feature = "mutants")]
-            touches_only_on_input: self.mutant == Some(crate::Mutant::TouchesOnlyOnInput),
         }
     }
 
@@ -179,10 +163,6 @@ impl Connections {
     /// input or is removed. Call it for all connections before reading counters, before [`Connections::close_idle`], and when
     /// [session touches are needed](crate::iteration::needs_session_touches).
     pub fn count_relayed(&mut self, id: ConnectionId, reads: &RelayedReads) {
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::Mutant::IgnoresRelayedReads) {
-            return;
-        }
         self.counters.record_relayed(reads);
         self.tracer.requests += reads.count;
         let Some(connection) = self.table.get_mut(id) else { return };

@@ -19,8 +19,6 @@ pub(crate) struct ConnectionTable {
     outstanding: usize,
     /// Bytes buffered across all connections.
     buffered_bytes: usize,
-    #[cfg(feature = "mutants")]
-    pub(crate) mutant: Option<crate::Mutant>,
 }
 
 struct Slot {

@@ -97,12 +97,6 @@ impl Reader<'_> {
     /// Returns whether the request is complete.
     pub(crate) fn restore_watches(&mut self, mut renewal: SetWatches) -> bool {
         let (view, ReplyTarget { id, xid, op, received_at }) = (self.view, self.to);
-        #[cfg(feature = "mutants")]
-        match self.out.table.mutant {
-            Some(crate::Mutant::ForgetsPersistentWatches) => renewal.persistent.clear(),
-            Some(crate::Mutant::RestoresChildWatchesAsDataWatches) => renewal.data.append(&mut renewal.child),
-            _ => {}
-        }
         let missed = self.watches.live.restore(view.tree, id, &mut renewal, WATCH_BATCH_SIZE);
         self.out.notify_watchers(MISSED_EVENT_ZXID, &missed);
         if !renewal.is_empty() {
@@ -164,12 +158,7 @@ impl Responder<'_> {
 
 /// Watchers without read permission on a node get no events for it (CVE-2024-23944).
 fn may_read(table: &ConnectionTable, tree: &znodes::Settings, watcher: ConnectionId, acl: &[Acl]) -> bool {
-    let Some(connection) = table.get(watcher).filter(|connection| connection.stage != ConnectionStage::Closing) else {
-        return false;
-    };
-    #[cfg(feature = "mutants")]
-    if table.mutant == Some(crate::Mutant::NotifiesWithoutReadPermission) {
-        return true;
-    }
-    tree.allows(acl, Permissions::READ, &connection.ids)
+    table.get(watcher).is_some_and(|connection| {
+        connection.stage != ConnectionStage::Closing && tree.allows(acl, Permissions::READ, &connection.ids)
+    })
 }
