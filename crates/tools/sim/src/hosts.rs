@@ -70,10 +70,6 @@ pub(crate) fn probe_host<P: SystemUnderTest>(world: &mut World<P>, member: usize
     } else {
         world.network.answer(&world.members, &world.plan, member, member_index(probe.peer))
     };
-    #[cfg(feature = "mutants")]
-    if answer.is_none() && world.plan.mutant == Some(crate::options::Mutant::ProbesNeverTimeOut) {
-        return;
-    }
     let incarnation = world.members[member].incarnation;
     let event = |outcome| SimEvent::HostProbed { member, incarnation, probe, outcome };
     let times_out = answer.is_none_or(|(delay, _)| delay > probe.timeout);

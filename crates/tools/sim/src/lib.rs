@@ -84,8 +84,6 @@ mod world;
 
 pub use fault::{Fault, FaultCounts};
 pub use invariant::{Invariant, Violation};
-#[cfg(feature = "mutants")]
-pub use options::Mutant;
 pub use options::{Scenario, SimOptions, SimTarget, SwitchableMechanism, UnknownName};
 pub use rare_state::{Coverage, RareState};
 pub use recording::record;

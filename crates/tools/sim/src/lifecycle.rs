@@ -46,10 +46,8 @@ impl<P: SystemUnderTest> World<P> {
     fn start_process(&mut self, member: usize, mut store: P::Store, mut recovered: RecoveredState, mut machine: Machine<P>) {
         recovered.applied = machine.applied();
         self.checker.borrow_mut().on_started(member, &recovered);
-        let stored = machine.configuration().or_else(|| recovered.configuration.clone());
-        #[cfg(feature = "mutants")]
-        let stored = stored.filter(|_| self.plan.mutant != Some(crate::Mutant::RestartsWithInitialMembership));
-        let configuration = stored.unwrap_or_else(|| self.plan.configuration());
+        let configuration =
+            machine.configuration().or_else(|| recovered.configuration.clone()).unwrap_or_else(|| self.plan.configuration());
         machine.set_members(&configuration);
         let now = self.members[member].clock.read(self.time.now());
         let core = P::new_core(self, member, &recovered, &mut store, &configuration, now);

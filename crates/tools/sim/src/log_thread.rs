@@ -35,10 +35,6 @@ pub(crate) fn on_disk<P: SystemUnderTest>(world: &mut World<P>, member: usize, i
 fn take_jobs<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
     let disk = world.members[member].disk.clone();
     let syncs_before = disk.dir_syncs();
-    #[cfg(feature = "mutants")]
-    let removals = if world.plan.mutant == Some(crate::options::Mutant::RemovesLogFilesAtOnce) { 1_000 } else { 1 };
-    #[cfg(not(feature = "mutants"))]
-    let removals = 1;
     let Process { log_jobs, log_schedule, log_thread, store, .. } = world.process(member);
     let mut blocking_syncs = 0;
     let written = loop {
@@ -55,7 +51,7 @@ fn take_jobs<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
                 break Ok(());
             }
             LogStep::Remove => {
-                let removed = (0..removals).try_fold(true, |_, _| store.remove_next());
+                let removed = store.remove_next();
                 log_schedule.removed(*removed.as_ref().unwrap_or(&false));
                 // Yield, so that a crash can interrupt the compaction.
                 if removed.is_ok() && log_jobs.is_empty() {

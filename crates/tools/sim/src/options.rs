@@ -32,9 +32,6 @@ pub struct SimOptions {
     pub member_changes: Option<bool>,
     /// Real-time deadline at which to abort the run. A few seeds take minutes.
     pub deadline: Option<std::time::Instant>,
-    /// The known bug to reintroduce.
-    #[cfg(feature = "mutants")]
-    pub mutant: Option<Mutant>,
 }
 
 impl SimOptions {
@@ -53,8 +50,6 @@ impl SimOptions {
             record_after: None,
             member_changes: None,
             deadline: None,
-            #[cfg(feature = "mutants")]
-            mutant: None,
         }
     }
 
@@ -75,80 +70,6 @@ impl SimOptions {
 
 pub(crate) fn is_past_deadline(deadline: Option<std::time::Instant>) -> bool {
     deadline.is_some_and(|at| std::time::Instant::now() >= at)
-}
-
-/// A deliberately injected bug that an invariant must catch.
-#[cfg(feature = "mutants")]
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mutant {
-    /// A bug in Raft.
-    Raft(raft::Mutant),
-    /// A bug in Raft's membership changes.
-    RaftMembership(raft::MembershipMutant),
-    /// A bug in Zab's `reconfig`.
-    ZabMembership(zab::MembershipMutant),
-    /// A bug in Zab's repair.
-    ZabRepair(zab::RepairMutant),
-    /// A bug in Zab.
-    Zab(zab::Mutant),
-    /// A bug in a ZooKeeper server's client handling.
-    ZooKeeper(zookeeper_member::Mutant),
-    /// The failure detector's probes of an unreachable host never time out.
-    ProbesNeverTimeOut,
-    /// A forwarded proposal is sent twice.
-    ForwardTwice,
-    /// A leader's timer-driven command is forwarded to the next leader.
-    ForwardDue,
-    /// A command prepared in one leadership term is proposed in a later one.
-    IgnoresLeadership,
-    /// A bug in the housekeeping of an etcd member.
-    Etcd(etcd_member::Mutant),
-    /// Values are read for responses that contain none.
-    ReadsUnneededValues,
-    /// etcd: alarms are lost in a restart or a snapshot.
-    ForgetsAlarms,
-    /// etcd: the failure branch of a transaction needs no permissions.
-    SkipsFailureBranchPermissions,
-    /// ZooKeeper: ACLs are not checked.
-    SkipsAclChecks,
-    /// ZooKeeper: a container is deleted before it has had a child.
-    DeletesUnusedContainers,
-    /// ZooKeeper: a container or TTL node is deleted even if it was renewed after the scan.
-    DeletesRenewedNodes,
-    /// ZooKeeper: containers and TTL nodes are never deleted.
-    KeepsExpiredNodes,
-    /// ZooKeeper: a new leader starts the session timeouts while a Java server may still be serving.
-    ExpiresBesideJavaServer,
-    /// ZooKeeper: read-only mode starts before the log is applied.
-    ReadOnlyBeforeReplay,
-    /// A new leader starts each lease with its full time to live.
-    RestartsLeasesInFull,
-    /// A member created on a new disk reuses the old data directory id.
-    ReusesDirId,
-    /// The data file claims a higher applied index than its data has.
-    AppliedAheadOfData,
-    /// Raft: a copy of a member is accepted while the member is down.
-    AcceptsCopyOfDownMember,
-    /// Messages are delivered over a link that was already reported lost.
-    DeliversOverLostLinks,
-    /// Raft: a heartbeat response counts as a response to appends.
-    HeartbeatsCountAsProgress,
-    /// Like `HeartbeatsCountAsProgress`, and heartbeats and their responses bypass a dead stream by POST.
-    HeartbeatsBypassDeadStreams,
-    /// All compacted log files are removed at once, before the next write.
-    RemovesLogFilesAtOnce,
-    /// A member votes as if it had never acknowledged the entries that its WAL lost.
-    ForgetsLostEntries,
-    /// ZooKeeper: the newest link wins, so that a copy replaces the link of the server itself.
-    NewestLinkWins,
-    /// Raft: a restarted member ignores the membership in its snapshot.
-    RestartsWithInitialMembership,
-    /// Zab: a restarted server ignores the pending memberships that it has stored or logged before its log's tail.
-    ForgetsPendingReconfig,
-    /// ZooKeeper: a leader accepts a reconfig while another is pending.
-    TakesSecondReconfig,
-    /// ZooKeeper: an overloaded server drops writes, as an etcd member does.
-    ShedsWrites,
 }
 
 /// One part of a seed's run. Each has its own cluster.

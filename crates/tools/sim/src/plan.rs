@@ -47,9 +47,6 @@ pub(crate) struct Plan<P: SystemUnderTest> {
     pub(crate) workload: WorkloadOptions,
     /// Maximum drift of healthy clocks, in parts per thousand.
     pub(crate) drift: u64,
-    /// The known bug to reintroduce.
-    #[cfg(feature = "mutants")]
-    pub(crate) mutant: Option<crate::options::Mutant>,
 }
 
 /// What a seed concentrates on. Consecutive seeds take turns, so that even a short search covers each.
@@ -153,10 +150,6 @@ impl<P: SystemUnderTest> Plan<P> {
             replica: {
                 let mut settings = replica_options(options, rng);
                 P::adjust_replica_options(&mut settings);
-                #[cfg(feature = "mutants")]
-                if options.mutant == Some(crate::options::Mutant::ShedsWrites) {
-                    (settings.overload, settings.waiting_bytes_max) = (replica::OverloadPolicy::Shed, 4 << 10);
-                }
                 settings
             },
             log: LogOptions {
@@ -187,18 +180,7 @@ impl<P: SystemUnderTest> Plan<P> {
             // Slow log reads delay a member's view of the membership.
             read_latency_max: Duration::from_millis(if P::joins_max(options) > 0 && rng.one_in(1, 4) { 50 } else { 2 }),
             config,
-            #[cfg(feature = "mutants")]
-            mutant: options.mutant,
         }
-    }
-
-    /// True except for the `ReusesDirId` mutant.
-    pub(crate) fn new_disk_gets_new_dir_id(&self) -> bool {
-        #[cfg(feature = "mutants")]
-        if self.mutant == Some(crate::options::Mutant::ReusesDirId) {
-            return false;
-        }
-        true
     }
 
     /// Maximum number of members over the whole run.
@@ -251,13 +233,6 @@ fn replica_options(options: &SimOptions, rng: &mut Rng) -> replica::Options {
         snapshot_entries: if options.measures_recovery() { 100_000 } else { [20, 50, 50, 200, 1_000][rng.below(5) as usize] },
         snapshot_chunk_bytes: [64, 1 << 10][rng.below(2) as usize],
         entries_kept: [0, 10, 200][rng.below(3) as usize],
-        #[cfg(feature = "mutants")]
-        mutant: match options.mutant {
-            Some(crate::options::Mutant::ForwardTwice) => Some(replica::Mutant::ForwardTwice),
-            Some(crate::options::Mutant::ForwardDue) => Some(replica::Mutant::ForwardDue),
-            Some(crate::options::Mutant::IgnoresLeadership) => Some(replica::Mutant::IgnoresLeadership),
-            _ => None,
-        },
         ..replica::Options::default()
     }
 }

@@ -32,8 +32,6 @@ impl Priorities {
     pub(crate) fn new(options: &SimOptions, members_max: usize) -> Priorities {
         let mut rng = Rng::new(options.seed ^ 0x7072_696f);
         let is_enabled = options.seed % 5 == 4;
-        #[cfg(feature = "mutants")]
-        let is_enabled = is_enabled && options.mutant.is_none();
         let values = (0..members_max).filter(|_| is_enabled).filter_map(|_| LeaderPriority::new(rng.below(5) * 25)).collect();
         Priorities { values, in_final_trial: false, transfers: 0 }
     }

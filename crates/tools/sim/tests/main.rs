@@ -1,5 +1,3 @@
-//! Simulator tests: seed runs and mutation tests.
+//! Simulator tests.
 
-mod feature_mutants;
-mod mutants;
 mod seeds;

@@ -31,10 +31,6 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> raft::Config {
         let pre_vote = options.is_enabled(SwitchableMechanism::PreVote);
         config = raft::Config { pre_vote, check_quorum, vote_lease, early_election, ..raft::Config::new(NodeId(1)) };
     }
-    #[cfg(feature = "mutants")]
-    if let Some(crate::options::Mutant::Raft(mutant)) = options.mutant {
-        config.mutant = Some(mutant);
-    }
     config
 }
 

@@ -8,12 +8,7 @@ use consensus::AddressProbeResult;
 
 /// Applies the server's rule: only the process listening at a member's address is that member.
 pub(super) fn accepts_caller<S: Stack>(world: &World<Raft<S>>, member: usize, peer: usize, caller: u64) -> bool {
-    let probe = probe(&world.members, &world.network, member, peer);
-    #[cfg(feature = "mutants")]
-    if world.plan.mutant == Some(crate::options::Mutant::AcceptsCopyOfDownMember) && probe == AddressProbeResult::Nobody {
-        return true;
-    }
-    probe.is(caller)
+    probe(&world.members, &world.network, member, peer).is(caller)
 }
 
 /// Simulates a probe from `member` to the address of `peer`.

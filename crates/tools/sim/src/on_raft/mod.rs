@@ -314,20 +314,9 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         if is_witness {
             core.become_witness();
         }
-        let lost = store.lost();
-        #[cfg(feature = "mutants")]
-        let lost = match world.plan.mutant {
-            Some(crate::options::Mutant::ForgetsLostEntries) => None,
-            _ => lost,
-        };
-        if let Some(bound) = lost {
+        if let Some(bound) = store.lost() {
             core.recover_lost_entries(bound);
         }
-        #[cfg(feature = "mutants")]
-        let core = match world.plan.mutant {
-            Some(crate::Mutant::RaftMembership(mutant)) => core.with_mutant(mutant),
-            _ => core,
-        };
         core
     }
 

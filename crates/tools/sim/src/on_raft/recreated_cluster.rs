@@ -108,9 +108,7 @@ fn choose_loss<S: Stack>(world: &World<Raft<S>>, rng: &mut Rng) -> Option<Quorum
 /// Replaces the disks and resumes fault injection. Returns the new cluster's world.
 fn replace_disks<S: Stack>(world: &mut World<Raft<S>>, loss: &QuorumLoss, options: &SimOptions, seed: u64) -> World<Raft<S>> {
     let mut other = World::<Raft<S>>::new(&SimOptions { seed, member_changes: Some(false), ..options.clone() });
-    if world.plan.new_disk_gets_new_dir_id() {
-        other.links.replace_disks();
-    }
+    other.links.replace_disks();
     let in_chaos = world.faults.is_active();
     world.faults.phase = Phase::Chaos;
     for member in 0..world.members.len() {

@@ -5,7 +5,6 @@ use crate::network::Delivery;
 use crate::on_raft::describe::describe_message;
 use crate::on_raft::links::{RaftWorldEvent, Route, StreamKind};
 use crate::on_raft::{Raft, Stack, stalled_links, streams};
-use crate::plan::Plan;
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id};
 use consensus::Input;
@@ -92,9 +91,7 @@ pub(crate) fn on_deliver<S: Stack>(
 ) {
     let link = world.links.end(from, to).link;
     let accepted = match route {
-        Route::Link((incarnation, generation)) => {
-            world.members[to].incarnation == incarnation && link.accepts(generation) || delivers_over_lost_links(&world.plan)
-        }
+        Route::Link((incarnation, generation)) => world.members[to].incarnation == incarnation && link.accepts(generation),
         Route::SeparateRequest => link.accepts_request(link.generation(), from_incarnation),
     };
     if world.members[to].process.is_none() || !accepted {
@@ -114,18 +111,7 @@ pub(crate) fn on_deliver<S: Stack>(
         format!("m{} receives from m{}: {}", to + 1, from + 1, describe_message(&message))
     });
     world.checker.borrow_mut().members[to].protocol.received_incarnations[from] = from_incarnation;
-    #[cfg(feature = "mutants")]
-    streams::feign_receipt(world, from, to, &message);
     world.step(to, Input::Receive { from: id(from), message });
-}
-
-/// True only for the corresponding mutant.
-#[cfg_attr(not(feature = "mutants"), expect(unused_variables))]
-fn delivers_over_lost_links<S: Stack>(plan: &Plan<Raft<S>>) -> bool {
-    #[cfg(feature = "mutants")]
-    return plan.mutant == Some(crate::options::Mutant::DeliversOverLostLinks);
-    #[cfg(not(feature = "mutants"))]
-    false
 }
 
 fn is_response(body: &Body) -> bool {

@@ -54,10 +54,6 @@ pub(super) fn send_on_best_channel<S: Stack>(world: &mut World<Raft<S>>, from: u
     let (now, owner) = (world.time.now(), world.links.stream_owner(&world.members, from, to));
     for &kind in kinds {
         let stream = Stream { from, to, kind };
-        #[cfg(feature = "mutants")]
-        if bypasses(world, stream, &message) {
-            break;
-        }
         match world.links.outage(stream) {
             None => return send::transmit(world, from, to, Some(kind), message),
             Some(outage) if now < outage.detached_at && outage.owner == owner => return outage.unsent.push(message),
@@ -112,25 +108,5 @@ impl Links {
 
     fn stream_owner<S: Stack>(&self, members: &Members<Raft<S>>, from: usize, to: usize) -> (u64, LinkGeneration) {
         (members[from].incarnation, self.current_link(members, from, to))
-    }
-}
-
-/// Whether the `HeartbeatsBypassDeadStreams` mutant sends this message by POST.
-#[cfg(feature = "mutants")]
-fn bypasses<S: Stack>(world: &mut World<Raft<S>>, stream: Stream, message: &Message) -> bool {
-    let (now, delay) = (world.time.now(), world.plan.config.election_timeout / 4);
-    world.plan.mutant == Some(crate::Mutant::HeartbeatsBypassDeadStreams)
-        && matches!(message.body, Body::Heartbeat { .. } | Body::HeartbeatAck { .. })
-        && world.links.outage(stream).as_ref().is_some_and(|outage| now.since(outage.since) >= delay)
-}
-
-/// For the mutants that count heartbeats as progress, adds an append receipt to each heartbeat response.
-#[cfg(feature = "mutants")]
-pub(super) fn feign_receipt<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, message: &Message) {
-    use crate::Mutant::{HeartbeatsBypassDeadStreams, HeartbeatsCountAsProgress};
-    let is_mutated = matches!(world.plan.mutant, Some(HeartbeatsCountAsProgress | HeartbeatsBypassDeadStreams));
-    if is_mutated && matches!(message.body, Body::HeartbeatAck { .. }) {
-        let receipt = Message { term: message.term, body: Body::Refused { previous: 0, hint: consensus::Position::ZERO } };
-        send::transmit(world, from, to, None, receipt);
     }
 }

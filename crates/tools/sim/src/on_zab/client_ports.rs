@@ -193,10 +193,6 @@ impl World<Zab<ZooKeeperStack>> {
         let port = &mut self.clients.ports[member];
         if port.incarnation != incarnation {
             *port = ClientPort::new(member, incarnation, &self.plan, has_threads);
-            #[cfg(feature = "mutants")]
-            if let Some(crate::options::Mutant::ZooKeeper(mutant)) = self.plan.mutant {
-                port.connections.inject_mutant(mutant);
-            }
         }
         port
     }

@@ -48,10 +48,6 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
         let early_finalize = options.is_enabled(crate::SwitchableMechanism::EarlyFinalize);
         zab = zab::Config { early_finalize, ..zab::Config::new(NodeId(1), Configuration::default()) };
     }
-    #[cfg(feature = "mutants")]
-    if let Some(crate::Mutant::Zab(mutant)) = options.mutant {
-        zab.mutant = Some(mutant);
-    }
     // A wiped server knows only the initial membership.
     let may_wipe_disks = rng.one_in(1, 3) && options.member_changes != Some(true);
     let drawn = Rng::new(options.seed ^ 0x2ec0_4f16).one_in(1, 3);
@@ -72,10 +68,6 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
     }
     let mut java_rng = Rng::new(options.seed ^ 0x6a61_7661);
     let (wants_java_server, wants_calm) = (java_rng.one_in(1, 4), Rng::new(options.seed ^ 0x6361_6c6d).one_in(1, 2));
-    // This mutant has no effect in other seeds.
-    #[cfg(feature = "mutants")]
-    let [wants_java_server, wants_calm] = [wants_java_server, wants_calm]
-        .map(|is_drawn| is_drawn || options.mutant == Some(crate::Mutant::ExpiresBesideJavaServer));
     let has_java_server = options.protocol == crate::SimTarget::ZooKeeper && !options.measures_recovery() && wants_java_server;
     // Mostly the last member, which is an observer if there is one.
     let members = options.members + options.observers;

@@ -320,20 +320,10 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             None => zab::Zab::new(config, recovered, seed, now),
         };
         let core = core.with_observing(world.plan.config.observer_config);
-        #[cfg(feature = "mutants")]
-        let core = match world.plan.mutant {
-            Some(crate::Mutant::ZabMembership(mutant)) => core.with_mutant(mutant),
-            Some(crate::Mutant::ZabRepair(mutant)) => core.with_repair_mutant(mutant),
-            _ => core,
-        };
         let core = core.with_read_only_after(world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick));
         if world.plan.config.java_server == Some(member) {
             world.plan.hosts.remove_detector(member);
             return core;
-        }
-        #[cfg(feature = "mutants")]
-        if world.plan.mutant == Some(crate::Mutant::ExpiresBesideJavaServer) {
-            return core.with_client_drain();
         }
         if S::HAS_CLIENT_PORTS {
             core.with_client_drain().with_sessions(true, checked_tree::settings().session_timeout_max)
@@ -443,8 +433,10 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         }
     }
 
-    fn accepts_copy(world: &World<Zab<S>>, member: usize, original: usize, _caller: u64) -> bool {
-        copies::accepts_copy_link(world, member, original)
+    /// An existing link wins (`Quorum::conflicting_address`). Without a link, a copy is indistinguishable from a server that moved
+    /// with its data directory and would be accepted, so simulated copies connect only while a link exists.
+    fn accepts_copy(_: &World<Zab<S>>, _member: usize, _original: usize, _caller: u64) -> bool {
+        false
     }
 
     fn drop_link_for_copy(world: &mut World<Zab<S>>, member: usize, original: usize) {

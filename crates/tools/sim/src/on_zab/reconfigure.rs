@@ -98,8 +98,6 @@ impl MembershipRollout {
         let present = stored.next().unwrap_or_else(first);
         let mut pending: Vec<Membership> = stored.chain(logged.iter().filter_map(S::read_membership)).collect();
         pending.sort_by_key(|membership| membership.version);
-        #[cfg(feature = "mutants")]
-        pending.retain(|_| plan.mutant != Some(crate::Mutant::ForgetsPendingReconfig));
         Some(ReconfigSetup { read: S::read_membership, present, pending })
     }
 

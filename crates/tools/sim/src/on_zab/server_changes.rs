@@ -66,10 +66,6 @@ pub(super) fn update_ensemble_state(
     let Some(process) = members[member].process.as_mut().filter(|_| plan.config.reconfigures) else { return };
     let mut servers = ensemble_state(process.protocol.consensus().core(), VOTERS_MIN);
     if let Some(servers) = &mut servers {
-        #[cfg(feature = "mutants")]
-        if plan.mutant == Some(crate::Mutant::TakesSecondReconfig) {
-            (servers.is_changing, servers.version) = (false, process.protocol.consensus().core().last());
-        }
         servers.is_changing |= is_calm;
     }
     process.replica.machine_mut().set_ensemble_state(servers);

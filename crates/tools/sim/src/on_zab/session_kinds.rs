@@ -33,8 +33,6 @@ pub(super) fn check_read_only_mode(world: &mut World<Zab<ZooKeeperStack>>, membe
     };
     let (status, serving) = (process.replica.status(), process.replica.serving());
     let is_ready = process.protocol.consensus().core().serves_read_only();
-    #[cfg(feature = "mutants")]
-    let is_ready = is_ready || world.plan.mutant == Some(crate::Mutant::ReadOnlyBeforeReplay);
     let (is_read_only, applied) = (zookeeper_member::is_read_only(&status, serving, || is_ready), status.applied);
     let served = world.clients.read_only.served.get_or_insert_with(member, || Position::ZERO);
     if serving {

@@ -1,7 +1,7 @@
 //! Applies a run's features to its trees.
 
 use super::Zab;
-use super::checked_tree::{CheckedTree, ZooKeeperStack};
+use super::checked_tree::ZooKeeperStack;
 use super::tree_history::SharedTreeHistory;
 use crate::feature::Feature;
 use crate::members::Members;
@@ -20,7 +20,7 @@ pub(super) fn attach_tree(
     let machine = process.replica.machine_mut();
     if machine.history.is_none() {
         machine.history = Some(tree_history.clone());
-        configure(machine, member, plan);
+        *machine.tree_mut().settings_mut() = settings(member, plan);
     }
 }
 
@@ -34,18 +34,5 @@ pub(super) fn settings(member: usize, plan: &Plan<Zab<ZooKeeperStack>>) -> znode
         container_check_interval: Duration::from_millis(if plan.uses(Feature::ExpiringNodes) { 500 } else { 60_000 }),
         containers_per_minute: 60,
         ..super::checked_tree::settings()
-    }
-}
-
-fn configure(machine: &mut CheckedTree, member: usize, plan: &Plan<Zab<ZooKeeperStack>>) {
-    let tree = machine.tree_mut();
-    *tree.settings_mut() = settings(member, plan);
-    #[cfg(feature = "mutants")]
-    match plan.mutant {
-        Some(crate::Mutant::SkipsAclChecks) => tree.settings_mut().skip_acl = true,
-        Some(crate::Mutant::DeletesUnusedContainers) => tree.settings_mut().container_never_used = Duration::from_millis(1),
-        Some(crate::Mutant::KeepsExpiredNodes) => tree.settings_mut().container_check_interval = Duration::from_secs(1 << 30),
-        Some(crate::Mutant::DeletesRenewedNodes) => tree.deletes_renewed_nodes = true,
-        _ => {}
     }
 }

@@ -117,7 +117,6 @@ fn finish_flush(world: &mut EtcdWorld, member: usize, file: DataFileId, data: &D
         let detail = format!("member {} flushed data up to {position} before syncing its log", member + 1);
         return world.violate(Invariant::SyncBeforeAck, detail);
     }
-    let flush = corrupt_flush(world, member, flush);
     // After large removals, the server scans for free space between two flushes, and punches holes between later ones.
     let should_scan = !flush.removed.is_empty() && world.clients.rng.one_in(1, 4);
     let scanned = if should_scan { data.find_free_space(&mut || false) } else { Ok(()) };
@@ -157,22 +156,4 @@ fn finish_flush(world: &mut EtcdWorld, member: usize, file: DataFileId, data: &D
             None => world.run_housekeeping(member),
         }
     }
-}
-
-/// Implements the mutant that flushes an applied index ahead of the data.
-fn corrupt_flush(world: &mut EtcdWorld, member: usize, flush: FlushBatch) -> FlushBatch {
-    #[cfg(feature = "mutants")]
-    if world.plan.mutant == Some(crate::options::Mutant::AppliedAheadOfData) {
-        let late_changes = &mut world.clients.servers[member].late_changes;
-        let mut changes = std::mem::take(late_changes);
-        changes.extend(flush.changes.iter().cloned());
-        *late_changes = changes.split_off(changes.len() - changes.len().min(1));
-        let mut map = keyspace::SharedMap::default();
-        for (at, change) in changes {
-            map.insert(&at, change);
-        }
-        return FlushBatch { changes: keyspace::KeyChangeList::shared_with(&map, keyspace::Revision::default()), ..flush };
-    }
-    let _ = (world, member);
-    flush
 }

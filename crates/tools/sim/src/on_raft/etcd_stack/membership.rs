@@ -106,7 +106,7 @@ fn sample_promotion(world: &mut EtcdWorld, member: usize, check: &MembershipChec
     state.commits.retain(|&(at, _)| now.since(at) <= timeout);
     state.commits.push_back((now, world.checker.borrow().members[member].commit));
     let in_sync_samples = std::mem::take(&mut state.in_sync_samples);
-    let promotion = state.promotion.get_or_insert_with(|| AutoPromotion::new(timeout, &check.options));
+    let promotion = state.promotion.get_or_insert_with(|| AutoPromotion::new(timeout));
     let pending = promotion.on_sample(now, check.members, &learners, |id| check.connected.contains_key(&id))?;
     let learner = NodeId(pending.member.id);
     if pending.action == PromotionAction::Promote {
@@ -144,7 +144,7 @@ fn strict_check<'a>(world: &mut EtcdWorld, member: usize, members: &'a [Member])
             connected.insert(id(peer), world.time.now().since(since));
         }
     }
-    MembershipCheck { local_id: id(member), members, connected, strict: true, options: server.options.clone() }
+    MembershipCheck { local_id: id(member), members, connected, strict: true }
 }
 
 fn learners(members: &mut Members<Raft<EtcdStack>>, member: usize) -> Vec<LearnerProgress> {

@@ -152,14 +152,6 @@ impl Stack for EtcdStack {
         world.clients.keyspace_checker.borrow_mut().count(if is_install { "snapshots installed" } else { "data files opened" });
         machine.set_checker(world.clients.keyspace_checker.clone());
         machine.set_initial_members(world.plan.configuration());
-        #[cfg(feature = "mutants")]
-        match world.plan.mutant {
-            Some(crate::Mutant::RestartsLeasesInFull) => machine.inner.inject_lease_ttl_reset(),
-            Some(crate::Mutant::ReadsUnneededValues) => machine.inner.inject_fetch_all(),
-            Some(crate::Mutant::ForgetsAlarms) => machine.inner.inject_alarm_loss(),
-            Some(crate::Mutant::SkipsFailureBranchPermissions) => machine.inner.inject_unchecked_failure_branch(),
-            _ => {}
-        }
     }
 
     fn adjust_replica_options(options: &mut replica::Options) {

@@ -4,7 +4,7 @@ use super::server::EtcdEvent;
 use super::{EtcdWorld, Requester, deliver_response, send_query, startup, views};
 use crate::topology::pick;
 use consensus::{Rng, SmallMap};
-use etcd_member::{Options, ReadIndexRequest, SharedReadIndex};
+use etcd_member::{ReadIndexRequest, SharedReadIndex};
 use keyspace::{KeyspaceResult, Query};
 use replica::{Event, RequestResult, RequestToken};
 use std::cell::RefCell;
@@ -26,8 +26,8 @@ struct ReadRound {
 }
 
 impl ReadIndexes {
-    pub(super) fn new(options: &Options) -> ReadIndexes {
-        ReadIndexes { shared: SharedReadIndex::new(options), pending: SmallMap::new() }
+    pub(super) fn new() -> ReadIndexes {
+        ReadIndexes { shared: SharedReadIndex::default(), pending: SmallMap::new() }
     }
 }
 

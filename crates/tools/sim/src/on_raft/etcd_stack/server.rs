@@ -160,7 +160,6 @@ pub(super) struct SimEtcdServer {
     pub(super) view: Option<View>,
     pub(super) read_indexes: ReadIndexes,
     pub(super) membership: SimMembership,
-    pub(super) options: Options,
     /// Number of the data file last reported to housekeeping.
     pub(super) file_number: u64,
     /// For each stream: its client, and when its last response arrives.
@@ -180,9 +179,6 @@ pub(super) struct SimEtcdServer {
     pub(super) hung_flush: Option<PendingFlush>,
     pub(super) flush_pacer: FlushPacer,
     pub(super) paced_flush: Option<PendingFlush>,
-    /// Changes that the mutant writes one flush too late.
-    #[cfg(feature = "mutants")]
-    pub(super) late_changes: Vec<(keyspace::Revision, keyspace::KeyChange)>,
 }
 
 /// Small buffers, so that many watchers fall behind.
@@ -203,13 +199,12 @@ impl SimEtcdServer {
         SimEtcdServer {
             seed,
             incarnation,
-            housekeeping: Housekeeping::new(watches, applied, options.clone()),
-            publisher: Publisher::new(&options),
+            housekeeping: Housekeeping::new(watches, applied, options),
+            publisher: Publisher::default(),
             startup: None,
             view: None,
-            read_indexes: ReadIndexes::new(&options),
+            read_indexes: ReadIndexes::new(),
             membership: SimMembership::default(),
-            options,
             file_number: 0,
             streams: SmallMap::new(),
             buffered_bytes: SmallMap::new(),
@@ -222,8 +217,6 @@ impl SimEtcdServer {
             hung_flush: None,
             flush_pacer: FlushPacer::default(),
             paced_flush: None,
-            #[cfg(feature = "mutants")]
-            late_changes: Vec::new(),
         }
     }
 }
@@ -280,11 +273,6 @@ impl EtcdWorld {
             compact_log_entries: [1, 20, 100][rng.below(3) as usize],
             throttle_sweep_bytes: [1_000, 32 << 20][rng.below(2) as usize],
             step_size: [1, 3, 30][rng.below(3) as usize],
-            #[cfg(feature = "mutants")]
-            mutant: match self.plan.mutant {
-                Some(crate::options::Mutant::Etcd(mutant)) => Some(mutant),
-                _ => None,
-            },
             ..Options::default()
         }
     }
@@ -304,8 +292,8 @@ impl EtcdWorld {
         let installing = process.log_jobs.iter().any(|job| matches!(job, LogJob::Install(..))) && replica_notified();
         if restarted {
             let seed = self.clients.servers[member].seed.wrapping_add(1);
-            self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options.clone());
-            startup::begin_startup(self, member, &options);
+            self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options);
+            startup::begin_startup(self, member);
             membership::schedule_membership_sample(self, member);
             self.clients.servers[member].flushes_hang = self.clients.rng.one_in(1, 3);
         }
@@ -426,7 +414,7 @@ impl EtcdWorld {
         let now = self.members[member].clock.read(self.time.now());
         let server = &self.clients.servers[member];
         let Some(waited) = server.leaderless_since.map(|since| now.since(since)) else { return false };
-        let expired = server.options.closes_require_leader_streams(waited, timeout);
+        let expired = etcd_member::closes_require_leader_streams(waited, timeout);
         if expired && waited < timeout * 2 {
             let detail = format!("member {} rejects require-leader streams after only {waited:?} without a leader", member + 1);
             self.violate(Invariant::WatchesOutliveLeaders, detail);

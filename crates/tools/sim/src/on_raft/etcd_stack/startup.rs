@@ -9,7 +9,7 @@ use crate::members::Members;
 use crate::on_raft::Raft;
 use crate::world::id;
 use consensus::StateMachine;
-use etcd_member::{Options, Startup, StartupState};
+use etcd_member::{Startup, StartupState};
 use keyspace::{Command, KeyspaceResult};
 use replica::RequestResult;
 use std::time::Duration;
@@ -24,13 +24,13 @@ pub(super) struct SimStartup {
     committed_before: u64,
 }
 
-pub(super) fn begin_startup(world: &mut EtcdWorld, member: usize, options: &Options) {
+pub(super) fn begin_startup(world: &mut EtcdWorld, member: usize) {
     if world.process(member).store.machine_storage.awaited.is_some() {
         world.clients.servers[member].startup =
             Some(SimStartup { machine: Startup::repairing(id(member)), committed_before: u64::MAX });
         return data_repair::begin_snapshot_search(world, member);
     }
-    let machine = Startup::new(id(member), world.process(member).replica.status().committed.index, options);
+    let machine = Startup::new(id(member), world.process(member).replica.status().committed.index);
     let committed_before = world.checker.borrow().committed.len() as u64;
     world.clients.servers[member].startup = Some(SimStartup { machine, committed_before });
     world.clients.schedule(
