@@ -108,8 +108,6 @@ impl MembershipRollout {
         let stored = chosen.pending.and_then(find).into_iter();
         let mut pending: Vec<Membership> = stored.chain(logged.iter().filter_map(S::read_membership)).collect();
         pending.sort_by_key(|membership| membership.version);
-        #[cfg(feature = "mutants")]
-        pending.retain(|_| plan.mutant != Some(crate::Mutant::ForgetsPendingReconfig));
         Some(ReconfigSetup { read: S::read_membership, present, pending })
     }
 
