@@ -220,8 +220,7 @@ impl Wiring<'_> {
             idle_flush_delay: Some(IDLE_FLUSH_DELAY),
             ..etcd_member::Options::default()
         };
-        let startup =
-            if is_repairing { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index) };
+        let startup = if is_repairing { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index) };
         let publisher = Publisher::default();
         let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
         let streams = Streams::new(clients.watches, self.member.metrics.clone());
