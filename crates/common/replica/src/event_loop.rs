@@ -95,7 +95,11 @@ fn execute_effects<Io: ProtocolIo>(io: &mut Io) -> Result<(), Io::Error> {
             ProtocolEffect::Disconnect { peer, link } => io.network(NetworkOp::Disconnect { peer, link })?,
             ProtocolEffect::ProbeHost(probe) => io.network(NetworkOp::ProbeHost(probe))?,
             ProtocolEffect::AnnouncePriority(announcement) => io.network(NetworkOp::AnnouncePriority(announcement))?,
-            ProtocolEffect::ChangeRole { epoch, role } => io.diagnose(Diagnostic::Role { epoch, role }),
+            ProtocolEffect::ChangeRole { epoch, role } => {
+                // The metrics attribute each write to a role.
+                write(io, &mut writes)?;
+                io.diagnose(Diagnostic::Role { epoch, role });
+            }
             ProtocolEffect::Explain(decision) => io.diagnose(Diagnostic::Decision(decision)),
             ProtocolEffect::LeaderSuspected(suspicion) => io.diagnose(Diagnostic::Notice(Notice::LeaderSuspected(suspicion))),
             ProtocolEffect::PriorityTransfer(transfer) => io.diagnose(Diagnostic::Notice(Notice::PriorityTransfer(transfer))),

@@ -17,7 +17,7 @@ pub struct ShutdownPlan {
     /// Maximum time to wait for the transfer's result after stepping down.
     pub successor_timeout: Duration,
     pub drain_timeout: Duration,
-    /// Time for which pending requests restart `drain_timeout`.
+    /// Pending requests extend the drain up to this time.
     pub pending_timeout: Duration,
     /// `None` skips the flush.
     pub flush_timeout: Option<Duration>,
@@ -95,7 +95,7 @@ impl Shutdown {
                 if view.has_pending_requests && now < start + pending_timeout {
                     self.pending_at = now;
                 }
-                start.max(self.pending_at) + drain_timeout
+                (start.max(self.pending_at) + drain_timeout).min(start + pending_timeout.max(drain_timeout))
             }
             ShutdownStep::Flush => start + flush_timeout.unwrap_or_default(),
             ShutdownStep::Exit => start,
@@ -136,6 +136,6 @@ mod tests {
     fn every_step_ends_at_its_timeout() {
         assert_eq!(steps(0, 0), [(0, DrainClients), (2, Flush), (5, Exit)]);
         assert_eq!(steps(2, 0), [(0, TransferLeadership), (3, DrainClients), (5, Flush), (8, Exit)]);
-        assert_eq!(steps(99, 99), [(0, TransferLeadership), (5, DrainClients), (13, Flush), (16, Exit)]);
+        assert_eq!(steps(99, 99), [(0, TransferLeadership), (5, DrainClients), (12, Flush), (15, Exit)]);
     }
 }

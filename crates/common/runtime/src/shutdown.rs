@@ -4,7 +4,7 @@ use consensus::Role;
 use replica::{Shutdown, ShutdownPlan, ShutdownStep, ShutdownView, Status};
 use std::pin::pin;
 use tokio::time::{Instant, timeout};
-use tracing::info;
+use tracing::{info, warn};
 
 /// Returns when the process may exit. The future from `execute` is dropped if its step times out.
 pub async fn run<F: Future<Output = ()>>(plan: ShutdownPlan, status: impl Fn() -> Status, execute: impl Fn(ShutdownStep) -> F) {
@@ -23,7 +23,11 @@ pub async fn run<F: Future<Output = ()>>(plan: ShutdownPlan, status: impl Fn() -
         }
         match step {
             _ if is_finished => {}
-            ShutdownStep::TransferLeadership => info!("stopped waiting for the leadership transfer"),
+            // The transfer is the first step.
+            ShutdownStep::TransferLeadership if Some(start.elapsed()) >= plan.transfer_timeout => {
+                warn!("leadership transfer timed out")
+            }
+            ShutdownStep::TransferLeadership => info!("stepped down as leader"),
             ShutdownStep::DrainClients => info!("some clients were still connected"),
             _ => info!("timed out flushing the data file; it lags behind the log"),
         }

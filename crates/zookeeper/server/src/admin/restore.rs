@@ -1,4 +1,4 @@
-//! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. See `protocol_loop::restore` for
+//! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. See `zookeeper_member::restore` for
 //! the safety argument.
 
 use super::outcome::{Rejection, internal_error, unavailable, wait_until};
