@@ -4,9 +4,10 @@
 //! proposal that no log contains. It gets the very next zxid, so any other proposal must make the restore fail.
 
 use super::connections::LinkOrClientEvent;
-use super::snapshot_transfer::{join, read_failed};
+use super::snapshot_transfer::join;
 use super::{Stack, Zab};
 use crate::fault::Fault;
+use crate::log_thread;
 use crate::member::LogThreadState;
 use crate::rare_state::RareState;
 use crate::registers::RegisterMachine;
@@ -15,9 +16,9 @@ use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, Persist, Position, Restore, StateMachine, Ticket};
 use replica::Event;
 use std::time::Duration;
+use storage::DiskError;
 use zab::Message;
 use zookeeper_member::restore;
-use zookeeper_storage::SnapshotError;
 
 const ATTEMPTS: u32 = 50;
 
@@ -67,7 +68,7 @@ pub(super) fn on_step<S: Stack>(world: &mut World<Zab<S>>, member: usize, incarn
                 world.fault(Fault::Transfer, || format!("m{} restores a snapshot as {position}", member + 1));
                 match install(world, member, position, &snapshot) {
                     Ok(()) => restart(world, member),
-                    Err(error) => read_failed(world, member, &error),
+                    Err(error) => log_thread::disk_failed(world, member, &error),
                 }
             }
         }
@@ -101,12 +102,7 @@ fn chunks_of<M: StateMachine>(machine: &mut M) -> Vec<Bytes> {
     std::iter::from_fn(|| machine.snapshot_chunk(&mut cursor, 1 << 10)).collect()
 }
 
-fn install<S: Stack>(
-    world: &mut World<Zab<S>>,
-    member: usize,
-    position: Position,
-    snapshot: &Bytes,
-) -> Result<(), SnapshotError> {
+fn install<S: Stack>(world: &mut World<Zab<S>>, member: usize, position: Position, snapshot: &Bytes) -> Result<(), DiskError> {
     let zab = world.process(member).protocol.consensus().core();
     let promise = Some(restore::hard_state(zab, position.epoch));
     let after = world.checker.borrow().members[member].last();
@@ -118,10 +114,7 @@ fn install<S: Stack>(
     drop(checker);
     let store = &mut world.process(member).store;
     store.log.write(&[Persist { ticket: Ticket(0), promise, append: None }])?;
-    store.receive(id(member), position, snapshot)?;
-    let sealed = store.sync_received()?;
-    store.log.install(sealed, Position::ZERO)?;
-    Ok(())
+    store.replace(position, snapshot)
 }
 
 /// The server rebuilds its protocol from the new snapshot, as a start does.

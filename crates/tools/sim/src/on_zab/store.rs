@@ -69,6 +69,13 @@ impl ZabStore {
         Ok(())
     }
 
+    /// Replaces all data with an uploaded snapshot.
+    pub(super) fn replace(&mut self, position: Position, snapshot: &Bytes) -> Result<(), DiskError> {
+        let mut writer = self.snapshots.take(position)?;
+        writer.write(snapshot)?;
+        self.log.install(writer.finish()?, Position::ZERO).map(drop)
+    }
+
     /// Syncs the snapshot from the leader.
     pub(super) fn sync_received(&mut self) -> Result<SyncedTemporarySnapshot, DiskError> {
         self.receiving.take().expect("a snapshot was received").finish()
