@@ -6,7 +6,7 @@ use super::error::TlsSetupError;
 use super::pem;
 use super::policy::Policy;
 use super::settings::{CertificateAndKeyPaths, Settings};
-use super::store::{KeyStoreContents, StoreFormatAndPassword, StoreKind};
+use super::store::{KeyStoreContents, PasswordSource, StoreFormatAndPassword, StoreKind};
 use openssl::pkey::{PKey, Private};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -81,7 +81,13 @@ impl Part {
 impl LoadedFile {
     fn read(path: &Path, store: &StoreFormatAndPassword) -> Result<LoadedFile, TlsSetupError> {
         let bytes = fs::read(path).map_err(|source| TlsSetupError::Read { path: path.to_owned(), source })?;
-        Ok(LoadedFile { path: path.to_owned(), bytes: bytes.into(), store: store.clone() })
+        // These bytes may stay in use after the password file has changed. Only a file that needs the password fails without it.
+        let password = store.password.read().map_or_else(|_| store.password.clone(), PasswordSource::Text);
+        Ok(LoadedFile {
+            path: path.to_owned(),
+            bytes: bytes.into(),
+            store: StoreFormatAndPassword { kind: store.kind, password },
+        })
     }
 
     /// Parses the file as a trust store or CA bundle.

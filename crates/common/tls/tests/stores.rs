@@ -155,3 +155,21 @@ async fn buffered_data_is_flushed_in_background() {
     let (_, _, first_read, second_read) = local.run_until(all).await;
     assert_eq!((first_read, second_read), (BYTES, BYTES));
 }
+
+#[test]
+fn new_password_does_not_lock_the_store_that_stays_in_use() {
+    let dir = tempfile::tempdir().unwrap();
+    let (key_store, password) = (dir.path().join("server.pem"), dir.path().join("password"));
+    std::fs::copy(fixture("server.pem"), &key_store).unwrap();
+    std::fs::write(&password, "secret").unwrap();
+    let mut settings = settings(&key_store, &fixture("trusted.jks"), "");
+    settings.key_store.password = PasswordSource::File(password.clone());
+    settings.trust_store.password = PasswordSource::File(password.clone());
+    let server = acceptor(settings).unwrap();
+    let before = server.expiry().expires_at();
+    let renewed = tls::Issuer::new("zk", std::time::Duration::from_secs(3600)).unwrap();
+    std::fs::write(key_store, format!("{}{}", renewed.issued.key, renewed.issued.certificate)).unwrap();
+    std::fs::write(password, "rotated").unwrap();
+    assert_ne!(server.expiry().current().0, Some(before));
+    assert_eq!(server.expiry().unusable_files(), ["trusted CAs"]);
+}
