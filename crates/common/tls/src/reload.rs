@@ -25,6 +25,8 @@ struct State<T> {
     value: Arc<T>,
     /// The logged error of each part that is unusable.
     errors: BTreeMap<Part, String>,
+    /// The contents that last failed to build, by the part that had changed.
+    rejected: BTreeMap<Part, LoadedTlsFiles>,
 }
 
 impl<T> Reloading<T> {
@@ -34,7 +36,12 @@ impl<T> Reloading<T> {
             files = files.with(LoadedTlsFiles::read(&settings, &select(&settings), part)?);
         }
         let value = Arc::new(build(&settings, &files)?);
-        Ok(Reloading { settings, select, build, state: Mutex::new(State { files, value, errors: BTreeMap::new() }) })
+        Ok(Reloading {
+            settings,
+            select,
+            build,
+            state: Mutex::new(State { files, value, errors: BTreeMap::new(), rejected: BTreeMap::new() }),
+        })
     }
 
     pub(crate) fn settings(&self) -> &Settings {
@@ -46,7 +53,13 @@ impl<T> Reloading<T> {
         for part in Part::ALL {
             let read = LoadedTlsFiles::read(&self.settings, &(self.select)(&self.settings), part);
             let mut state = self.state();
-            match read.and_then(|newer| self.replace(&mut state, part, newer)).map_err(|error| error.to_string()) {
+            let read = read.map(|newer| state.files.with(newer));
+            // A build is slow, and holds the lock that an event loop takes for metrics and health checks.
+            if read.as_ref().is_ok_and(|files| state.rejected.get(&part) == Some(files)) {
+                continue;
+            }
+            state.rejected.remove(&part);
+            match read.and_then(|files| self.replace(&mut state, part, files)).map_err(|error| error.to_string()) {
                 Ok(()) => drop(state.errors.remove(&part)),
                 Err(error) if state.errors.get(&part) == Some(&error) => {}
                 Err(error) => {
@@ -68,10 +81,10 @@ impl<T> Reloading<T> {
         self.state().errors.keys().copied().collect()
     }
 
-    fn replace(&self, state: &mut State<T>, part: Part, newer: LoadedTlsFiles) -> Result<(), TlsSetupError> {
-        let files = state.files.with(newer);
+    fn replace(&self, state: &mut State<T>, part: Part, files: LoadedTlsFiles) -> Result<(), TlsSetupError> {
         if files != state.files {
-            (state.value, state.files) = (Arc::new((self.build)(&self.settings, &files)?), files);
+            let value = (self.build)(&self.settings, &files).inspect_err(|_| drop(state.rejected.insert(part, files.clone())))?;
+            (state.value, state.files) = (Arc::new(value), files);
             let path = state.files.identity.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
             info!(path, part = part.name(), "reloaded TLS certificates");
         }
@@ -80,5 +93,30 @@ impl<T> Reloading<T> {
 
     fn state(&self) -> MutexGuard<'_, State<T>> {
         self.state.lock().expect("lock is not poisoned")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    #[test]
+    fn unusable_contents_are_built_once() {
+        static BUILDS: AtomicUsize = AtomicUsize::new(0);
+        fn build(_: &Settings, files: &LoadedTlsFiles) -> Result<(), TlsSetupError> {
+            BUILDS.fetch_add(1, Relaxed);
+            let is_empty = files.ca_file.as_ref().unwrap().bytes.is_empty();
+            if is_empty { Err(TlsSetupError::Settings("empty".to_owned())) } else { Ok(()) }
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "old").unwrap();
+        let settings = Settings { ca_file: Some(file.path().to_owned()), ..Settings::default() };
+        let reloading = Reloading::new(settings, TlsPaths::for_server, build).unwrap();
+        for (contents, builds, unusable) in [("", 2, 1), ("", 2, 1), ("new", 3, 0)] {
+            std::fs::write(file.path(), contents).unwrap();
+            reloading.get();
+            assert_eq!((BUILDS.load(Relaxed), reloading.unusable().len()), (builds, unusable));
+        }
     }
 }
