@@ -122,7 +122,7 @@ pub(super) fn peer_logins(
     let accepted = match section("quorum.auth.server.saslLoginContext", warnings)? {
         SaslMechanism::Passwords(options) => AcceptedPeerCredentials::Passwords(passwords(options)),
         SaslMechanism::Kerberos(module) => {
-            AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_auth::acceptor(&module, warnings)?))
+            AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_auth::acceptor(values, &module, warnings)?))
         }
     };
     let local = match section("quorum.auth.learner.saslLoginContext", warnings)? {

@@ -27,7 +27,7 @@ pub(super) fn client_settings(
     warnings: &mut Vec<String>,
 ) -> Result<ClientKerberosSettings, ConfigError> {
     const RULES: &str = "security.auth_to_local";
-    let acceptor = acceptor(module, warnings)?;
+    let acceptor = acceptor(values, module, warnings)?;
     let realm = kerberos::default_realm().map_err(|error| module.error(error))?;
     Ok(ClientKerberosSettings {
         acceptor,
@@ -39,13 +39,17 @@ pub(super) fn client_settings(
 }
 
 /// Builds the acceptor for a section that authenticates incoming connections.
-pub(super) fn acceptor(module: &LoginModule, warnings: &mut Vec<String>) -> Result<Acceptor, ConfigError> {
+pub(super) fn acceptor(
+    values: &ConfiguredValues,
+    module: &LoginModule,
+    warnings: &mut Vec<String>,
+) -> Result<Acceptor, ConfigError> {
     let problem =
         "Krb5LoginModule requires useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are verified with the service key";
     let acceptor = keys(module)?.map(Acceptor).ok_or_else(|| module.error(problem))?;
     acceptor.check().map_err(|error| module.error(error))?;
     // Java also logs in at startup, unless this option is off. Only warn: accepting a ticket needs no KDC.
-    if module.option("isInitiator").is_none() || module.is_enabled("isInitiator") {
+    if !values.is_probe && (module.option("isInitiator").is_none() || module.is_enabled("isInitiator")) {
         let ((sender, result), acceptor) = (mpsc::channel(), acceptor.clone());
         let _ = std::thread::Builder::new().name("kerberos".to_owned()).spawn(move || sender.send(acceptor.check_with_kdc()));
         if let Ok(Err(error)) = result.recv_timeout(KDC_TIMEOUT) {

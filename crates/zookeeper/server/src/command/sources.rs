@@ -38,6 +38,8 @@ pub(super) struct ConfiguredValues {
     pub(super) notes: Vec<String>,
     /// Warnings to log at startup.
     pub(super) warnings: Vec<String>,
+    /// Whether the values are read only to find a running server. Health probes do that, and must not wait for a KDC.
+    pub(super) is_probe: bool,
 }
 
 /// A value and its source location.

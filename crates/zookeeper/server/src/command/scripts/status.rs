@@ -49,6 +49,7 @@ pub(super) fn run(environment: &Environment) -> Result<ExitCode, String> {
 /// The address that the server would bind, which may come from its stored membership.
 fn configured_endpoint(path: &Path) -> Result<Option<Endpoint>, ConfigError> {
     let mut values = load_values(path)?;
+    values.is_probe = true;
     kerberos_auth::use_krb5_conf(&values)?;
     let config = config::config(&mut values, &mut Vec::new())?;
     Ok(config.client_address.or(config.secure_client_address).map(|address| Endpoint {
