@@ -187,6 +187,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn peer_on_a_wildcard_port_keeps_its_ipv4_address() {
+        let listener = ReservedPort::new(([0, 0, 0, 0], 0).into()).unwrap().listen(8).unwrap();
+        let peer = TcpStream::connect((Ipv4Addr::LOCALHOST, listener.local_addr().unwrap().port())).await.unwrap();
+        let (stream, from) = accept(&listener).await;
+        let socket = crate::net::socket::ClientOrPeerSocket::Plain(stream);
+        assert_eq!([from, socket.peer_addr().unwrap()], [peer.local_addr().unwrap(); 2]);
+    }
+
+    #[tokio::test]
     async fn silent_endpoint_does_not_block_the_fallback() {
         let listeners = [1, 8].map(|backlog| ReservedPort::new(([127, 0, 0, 1], 0).into()).unwrap().listen(backlog).unwrap());
         let [silent, fallback] = listeners.each_ref().map(|listener| listener.local_addr().unwrap());

@@ -42,7 +42,7 @@ impl PartitionableSocket {
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.socket()?.tcp().local_addr()
+        self.socket()?.tcp().local_addr().map(cli::socket::canonical)
     }
 
     pub(crate) async fn readable(&self) -> io::Result<()> {
