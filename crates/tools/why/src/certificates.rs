@@ -14,6 +14,11 @@ pub(super) fn describe_failures(journals: &Journals) -> Option<String> {
             Event::TlsFailed { peer, error } => drop(failures.insert((member, peer.as_str()), (entry.at, error.as_str()))),
             Event::TlsFailureEnded { peer } => failures.retain(|&pair, _| pair != (member, peer) && pair != (peer, member)),
             Event::Started { .. } => failures.retain(|&(from, _), _| from != member),
+            // A removed member loses its name, so no later event could end its failures.
+            Event::MembershipChanged { voters, outgoing, learners } => {
+                let is_listed = |name: &str| voters.iter().chain(outgoing).chain(learners).any(|listed| listed == name);
+                failures.retain(|&(from, to), _| (from != member || is_listed(to)) && (to != member || is_listed(from)));
+            }
             _ => {}
         }
     }
@@ -33,4 +38,31 @@ pub(super) fn describe_failures(journals: &Journals) -> Option<String> {
          trusted CAs. The files are reloaded without a restart.\n",
         lines.collect::<String>()
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::Entry;
+    use jiff::Timestamp;
+
+    #[test]
+    fn failures_end_with_the_removal_of_their_member() {
+        let failed = |peer: &str| Event::TlsFailed { peer: peer.to_owned(), error: "untrusted".to_owned() };
+        for (other_voter, is_reported) in [("m3", true), ("m2", false)] {
+            let voters = vec!["m1".to_owned(), other_voter.to_owned()];
+            let changed = Event::MembershipChanged { voters, outgoing: Vec::new(), learners: Vec::new() };
+            let events = [("m1", failed("m3")), ("m3", failed("m1")), ("m1", changed)];
+            let entries = (0..).zip(events).map(|(second, (member, event))| Entry {
+                at: Timestamp::from_second(second).unwrap(),
+                member: member.to_owned(),
+                is_zookeeper: false,
+                event,
+                text: String::new(),
+                is_first: false,
+                clock: 1,
+            });
+            assert_eq!(describe_failures(&Journals::merge(entries.collect())).is_some(), is_reported);
+        }
+    }
 }

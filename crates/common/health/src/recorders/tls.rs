@@ -31,6 +31,12 @@ impl TlsFailures {
         }
     }
 
+    /// Ends the failures of the peers that have left the membership.
+    pub fn retain(&self, is_member: impl Fn(u64) -> bool) {
+        let departed: Vec<u64> = lock(&self.0.1).reasons.keys().copied().filter(|&peer| !is_member(peer)).collect();
+        departed.into_iter().for_each(|peer| self.record(peer, None));
+    }
+
     pub fn reason(&self, peer: u64) -> Option<String> {
         lock(&self.0.1).reasons.get(&peer).cloned()
     }
@@ -44,5 +50,19 @@ impl TlsFailures {
         let mut failures = lock(failures);
         has_changes.store(false, Ordering::Release);
         std::mem::take(&mut failures.changes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_ends_when_its_peer_is_removed() {
+        let failures = TlsFailures::default();
+        (1..=2).for_each(|peer| failures.record(peer, Some("untrusted".to_owned())));
+        assert_eq!(failures.take_changes().len(), 2);
+        failures.retain(|peer| peer == 1);
+        assert_eq!(failures.take_changes(), BTreeMap::from([(2, None)]));
     }
 }

@@ -29,6 +29,7 @@ pub(super) async fn run(election: Rc<ElectionTransport>, tls: PeerTls, failures:
             .filter(|(_, peer)| peer.configured)
             .map(|(&sid, peer)| (sid.cast_unsigned(), peer.endpoints.clone(), peer.connection.is_some()))
             .collect();
+        failures.retain(|id| peers.iter().any(|peer| peer.0 == id));
         for (peer, endpoints, is_connected) in peers {
             if has_failed || failures.reason(peer).is_some() {
                 let error = if is_connected { None } else { handshake(&tls, &endpoints).await.err() };
