@@ -89,8 +89,13 @@ fn settings(
         "none" => (false, true),
         _ => return Err(values.invalid(auth, "must be none, want or need")),
     };
-    let trusted = store(values, side.0, "trustStore")?.or_else(|| jvm_trust_store(values));
-    if trusted.is_none() && (requests_certificate || side.0 == SERVERS.0) {
+    // Only Java's peer ports use the JVM's CAs. Its X509AuthenticationProvider rejects every client without ZooKeeper's own store.
+    let is_between_servers = side.0 == SERVERS.0;
+    let trusted = store(values, side.0, "trustStore")?.or_else(|| jvm_trust_store(values).filter(|_| is_between_servers));
+    if trusted.is_none() && requests_certificate && !is_between_servers {
+        return Err(missing(side.key("trustStore.location"), "the trusted CA certificates"));
+    }
+    if trusted.is_none() && is_between_servers {
         warnings.push(format!(
             "{} is not set, so as in Java, a certificate from any of the system's CAs is accepted",
             side.key("trustStore.location")

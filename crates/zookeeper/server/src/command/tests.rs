@@ -170,6 +170,14 @@ fn leader_priority_out_of_range_is_rejected() {
 }
 
 #[test]
+fn client_certificates_are_not_verified_with_the_jvms_cas() {
+    for flags in ["", "-Djavax.net.ssl.trustStore=/cacerts"] {
+        let error = ConfigDir::new(None).read_with("secureClientPort=0\nssl.keyStore.location=/own.pem", flags).unwrap_err();
+        assert!(error.contains("requires ssl.trustStore.location=FILE"), "{error}");
+    }
+}
+
+#[test]
 fn ssl_crl_requires_crl_file() {
     let dir = ConfigDir::new(None);
     let certificate = dir.path("own.pem").display().to_string();
