@@ -404,10 +404,11 @@ fn check_reports_a_keytab_that_can_accept_no_login() {
 #[test]
 fn status_probe_does_not_contact_the_kdc() {
     let Some(realm) = Realm::start(&[SERVICE], "1h") else { return };
-    let port = crate::support::free_ports(1)[0];
+    let (port, script) = (crate::support::free_ports(1)[0], realm.file("zkServer.sh"));
+    std::os::unix::fs::symlink(quorate_binary(), &script).unwrap();
     let config = realm.write("zoo.cfg", &format!("dataDir={}\nclientPort={port}\n{PROVIDER}", realm.file("")));
     let environment = realm.environment("server", &realm.section("Server", SERVICE));
-    let output = Command::new(quorate_binary()).args(["zookeeper", "status", &config]).envs(environment).output().unwrap();
+    let output = Command::new(script).args(["status", &config]).envs(environment).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("Client port found"), "{output:?}");
     assert!(!fs::read_to_string(realm.file("kdc.log")).unwrap().contains("AS_REQ"));
 }
