@@ -116,6 +116,21 @@ fn zkserver_symlink_is_drop_in_replacement() {
     assert!(String::from_utf8_lossy(&help.stdout).contains("start-foreground [ZOO.CFG]"));
 }
 
+/// Passing krb5.conf to the library executes the process again, which would find the pipe empty.
+#[test]
+fn server_without_kerberos_ignores_the_hosts_krb5_conf() {
+    let dir = tempfile::tempdir().unwrap();
+    let krb5_conf = dir.path().join("krb5.conf");
+    std::fs::write(&krb5_conf, "[LibDefaults]\n").unwrap();
+    let mut command = Command::new(quorate_binary());
+    command.args(["zookeeper", "/dev/stdin"]).env("KRB5_CONFIG", krb5_conf).stdin(Stdio::piped()).stderr(Stdio::piped());
+    let mut server = command.spawn().unwrap();
+    let text = format!("dataDir={}\nclientPort=0\nquorate.log.format=other\n", dir.path().display());
+    server.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
+    let error = stderr_text(&server.wait_with_output().unwrap());
+    assert!(error.contains("must be zookeeper or json"), "{error}");
+}
+
 /// Starts a server and returns it with its log up to the point where it is ready or exits.
 fn serve(file: &str, flags: &str) -> (Child, String) {
     let mut command = Command::new(quorate_binary());

@@ -23,7 +23,11 @@ pub(crate) fn use_krb5_conf(sides: &[&ClientProperties]) -> Result<(), ConfigErr
     let is_configured =
         |properties: &&ClientProperties| [KRB5_CONF, krb5_conf::KRB5_REALM].iter().any(|key| properties.get(key).is_some());
     let problem = match Krb5Conf::find(sides).map_err(ConfigError::Validation)? {
-        Some(found) if !sides.iter().any(|properties| properties.is_from_pipe) => found.apply(),
+        Some(found) if !sides.iter().any(|properties| properties.is_from_pipe) => match found.apply() {
+            problem if sides.iter().any(is_configured) => problem,
+            // The host's krb5.conf must not stop a client that may never use Kerberos.
+            _ => return Ok(()),
+        },
         Some(_) if sides.iter().any(is_configured) => {
             format!("{KRB5_CONF} cannot be combined with a configuration from a pipe: set KRB5_CONFIG instead")
         }

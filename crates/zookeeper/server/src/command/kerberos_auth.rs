@@ -17,6 +17,11 @@ const KDC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Gives the library the Kerberos configuration that Java would use. May re-execute the process.
 pub(super) fn use_krb5_conf(values: &ConfiguredValues) -> Result<(), ConfigError> {
+    // A server without Kerberos must not depend on the host's krb5.conf.
+    let sections = values.jaas().ok().flatten().map(|jaas| jaas.sections).unwrap_or_default();
+    if !sections.iter().flat_map(|section| &section.modules).any(|module| module.class == MODULE) {
+        return Ok(());
+    }
     Krb5Conf::find(&[values]).and_then(|found| found.map_or(Ok(()), |found| Err(found.apply()))).map_err(ConfigError::Validation)
 }
 
