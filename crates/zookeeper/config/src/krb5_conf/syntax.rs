@@ -9,6 +9,8 @@ pub(super) struct Translation {
     /// Whether the library would reject or misread the original.
     pub(super) is_needed: bool,
     visited: BTreeSet<PathBuf>,
+    /// The previous key, if it had no value. A `{` may follow on a later line.
+    open_key: Option<String>,
 }
 
 /// Translates the readable ones of `files`, with those that they include.
@@ -46,16 +48,24 @@ impl Translation {
     }
 
     fn add_relation(&mut self, line: &str) {
-        if let Some(rest) = line.strip_prefix('{') {
-            self.text.pop();
-            self.text += " {\n";
-            self.is_needed |= !rest.is_empty();
+        if let (Some(key), Some(rest)) = (self.open_key.take(), line.strip_prefix('{')) {
+            self.text += &format!("{key} = {{\n");
             return Some(rest.trim()).filter(|rest| !rest.is_empty()).into_iter().for_each(|rest| self.add_relation(rest));
         }
         let Some((key, value)) = line.split_once('=').map(|(key, value)| (key.trim(), value.trim())) else {
             self.text += &format!("{line}\n");
             return;
         };
+        // Java ignores a value that it cannot use, whereas the library rejects the whole file.
+        let comment = [" #", "\t#", " ;", "\t;"].into_iter().filter_map(|start| value.find(start)).min();
+        let comment = comment.filter(|_| !value.starts_with(['"', '\'']));
+        let value = comment.map_or(value, |start| value[..start].trim_end());
+        let is_unusable = key.is_empty() || key.contains(char::is_whitespace) && value != "{" || value.is_empty();
+        self.is_needed |= comment.is_some() || is_unusable;
+        if is_unusable {
+            self.open_key = value.is_empty().then(|| key.to_owned());
+            return;
+        }
         let unquote = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
         let values: Vec<&str> = match unquote('\'') {
             _ if key == "kdc" => {
@@ -104,11 +114,14 @@ mod tests {
             (CLEAN.replace("= R", "= 'R'"), true),
             (CLEAN.replace("a\nkdc = b", "a b"), true),
             (CLEAN.replace(" {\nkdc", "\n{ kdc"), true),
+            (CLEAN.replace(" {", "\n# comment\n\n{"), true),
+            (CLEAN.replace("}", "admin_server =\n}"), true),
+            (CLEAN.replace("= R", "= R # comment\nticket lifetime = 1\n= 2"), true),
             (format!("includedir {}\n{realms}", directory.path().display()), true),
         ] {
             std::fs::write(&file, &text).unwrap();
             let translation = translate([file.as_path()].into_iter());
-            assert_eq!((translation.text.replace("=  {", "= {").as_str(), translation.is_needed), (CLEAN, is_needed), "{text}");
+            assert_eq!((translation.text.as_str(), translation.is_needed), (CLEAN, is_needed), "{text}");
         }
     }
 }
