@@ -120,15 +120,18 @@ impl NameRule {
             return None;
         }
         let Some(Substitution { from, to, global }) = substitution.as_deref() else { return Some(name) };
-        let (mut output, mut copied) = (String::new(), 0);
-        for captures in from.captures_iter(&name).take(if *global { usize::MAX } else { 1 }) {
-            let captures = captures.ok()?;
+        let (mut output, mut copied, mut next) = (String::new(), 0, Some(0));
+        // Unlike the library's iterator, Java also finds an empty match right after another match.
+        while let Some(position) = next {
+            let Some(captures) = from.captures_from_pos(name.as_str(), position).ok()? else { break };
             let group =
                 |reference: &str| reference.parse().map_or_else(|_| captures.name(reference), |number| captures.get(number));
             let matched = captures.get(0)?;
             output += &name[copied..matched.start()];
             output += &replacement(to, captures.len(), |reference| group(reference).map_or("", |group| group.as_str()));
             copied = matched.end();
+            let step = if matched.start() < copied { Some(0) } else { name[copied..].chars().next().map(char::len_utf8) };
+            next = step.filter(|_| *global).map(|step| copied + step);
         }
         Some(output + &name[copied..])
     }
@@ -221,5 +224,13 @@ mod tests {
             ["hbase/h@A.B", "hbase/h@AxB", "bob@R"].map(short),
             [Some("hbase".to_owned()), None, Some("bb0ob".to_owned())]
         );
+    }
+
+    #[test]
+    fn global_substitution_replaces_empty_matches_as_in_java() {
+        for (rule, expected) in [("RULE:[1:$1]s/.*/Z/g", "ZZ"), ("RULE:[1:$1]s/p*/Z/g", "ZaZZ"), ("RULE:[1:$1]s/.*/Z/", "Z")] {
+            let rules = NameRules::parse(rule, String::new()).unwrap();
+            assert_eq!(rules.short_name(Principal::parse("app@R").unwrap()).as_deref(), Some(expected), "{rule}");
+        }
     }
 }

@@ -42,6 +42,8 @@ fn translate(pattern: &str) -> String {
             }
             // Within a class, the library reads `--` and `~~` as set operations.
             '-' if class_depth > 0 && output.ends_with('-') => literal('-', &mut output),
+            // Java's flag for Unicode classes would make the library's quantifiers lazy.
+            'U' if class_depth == 0 && output.ends_with("(?") => output.push('u'),
             '~' => literal('~', &mut output),
             _ => output.push(character),
         }
@@ -113,6 +115,7 @@ mod tests {
             (r"(?i)(?!root)(\w)\1\w*+", "aab", "abb"),
             (r"[a-z&&[^b]][]x]", "a]", "bx"),
             (r"[[:a:]]", ":", "b"),
+            (r"(?U)(?>a+)b", "aab", "b"),
             ("a|ab", "ab", "abc"),
         ] {
             let regex = compile_anchored(pattern).unwrap();
