@@ -13,6 +13,7 @@ mod port_layout;
 mod ports;
 pub mod random;
 pub mod realm;
+pub mod small_disk;
 pub mod watching;
 pub mod zookeeper;
 

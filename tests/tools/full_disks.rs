@@ -1,45 +1,17 @@
 //! Clusters whose disks fill up. Each member has a small file system of its own.
 
 use crate::support::random::RequestRng;
+use crate::support::small_disk::SmallDisk;
 use crate::support::zookeeper::{self, Ensemble, Setup};
 use crate::support::{Addresses, Cluster, Kind, count, http_get, network, quorate_binary, stderr_text, wait};
 use serde_json::Value;
-use std::fs::{self, File};
-use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use std::{io, thread};
+use std::{fs, thread};
 
+const DISK_MEBIBYTES: u32 = 128;
 const VALUE_BYTES: usize = 100_000;
-
-/// A tmpfs mount in the test's own mount namespace.
-struct SmallDisk(PathBuf);
-
-impl SmallDisk {
-    fn mount(path: PathBuf) -> SmallDisk {
-        fs::create_dir_all(&path).expect("create mount point");
-        let status = Command::new("mount").args(["--no-mtab", "-t", "tmpfs", "-o", "size=128m", "none"]).arg(&path).status();
-        assert!(status.expect("run mount").success());
-        SmallDisk(path)
-    }
-
-    /// Takes all free space, as another program would.
-    fn fill(&self) {
-        let mut file = File::create(self.0.join("filler")).expect("create file");
-        assert_eq!(io::copy(&mut io::repeat(1), &mut file).unwrap_err().kind(), io::ErrorKind::StorageFull);
-    }
-
-    fn free(&self) {
-        fs::remove_file(self.0.join("filler")).expect("remove file");
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").args(["--no-mtab", "--lazy"]).arg(&self.0).status();
-    }
-}
 
 fn quorate(arguments: &[&str]) -> Output {
     Command::new(quorate_binary()).args(arguments).output().expect("run quorate")
@@ -132,7 +104,7 @@ fn run_trial(trial: u32, counter: &Counter, disks: &[SmallDisk], restart: impl F
 
 fn start_etcd() -> (Cluster, Vec<SmallDisk>, Counter) {
     let mut cluster = Cluster::assemble(&[Kind::Quorate; 3], &["m1", "m2", "m3"].map(Addresses::of_host), &[], &[]);
-    let disks = cluster.members.iter().map(|member| SmallDisk::mount(member.data_dir())).collect();
+    let disks = cluster.members.iter().map(|member| SmallDisk::mount(member.data_dir(), DISK_MEBIBYTES)).collect();
     cluster.respawn_all();
     let counter = Counter { endpoints: cluster.endpoints(), ..Counter::default() };
     (cluster, disks, counter)
@@ -162,7 +134,8 @@ fn zookeeper_survives_disks_that_another_program_fills() {
     network::run(&["z1", "z2", "z3"], || {
         for trial in 0..count("QUORATE_FULL_DISKS", 2) {
             let mut ensemble = Ensemble::prepare(&[zookeeper::Kind::Quorate; 3], &Setup::default());
-            let disks: Vec<_> = ensemble.servers.iter().map(|server| SmallDisk::mount(server.dir.clone())).collect();
+            let disks: Vec<_> =
+                ensemble.servers.iter().map(|server| SmallDisk::mount(server.dir.clone(), DISK_MEBIBYTES)).collect();
             (1..).zip(&disks).for_each(|(id, disk)| fs::write(disk.0.join("myid"), format!("{id}")).expect("write myid"));
             ensemble.respawn_all();
             let endpoints = ensemble.servers.iter().map(|server| server.address()).collect();
