@@ -6,6 +6,7 @@ pub mod corruption;
 pub mod dead_host;
 pub mod diagnosis;
 pub mod examples;
+pub mod faults;
 pub mod manual;
 pub mod originals;
 pub mod systemd;

@@ -7,6 +7,7 @@ mod compiler;
 mod corruption;
 mod deny;
 mod dist;
+mod faults;
 mod fuzz;
 mod image;
 mod incidents;
@@ -43,6 +44,9 @@ usage: cargo xtask <command>
   prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--files all|data] [--binary FILE]
            damage the files of real clusters under load and tabulate the outcomes; --servers also accepts
            go-etcd and java-zookeeper
+  prove faults [--products etcd,zookeeper] [--seed 1] [--seconds 3600] [--only FAULT,…] [--binary FILE]
+           run the same faults on Quorate, the original and a mixed cluster, and compare what real clients see;
+           uses a release build of HEAD unless `--binary` is given; needs root, iproute2, nftables and strace
   prove diagnosis
            stage incidents that `quorate status` and the status page must name; needs root, iproute2 and nftables
   incidents [SEED]

@@ -1,6 +1,7 @@
 //! Release qualification.
 
 use crate::corruption;
+use crate::faults;
 use crate::fuzz::fuzz;
 use crate::incidents::incidents;
 use crate::peers;
@@ -43,6 +44,11 @@ struct Application {
 
 /// Runs all release checks, or only the corruption trials, the diagnosis or the applications that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
+    if arguments.first().is_some_and(|argument| argument == "faults") {
+        let mut stages = Stages::default();
+        stages.run("faults", || faults::compare(&arguments[1..]));
+        return stages.report();
+    }
     if arguments.first().is_some_and(|argument| argument == "corruption") {
         let mut stages = Stages::default();
         stages.run("corruption trials", || corruption::trials(&arguments[1..]));
@@ -56,7 +62,7 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or corruption, or diagnosis, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or corruption, or diagnosis, or faults, or no argument",
             names.join(", ")
         ));
     }
@@ -85,6 +91,7 @@ fn release_checks() -> Stages {
     let storage = ["--workspace", "--test", "storage"];
     stages.run("per-sector corruption", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
     stages.run("corruption trials", || corruption::trials(&[]));
+    stages.run("faults", || faults::compare(&[]));
     stages.run("libFuzzer", fuzz);
     stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|args| bench_failover(args)));
     let on_hosts = |args: &[&str]| bench_failover(&[&ON_HOSTS, args].concat());

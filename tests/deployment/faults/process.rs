@@ -1,0 +1,62 @@
+//! A background process whose output can be read while it runs.
+
+use crate::support;
+use rustix::process::Signal;
+use std::fs;
+use std::io::Write;
+use std::process::{Child, Command, Stdio};
+use tempfile::NamedTempFile;
+
+/// Killed when dropped.
+pub struct Process {
+    child: Child,
+    stdout: NamedTempFile,
+    stderr: NamedTempFile,
+}
+
+impl Process {
+    pub fn spawn(command: &mut Command) -> Process {
+        let [stdout, stderr] = [(); 2].map(|()| NamedTempFile::new().expect("create output file"));
+        let reopen = |file: &NamedTempFile| file.reopen().expect("open output file");
+        let child = command.stdin(Stdio::piped()).stdout(reopen(&stdout)).stderr(reopen(&stderr)).spawn();
+        Process { child: child.unwrap_or_else(|error| panic!("failed to spawn {command:?}: {error}")), stdout, stderr }
+    }
+
+    /// Writes a line to standard input, unless the process has exited.
+    pub fn send(&mut self, line: &str) {
+        let _ = writeln!(self.child.stdin.as_mut().expect("stdin is piped"), "{line}");
+    }
+
+    pub fn interrupt(&mut self) {
+        if !self.has_exited() {
+            support::signal(self.child.id(), Signal::INT);
+        }
+    }
+
+    pub fn has_exited(&mut self) -> bool {
+        self.child.try_wait().expect("poll child process").is_some()
+    }
+
+    pub fn stdout_bytes(&self) -> u64 {
+        self.stdout.as_file().metadata().expect("read file size").len()
+    }
+
+    pub fn stdout(&self) -> String {
+        read(&self.stdout)
+    }
+
+    pub fn stderr(&self) -> String {
+        read(&self.stderr)
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+fn read(file: &NamedTempFile) -> String {
+    String::from_utf8_lossy(&fs::read(file.path()).expect("read output file")).into_owned()
+}

@@ -1,0 +1,189 @@
+//! Decides from the reports whether Quorate passes.
+//!
+//! A broken guarantee fails at once, whatever the original does. Harm fails if it recurs under a fault that never causes it on the
+//! original. Much harm depends on a race or on a busy machine, so a fault with such harm is repeated.
+
+use super::report::{FAULTY_ORIGINAL, Finding, Outcome, Report};
+use super::round::Side;
+use super::schedule::Fault;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// The number of rounds with the same harm that fails the run. Harm that is equally likely on the original gets that far in
+/// less than 1% of a fault's repetitions.
+const CONFIRMATIONS: usize = 4;
+/// The number of rounds without the harm that ends the repetitions.
+const MISSES_MAX: usize = 2;
+
+/// One round on all three clusters.
+pub struct Comparison {
+    pub fault: Fault,
+    /// Indexed by [`Side`].
+    pub reports: [Report; 3],
+}
+
+#[derive(Default)]
+pub struct Verdict {
+    pub failures: Vec<String>,
+    /// Harm that the original spared, and that did not recur often enough.
+    pub unconfirmed: Vec<String>,
+}
+
+pub fn judge(rounds: &[Comparison]) -> Verdict {
+    let mut verdict = Verdict::default();
+    for ((fault, side, finding), numbers) in suspects(rounds) {
+        let is_failure = finding.outcome.breaks_guarantee() || numbers.len() >= CONFIRMATIONS;
+        let list = if is_failure { &mut verdict.failures } else { &mut verdict.unconfirmed };
+        list.push(format!("{fault} on the {} cluster, rounds {numbers:?}: {finding}", side.name()));
+    }
+    // Otherwise a fault that cannot be injected, or clients that cannot start, would pass.
+    for fault in faults(rounds) {
+        if rounds
+            .iter()
+            .filter(|round| round.fault == fault)
+            .all(|round| !round.is_complete(Side::Original) && !round.is_complete(Side::Quorate))
+        {
+            verdict.failures.push(format!("{fault}: neither Quorate nor the original completed a round"));
+        }
+    }
+    verdict
+}
+
+/// Whether to repeat the fault of the rounds from `first` on. Each repetition also gives the original a chance to show the harm.
+pub fn needs_repetition(rounds: &[Comparison], first: usize) -> bool {
+    let attempts = &rounds[first..];
+    let is_undecided = |finding: &Finding, numbers: &[usize]| {
+        let hits = numbers.iter().filter(|&&number| number >= first).count();
+        !finding.outcome.breaks_guarantee() && hits > 0 && numbers.len() < CONFIRMATIONS && attempts.len() - hits < MISSES_MAX
+    };
+    suspects(rounds).iter().any(|((_, _, finding), numbers)| is_undecided(finding, numbers))
+        || (attempts.len() < MISSES_MAX && !attempts.iter().any(|round| round.is_complete(Side::Original)))
+}
+
+/// Returns the findings that the original does not excuse, with the numbers of their rounds.
+fn suspects(rounds: &[Comparison]) -> BTreeMap<(Fault, Side, &Finding), Vec<usize>> {
+    let on_original: BTreeSet<(Fault, &Finding)> =
+        rounds.iter().flat_map(|round| round.findings(Side::Original).map(|finding| (round.fault, finding))).collect();
+    let mut suspects: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+    for (number, round) in rounds.iter().enumerate() {
+        // An abandoned round does not show that the original spares anybody.
+        let is_comparable = round.is_complete(Side::Original);
+        for side in [Side::Quorate, Side::Mixed] {
+            for finding in round.findings(side) {
+                let is_excused = on_original.contains(&(round.fault, finding)) || finding.subject.ends_with(FAULTY_ORIGINAL);
+                if finding.outcome.breaks_guarantee() || (is_comparable && !is_excused) {
+                    suspects.entry((round.fault, side, finding)).or_default().push(number);
+                }
+            }
+        }
+    }
+    suspects
+}
+
+/// Formats the totals of each outcome, and the longest stall under each fault.
+pub fn table(rounds: &[Comparison]) -> String {
+    let row = |title: &str, [a, b, c]: [String; 3]| format!("{title:44}{a:>10}{b:>10}{c:>10}\n");
+    let totals = |value: &dyn Fn(&Report) -> usize| {
+        Side::ALL.map(|side| rounds.iter().map(|round| value(&round.reports[side as usize])).sum::<usize>().to_string())
+    };
+    let mut text = row("", Side::ALL.map(|side| side.name().to_owned())) + &row("acknowledged writes", totals(&|it| it.writes));
+    for (outcome, title) in Outcome::ALL {
+        text += &row(title, totals(&|report| report.findings.iter().filter(|it| it.0.outcome == outcome).map(|it| it.1).sum()));
+    }
+    text += "longest stall of a writer, in seconds\n";
+    for fault in faults(rounds) {
+        let longest = |side| rounds.iter().filter(|it| it.fault == fault).map(|it| it.reports[side as usize].stall_ms).max();
+        text += &row(&format!("  {fault}"), Side::ALL.map(|side| seconds(longest(side).unwrap_or(0))));
+    }
+    text
+}
+
+fn faults(rounds: &[Comparison]) -> BTreeSet<Fault> {
+    rounds.iter().map(|round| round.fault).collect()
+}
+
+fn seconds(milliseconds: u64) -> String {
+    format!("{:.1}", milliseconds as f64 / 1e3)
+}
+
+impl Comparison {
+    fn is_complete(&self, side: Side) -> bool {
+        self.reports[side as usize].writes > 0
+    }
+
+    fn findings(&self, side: Side) -> impl Iterator<Item = &Finding> {
+        self.reports[side as usize].findings.keys()
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}", self.fault)?;
+        for (side, report) in Side::ALL.iter().zip(&self.reports) {
+            write!(formatter, "\n    {:8} {} writes, stall {} s", side.name(), report.writes, seconds(report.stall_ms))?;
+            report.findings.iter().try_for_each(|(finding, count)| write!(formatter, "; {count} × {finding}"))?;
+        }
+        Ok(())
+    }
+}
+
+mod tests {
+    use super::super::schedule::FAULTS;
+    use super::*;
+    use Outcome::{Expiry, LostWrite};
+    use Side::{Mixed, Original, Quorate};
+
+    fn round(fault: usize, findings: &[(Side, Outcome, &str)]) -> Comparison {
+        let mut reports = Side::ALL.map(|_| Report { writes: 1, ..Report::default() });
+        findings.iter().for_each(|&(side, outcome, subject)| reports[side as usize].add(outcome, subject.to_owned()));
+        Comparison { fault: FAULTS[fault], reports }
+    }
+
+    fn harm(side: Side) -> Comparison {
+        round(0, &[(side, Expiry, "lock")])
+    }
+
+    fn fails(rounds: &[Comparison]) -> bool {
+        !judge(rounds).failures.is_empty()
+    }
+
+    #[test]
+    fn broken_guarantee_fails_at_once_except_on_the_original() {
+        assert!(fails(&[round(0, &[(Quorate, LostWrite, "a"), (Original, LostWrite, "a")])]));
+        assert!(fails(&[round(0, &[(Mixed, LostWrite, "a")])]));
+        assert!(!fails(&[round(0, &[(Original, LostWrite, "a")])]));
+    }
+
+    #[test]
+    fn harm_fails_only_if_it_recurs() {
+        let verdict = judge(&[Quorate; CONFIRMATIONS - 1].map(harm));
+        assert_eq!((verdict.failures.len(), verdict.unconfirmed.len()), (0, 1));
+        assert!(fails(&[Quorate; CONFIRMATIONS].map(harm)));
+        assert!(fails(&[Mixed; CONFIRMATIONS].map(harm)));
+    }
+
+    #[test]
+    fn original_excuses_only_the_same_harm_under_the_same_fault() {
+        let fails_beside = |other| fails(&[Quorate; CONFIRMATIONS].map(harm).into_iter().chain([other]).collect::<Vec<_>>());
+        assert!(!fails_beside(harm(Original)));
+        assert!(fails_beside(round(1, &[(Original, Expiry, "lock")])));
+        assert!(fails_beside(round(0, &[(Original, Expiry, "pipeline")])));
+    }
+
+    #[test]
+    fn harm_is_repeated_until_it_is_confirmed_excused_or_gone() {
+        assert!(needs_repetition(&[harm(Quorate), round(0, &[])], 0));
+        assert!(!needs_repetition(&[Quorate; CONFIRMATIONS].map(harm), 0));
+        assert!(!needs_repetition(&[harm(Original), harm(Quorate)], 1));
+        assert!(!needs_repetition(&[harm(Quorate), round(0, &[]), round(0, &[])], 0));
+        assert!(!needs_repetition(&[harm(Quorate), round(1, &[])], 1));
+    }
+
+    #[test]
+    fn fault_that_no_cluster_completes_is_repeated_and_fails() {
+        let abandoned = || Comparison { fault: FAULTS[0], reports: Default::default() };
+        assert!(needs_repetition(&[abandoned()], 0));
+        assert!(fails(&[abandoned(), abandoned(), round(1, &[])]));
+        assert!(!fails(&[abandoned(), round(0, &[])]));
+    }
+}
