@@ -12,6 +12,8 @@ pub struct History {
     /// Order violations that a client detected itself.
     pub misordered: Vec<String>,
     pub harms: Vec<Harm>,
+    /// The error output of the clients that exited.
+    pub client_log: String,
 }
 
 /// An acknowledged write or linearizable read.

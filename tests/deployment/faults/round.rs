@@ -54,7 +54,7 @@ pub trait Product {
     /// Waits until all members serve, and returns the leader.
     fn wait_for_leader(&self) -> usize;
 
-    /// Connects the clients of a round, and waits until they hold their locks and watches. `load` goes to the member `focus`.
+    /// Connects the clients of a round, and waits until they hold their locks and watches. `focus` is the faulty member.
     fn start_clients(&mut self, round: usize, load: Load, focus: usize);
     fn start_pipelines(&mut self);
     /// Waits until each client has recovered or given up, and disconnects it.
@@ -101,13 +101,14 @@ impl<P: Product> Runner<P> {
             save(host, log.get(testbed.log_bytes[member]..).unwrap_or_default());
             testbed.log_bytes[member] = log.len();
         }
-        result.unwrap_or_else(|panic| {
-            save("abandoned", panic.downcast_ref::<String>().map_or("", String::as_str).as_bytes());
+        let (report, client_log) = result.unwrap_or_else(|panic| {
             self.testbed = None;
             let mut report = Report::default();
             report.add(Outcome::NoRecovery, "cluster".to_owned());
-            report
-        })
+            (report, format!("round abandoned: {}\n", panic.downcast_ref::<String>().map_or("", String::as_str)))
+        });
+        save("clients", client_log.as_bytes());
+        report
     }
 }
 
@@ -119,7 +120,8 @@ impl<P: Product> Testbed<P> {
         Testbed { disks, product, certificates, acknowledged: BTreeSet::new(), log_bytes: [0; 3] }
     }
 
-    fn run(&mut self, side: Side, number: usize, fault: Fault) -> Report {
+    /// Returns the report and the clients' log.
+    fn run(&mut self, side: Side, number: usize, fault: Fault) -> (Report, String) {
         let leader = self.product.wait_for_leader();
         // In the mixed cluster, this follower runs Quorate.
         let follower = usize::from(leader == 0);
@@ -148,6 +150,6 @@ impl<P: Product> Testbed<P> {
             };
             report.add(*outcome, format!("{client} at {place}"));
         }
-        report
+        (report, history.client_log)
     }
 }

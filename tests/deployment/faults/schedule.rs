@@ -79,13 +79,13 @@ pub enum Target {
     All,
 }
 
-/// Clients at the faulty member, in addition to those of every round.
+/// Clients in addition to those of every round.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Load {
     Light,
     /// 250 idle clients with a watch each.
     Herd,
-    /// Clients that send hundreds of requests at once.
+    /// Clients that send hundreds of requests at once to the faulty member.
     Pipelines,
 }
 

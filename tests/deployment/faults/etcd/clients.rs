@@ -169,6 +169,7 @@ impl Recovery {
             }
             thread::sleep(Duration::from_millis(100));
         }
+        self.history.client_log += &format!("{} at m{}:\n{}", client.name, client.member + 1, client.process.stderr());
         self.history.harm(on_exit, client.name, Some(client.member));
     }
 }

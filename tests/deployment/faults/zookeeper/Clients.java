@@ -7,6 +7,7 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.CuratorFrameworkFactory;
+import org.apache.curator.framework.recipes.cache.CuratorCache;
 import org.apache.curator.framework.recipes.leader.LeaderLatch;
 import org.apache.curator.framework.recipes.leader.LeaderLatchListener;
 import org.apache.curator.framework.state.ConnectionState;
@@ -15,9 +16,12 @@ import org.apache.curator.retry.ExponentialBackoffRetry;
 /**
  * The Curator clients of the fault comparison. zookeeper.rs describes the commands and the output.
  *
- * Each server has the holder of one LeaderLatch and the rival for another, which know only this server.
+ * Each server has the holder of one LeaderLatch and the rival for another, which know only this server. The herd knows all
+ * servers. It runs here, because 250 kazoo clients would starve each other of Python's interpreter lock.
  */
 public class Clients {
+    private static final int ANY_SERVER = -1;
+    private static final int HERD_SIZE = 250;
     private static final int PIPELINE_DEPTH = 400;
     private static final int LARGE_VALUE_BYTES = 100_000;
     private static final long TIMEOUT_MICROSECONDS = 60_000_000;
@@ -70,9 +74,18 @@ public class Clients {
     private static class Round {
         final List<Contender> holders = new ArrayList<>();
         final List<Contender> rivals = new ArrayList<>();
+        final List<Watcher> herd = new ArrayList<>();
         final Pipeline pipeline;
 
         Round(String number, String load, int focus) throws Exception {
+            if (load.equals("Herd")) {
+                setHerdNode("before");
+                while (herd.size() < HERD_SIZE) {
+                    Watcher watcher = new Watcher();
+                    require("the herd", () -> watcher.has("before"));
+                    herd.add(watcher);
+                }
+            }
             for (int server = 0; server < 3; server++) {
                 String path = "/latches/" + number + "-" + server;
                 Contender holder = new Contender("holder", server, path);
@@ -101,9 +114,34 @@ public class Clients {
                 pipeline.check();
                 pipeline.close();
             }
+            if (!herd.isEmpty()) {
+                finishHerd();
+            }
             while (!records.isEmpty()) {
                 System.out.println(records.remove());
             }
+        }
+
+        void finishHerd() throws Exception {
+            setHerdNode("after");
+            await(() -> herd.stream().allMatch(watcher -> watcher.has("after")));
+            for (Watcher watcher : herd) {
+                if (watcher.hasExpired || !watcher.has("after")) {
+                    watcher.harm(watcher.hasExpired ? "Expiry" : "EndedWatch");
+                }
+            }
+            // Closing a client takes at least 100 ms.
+            List<Thread> threads = herd.stream().map(watcher -> new Thread(watcher.curator::close)).toList();
+            threads.forEach(Thread::start);
+            for (Thread thread : threads) {
+                thread.join();
+            }
+        }
+
+        void setHerdNode(String value) throws Exception {
+            Client client = new Client("writer", ANY_SERVER);
+            require("the herd's node", () -> client.curator.create().orSetData().forPath("/herd", value.getBytes()) != null);
+            client.close();
         }
     }
 
@@ -116,8 +154,9 @@ public class Clients {
         Client(String name, int server) {
             this.name = name;
             this.server = server;
+            String hosts = server == ANY_SERVER ? String.join(",", servers) : servers[server];
             // The retry policy is the one in Curator's guide.
-            curator = CuratorFrameworkFactory.builder().connectString(servers[server]).ensembleTracker(false)
+            curator = CuratorFrameworkFactory.builder().connectString(hosts).ensembleTracker(false)
                 .sessionTimeoutMs(10_000).connectionTimeoutMs(10_000).retryPolicy(new ExponentialBackoffRetry(1000, 3)).build();
             curator.getConnectionStateListenable().addListener((source, state) -> hasExpired |= state == ConnectionState.LOST);
             curator.start();
@@ -137,7 +176,7 @@ public class Clients {
         }
 
         void harm(String outcome) {
-            records.add("harm " + outcome + " " + server + " Curator " + name);
+            records.add("harm " + outcome + " " + (server == ANY_SERVER ? "any" : server) + " Curator " + name);
         }
 
         void close() throws Exception {
@@ -177,6 +216,19 @@ public class Clients {
             notLeader();
             latch.close();
             super.close();
+        }
+    }
+
+    private static class Watcher extends Client {
+        final CuratorCache cache = CuratorCache.build(curator, "/herd", CuratorCache.Options.SINGLE_NODE_CACHE);
+
+        Watcher() {
+            super("herd", ANY_SERVER);
+            cache.start();
+        }
+
+        boolean has(String value) {
+            return cache.get("/herd").filter(node -> value.equals(new String(node.getData()))).isPresent();
         }
     }
 

@@ -1,7 +1,7 @@
 """The kazoo clients of the fault comparison. `zookeeper.rs` describes the commands and the output.
 
 Each server has the holder of one lock and the rival for another, which know only this server and also watch a node. The writers
-and the herd know all servers. All use kazoo's default session timeout and retry policy.
+know all servers. All use kazoo's default session timeout and retry policy.
 """
 
 import contextlib
@@ -16,7 +16,6 @@ from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError
 
 SERVERS = sys.argv[1:]
-HERD_SIZE = 250
 PIPELINE_PAIRS = 700
 TIMEOUT = 60
 ERRORS = (KazooException, KazooTimeoutError)
@@ -169,17 +168,16 @@ class Pipeline(Client):
 class Round:
     def __init__(self, number, load, focus):
         deadline = time.monotonic() + 2 * TIMEOUT
-        self.admin = Client("admin", focus, is_pinned=False)
-        for path in "/writes", "/latest", "/herd":
-            self.admin.zk.ensure_path(path)
-        self.herd = [Client("herd", focus, is_pinned=False).watch("/herd") for _ in range(HERD_SIZE if load == "Herd" else 0)]
+        admin = Client("admin", focus, is_pinned=False)
+        for path in "/writes", "/latest":
+            admin.zk.ensure_path(path)
         self.pipelines = [Pipeline(focus, number)] if load == "Pipelines" else []
         paths = [f"/locks/{number}-{server}" for server in range(3)]
         self.holders = [Contender("holder", server, paths[server]).watch("/latest") for server in range(3)]
         assert all(holder.acquired.wait(TIMEOUT) for holder in self.holders), "the holders did not get their locks"
         self.rivals = [Contender("rival", (server + 1) % 3, paths[server]).watch("/latest") for server in range(3)]
         assert wait(lambda: all(len(rival.lock.contenders()) == 2 for rival in self.rivals), deadline), "the rivals do not wait"
-        self.admin.close()
+        admin.close()
         self.writers = [Writer(server, number) for server in range(3)]
         assert wait(lambda: all(writer.last_start for writer in self.writers), deadline), "the writers did not start"
 
@@ -192,11 +190,8 @@ class Round:
             writer.stopped.set()
         for writer in self.writers:
             writer.thread.join(10)
-        readers = [Client("reader", server) for server in range(3)]
-        herd_zxid, latest_zxid = readers[0].zk.set("/herd", b"").mzxid, max(writer.last_zxid for writer in self.writers)
+        latest_zxid = max(writer.last_zxid for writer in self.writers)
         deadline = time.monotonic() + TIMEOUT
-        for client in self.herd:
-            client.check(herd_zxid, deadline)
         for client in self.writers + self.holders + self.rivals + self.pipelines:
             client.check(latest_zxid, deadline)
         for holder in self.holders:
@@ -204,9 +199,10 @@ class Round:
         for rival in self.rivals:
             if not rival.acquired.wait(TIMEOUT) and not rival.has_expired:
                 rival.harm("NoRecovery")
-        for client in self.writers + self.rivals + self.pipelines + self.herd:
+        for client in self.writers + self.rivals + self.pipelines:
             client.close()
-        for reader in readers:
+        for server in range(3):
+            reader = Client("reader", server)
             # A write orders the read after all earlier writes, which `sync` does not guarantee.
             reader.zk.set("/latest", b"")
             record("stored", *reader.zk.get_children("/writes"))
