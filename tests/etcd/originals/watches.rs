@@ -63,8 +63,8 @@ fn watch_survives_restart_with_long_leaderless_period() {
     put_until_seen("before");
     cluster.kill_all();
     cluster.members[0].spawn();
-    // The outage exceeds the three election timeouts that a watch tolerates on a serving member.
-    std::thread::sleep(std::time::Duration::from_secs(4));
+    // The outage exceeds the five election timeouts that a watch tolerates on a serving member.
+    std::thread::sleep(std::time::Duration::from_secs(6));
     cluster.respawn_all();
     put_until_seen("after");
 }

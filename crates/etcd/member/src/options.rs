@@ -3,9 +3,9 @@
 use crate::mutant::Mutant;
 use core::time::Duration;
 
-/// Time, in election timeouts, that a require-leader stream survives without a leader, as in etcd (v3rpc's monitorLeader).
-/// Reopening a stream costs the client much more than waiting.
-const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
+/// Time, in election timeouts, that a require-leader stream survives without a leader. etcd needs up to two to notice the loss, and
+/// then waits three (v3rpc's monitorLeader). We notice it much sooner, and clients abandon a watch that is closed.
+const LEADERLESS_TIMEOUTS_MAX: u32 = 5;
 
 /// Settings of a member's housekeeping.
 #[derive(Clone, Debug)]
@@ -66,5 +66,18 @@ impl Options {
     /// Whether to close require-leader streams and reject new ones, given the time without a leader.
     pub fn closes_require_leader_streams(&self, leaderless: Duration, election_timeout: Duration) -> bool {
         leaderless >= self.leaderless_timeout(election_timeout)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn require_leader_streams_last_as_long_as_they_can_on_etcd() {
+        let closes_after =
+            |ms| Options::default().closes_require_leader_streams(Duration::from_millis(ms), Duration::from_secs(1));
+        assert!(!closes_after(4_999));
+        assert!(closes_after(5_000));
     }
 }

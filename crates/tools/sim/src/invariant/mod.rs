@@ -93,7 +93,7 @@ pub enum Invariant {
     WatchesAreBookmarked,
     /// A watcher is notified of a compaction if and only if its next revision was compacted.
     WatchesReportCompaction,
-    /// A require-leader stream is closed or rejected only after three election timeouts without a leader.
+    /// A require-leader stream is closed or rejected only after five election timeouts without a leader.
     WatchesOutliveLeaders,
     /// Requests that the index can serve read no values.
     NoUnneededValueReads,
