@@ -7,6 +7,7 @@ pub mod dead_host;
 pub mod diagnosis;
 pub mod environments;
 pub mod examples;
+pub mod faults;
 pub mod manual;
 pub mod originals;
 pub mod peer_certificates;

@@ -6,7 +6,7 @@ use crate::search::Effort;
 use crate::shell::{cargo, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{all, cargo_test};
-use crate::{corruption, mutants, peers, release_tests};
+use crate::{corruption, faults, mutants, peers, release_tests};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Failover benchmarks for etcd, then ZooKeeper: the original, Quorate with a killed leader, and Quorate with a hung leader.
@@ -45,6 +45,11 @@ struct Application {
 
 /// Runs all release checks, or only the check or the applications that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
+    if arguments.first().is_some_and(|argument| argument == "faults") {
+        let mut stages = Stages::default();
+        stages.run("faults", || faults::compare(&arguments[1..]));
+        return stages.report();
+    }
     if arguments.first().is_some_and(|argument| argument == "corruption") {
         let mut stages = Stages::default();
         stages.run("corruption trials", || corruption::trials(&arguments[1..]));
@@ -66,7 +71,7 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or one of corruption, diagnosis, mutants and release, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or one of corruption, diagnosis, faults, mutants and release, or no argument",
             names.join(", ")
         ));
     }
@@ -98,6 +103,7 @@ fn release_checks() -> Stages {
     let storage = ["--workspace", "--test", "storage"];
     stages.run("per-sector corruption", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
     stages.run("corruption trials", || corruption::trials(&[]));
+    stages.run("faults", || faults::compare(&[]));
     stages.run("libFuzzer", fuzz);
     stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|args| bench_failover(args)));
     let on_hosts = |args: &[&str]| bench_failover(&[&ON_HOSTS, args].concat());
