@@ -19,6 +19,9 @@ use replica::SpaceLevel;
 const TRANSFER_PAUSE_MIN: Duration = Duration::from_secs(1);
 const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
 
+/// Less space than this beyond the reserve counts as none.
+const SPARE_BYTES_MIN: u64 = 1 << 20;
+
 /// What a member tells its peers about its storage. Go members and earlier releases have the default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StorageCondition {
@@ -108,8 +111,10 @@ impl SpaceView<'_> {
         let snapshot_helps = self.leader.is_some_and(|leader| {
             leader.can_relieve(self.own) && leader.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes)
         });
-        // The transfer itself may leave the disk full.
-        let suspends_at = if snapshot_helps { SpaceLevel::Exhausted } else { SpaceLevel::Full };
+        // The transfer itself may leave the disk full. And if another program has taken the headroom, there is none to protect:
+        // the reserve keeps this member's clients served, as Go etcd's preallocated log does.
+        let suspends_at =
+            if snapshot_helps || self.spare_bytes < SPARE_BYTES_MIN { SpaceLevel::Exhausted } else { SpaceLevel::Full };
         if own >= suspends_at && self.others_form_quorum(|peer| peer.is_some_and(|peer| peer.space < own)) {
             return SpaceAction::Suspend;
         }
@@ -168,7 +173,7 @@ mod tests {
     }
 
     fn view(own: StorageCondition, other_voters: &[Option<StorageCondition>]) -> SpaceView<'_> {
-        SpaceView { own, spare_bytes: 50, is_voter: true, other_voters, is_absence_recent: false, leader: None }
+        SpaceView { own, spare_bytes: 50 << 20, is_voter: true, other_voters, is_absence_recent: false, leader: None }
     }
 
     /// The actions of the running voters. `None` is a stopped one.
@@ -211,11 +216,18 @@ mod tests {
 
     #[test]
     fn suspended_member_takes_a_snapshot_that_frees_its_disk() {
-        let sized = |space, bytes| StorageCondition { data_bytes: Some(bytes), ..at(space) };
+        let sized = |space, mebibytes: u64| StorageCondition { data_bytes: Some(mebibytes << 20), ..at(space) };
         for (leader_bytes, expected) in [(900, Suspend), (100, Suspend), (10, Proceed)] {
             let leader = Some(sized(Enough, leader_bytes));
             assert_eq!(SpaceView { leader, ..view(sized(Full, 1000), &[leader; 2]) }.decide(), expected, "{leader_bytes}");
         }
+    }
+
+    #[test]
+    fn member_whose_disk_another_program_filled_serves_on_half_of_its_reserve() {
+        let others = [Some(at(Enough)); 2];
+        let action = |space| SpaceView { spare_bytes: 0, ..view(at(space), &others) }.decide();
+        assert_eq!([action(Full), action(SpaceLevel::Exhausted)], [Proceed, Suspend]);
     }
 
     #[test]
@@ -230,7 +242,7 @@ mod tests {
         for (space, bytes, peer, expected) in
             [(Low, 100, None, false), (Low, 10, None, true), (Full, 100, None, true), (Low, 100, Some(at(Low)), true)]
         {
-            let own = StorageCondition { data_bytes: Some(bytes), ..at(space) };
+            let own = StorageCondition { data_bytes: Some(bytes << 20), ..at(space) };
             assert_eq!(view(own, &[Some(at(Low)), peer]).may_trim_log(), expected, "{space:?} {bytes} {peer:?}");
         }
     }

@@ -37,7 +37,12 @@ mod tests {
         assert!(messages[0].starts_with(&format!("{taken} is in use by ")), "{messages:?}");
         assert!(messages[0].contains(&format!("(pid {})", std::process::id())), "{messages:?}");
         drop(listener);
-        assert!(warnings([taken]).is_empty());
+        // A process that another test is spawning shares the socket for a moment.
+        let is_free = |_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            warnings([taken]).is_empty()
+        };
+        assert!((0..1_000).any(is_free));
     }
 
     #[test]

@@ -41,7 +41,8 @@ impl Judgement<'_> {
             format!("slow link {ends}: a round trip takes {}", latency(micros))
         });
 
-        let down = |views: &[&LinkFacts]| (views.iter().any(|link| !link.is_up) && loss(views).is_none()).then_some(0);
+        let has_known_cause = |views: &[&LinkFacts]| loss(views).is_some() || views.iter().any(|link| link.tls_failure.is_some());
+        let down = |views: &[&LinkFacts]| (views.iter().any(|link| !link.is_up) && !has_known_cause(views)).then_some(0);
         self.check_links(Kind::LinkDown, down, |ends, _| format!("no connection {ends}"));
     }
 

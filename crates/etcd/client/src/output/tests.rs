@@ -86,8 +86,8 @@ fn the_member_list_matches_etcdctl() {
 fn the_start_command_lists_all_members_and_derives_the_client_port() {
     let members = [member(1, "m1", "http://a:2380"), member(2, "", "http://b:2480"), member(3, "", "http://[::1]:2580")];
     let command = member::start_command("m3", &members[2], &members);
-    assert!(command.contains("--initial-cluster m1=http://a:2380,2=http://b:2480,m3=http://[::1]:2580 "), "{command}");
-    assert!(command.contains("--listen-client-urls http://[::1]:2579"), "{command}");
+    assert!(command.contains("--initial-cluster 'm1=http://a:2380,2=http://b:2480,m3=http://[::1]:2580' "), "{command}");
+    assert!(command.contains("--listen-client-urls 'http://[::1]:2579'"), "{command}");
 }
 
 #[test]
