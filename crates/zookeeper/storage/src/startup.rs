@@ -10,7 +10,7 @@ use crate::damage::damage;
 use crate::directory::{self, ACCEPT_LOSS, INITIALIZE, VERSION_DIR};
 use crate::epochs::{Epochs, RepairMarker, StoredEpochs};
 use crate::error::{LogError, OpenError, Warning};
-use crate::log::{Log, RecoveredContents, has_log_files, upper_bound};
+use crate::log::{Log, RecoveredContents, file_zxids, has_log_files, upper_bound};
 use crate::membership::{read_servers, servers_damage};
 use crate::options::Options;
 use crate::snapshot::{PublishedSnapshot, SnapshotSearch, Snapshots};
@@ -98,7 +98,7 @@ impl<'a> Startup<'a> {
     /// Also returns the damage that did not prevent the recovery.
     fn recover_locally(&self, empty: impl FnOnce() -> Vec<Bytes>) -> Result<(RecoveredStore, Vec<Damage>), OpenError> {
         let Startup { data, log_disk: disk, options, snapshots, .. } = *self;
-        let evidence = self.required_evidence()?;
+        let mut evidence = self.required_evidence()?;
         let SnapshotSearch { mut newest, mut invalid } = snapshots.search()?;
         let mut skipped: Vec<Damage> = invalid.iter().filter_map(|(_, error)| error.damage()).collect();
         let starts_empty = invalid.last().is_some_and(|(position, _)| *position == Position::ZERO)
@@ -124,6 +124,9 @@ impl<'a> Startup<'a> {
             }
         }
         let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
+        if evidence.has_lost_links && !options.standalone {
+            evidence.assume_gaps(&file_zxids(disk)?, snapshot);
+        }
         let (mut log, mut contents) = match Log::open(data, disk, options, snapshots.clone(), snapshot, &evidence) {
             // The unreadable snapshot may have covered the gap, so report it as the cause.
             Err(OpenError::Log(LogError::Missing { .. } | LogError::Truncated { .. })) if !invalid.is_empty() => {

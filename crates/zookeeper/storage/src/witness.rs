@@ -53,6 +53,8 @@ pub(crate) struct Evidence {
     /// Whether the file was copied from a running server. The log may then have been copied earlier than the head.
     pub(crate) is_live_copy: bool,
     pub(crate) is_corrupt: bool,
+    /// Whether damage may have destroyed a link.
+    pub(crate) has_lost_links: bool,
 }
 
 impl Evidence {
@@ -70,6 +72,8 @@ impl Evidence {
         for link in bytes.get(LINKS_OFFSET..).unwrap_or_default().chunks(LINK_BYTES) {
             if let Some([first, preceding]) = decode(LINK_MAGIC, link) {
                 evidence.links.insert(Position::from_zxid(first), Position::from_zxid(preceding));
+            } else {
+                evidence.has_lost_links = true;
             }
         }
         if let Some([batch_bytes]) = decode(BATCH_MAGIC, bytes.get(BATCH_OFFSET..).unwrap_or_default()) {
@@ -81,7 +85,18 @@ impl Evidence {
             evidence.is_live_copy = open_file.is_some() && directory != directory_id(disk)?;
         }
         evidence.is_corrupt = evidence.head.is_none();
+        evidence.has_lost_links |= evidence.is_corrupt;
         Ok(evidence)
+    }
+
+    /// Assumes a gap before each of the log `files` that starts an epoch, has no link, and begins within `snapshot`. The lost link
+    /// may have been the only sign of one, and a leader must not send a DIFF across it.
+    pub(crate) fn assume_gaps(&mut self, files: &[u64], snapshot: Position) {
+        for first in files.iter().skip(1).map(|&number| Position::from_zxid(number)) {
+            if first.index == 1 && first <= snapshot && !self.links.contains_key(&first) {
+                self.links.insert(first, first.before_zxid());
+            }
+        }
     }
 }
 

@@ -109,6 +109,17 @@ fn covered_damage_needs_no_leader() {
 }
 
 #[test]
+fn covered_gap_stays_out_of_the_log_after_its_link_is_lost() {
+    let (disk, txns) = server(false);
+    snapshot(&mut start(&disk, true).unwrap(), &txns[..70]);
+    disk.corrupt(FIRST_LOG, |bytes| bytes[16 + 55 * 103..].fill(0));
+    let base = || start(&disk, true).unwrap().recovered.base;
+    assert_eq!(base(), Position::new(2, 0));
+    disk.corrupt("version-2/quorate.synced", |bytes| bytes.fill(0));
+    assert_eq!([base(), base()], [Position::new(2, 0); 2]);
+}
+
+#[test]
 fn repair_survives_a_power_failure_at_every_operation() {
     for path in [FIRST_LOG, LAST_LOG] {
         let (disk, txns) = server(false);

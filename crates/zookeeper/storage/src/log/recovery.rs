@@ -278,7 +278,7 @@ fn list(disk: &Disk) -> Result<Vec<SegmentFile>, DiskError> {
 }
 
 /// Returns the starting zxids of all log files in ascending order, including obsolete files.
-pub(super) fn file_zxids(disk: &Disk) -> Result<Vec<u64>, DiskError> {
+pub(crate) fn file_zxids(disk: &Disk) -> Result<Vec<u64>, DiskError> {
     let names = disk.list(VERSION_DIR).map_err(disk_error(disk, DiskOperation::List, VERSION_DIR))?;
     let mut file_zxids: Vec<u64> = names
         .iter()
