@@ -1,8 +1,8 @@
 //! Hosts that differ from a developer's: only IPv6, or several name servers.
 
 use crate::support::zookeeper::{self, Ensemble};
-use crate::support::{Addresses, Cluster, Kind, network, quorate_binary, stderr_text};
-use std::net::UdpSocket;
+use crate::support::{Addresses, Cluster, Kind, network, quorate_binary, stderr_text, wait};
+use std::net::{TcpStream, UdpSocket};
 use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
@@ -26,6 +26,25 @@ fn zookeeper_ensemble_forms_over_ipv6() {
         let leader = ensemble.leader();
         ensemble.servers[leader].kill();
         assert_ne!(ensemble.leader(), leader);
+    });
+}
+
+#[test]
+fn zookeeper_listens_only_on_ipv4_if_java_would() {
+    network::run_ipv6(&["z1"], || {
+        for (flag, accepts_ipv6) in [("-Djava.net.preferIPv4Stack=false", true), ("-Djava.net.preferIPv4Stack=true", false)] {
+            let dir = tempfile::tempdir().unwrap();
+            let mut server = Command::new(quorate_binary());
+            server
+                .args(["zookeeper", "2181"])
+                .arg(dir.path())
+                .env("JVMFLAGS", format!("{flag} -Dzookeeper.admin.enableServer=false"));
+            let mut server = server.spawn().unwrap();
+            wait("the client port", || TcpStream::connect("127.0.0.1:2181").is_ok());
+            let is_accepted = TcpStream::connect("[::1]:2181").is_ok();
+            server.kill().and_then(|()| server.wait()).unwrap();
+            assert_eq!(is_accepted, accepts_ipv6, "{flag}");
+        }
     });
 }
 

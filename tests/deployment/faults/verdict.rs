@@ -14,6 +14,8 @@ use std::fmt;
 const CONFIRMATIONS: usize = 4;
 /// The number of rounds without the harm that ends the repetitions.
 const MISSES_MAX: usize = 2;
+/// Curator gives up a 10 s session after this time without a response: the read timeout, and then the session timeout.
+const CURATOR_PATIENCE_MS: u64 = 16_000;
 
 /// One round on all three clusters.
 pub struct Comparison {
@@ -70,7 +72,9 @@ fn suspects(rounds: &[Comparison]) -> BTreeMap<(Fault, Side, &Finding), Vec<usiz
         let is_comparable = round.is_complete(Side::Original);
         for side in [Side::Quorate, Side::Mixed] {
             for finding in round.findings(side) {
-                let is_excused = on_original.contains(&(round.fault, finding)) || finding.subject.ends_with(FAULTY_ORIGINAL);
+                let is_excused = on_original.contains(&(round.fault, finding))
+                    || finding.subject.ends_with(FAULTY_ORIGINAL)
+                    || round.is_unavoidable(side, finding);
                 if finding.outcome.breaks_guarantee() || (is_comparable && !is_excused) {
                     suspects.entry((round.fault, side, finding)).or_default().push(number);
                 }
@@ -109,6 +113,14 @@ fn seconds(milliseconds: u64) -> String {
 impl Comparison {
     fn is_complete(&self, side: Side) -> bool {
         self.reports[side as usize].writes > 0
+    }
+
+    /// A Java follower with TLS keeps answering pings for 10 s after it has left a silent leader, and delays the election as long.
+    /// Beside it, Quorate could keep Curator's sessions only by answering too, which risks two lock holders.
+    fn is_unavoidable(&self, side: Side, finding: &Finding) -> bool {
+        let outlasts_curator = |side: Side| self.reports[side as usize].stall_ms > CURATOR_PATIENCE_MS;
+        let is_curator_expiry = finding.outcome == Outcome::Expiry && finding.subject.starts_with("Curator");
+        side == Side::Mixed && is_curator_expiry && outlasts_curator(Side::Mixed) && outlasts_curator(Side::Original)
     }
 
     fn findings(&self, side: Side) -> impl Iterator<Item = &Finding> {
@@ -168,6 +180,19 @@ mod tests {
         assert!(!fails_beside(harm(Original)));
         assert!(fails_beside(round(1, &[(Original, Expiry, "lock")])));
         assert!(fails_beside(round(0, &[(Original, Expiry, "pipeline")])));
+    }
+
+    #[test]
+    fn curator_is_excused_only_beside_java_and_in_an_outage_that_java_shares() {
+        let fails_after = |side, stalls: [u64; 3]| {
+            let mut rounds = [side; CONFIRMATIONS].map(|side| round(0, &[(side, Expiry, "Curator holder")]));
+            for (report, stall) in rounds.iter_mut().flat_map(|round| round.reports.iter_mut().zip(stalls)) {
+                report.stall_ms = stall;
+            }
+            fails(&rounds)
+        };
+        assert!(!fails_after(Mixed, [0, 20_000, 20_000]));
+        assert!(fails_after(Mixed, [0, 10_000, 20_000]) && fails_after(Quorate, [20_000; 3]));
     }
 
     #[test]

@@ -3,7 +3,15 @@
 use rustix::net::sockopt::set_ipv6_v6only;
 use std::io::{ErrorKind, Result};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::net::TcpSocket;
+
+static IS_IPV4_ONLY: AtomicBool = AtomicBool::new(false);
+
+/// Makes the wildcard addresses of this process stand for IPv4 alone, as Java's `java.net.preferIPv4Stack` does.
+pub fn restrict_to_ipv4() {
+    IS_IPV4_ONLY.store(true, Ordering::Relaxed);
+}
 
 /// Binds a socket without listening. A wildcard address falls back to IPv4 on a host without IPv6.
 pub fn bind(address: SocketAddr, reuse_port: bool) -> Result<TcpSocket> {
@@ -11,6 +19,9 @@ pub fn bind(address: SocketAddr, reuse_port: bool) -> Result<TcpSocket> {
         return bind_exactly(address, reuse_port);
     }
     let wildcard = |ip: IpAddr| bind_exactly(SocketAddr::new(ip, address.port()), reuse_port);
+    if IS_IPV4_ONLY.load(Ordering::Relaxed) {
+        return wildcard(Ipv4Addr::UNSPECIFIED.into());
+    }
     match wildcard(Ipv6Addr::UNSPECIFIED.into()) {
         Err(error) if error.kind() != ErrorKind::AddrInUse => wildcard(Ipv4Addr::UNSPECIFIED.into()),
         Err(_) if address.is_ipv4() => wildcard(address.ip())

@@ -48,6 +48,9 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     if distributed {
         config.id = member_id(values, id, &ensemble, &config)?;
     }
+    if values.text("java.net.preferIPv4Stack").eq_ignore_ascii_case("true") {
+        cli::socket::restrict_to_ipv4();
+    }
     config.client_address = client_address(values, id, &ensemble)?;
     values.check_rejected(distributed.then_some(&ensemble), warnings)?;
     values.discard_incomplete_tls(config.client_address.is_some(), warnings);

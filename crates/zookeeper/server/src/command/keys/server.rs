@@ -8,6 +8,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("dataLogDir", ValueKind::Text, ""),
     file_key("clientPort", PORT, ""),
     file_key("clientPortAddress", ValueKind::Text, ""),
+    key("java.net.preferIPv4Stack", ValueKind::Text, "false").with_lookup(JavaKeyLookup::Flags),
     file_key("clientPortListenBacklog", OPTIONAL_COUNT, "-1"),
     file_key("secureClientPort", PORT, ""),
     file_key("secureClientPortAddress", ValueKind::Text, ""),
