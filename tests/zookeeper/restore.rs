@@ -71,6 +71,7 @@ fn create(server: &Server, path: &str, mode: CreateMode) -> i64 {
 
 /// Loads a server's tree from its snapshot, skipping the header and the trailing seals.
 fn tree(server: &Server) -> Tree {
+    server.wait_serving();
     let file = Bytes::from(server.snapshot());
     let mut chunks = [Bytes::from_static(&[0; 8]), file.slice(16..file.len() - 67)].into_iter();
     Tree::restore_with(Settings::default(), &mut chunks).expect("valid snapshot")

@@ -51,7 +51,7 @@ impl Probe {
             true if matches!(transport, Transport::Plaintext) => {
                 Err(format!("{CLOSED}, or require TLS (--tls, --cacert, --cert, --key)"))
             }
-            true => Err(format!("{CLOSED}, or not use TLS on this port")),
+            true => Err(format!("{CLOSED}; is this a secureClientPort?")),
             false => parse_response(response),
         };
         let may_report = srvr.as_ref().map_or_else(|reason| reason == NOT_SERVING, |srvr| srvr.is_quorate);
@@ -138,6 +138,10 @@ pub(super) async fn exchange(address: &str, transport: &Transport, request: &[u8
     let exchange = async {
         let mut stream = transport.connect(address).await?;
         stream.write_all(request).await?;
+        // As Java's FourLetterWordMain does. A TLS port would otherwise wait for the fifth byte of a record header.
+        if request == b"srvr" && matches!(transport, Transport::Plaintext) {
+            stream.shutdown().await?;
+        }
         let mut response = String::new();
         stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await?;
         Ok(response)

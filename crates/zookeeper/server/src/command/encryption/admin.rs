@@ -38,12 +38,13 @@ fn admin_tls(
     warnings: &mut Vec<String>,
 ) -> Result<AdminTls, ConfigError> {
     let needs_certificate = values.is_true(CLIENT_AUTH);
+    let mut settings = settings(values, SERVERS, enabling_key, warnings)?;
     // Java's admin server does not use the system's CAs.
     if store(values, SERVERS.0, "trustStore")?.is_none() {
+        warnings.clear();
         let problem = format!("requires {}=FILE with the trusted CA certificates", SERVERS.key("trustStore.location"));
         return Err(values.invalid(enabling_key, &problem));
     }
-    let mut settings = settings(values, SERVERS, enabling_key, warnings)?;
     settings.require_client_certificate = needs_certificate;
     settings.is_client_certificate_optional = false;
     settings.ca_file = settings.ca_file.filter(|_| needs_certificate);
