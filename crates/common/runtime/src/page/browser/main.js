@@ -69,7 +69,8 @@ function showPending() {
   find("writes", HTMLElement).hidden = !view.writes;
   find("own-links", HTMLElement).hidden = Boolean(view.writes);
   find("looking", HTMLElement).hidden = !view.writes || key !== "";
-  if (Date.now() - toggledAt > 500) steady.checked = view.writes_steadily ?? false;
+  if (view.writes_steadily === steady.checked) toggledAt = 0;
+  if (Date.now() - toggledAt > 10_000) steady.checked = view.writes_steadily ?? false;
 }
 
 /** @param {import("./view").Sentence[]} events */
