@@ -126,6 +126,9 @@ impl Zab {
         }
         self.ensemble.pin_follower_lists(&self.role, &self.log, from, &notification);
         let sender_is_looking = notification.state == State::Looking;
+        if is_looking && sender_is_looking && self.ensemble.lists.resume_voting_for(from) {
+            return self.become_looking(self.now);
+        }
         if !self.ensemble.lists.is_voter(from) && !self.ensemble.may_lead(from) {
             // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both servers are LOOKING and the sender
             // is in a later round, replies would loop forever, so defer the reply until our state changes.

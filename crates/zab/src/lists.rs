@@ -32,6 +32,8 @@ pub(crate) struct ServerLists {
     previous: Vec<Configuration>,
     /// The lists that each peer uses, starting with its current list.
     peers: SmallMap<NodeId, Vec<Configuration>>,
+    /// Each peer's latest report. Unlike `peers`, it keeps the lists that only this server knows to be obsolete.
+    reports: SmallMap<NodeId, Vec<Configuration>>,
     /// Followers whose lists are pinned, each with the latest deferred report received under its id.
     pinned: SmallMap<NodeId, Vec<Configuration>>,
     /// Whether all known lists are equivalent to the current list.
@@ -47,8 +49,8 @@ fn same_quorums(first: &Configuration, second: &Configuration) -> bool {
 impl ServerLists {
     pub(crate) fn new(me: NodeId, current: Configuration, previous: Vec<Configuration>) -> ServerLists {
         let previous = previous.into_iter().filter(|previous| !same_quorums(previous, &current)).collect();
-        let (peers, pinned) = (SmallMap::new(), SmallMap::new());
-        let mut lists = ServerLists { me, current, previous, peers, pinned, is_uniform: false };
+        let (peers, reports, pinned) = (SmallMap::new(), SmallMap::new(), SmallMap::new());
+        let mut lists = ServerLists { me, current, previous, peers, reports, pinned, is_uniform: false };
         lists.update_uniform();
         lists
     }
@@ -76,6 +78,7 @@ impl ServerLists {
             *deferred = lists;
             return;
         }
+        self.reports.insert(server, lists.clone());
         if self.peers.get(&server) == Some(&lists) {
             return;
         }
@@ -89,6 +92,22 @@ impl ServerLists {
         self.peers.insert(server, lists);
         self.prune_dropped_by_peers();
         self.update_uniform();
+    }
+
+    /// Makes this server a voter again if `voter` still needs its vote under a previous list. Returns whether it did.
+    ///
+    /// Servers drop a list at different times. If the leader fails in between, those that kept it can elect nobody without the
+    /// voters that have dropped it and become observers. One more local list is safe, because it only restricts the quorums.
+    pub(crate) fn resume_voting_for(&mut self, voter: NodeId) -> bool {
+        let Some([current, previous @ ..]) = self.reports.get(&voter).map(Vec::as_slice) else { return false };
+        if self.is_voter(self.me) || !self.current.voters.contains(&voter) || !same_quorums(current, &self.current) {
+            return false;
+        }
+        let Some(needed) = previous.iter().find(|list| list.voters.contains(&self.me)) else { return false };
+        self.previous.push(needed.clone());
+        self.peers = self.reports.clone();
+        self.update_uniform();
+        true
     }
 
     /// Pins the lists that a connected follower has just reported. A server reads its list only at startup, so they are valid for

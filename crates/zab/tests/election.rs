@@ -181,6 +181,21 @@ fn finalize_wait_ends_when_no_better_vote_is_possible() {
     assert_eq!(server.zab.state(), State::Leading);
 }
 
+/// Server 3 led under the old list, and dropped it before the others could.
+#[test]
+fn former_voter_votes_again_if_a_voter_still_needs_it() {
+    let durable = Durable::with(1, vec![entry(1, 1, "a")]);
+    let (old, new) =
+        (Configuration::of([id(1), id(3)]), Configuration { learners: [id(3)].into(), ..Configuration::of([id(1), id(2)]) });
+    for (lists, votes) in [(vec![new.clone()], false), (vec![old.clone()], false), (vec![new.clone(), old.clone()], true)] {
+        let mut server = TestServer::with_config(Config::new(id(3), new.clone()), &durable, 9);
+        server.zab.record_peer_lists(id(1), &lists);
+        server.notify(1, State::Looking, vote(1, 1, 0), 1);
+        server.wait(millis(10));
+        assert_eq!((server.zab.earlier_lists().contains(&old), server.zab.vote().leader == 3), (votes, votes), "{lists:?}");
+    }
+}
+
 #[test]
 fn no_early_finalize_if_peers_list_more_voters() {
     let durable = Durable::with(1, vec![entry(1, 1, "a")]);
