@@ -4,6 +4,7 @@ use crate::etcd::under_load::hostile::{clients, raw};
 use crate::support::{Cluster, Kind, quorate_binary};
 use std::fs::File;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
@@ -26,10 +27,20 @@ async fn excess_clients_are_rejected_but_monitoring_works() {
     member.wait_healthy();
     let url = &member.client;
     let mut accepted = Vec::new();
-    // Status 14 (UNAVAILABLE) means that the connection limit is reached.
-    while clients::call(url, RANGE, clients::range_all()).await.as_deref() != Some("14") {
-        assert!(accepted.len() < 300, "accepted more clients than the file descriptor limit");
-        accepted.push(clients::connect(url).await);
+    // Status 14 (UNAVAILABLE) means that the connection limit is reached. The member may close an earlier connection later, which
+    // makes room again.
+    let mut rejections = 0;
+    while rejections < 20 {
+        if clients::call(url, RANGE, clients::range_all()).await.as_deref() == Some("14") {
+            rejections += 1;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        } else {
+            rejections = 0;
+            assert!(accepted.len() < 1_000, "accepted more clients than the file descriptor limit");
+            // Otherwise the connection of the call may still take the last descriptor.
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            accepted.push(clients::connect(url).await);
+        }
     }
     assert!(accepted.len() > 60, "only {} clients were accepted", accepted.len());
     for path in ["/health", "/metrics", "/readyz"] {

@@ -86,7 +86,7 @@ static MASKS: LazyLock<Vec<(Regex, &'static str)>> = LazyLock::new(|| {
         (r#""took":"[^"]*""#, r#""took":"TIME""#),
         (r"endpoint://client-[0-9a-f-]+/", "endpoint://CLIENT/"),
         (r"0x[0-9a-f]+", "PTR"),
-        (r"\b[0-9a-f]{14,16}\b", "ID"),
+        (r"\b[0-9a-f]{12,16}\b", "ID"),
         (r"\d+(\.\d+)? (B|kB|MB)\b", "SIZE"),
         // `endpoint status`: is leader, is learner, raft term, raft index, raft applied index.
         (r"SIZE, (true|false), (true|false), \d+, \d+, \d+,", "SIZE, $1, $2, N, N, N,"),

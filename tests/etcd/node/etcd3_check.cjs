@@ -110,10 +110,10 @@ async function leases(client) {
   await events;
   say(`time to live: ${(await client.leaseClient.leaseTimeToLive({ ID: id })).TTL}`);
   say(`revoked twice: ${await failure(() => client.leaseClient.leaseRevoke({ ID: id }))}`);
+  const began = Date.now();
   const short = client.lease(2, { autoKeepAlive: false });
   const gone = eventsOf(await client.watch().key("l/short").create(), 2);
   await short.put("l/short").value("x").exec();
-  const began = Date.now();
   await gone;
   say(`expired, not early: ${Date.now() - began > 1900}`);
   // Kept alive by itself, a lease outlives its time.

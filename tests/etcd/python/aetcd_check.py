@@ -98,10 +98,10 @@ async def leases(client):
     await events_of(watch, 2)
     print(f"revoked twice: {await failure(lease.revoke())}")
     print(f"renewed after all: {(await client.refresh_lease(lease.id)).TTL}")
+    began = time.monotonic()
     short = await client.lease(2)
     watch = await client.watch(b"l/short")
     await client.put(b"l/short", b"x", lease=short)
-    began = time.monotonic()
     await events_of(watch, 2)
     print(f"expired, not early: {time.monotonic() - began > 1.9}")
 

@@ -112,10 +112,10 @@ def leases(client):
     print(f"time to live: {client.get_lease_info(lease.id).TTL}")
     print(f"the same id: {client.lease(30, lease_id=1234).id}, {failure(lambda: client.lease(30, lease_id=1234))}")
     client.revoke_lease(1234)
+    began = time.monotonic()
     short = client.lease(2)
     watched = client.watch("l/short")
     client.put("l/short", "x", lease=short)
-    began = time.monotonic()
     events_of(watched, 2)
     print(f"expired, not early: {time.monotonic() - began > 1.9}")
 

@@ -105,8 +105,8 @@ pub(crate) async fn leases(client: &mut Client) -> Result<(), Error> {
     println!("keep-alive after revoke: {}", failure(client.lease_keep_alive(4711).await));
     println!("TTL after revoke: {}", client.lease_time_to_live(4711, None).await?.ttl());
 
-    let short = client.lease_grant(2, None).await?.id();
     let started = Instant::now();
+    let short = client.lease_grant(2, None).await?.id();
     client.put("l/short", "x", Some(PutOptions::new().with_lease(short))).await?;
     print_events(&mut stream, 2).await?;
     println!("expired, not early: {}", started.elapsed() > Duration::from_millis(1_900));
