@@ -192,7 +192,8 @@ fn former_voter_votes_again_if_a_voter_still_needs_it() {
         server.zab.record_peer_lists(id(1), &lists);
         server.notify(1, State::Looking, vote(1, 1, 0), 1);
         server.wait(millis(10));
-        assert_eq!((server.zab.earlier_lists().contains(&old), server.zab.vote().leader == 3), (votes, votes), "{lists:?}");
+        let has_voted = server.notifications(1).iter().any(|sent| sent.vote == vote(3, 1, LAST_ZXID));
+        assert_eq!((server.zab.earlier_lists().contains(&old), has_voted), (votes, votes), "{lists:?}");
     }
 }
 
