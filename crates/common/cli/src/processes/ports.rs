@@ -107,7 +107,8 @@ mod tests {
         assert!(!is_free(port));
         assert!(port_owner(port).ends_with(&format!("(pid {})", std::process::id())), "{}", port_owner(port));
         drop(listener);
-        assert!(is_free(port));
+        // A child process of another test holds a copy of the socket until it calls exec.
+        assert!(wait_until_free(port));
     }
 
     #[test]
