@@ -1,5 +1,6 @@
 //! Routes each input and timer to the role or part that handles it, and completes the step.
 
+use crate::election::Reachability;
 use crate::follow::Following;
 use crate::heartbeat::HEARTBEAT_ZXID;
 use crate::role::RoleState;
@@ -83,7 +84,10 @@ impl Zab {
             }
             RoleState::Leading(leading) => {
                 self.polls.poll_voters(&self.ensemble, &mut self.out, self.now);
-                if let Err(reason) = heartbeat::check_electors(leading, &self.ensemble, &self.polls, self.now) {
+                let (ensemble, polls, now) = (&self.ensemble, &self.polls, self.now);
+                if let Err(reason) = heartbeat::check_electors(leading, ensemble, polls, now)
+                    .and_then(|()| self.ballot.reachability.check_connections(leading, ensemble, polls, now))
+                {
                     self.stop_leading(reason);
                 }
             }
@@ -363,6 +367,9 @@ impl Zab {
         self.applier.advance(&self.ensemble.config, &self.log, &mut self.out, upto);
         self.lead(|leader| leader.send_up_to_date());
         self.log.measure_staleness(self.now, self.role.is_serving(self.applier.applied()));
+        if self.role.is_serving(self.applier.applied()) {
+            self.ballot.reachability = Reachability::default();
+        }
         self.unleased.update(&self.role, &self.ensemble, &self.polls, &mut self.out, self.now);
         self.lead(|leader| {
             leader.release_revalidations();

@@ -8,7 +8,10 @@
 //! Java waits 200 ms for a better vote. Here the wait ends once every voter has voted in this round, refuses connections on its
 //! election port, or is the leader that has just failed. A server that is still loading its data refuses connections, as in Java.
 
+mod reachability;
 mod withdrawal;
+
+pub(crate) use reachability::Reachability;
 
 use crate::ensemble::Ensemble;
 use crate::log::Log;
@@ -32,6 +35,7 @@ pub(crate) struct Ballot {
     pub(crate) vote_round: i64,
     /// Backoff for the previous leader, if it rejected this server.
     pub(crate) rejoin_backoff: Option<RejoinBackoff>,
+    pub(crate) reachability: Reachability,
 }
 
 /// A LOOKING server, with the parts that an election changes. It cannot change the log or the membership.
@@ -155,7 +159,7 @@ impl Election<'_> {
         let initial = self.initial_vote();
         // The new notifications will show again which voters are down.
         self.polls.clear_refusals();
-        let is_withdrawn = self.is_isolated();
+        let is_withdrawn = self.must_withdraw();
         let proposal = if is_withdrawn { Vote::NONE } else { initial };
         // The vote serves as the first poll.
         self.polls.restart(self.now + self.ensemble.config.poll_interval());

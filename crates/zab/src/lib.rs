@@ -179,7 +179,7 @@ use alloc::vec::Vec;
 use apply::Applier;
 use consensus::{Configuration, Consensus, HardState, Input, Instant, MonitoredLeader, NodeId, Output, Position, Rng};
 use core::time::Duration;
-use election::{Ballot, Looking};
+use election::{Ballot, Looking, Reachability};
 use ensemble::Ensemble;
 use ensemble::memberships::Memberships;
 use links::LearnerLinks;
@@ -267,7 +267,13 @@ impl Zab {
             out: Outputs::new(log.accepted()),
             log,
             read_only: ReadOnlyMode::disabled(now),
-            ballot: Ballot { round: 0, vote: Vote::NONE, vote_round: 0, rejoin_backoff: None },
+            ballot: Ballot {
+                round: 0,
+                vote: Vote::NONE,
+                vote_round: 0,
+                rejoin_backoff: None,
+                reachability: Reachability::default(),
+            },
             polls: Polls::default(),
             masters: MasterSelector::default(),
             links: LearnerLinks::default(),

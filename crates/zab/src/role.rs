@@ -198,6 +198,7 @@ impl Zab {
         self.ensemble.abandon_buffered_reconfigs(following, &self.log);
         following.disconnect_observers(&mut self.out);
         self.masters.end_master_attempt(following, self.now);
+        self.ballot.reachability.on_left_leader(reason);
         self.ballot.rejoin_backoff = self.ballot.next_backoff(following, &self.ensemble.config, self.now);
         let leader = following.leader;
         for id in following.take_reads() {
@@ -222,6 +223,7 @@ impl Zab {
     fn step_down(&mut self, reason: StepDownReason) {
         self.unleased.end_epoch(&self.role, &self.ensemble, self.now, None);
         let RoleState::Leading(leading) = &mut self.role else { return };
+        self.ballot.reachability.on_step_down(leading, &self.ensemble, &reason, self.now);
         let (epoch, peers) = (leading.epoch, leading.peers());
         for id in leading.take_reads() {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });

@@ -1,5 +1,6 @@
 //! Black-box tests of Fast Leader Election and Zab: single packets, whole ensembles and fuzzing.
 
+mod blocked_port;
 mod chaos;
 mod detection;
 mod election;

@@ -103,7 +103,7 @@ faults! {
     FalseProbe => "false probe",
     /// A member suspects its leader without any evidence.
     FalseSuspicion => "false suspicion",
-    /// etcd: a firewall drops the connections to a member's peer port, or those that the member opens. The others keep working.
+    /// A firewall blocks a member's peer port or quorum port, or the connections that an etcd member opens. The others keep working.
     BlockedPort => "blocked port",
     /// etcd: open streams silently lose all traffic, while other connections between the same members keep working.
     DeadStream => "dead stream",

@@ -1,7 +1,7 @@
 //! The simulated network, which decides whether and when messages arrive. Each protocol tracks its own link state.
 
 use crate::hosts::HostPlan;
-use consensus::{Instant, Rng};
+use consensus::{Instant, LinkLoss, Rng};
 use std::time::Duration;
 
 /// All paths between members.
@@ -20,6 +20,8 @@ pub(crate) struct Path {
     block_count: u32,
     /// Number of faults that currently block the connections that the sender opens to the receiver's peer port.
     pub(crate) dial_block_count: u32,
+    /// ZooKeeper: until when, and how, connections to the receiver's quorum port fail.
+    pub(crate) quorum_port_block: Option<(Instant, LinkLoss)>,
     pub(crate) conditions: PathConditions,
 }
 
@@ -68,7 +70,7 @@ const MILLION: u64 = 1_000_000;
 
 impl Network {
     pub(crate) fn new(members: usize, conditions: PathConditions, hosts: HostPlan, rng: Rng) -> Network {
-        let path = Path { block_count: 0, dial_block_count: 0, conditions };
+        let path = Path { block_count: 0, dial_block_count: 0, quorum_port_block: None, conditions };
         Network { members, paths: vec![path; members * members], hosts, rng }
     }
 
@@ -140,6 +142,7 @@ impl Network {
         let path = self.path_mut(from, to);
         path.block_count = 0;
         path.dial_block_count = 0;
+        path.quorum_port_block = None;
         path.conditions = conditions;
     }
 

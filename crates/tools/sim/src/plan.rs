@@ -95,7 +95,7 @@ const RECOVERY_DELAY_MAX: Duration = Duration::from_millis(40);
 const EXCLUDED_FROM_SWARM: &[Fault] =
     &[Fault::LostWrites, Fault::LostRename, Fault::ClusterRecreated, Fault::Copy, Fault::StalledThread];
 
-/// Faults of etcd's peer transport. They are selected with a separate RNG.
+/// Faults of only some connections between two members. They are selected with a separate RNG.
 pub(crate) const STREAM_FAULTS: [Fault; 2] = [Fault::BlockedPort, Fault::DeadStream];
 
 impl<P: SystemUnderTest> Plan<P> {
@@ -110,7 +110,7 @@ impl<P: SystemUnderTest> Plan<P> {
         let mut enabled = swarm::<P>(&config, rng);
         enabled.extend(HOST_FAULTS.into_iter().filter(|_| host_rng.one_in(1, 3)));
         let mut stream_rng = Rng::new(options.seed ^ 0x7374_726d);
-        enabled.extend(STREAM_FAULTS.into_iter().filter(|_| !P::SESSIONS && stream_rng.one_in(1, 3)));
+        enabled.extend(STREAM_FAULTS.into_iter().filter(|&fault| stream_rng.one_in(1, 3) && P::supports_fault(&config, fault)));
         let focus = Focus::of(options.seed);
         // Rare states need a cluster that makes progress.
         let (fault_intervals, fault_seconds_max) = match focus {

@@ -211,7 +211,7 @@ impl<P: SystemUnderTest> Plan<P> {
         self.healthy_conditions.delay.1 * 2 + self.sync_latency.1 + Duration::from_millis(1)
     }
 
-    fn voter_count(&self) -> usize {
+    pub(crate) fn voter_count(&self) -> usize {
         self.members - self.observers
     }
 }

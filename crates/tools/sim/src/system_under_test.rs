@@ -151,11 +151,9 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Called when the path from `from` to `to` is blocked.
     fn on_path_blocked(world: &mut World<Self>, from: usize, to: usize);
     /// Injects one of the [`STREAM_FAULTS`](crate::plan::STREAM_FAULTS).
-    fn inject_stream_fault(_world: &mut World<Self>, _fault: Fault) {}
+    fn inject_stream_fault(world: &mut World<Self>, fault: Fault);
     /// The part of the recovery scenario that injects those faults.
-    fn check_stream_recovery(_world: &mut World<Self>) -> Option<()> {
-        Some(())
-    }
+    fn check_stream_recovery(world: &mut World<Self>) -> Option<()>;
     /// Resets the connections between two members.
     fn reset(world: &mut World<Self>, one: usize, other: usize);
     fn send(world: &mut World<Self>, from: usize, to: usize, message: Message<Self>);

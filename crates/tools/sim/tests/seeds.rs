@@ -28,9 +28,8 @@ fn clusters_recover_in_time() {
         for fault in [Fault::SilentHost, Fault::OneWay, Fault::Kill, Fault::Pause, Fault::PacketLoss, Fault::Bridge] {
             assert!(summary.faults.of(fault) > 0, "{protocol:?}, {fault}");
         }
-        for fault in [Fault::BlockedPort, Fault::DeadStream] {
-            assert_eq!(summary.faults.of(fault) > 0, protocol == SimTarget::Raft, "{protocol:?}, {fault}");
-        }
+        assert!(summary.faults.of(Fault::BlockedPort) > 0, "{protocol:?}");
+        assert_eq!(summary.faults.of(Fault::DeadStream) > 0, protocol == SimTarget::Raft, "{protocol:?}");
     }
 }
 
@@ -195,7 +194,7 @@ fn seeds_cover_every_fault() {
     // TCP does not drop, duplicate or reorder data. ZooKeeper clusters are not recreated.
     let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile, Fault::ClusterRecreated];
     // Only etcd's transport has streams.
-    let zab_excluded = [&zab_excluded[..], &[Fault::BlockedPort, Fault::DeadStream]].concat();
+    let zab_excluded = [&zab_excluded[..], &[Fault::DeadStream]].concat();
     for (protocol, excluded) in [(SimTarget::Raft, &[Fault::CorruptDataFile][..]), (SimTarget::Zab, &zab_excluded[..])] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
         println!("{summary}");

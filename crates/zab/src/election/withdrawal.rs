@@ -8,6 +8,8 @@
 //! - It cannot count a quorum of votes, so it follows any server with such a history that reports LEADING.
 //! - It campaigns again as soon as it hears from a quorum.
 //!
+//! A voter whose quorum port is unreachable withdraws in the same way, for a limited time; see `reachability`.
+//!
 //! These rules only choose which server attempts discovery. That server still needs a quorum in which no history is newer, so
 //! there is no leader while the only connected server is behind.
 
@@ -16,13 +18,15 @@ use crate::election::Election;
 use crate::{Decision, Vote};
 
 impl Election<'_> {
-    pub(crate) fn is_isolated(&self) -> bool {
-        self.ensemble.is_voter() && self.log.is_trusted() && !self.ensemble.lists.is_local_quorum(|id| !self.polls.is_silent(id))
+    pub(crate) fn must_withdraw(&self) -> bool {
+        let is_isolated = !self.ensemble.lists.is_local_quorum(|id| !self.polls.is_silent(id));
+        self.ensemble.is_voter() && self.log.is_trusted() && (is_isolated || self.ballot.reachability.is_unreachable())
     }
 
-    /// Withdraws if this server is isolated and its vote can spread, or else ends a withdrawal.
+    /// After a poll, withdraws if this server must and its vote can spread, or else ends a withdrawal.
     pub(crate) fn update_candidacy(&mut self) {
-        if !self.is_isolated() || self.ensemble.lists.voters().all(|id| self.polls.latest(id).is_none()) {
+        self.ballot.reachability.on_poll(self.ensemble, self.polls, self.now);
+        if !self.must_withdraw() || self.ensemble.lists.voters().all(|id| self.polls.latest(id).is_none()) {
             return self.resume_campaign();
         }
         let Some(election) = &mut self.looking.election else { return };
@@ -37,12 +41,12 @@ impl Election<'_> {
         }
     }
 
-    /// Ends a withdrawal if this server is no longer isolated.
+    /// Ends a withdrawal whose cause has passed.
     pub(crate) fn resume_campaign(&mut self) {
-        let is_isolated = self.is_isolated();
+        let must_withdraw = self.must_withdraw();
         let Some(election) = &mut self.looking.election else { return };
         let (initial, proposal) = (election.initial, election.proposal);
-        if !is_isolated && core::mem::take(&mut election.is_withdrawn) && self.ensemble.is_better(initial, proposal) {
+        if !must_withdraw && core::mem::take(&mut election.is_withdrawn) && self.ensemble.is_better(initial, proposal) {
             self.change_vote(initial);
             self.count_votes();
         }

@@ -88,6 +88,8 @@ pub struct Simulation {
     pub syncs: BTreeMap<&'static str, usize>,
     pub label: String,
     pub slow_disks: BTreeSet<NodeId>,
+    /// Quorum ports that refuse connections, or drop their packets (`Lost`).
+    pub blocked_ports: BTreeMap<NodeId, LinkLoss>,
 }
 
 impl Simulation {
@@ -115,6 +117,7 @@ impl Simulation {
             syncs: BTreeMap::new(),
             label: format!("seed {seed}"),
             slow_disks: BTreeSet::new(),
+            blocked_ports: BTreeMap::new(),
         }
     }
 
@@ -264,7 +267,11 @@ impl Simulation {
             }
             Output::Connect { peer, link } => {
                 assert_eq!(link, LinkKind::Quorum);
-                if self.is_reachable(node, peer) {
+                if let Some(&how) = self.blocked_ports.get(&peer) {
+                    if how == LinkLoss::Refused {
+                        self.node(node).pending_inputs.push_back(Input::Disconnected { peer, link, how });
+                    }
+                } else if self.is_reachable(node, peer) {
                     self.drop_conn(node, peer);
                     self.conns.insert((node, peer), Conn::default());
                     self.node(node).pending_inputs.push_back(Input::Connected { peer, link, incarnation: 0 });

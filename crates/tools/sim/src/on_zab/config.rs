@@ -24,7 +24,7 @@ pub(crate) struct EnsembleSettings {
 }
 
 /// Faults that do not apply to Zab. TCP never drops, duplicates or reorders data; it only loses entire connections.
-const IMPOSSIBLE_FAULTS: [Fault; 4] = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile];
+const IMPOSSIBLE_FAULTS: [Fault; 5] = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile, Fault::DeadStream];
 
 /// Disabled in runs with disk wipes. A wiped server may rejoin only once every possible leader has noticed that it is down, which
 /// requires reliable clocks. So does the wait for a Java server.

@@ -77,7 +77,9 @@ pub(super) fn on_dialed<S: Stack>(
     if !world.is_running(member, incarnation) || canceled {
         return;
     }
-    if !world.network.completes_handshake(member, peer) {
+    let block = world.network.path_mut(member, peer).quorum_port_block;
+    let block = block.filter(|&(until, _)| link == LinkKind::Quorum && world.time.now() < until).map(|(_, how)| how);
+    if block == Some(LinkLoss::Lost) || !world.network.completes_handshake(member, peer) {
         if attempt < ATTEMPTS_MAX {
             let retry = LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt: attempt + 1, number };
             return world.schedule_after(ATTEMPT_INTERVAL, SimEvent::Link(retry));
@@ -87,7 +89,8 @@ pub(super) fn on_dialed<S: Stack>(
     // The observer master port is open only while the follower is serving observers.
     let core = |member: usize| world.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
     let wants_master = link == LinkKind::Quorum && core(member).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
-    if world.members.refuses_connections(&world.plan, peer)
+    if block.is_some()
+        || world.members.refuses_connections(&world.plan, peer)
         || core(peer).is_some_and(|zab| wants_master && !zab.is_observer_master())
     {
         return dial_failed(world, member, peer, link, LinkLoss::Refused);
@@ -399,12 +402,17 @@ pub(super) fn on_blocked_between<S: Stack>(world: &mut World<Zab<S>>, one: usize
 pub(super) fn reset_between<S: Stack>(world: &mut World<Zab<S>>, one: usize, other: usize) {
     for (member, peer) in [(one, other), (other, one)] {
         for link in [LinkKind::Election, LinkKind::Quorum] {
-            let Some((conn, end)) = world.links.slot(member, peer, link) else { continue };
-            world.links.end_mut(conn, end).inbox.clear();
-            let delay = world.network.delay(peer, member);
-            world.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost: true }));
+            reset_link(world, member, peer, link);
         }
     }
+}
+
+/// Resets `member`'s end of a connection.
+pub(super) fn reset_link<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, link: LinkKind) {
+    let Some((conn, end)) = world.links.slot(member, peer, link) else { return };
+    world.links.end_mut(conn, end).inbox.clear();
+    let delay = world.network.delay(peer, member);
+    world.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost: true }));
 }
 
 /// Minimum and maximum time to detect a dead connection.
@@ -429,7 +437,7 @@ impl ServerConnections {
     }
 
     /// Whether a server has opened, or is opening, a connection to this peer as its leader.
-    fn follows(&self, member: usize, peer: usize) -> bool {
+    pub(super) fn follows(&self, member: usize, peer: usize) -> bool {
         let outgoing = self.slot(member, peer, LinkKind::Quorum).is_some_and(|(_, end)| end == 0);
         outgoing || self.is_dialing(member, peer)
     }

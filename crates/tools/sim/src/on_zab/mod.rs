@@ -1,5 +1,6 @@
 //! Zab as the system under test: settings, connections, storage and invariants.
 
+mod blocked_port;
 mod busy_clients;
 mod checked_tree;
 mod client_ports;
@@ -402,6 +403,14 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
 
     fn on_path_blocked(world: &mut World<Zab<S>>, from: usize, to: usize) {
         links::on_blocked_between(world, from, to);
+    }
+
+    fn inject_stream_fault(world: &mut World<Zab<S>>, _fault: Fault) {
+        blocked_port::inject(world);
+    }
+
+    fn check_stream_recovery(world: &mut World<Zab<S>>) -> Option<()> {
+        blocked_port::check_recovery(world)
     }
 
     fn reset(world: &mut World<Zab<S>>, one: usize, other: usize) {

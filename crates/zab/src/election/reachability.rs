@@ -1,0 +1,89 @@
+//! Detects that other voters cannot connect to this server's quorum port, although its election port works.
+//!
+//! Such a server keeps the best vote, and Java elects it again and again. Here it withdraws (see `withdrawal`) after a leadership
+//! to which no quorum connected in time, or after two that the voters abandoned. It campaigns again unless the others elect a
+//! leader meanwhile.
+//!
+//! Connections can also be slow everywhere, as when the first name server is down. So only the first leader after a period of
+//! service has a short timeout. A server that has since seen a connection fail waits for initLimit, as Java does.
+
+use crate::ensemble::Ensemble;
+use crate::lead::Leading;
+use crate::poll::Polls;
+use crate::{EpochPhase, LeaveReason, State, StepDownReason};
+use consensus::{Instant, NodeId};
+
+/// Number of polls for which the first leader waits for connections from voters that report following it.
+const CONNECT_POLLS: u32 = 8;
+/// Number of polls that the other voters have to elect a leader.
+const WITHDRAWN_POLLS: u32 = 8;
+
+/// The failures of quorum connections since this server last served clients.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Reachability {
+    /// Whether this server has failed to connect to a leader.
+    has_failed_to_connect: bool,
+    /// Whether a leadership of this server has ended before a quorum connected.
+    was_unreached: bool,
+    /// Number of polls until this server campaigns again.
+    withdrawn_polls: u32,
+    /// When the voters that still try to connect must have given up.
+    connects_end_at: Instant,
+}
+
+impl Reachability {
+    pub(crate) fn is_unreachable(&self) -> bool {
+        self.withdrawn_polls > 0
+    }
+
+    pub(crate) fn on_left_leader(&mut self, reason: LeaveReason) {
+        self.has_failed_to_connect |= matches!(reason, LeaveReason::Unreachable { .. });
+    }
+
+    /// Steps down if a quorum follows this new leader, but does not connect.
+    pub(crate) fn check_connections(
+        &self,
+        leading: &Leading,
+        ensemble: &Ensemble,
+        polls: &Polls,
+        now: Instant,
+    ) -> Result<(), StepDownReason> {
+        let is_first_attempt = !self.has_failed_to_connect && !self.was_unreached;
+        if !is_first_attempt || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS {
+            return Ok(());
+        }
+        let me = ensemble.id();
+        if !ensemble.lists.is_quorum(|id| id == me || follows(polls, id, me)) {
+            return Ok(());
+        }
+        let came = ensemble.count_voters(|id, is_me| is_me || leading.learners.contains_key(&id));
+        let (of, waited) = (ensemble.voter_count(), now.since(leading.since));
+        Err(StepDownReason::NotEnoughCame { step: EpochPhase::Epoch, came, of, waited })
+    }
+
+    pub(crate) fn on_step_down(&mut self, leading: &Leading, ensemble: &Ensemble, reason: &StepDownReason, now: Instant) {
+        let withdraws = match reason {
+            _ if leading.phase != Some(EpochPhase::Epoch) => return,
+            StepDownReason::NotEnoughCame { .. } => true,
+            // The first time, the voters may just have preferred another candidate.
+            StepDownReason::VoterLooksElsewhere { .. } => self.was_unreached,
+            _ => return,
+        };
+        self.was_unreached = true;
+        if withdraws {
+            (self.withdrawn_polls, self.connects_end_at) = (WITHDRAWN_POLLS, now + ensemble.config.init_timeout());
+        }
+    }
+
+    /// Counts a poll of this LOOKING server. The other voters' time starts once none of them tries to connect to it.
+    pub(crate) fn on_poll(&mut self, ensemble: &Ensemble, polls: &Polls, now: Instant) {
+        if self.is_unreachable() {
+            let is_followed = now < self.connects_end_at && ensemble.lists.voters().any(|id| follows(polls, id, ensemble.id()));
+            self.withdrawn_polls = if is_followed { WITHDRAWN_POLLS } else { self.withdrawn_polls - 1 };
+        }
+    }
+}
+
+fn follows(polls: &Polls, voter: NodeId, leader: NodeId) -> bool {
+    polls.latest(voter).is_some_and(|reply| reply.state == State::Following && reply.vote.leader == leader.0 as i64)
+}
