@@ -11,7 +11,7 @@
 mod reachability;
 mod withdrawal;
 
-pub(crate) use reachability::Reachability;
+pub(crate) use reachability::{CONNECT_POLLS, Reachability};
 
 use crate::ensemble::Ensemble;
 use crate::log::Log;

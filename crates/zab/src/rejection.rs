@@ -5,7 +5,7 @@
 //! rejection on, the server therefore delays rejoining. It still votes and follows any other leader, so the backoff never delays
 //! an election.
 
-use crate::election::{Ballot, Election};
+use crate::election::{Ballot, CONNECT_POLLS, Election};
 use crate::follow::{Following, Stage};
 use crate::{Config, Decision};
 use consensus::{Instant, NodeId};
@@ -42,7 +42,13 @@ impl Ballot {
         }
         let previous = self.rejoin_backoff.filter(|backoff| backoff.leader == leader && now.since(backoff.until) < max);
         let times = previous.map_or(0, |backoff| backoff.times).saturating_add(1);
-        let delay = if times == 1 { Duration::ZERO } else { max.min(max / 20 * 2_u32.saturating_pow(times - 2).min(20)) };
+        let is_connecting = matches!(following.stage, Stage::Connecting { .. });
+        let delay = match times {
+            // The other voters may still report this leader, until they give up too.
+            _ if is_connecting && now.since(following.since) > config.poll_interval() * CONNECT_POLLS => max,
+            1 => Duration::ZERO,
+            _ => max.min(max / 20 * 2_u32.saturating_pow(times - 2).min(20)),
+        };
         Some(RejoinBackoff { leader, times, until: now + delay })
     }
 }

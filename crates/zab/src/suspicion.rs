@@ -19,7 +19,7 @@
 //!
 //! - The suspicion has lasted, a voter has left the leader, and no reachable voter trusts the leader. In a partial partition, that
 //!   voter may need this server's vote.
-//! - The learner is still connecting, and the leader does not reply to polls.
+//! - The learner is still connecting, and the leader does not reply to polls, or seems unreachable (`election::reachability`).
 //! - The leader's election port shows that it no longer leads. That evidence may be stale or come from a clone, so the leader must
 //!   also be silent for a tick.
 //!
@@ -87,6 +87,11 @@ impl Monitor<'_> {
             LeaderHealth::Trusted => {
                 self.set_leader_health(LeaderHealth::Silent);
                 self.polls.poll(self.ensemble, self.out, self.now, &[leader]);
+            }
+            LeaderHealth::Silent
+                if is_connecting && self.ensemble.is_voter() && self.ballot.reachability.gives_up_connecting(self.polls) =>
+            {
+                return Err(self.following.stop_connecting(self.out));
             }
             LeaderHealth::Silent if self.polls.unanswered(leader) < unanswered_max => {
                 self.polls.poll(self.ensemble, self.out, self.now, &[leader])

@@ -1,8 +1,9 @@
 //! A server whose election port works, but whose quorum port does not.
 
-use crate::support::{Simulation, id, millis};
+use crate::support::single::TestServer;
+use crate::support::{Durable, Simulation, id, millis};
 use consensus::{Consensus as _, LinkLoss};
-use zab::{Decision, StepDownReason};
+use zab::{Decision, State, StepDownReason, Vote};
 
 fn ensemble(voters: u64) -> Simulation {
     let mut sim = Simulation::new(voters, 0, 1, |_| {});
@@ -64,5 +65,22 @@ fn second_leader_waits_for_init_limit_if_all_connections_are_slow() {
     let timed_out = |it: &&Decision| matches!(it, Decision::StoppedLeading { because: StepDownReason::NotEnoughCame { .. }, .. });
     let timeouts: usize = sim.nodes.values().map(|node| node.decisions.iter().filter(timed_out).count()).sum();
     assert_eq!(timeouts, 1);
-    assert_eq!(sim.node(id(2)).zab.state(), zab::State::Leading);
+    assert_eq!(sim.node(id(2)).zab.state(), State::Leading);
+}
+
+#[test]
+fn voters_elect_another_while_a_java_winner_waits_for_them() {
+    let mut server = TestServer::new(1, 3, 0, &Durable::default(), 0);
+    let vote = |leader| Vote { epoch: 0, zxid: 0, leader };
+    [2, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote(3), 1));
+    for _ in 0..10 {
+        assert_eq!(server.zab.leader(), Some(id(3)));
+        server.wait(millis(250));
+        server.notify(3, State::Leading, vote(3), 1);
+    }
+    server.notify(2, State::Following, vote(3), 1);
+    assert_eq!(server.zab.leader(), None);
+    server.notify(2, State::Looking, vote(2), 2);
+    server.wait(millis(200));
+    assert_eq!(server.zab.leader(), Some(id(2)));
 }

@@ -4,7 +4,9 @@
 //! to which no quorum connected in time, or after two that the voters abandoned. It campaigns again unless the others elect a
 //! leader meanwhile.
 //!
-//! Connections can also be slow everywhere, as when the first name server is down. So only the first leader after a period of
+//! A Java winner does not withdraw. Its voters give up connecting a little later, and elect another while it still waits for them.
+//!
+//! Connections can also be slow everywhere, as when the first name server is down. So only the first attempt after a period of
 //! service has a short timeout. A server that has since seen a connection fail waits for initLimit, as Java does.
 
 use crate::ensemble::Ensemble;
@@ -14,7 +16,7 @@ use crate::{EpochPhase, LeaveReason, State, StepDownReason};
 use consensus::{Instant, NodeId};
 
 /// Number of polls for which the first leader waits for connections from voters that report following it.
-const CONNECT_POLLS: u32 = 8;
+pub(crate) const CONNECT_POLLS: u32 = 8;
 /// Number of polls that the other voters have to elect a leader.
 const WITHDRAWN_POLLS: u32 = 8;
 
@@ -40,6 +42,15 @@ impl Reachability {
         self.has_failed_to_connect |= matches!(reason, LeaveReason::Unreachable { .. });
     }
 
+    /// Whether a voter stops connecting to a winner that replies to its polls.
+    pub(crate) fn gives_up_connecting(&self, polls: &Polls) -> bool {
+        self.is_first_attempt() && polls.count > CONNECT_POLLS
+    }
+
+    fn is_first_attempt(&self) -> bool {
+        !self.has_failed_to_connect && !self.was_unreached
+    }
+
     /// Steps down if a quorum follows this new leader, but does not connect.
     pub(crate) fn check_connections(
         &self,
@@ -48,8 +59,7 @@ impl Reachability {
         polls: &Polls,
         now: Instant,
     ) -> Result<(), StepDownReason> {
-        let is_first_attempt = !self.has_failed_to_connect && !self.was_unreached;
-        if !is_first_attempt || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS {
+        if !self.is_first_attempt() || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS {
             return Ok(());
         }
         let me = ensemble.id();
