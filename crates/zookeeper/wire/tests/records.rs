@@ -215,6 +215,16 @@ fn transactions_match_java() {
 }
 
 #[test]
+fn failed_multi_that_java_has_applied_decodes_as_rolled_back() {
+    let multi = |first| {
+        let parts = vec![(TxnOpCode::ERROR, first), (TxnOpCode::ERROR, Change::Error { code: -103 })];
+        transaction(TxnOpCode::MULTI, Change::Multi(parts), None)
+    };
+    let applied = txn::encode(&multi(Change::Delete { path: "/".into() }));
+    assert_eq!(txn::decode(&applied), Ok(multi(Change::Error { code: 0 })));
+}
+
+#[test]
 fn legacy_transactions_decode() {
     assert_decodes("txn_create_v0", &transaction(TxnOpCode::CREATE, created(Some("x"), false, -1, None), None));
     let close = Change::CloseSession { paths: Vec::new() };

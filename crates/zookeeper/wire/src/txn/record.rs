@@ -60,6 +60,11 @@ fn sub_txn(reader: &mut Reader<'_>) -> Result<(TxnOpCode, Change), Malformed> {
     let kind = TxnOpCode(reader.int()?);
     let offset = reader.offset() + 4;
     let Some(record) = reader.buffer()? else { return reader.fail("a non-null sub-transaction record") };
+    // When Java applies a failed multi, it changes the type of the operations before the failed one, but not their records
+    // (`DataTree.processTxn`). It sends that form in a DIFF. Those operations were rolled back, which is code 0.
+    if kind == TxnOpCode::ERROR && record.len() > size_of::<i32>() {
+        return Ok((kind, Change::Error { code: 0 }));
+    }
     let mut inner = Reader::new(&record, record.len());
     let change = simple(kind, &mut inner).map_err(|malformed| Malformed { offset: offset + malformed.offset, ..malformed })?;
     Ok((kind, change))
