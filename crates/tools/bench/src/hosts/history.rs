@@ -1,8 +1,9 @@
-//! The acknowledged writes of a run, from which all its measurements are derived.
+//! The writes of a run, from which all its measurements are derived.
 
 use crate::failover_report::{milliseconds, min_median_max};
 use crate::writes::WriteOutcome;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
@@ -10,11 +11,12 @@ pub(super) struct History {
     outcomes: mpsc::UnboundedReceiver<WriteOutcome>,
     /// In order of completion.
     acks: Vec<WriteOutcome>,
+    failures: Vec<WriteOutcome>,
 }
 
 impl History {
     pub(super) fn new(outcomes: mpsc::UnboundedReceiver<WriteOutcome>) -> History {
-        History { outcomes, acks: Vec::new() }
+        History { outcomes, acks: Vec::new(), failures: Vec::new() }
     }
 
     /// Waits until `count` members have acknowledged a write sent after `since`. Returns how long after `since` they had.
@@ -29,6 +31,8 @@ impl History {
                 if members.len() >= count {
                     return Some(elapsed);
                 }
+            } else {
+                self.failures.push(outcome);
             }
         }
     }
@@ -47,6 +51,12 @@ impl History {
         epochs(after).difference(&epochs(before)).count()
     }
 
+    /// Counts the failed writes that were sent in `period` to a member other than `leader`.
+    pub(super) fn failed_writes(&mut self, period: &Range<Instant>, leader: usize) -> usize {
+        self.receive();
+        self.failures.iter().filter(|write| write.member != leader && period.contains(&write.sent)).count()
+    }
+
     pub(super) fn median_write_ms(&mut self, start: Instant) -> u64 {
         let latencies: Vec<u64> = self.split_at(start).1.iter().map(|ack| milliseconds(ack.completed - ack.sent)).collect();
         min_median_max(&latencies).map_or(0, |[_, median, _]| median)
@@ -59,8 +69,14 @@ impl History {
     }
 
     fn split_at(&mut self, time: Instant) -> (&[WriteOutcome], &[WriteOutcome]) {
-        self.acks.extend(std::iter::from_fn(|| self.outcomes.try_recv().ok()).filter(|outcome| outcome.result.is_ok()));
+        self.receive();
         self.acks.split_at(self.acks.partition_point(|ack| ack.completed < time))
+    }
+
+    fn receive(&mut self) {
+        while let Ok(outcome) = self.outcomes.try_recv() {
+            if outcome.result.is_ok() { &mut self.acks } else { &mut self.failures }.push(outcome);
+        }
     }
 }
 
@@ -69,7 +85,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn measurements_count_only_acknowledged_writes() {
+    async fn measurements_separate_acknowledged_and_failed_writes() {
         let (origin, ms) = (Instant::now(), Duration::from_millis);
         let at = |offset| origin + ms(offset);
         let (sender, receiver) = mpsc::unbounded_channel();
@@ -86,6 +102,10 @@ mod tests {
         assert_eq!(history.wait_for_members(2, at(100), ms(60_000)).await, Some(ms(320)), "c was sent too early");
         assert_eq!((history.longest_gap(at(100), at(500)), history.longest_gap(at(100), at(920))), (ms(300), ms(500)));
         assert_eq!((history.leader_changes(at(100)), history.leader_changes(at(395))), (1, 0));
+        assert_eq!(
+            [(100, 0), (100, 1), (111, 0)].map(|(start, leader)| history.failed_writes(&(at(start)..at(500)), leader)),
+            [1, 0, 0]
+        );
         let stored = ["acd", "ad"].map(|keys| keys.chars().map(String::from).collect());
         assert_eq!(history.acknowledged_and_lost(at(410), &stored), (3, 1));
     }

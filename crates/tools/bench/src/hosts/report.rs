@@ -15,7 +15,7 @@ impl Report {
     }
 
     pub(super) fn markdown(&self) -> String {
-        let mut text = "Seconds without an acknowledged write: median / worst (leader changes / rounds).\n".to_owned();
+        let mut text = "Seconds without an acknowledged write: median / worst (leader changes / rounds), and failed writes at the other members.\n".to_owned();
         let servers = self.values(|run| run.server);
         let titles: Vec<&str> = servers.iter().map(|server| title(*server)).collect();
         for peer_tls in self.values(|run| run.peer_tls) {
@@ -72,6 +72,7 @@ fn cell(scenario: Scenario, measurements: &Measurements) -> String {
     let times = if scenario == Scenario::Heal { recovery(measurements) } else { median_and_worst(&gaps) };
     let parts = [
         times.map(|times| format!("{times} ({}/{})", measurements.leader_changes(), rounds.len())),
+        Some(format!("{} failed", rounds.iter().map(|round| round.failed_writes).sum::<usize>())),
         (gaps.len() < rounds.len()).then(|| format!("no leader in {} of {}", rounds.len() - gaps.len(), rounds.len())),
         (!measurements.has_recovered()).then(|| "a member did not serve again".to_owned()),
         measurements.snapshots_sent.map(|count| format!("snapshots: {count}")),
@@ -104,7 +105,13 @@ mod tests {
 
     #[test]
     fn table_separates_gaps_recoveries_and_leaderless_rounds() {
-        let round = |gap_ms| Round { gap_ms, leader_changes: 1, leaderless: gap_ms > 30_000, recovery_ms: Some(700) };
+        let round = |gap_ms| Round {
+            gap_ms,
+            failed_writes: usize::from(gap_ms > 300),
+            leader_changes: 1,
+            leaderless: gap_ms > 30_000,
+            recovery_ms: Some(700),
+        };
         let entry = |server, scenario, gaps: &[u64]| {
             let rounds = gaps.iter().copied().map(round).collect();
             (Run { server, scenario, peer_tls: PeerTls::On }, Ok(Measurements { rounds, ..Measurements::default() }))
@@ -115,8 +122,8 @@ mod tests {
             entry(FailoverServerKind::Zookeeper, Scenario::Silent, &[31_000, 12_000]),
         ]);
         let table = "| Peer TLS on | Quorate etcd | Java ZooKeeper |\n|---|---:|---:|\n\
-                     | `silent` | 0.25 / 0.31 (3/3) | 12.00 / 12.00 (2/2), no leader in 1 of 2 |\n\
-                     | `heal`: until the member serves | 0.70 / 0.70 (1/1) | error |\n";
+                     | `silent` | 0.25 / 0.31 (3/3), 1 failed | 12.00 / 12.00 (2/2), 2 failed, no leader in 1 of 2 |\n\
+                     | `heal`: until the member serves | 0.70 / 0.70 (1/1), 0 failed | error |\n";
         assert!(report.markdown().contains(table), "{}", report.markdown());
     }
 }

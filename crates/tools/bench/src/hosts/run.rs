@@ -30,6 +30,8 @@ pub(super) struct Measurements {
 pub(super) struct Round {
     /// The longest time in which no member acknowledged a write.
     pub(super) gap_ms: u64,
+    /// Number of writes that failed at the members other than the round's first leader.
+    pub(super) failed_writes: usize,
     /// Number of new terms or epochs in which a write was acknowledged.
     pub(super) leader_changes: usize,
     /// Whether writes did not resume before the repair.

@@ -97,7 +97,7 @@ impl Testbed {
     }
 
     async fn rounds(&mut self, end: Instant, failures_max: u32) -> Result<Vec<Round>, String> {
-        let mut rounds = Vec::new();
+        let (mut rounds, mut periods) = (Vec::new(), Vec::new());
         // Each round starts where the previous one ended, so that no election is missed.
         let mut start = Instant::now();
         self.impair(end).await?;
@@ -107,7 +107,9 @@ impl Testbed {
             let recovery = self.wait_for_recovery().await;
             settle().await;
             let now = Instant::now();
+            periods.push((start..now, leader));
             rounds.push(Round {
+                failed_writes: 0,
                 gap_ms: milliseconds(self.history.longest_gap(start, now)),
                 leader_changes: self.history.leader_changes(start),
                 leaderless: !has_leader,
@@ -120,6 +122,10 @@ impl Testbed {
                 now + (now - start) / 2 >= end || rounds.len() >= failures_max as usize
             };
             if is_last || recovery.is_none() {
+                // A write can time out several rounds later.
+                for (round, (period, leader)) in rounds.iter_mut().zip(periods) {
+                    round.failed_writes = self.history.failed_writes(&period, leader);
+                }
                 return Ok(rounds);
             }
             start = now;
