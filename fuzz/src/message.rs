@@ -8,10 +8,9 @@ use raft::Body;
 
 pub(crate) fn run(data: &[u8]) {
     let Ok(ReceivedMessage::Message(mut envelope)) = decode(NodeId(2), data) else { return };
-    match envelope.message.body {
-        // These messages are encoded without a term, even if the sender set one.
-        Body::Propose { .. } | Body::ReadIndex { .. } => envelope.message.term = 0,
-        _ => {}
+    // This message is encoded without a term, even if the sender set one.
+    if let Body::ReadIndex { .. } = envelope.message.body {
+        envelope.message.term = 0;
     }
     let mut bytes = BytesMut::new();
     encode(&envelope, &mut bytes);

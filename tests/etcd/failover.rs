@@ -2,8 +2,9 @@
 //! only the mechanism, with margins wide enough for slow machines.
 
 use crate::support::{Cluster, Kind, count, quorate_binary, signal};
-use etcd_wire::pb::etcdserverpb::MemberPromoteRequest;
 use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::{MemberPromoteRequest, PutRequest};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::process::Command;
@@ -37,6 +38,21 @@ fn hung_leader_is_replaced_after_lease_expires() {
     let report = measure(3, &["--hang"]);
     // The connection stays open, so only a timeout can detect the hang.
     assert!(milliseconds(&report, "first_ack_ms", "min") >= 900, "{report}");
+}
+
+#[tokio::test]
+async fn put_forwarded_to_silent_leader_is_applied_once_by_its_successor() {
+    let cluster = Cluster::start(&[Kind::Quorate; 3]);
+    let leader = cluster.leader();
+    let follower = Channel::from_shared(cluster.members[(leader + 1) % 3].client.clone()).expect("valid URL");
+    let mut client = KvClient::new(follower.connect().await.expect("connect"));
+    let put = PutRequest { key: "key".into(), prev_kv: true, ..PutRequest::default() };
+    signal(cluster.members[leader].pid(), Signal::STOP);
+    client.put(put.clone()).await.expect("the put is submitted again");
+    signal(cluster.members[leader].pid(), Signal::CONT);
+    cluster.wait_healthy();
+    let previous = client.put(put).await.expect("put").into_inner().prev_kv;
+    assert_eq!(previous.map(|kv| kv.version), Some(1));
 }
 
 #[tokio::test]

@@ -1,7 +1,9 @@
 //! Client connections through an election.
 
-use crate::support::zookeeper::client::{Client, PERSISTENT, create, set};
+use crate::support::zookeeper::client::{Client, PERSISTENT, create, get, set, version};
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
+use crate::support::{signal, wait};
+use rustix::process::Signal;
 use znodes::QueryOp;
 use zookeeper_wire::client::{FrameFromServer, RequestWithHeader};
 
@@ -38,6 +40,29 @@ fn connections_and_watches_survive_an_election() {
     for threads in ["threads=1", "threads=4"] {
         let setup = Setup { observers: 1, settings: &[threads, LONG_HOLD], ..Setup::default() };
         assert_clients_survive_leader_kill(&mut Ensemble::start_with(&[Kind::Quorate; 4], &setup));
+    }
+}
+
+#[test]
+fn writes_that_were_forwarded_to_a_paused_leader_complete_once_and_in_order() {
+    let setup = Setup { observers: 1, settings: &[LONG_HOLD], ..Setup::default() };
+    let ensemble = Ensemble::start_with(&[Kind::Quorate; 4], &setup);
+    let leader = ensemble.leader();
+    let mut clients: Vec<Client> = ensemble.servers.iter().map(Client::new).collect();
+    let path = |server: usize| format!("/{server}");
+    (0..4).for_each(|server| clients[server].write(create(&path(server), 0, PERSISTENT)));
+    signal(ensemble.servers[leader].pid(), Signal::STOP);
+    let pairs = |server| {
+        (0..5).flat_map(move |pair| {
+            [RequestWithHeader::write(2 * pair + 100, set(&path(server))), get(2 * pair + 101, &path(server))]
+        })
+    };
+    (0..4).for_each(|server| clients[server].send(&pairs(server).collect::<Vec<_>>()));
+    wait("another leader", || (0..3).any(|other| other != leader && ensemble.servers[other].mode().as_deref() == Some("leader")));
+    signal(ensemble.servers[leader].pid(), Signal::CONT);
+    for server in (0..4).filter(|&server| server != leader) {
+        let replies = pairs(server).map(|request| clients[server].read_reply(&request).expect("connection is open"));
+        assert_eq!(replies.skip(1).step_by(2).map(version).collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
     }
 }
 

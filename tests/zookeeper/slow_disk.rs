@@ -22,3 +22,16 @@ fn observer_with_a_slow_disk_keeps_its_clients() {
         client.read_reply(write).expect("connection is open").expect("write succeeds");
     }
 }
+
+/// The stall outlasts syncLimit, after which the leader would disconnect a client that is still waiting.
+#[test]
+fn leader_with_a_stalled_disk_responds_once_its_followers_have_synced() {
+    let faults = FaultInjector::new();
+    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup::default());
+    ensemble.servers.iter_mut().for_each(|server| server.environment.extend(faults.environment()));
+    ensemble.respawn_all();
+    let leader = &ensemble.servers[ensemble.leader()];
+    let mut client = Client::new(leader);
+    faults.slow_disk(leader.pid(), Duration::from_secs(120));
+    client.write(create("/a", 0, PERSISTENT));
+}

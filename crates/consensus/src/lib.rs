@@ -105,6 +105,20 @@ pub trait Consensus {
     /// Announces that the driver runs a [`FailureDetector`]. Call it before the first step.
     fn enable_failure_detector(&mut self) {}
 
+    /// Lets [`Output::Apply`] deliver committed entries before they are synced locally, as long as at most `backlog_bytes_max` wait
+    /// for the local disk. The driver must then store no state beyond [`Consensus::durable`]. Call it before the first step.
+    fn enable_early_apply(&mut self, _backlog_bytes_max: usize) {}
+
+    /// The last position that the local log has synced. Needed only with [`Consensus::enable_early_apply`].
+    fn durable(&self) -> Position {
+        self.committed()
+    }
+
+    /// Whether a write that is forwarded to the leader now can be appended in the current epoch only.
+    fn binds_forwarded_writes(&self) -> bool {
+        false
+    }
+
     /// The leader that a [`FailureDetector`] should monitor. `None` if this member would not act on a suspicion.
     fn monitored_leader(&self) -> Option<MonitoredLeader> {
         None

@@ -18,7 +18,7 @@ pub(crate) struct EntryCache {
 }
 
 /// Approximate memory used by an entry.
-fn entry_size(entry: &Entry) -> usize {
+pub(crate) fn entry_size(entry: &Entry) -> usize {
     entry.data.len() + size_of::<Entry>()
 }
 

@@ -51,13 +51,23 @@ impl Raft {
     /// Whether entries are ready to apply and no apply, fetch or snapshot installation is in flight.
     pub(crate) fn is_apply_ready(&self) -> bool {
         let busy = self.applying.is_some() || self.installing.is_some() || self.fetches.contains_key(&FetchRecipient::Machine);
-        !busy && !self.is_witness() && self.applied < self.committed.min(self.disk.synced())
+        !busy && !self.is_witness() && self.applied < self.apply_limit()
     }
 
-    /// Passes the next entries to the state machine. They must be committed and synced locally, so that the state machine never
-    /// gets ahead of the durable log.
+    /// Whether committed entries are applied without waiting for the local sync. They are durable on a quorum (thesis §10.2.1). A
+    /// membership change waits: after a restart, this member would otherwise count the quorums of an earlier configuration.
+    pub(crate) fn applies_early(&self) -> bool {
+        self.early_apply_bytes_max.is_some_and(|bytes_max| self.disk.unsynced_bytes() <= bytes_max)
+            && !self.changes.may_have_change_in(self.applied, self.history.last().index)
+    }
+
+    fn apply_limit(&self) -> u64 {
+        if self.applies_early() { self.committed } else { self.committed.min(self.disk.synced()) }
+    }
+
+    /// Passes the next entries to the state machine.
     pub(crate) fn advance_apply(&mut self) {
-        let upto = self.committed.min(self.disk.synced());
+        let upto = self.apply_limit();
         if self.applying.is_some() || self.installing.is_some() || self.applied >= upto || self.is_witness() {
             return;
         }
@@ -91,7 +101,7 @@ impl Raft {
         let entries: Vec<Entry> = entries.into_iter().enumerate().take_while(is_valid).map(|(_, entry)| entry).collect();
         match reader {
             FetchRecipient::Machine => {
-                let upto = self.committed.min(self.disk.synced());
+                let upto = self.apply_limit();
                 let wanted = self.applying.is_none() && self.installing.is_none() && fetch.first == self.applied + 1;
                 let entries: Vec<Entry> = entries.into_iter().take_while(|entry| entry.position.index <= upto).collect();
                 if wanted && !entries.is_empty() {

@@ -12,6 +12,7 @@
 //! A truncation invalidates earlier tickets for the truncated positions. If entry 12 of term 1 is replaced by entry 12 of term 2
 //! while its write is in flight, the completion of that write does not make the new entry durable.
 
+use crate::cache::entry_size;
 use crate::{Body, Message};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -30,6 +31,8 @@ pub(crate) struct PersistTracker {
     withheld: Vec<MessageAwaitingSync>,
     /// Last durable log index.
     synced: u64,
+    /// Memory used by the entries of the pending writes.
+    pending_bytes: usize,
     /// Changes to persist at the end of the current step.
     hard_state_changed: bool,
     append: Option<Append>,
@@ -54,6 +57,7 @@ pub(crate) struct OldestAppend {
 #[derive(Clone, Debug)]
 struct PendingWrite {
     ticket: Ticket,
+    bytes: usize,
     since: Instant,
     quorum_acked_at: Option<Instant>,
     timer_restarted: bool,
@@ -89,6 +93,7 @@ impl PersistTracker {
             recent_latency: Duration::ZERO,
             withheld: Vec::new(),
             synced,
+            pending_bytes: 0,
             hard_state_changed: false,
             append: None,
             truncates_after: None,
@@ -100,6 +105,10 @@ impl PersistTracker {
     /// Last durable log index.
     pub(crate) fn synced(&self) -> u64 {
         self.synced
+    }
+
+    pub(crate) fn unsynced_bytes(&self) -> usize {
+        self.pending_bytes
     }
 
     pub(crate) fn oldest_append(&self) -> Option<OldestAppend> {
@@ -222,7 +231,9 @@ impl PersistTracker {
         let append = self.append.take();
         self.truncates_after = None;
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position).index);
-        self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, timer_restarted: false, upto });
+        let bytes = append.iter().flat_map(|append| &append.entries).map(entry_size).sum();
+        self.pending_bytes += bytes;
+        self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, timer_restarted: false, upto, bytes });
         Some(Persist { ticket, promise: changed.then_some(hard_state), append })
     }
 
@@ -236,6 +247,7 @@ impl PersistTracker {
             }
             self.synced = self.synced.max(pending.upto.unwrap_or(0));
             self.recent_latency = now.since(pending.since).max(self.recent_latency - self.recent_latency / 8);
+            self.pending_bytes -= pending.bytes;
             self.pending.pop_front();
         }
         let confirmed = self.confirmed;

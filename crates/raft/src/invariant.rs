@@ -9,13 +9,13 @@ impl Raft {
     pub fn check(&self) {
         let last = self.history.last().index;
         let base = self.history.base().index;
-        // applied ≤ committed ≤ last, and only locally synced entries are applied (VERIFICATION: 3, 8).
+        // applied ≤ committed ≤ last, and by default only locally synced entries are applied (VERIFICATION: 3, 8).
         assert!(base <= self.applied, "log compacted beyond the applied index");
         assert!(self.applied <= self.committed, "applied index {} exceeds commit index {}", self.applied, self.committed);
         assert!(self.committed <= last, "commit index {} exceeds last index {last}", self.committed);
         assert!(self.disk.synced() <= last, "synced index {} exceeds last index {last}", self.disk.synced());
         assert!(
-            self.applying.is_none_or(|upto| upto <= self.committed.min(self.disk.synced())),
+            self.applying.is_none_or(|upto| upto <= self.committed && (upto <= self.disk.synced() || self.early_apply_bytes_max.is_some())),
             "applying uncommitted or unsynced entries"
         );
         // The cache is a suffix of the log and contains all unsynced entries.

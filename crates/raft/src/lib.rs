@@ -119,6 +119,7 @@ mod decision;
 mod disk;
 mod election;
 mod former_names;
+mod forward;
 mod history;
 mod invariant;
 mod lease;
@@ -147,12 +148,11 @@ pub use progress::{Progress, ReplicationMode};
 
 use abstain::Abstention;
 use alloc::vec::Vec;
-use bytes::Bytes;
 use cache::EntryCache;
 use change::ConfChangeIndexes;
 use consensus::{
-    Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, FetchRecipient, HardState, Input, Instant, MonitoredLeader,
-    NodeId, Output, Position, Rng, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
+    Configuration, Consensus, DropReason, Dropped, Fetch, FetchRecipient, HardState, Input, Instant, MonitoredLeader, NodeId,
+    Output, Position, Rng, SmallMap, SmallSet, Snapshot, Ticket,
 };
 use core::mem;
 use disk::PersistTracker;
@@ -206,6 +206,8 @@ pub struct Raft {
     lost: Option<Position>,
     /// See [`Raft::set_fit_to_lead`].
     unfit: SmallSet<NodeId>,
+    /// See [`Raft::set_accepts_bound_proposals`].
+    binding_peers: SmallSet<NodeId>,
     /// Target and deadline of a transfer request that was forwarded to the leader.
     forwarded_transfer: Option<(NodeId, Instant)>,
     witness: Option<Witness>,
@@ -214,6 +216,8 @@ pub struct Raft {
     applied: u64,
     /// Last index of the `Output::Apply` in flight.
     applying: Option<u64>,
+    /// See [`Consensus::enable_early_apply`].
+    early_apply_bytes_max: Option<usize>,
     /// Log reads in flight.
     fetches: SmallMap<FetchRecipient, Fetch>,
     reads: PendingLocalReads,
@@ -283,6 +287,8 @@ impl Raft {
             abstention: config.abstains.then(|| Abstention::new(now)),
             lost: None,
             unfit: SmallSet::new(),
+            binding_peers: SmallSet::new(),
+            early_apply_bytes_max: None,
             config,
             forwarded_transfer: None,
             witness: None,
@@ -320,6 +326,18 @@ impl Consensus for Raft {
         self.change_members(now, Members::Simple(configuration), out);
     }
 
+    fn enable_early_apply(&mut self, backlog_bytes_max: usize) {
+        self.early_apply_bytes_max = Some(backlog_bytes_max);
+    }
+
+    fn durable(&self) -> Position {
+        self.history.position(self.disk.synced()).unwrap_or(self.history.base())
+    }
+
+    fn binds_forwarded_writes(&self) -> bool {
+        self.leader().is_some_and(|leader| self.binds_proposals_to(leader))
+    }
+
     fn monitored_leader(&self) -> Option<MonitoredLeader> {
         let Role::Follower(following) = &self.role else { return None };
         let id = following.leader.filter(|_| self.config.uses_early_election())?;
@@ -344,7 +362,9 @@ impl Consensus for Raft {
         let accepts_proposals = leading.transfer.is_none() && leading.uncommitted.bytes() < self.config.uncommitted_bytes_max;
         // Another leader may have been elected during a pause.
         let still_leader = self.now >= self.pause_grace_until() || self.last_quorum_contact(leading) >= Some(self.resumed_at);
-        (accepts_proposals && still_leader).then(|| Position::new(self.term, self.history.last().index + 1))
+        // The next step would start a transfer, and drop the proposal.
+        (accepts_proposals && still_leader && !self.is_disk_overdue())
+            .then(|| Position::new(self.term, self.history.last().index + 1))
     }
 
     fn is_sure(&self) -> bool {
@@ -427,7 +447,7 @@ impl Raft {
         }
         match body {
             // These messages are exempt from the term rules.
-            Body::Propose { proposals } => return self.on_forwarded(from, proposals),
+            Body::Propose { proposals } => return self.on_forwarded(from, term, proposals),
             Body::ReadIndex { context } => return self.on_read_index(from, context),
             Body::Refused { previous: 0, hint } if term == 0 => return self.on_shared_commit(from, hint),
             Body::TransferLeadership { to } if term <= self.term => return self.on_transfer_leadership(from, to),
@@ -549,33 +569,6 @@ impl Raft {
     /// Whether `from` can be the leader of this term, as far as this member knows (Election Safety, §5.2).
     fn may_lead(&self, from: NodeId) -> bool {
         self.leader().is_none_or(|leader| leader == from)
-    }
-
-    /// Passes forwarded proposals to the replica, which prepares and proposes them. They may also have been returned by a former
-    /// leader.
-    fn on_forwarded(&mut self, from: NodeId, proposals: Vec<(EntryKind, Bytes)>) {
-        self.out.push(Output::Told { from, note: SideMessage::Request(proposals) });
-    }
-
-    /// Forwards client writes to the leader, batched up to the message size limit.
-    fn on_tell(&mut self, to: NodeId, note: SideMessage) {
-        let SideMessage::Request(requests) = note else { return self.drop_request(Dropped::Note, DropReason::Unsupported) };
-        if to == self.id() {
-            return self.drop_request(Dropped::Note, DropReason::BadTarget);
-        }
-        let mut proposals = Vec::new();
-        let mut bytes = 0;
-        for (kind, data) in requests {
-            if !proposals.is_empty() && bytes + data.len() > self.config.message_bytes_max {
-                self.send_without_term(to, Body::Propose { proposals: mem::take(&mut proposals) });
-                bytes = 0;
-            }
-            bytes += data.len();
-            proposals.push((kind, data));
-        }
-        if !proposals.is_empty() {
-            self.send_without_term(to, Body::Propose { proposals });
-        }
     }
 
     /// Resumes the work that was waiting for the writes up to `ticket`.

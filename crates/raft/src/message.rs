@@ -84,7 +84,8 @@ pub enum Body {
         /// The snapshot's metadata.
         snapshot: Snapshot,
     },
-    /// Client writes that a follower forwards to the leader (MsgProp).
+    /// Client writes that a follower forwards to the leader (MsgProp). With a term, only the leader of that term accepts them; see
+    /// [`Raft::set_accepts_bound_proposals`](crate::Raft::set_accepts_bound_proposals).
     Propose {
         /// Kind and data of each entry.
         proposals: Vec<(EntryKind, Bytes)>,

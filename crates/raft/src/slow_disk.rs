@@ -9,6 +9,9 @@
 //!     │◀───── T ─────▶│                                              │
 //!     │◀──────────────── max(election timeout, 3 × T) ──────────────▶│
 //! ```
+//!
+//! A leader that applies entries early delays nobody, whereas after a transfer its clients would wait for the sync of the new term.
+//! So it stays for longer, unless its backlog reaches the limit.
 
 use crate::{Decision, Ineligibility, Raft, StepDownReason};
 use consensus::Instant;
@@ -18,6 +21,8 @@ use core::time::Duration;
 const STALL_FACTOR: u32 = 3;
 /// Maximum time, in election timeouts, that the leader's fsync may lag a quorum's before it gives up leadership.
 const FSYNC_LAG_TIMEOUTS_MAX: u32 = 5;
+/// Time, in election timeouts, for which a leader that applies entries early stays despite a stalled write.
+const EARLY_APPLY_STALL_TIMEOUTS: u32 = 10;
 
 impl Raft {
     /// The time at which this leader gives up leadership if its oldest append is still pending.
@@ -29,7 +34,12 @@ impl Raft {
             return Instant::NEVER;
         };
         let relative_deadline = oldest.since + quorum_acked_at.since(oldest.since) * STALL_FACTOR;
-        (oldest.since + timeout).max(relative_deadline.min(quorum_acked_at + timeout * FSYNC_LAG_TIMEOUTS_MAX))
+        let patience = if self.applies_early() { timeout * EARLY_APPLY_STALL_TIMEOUTS } else { timeout };
+        (oldest.since + patience).max(relative_deadline.min(quorum_acked_at + timeout * FSYNC_LAG_TIMEOUTS_MAX))
+    }
+
+    pub(crate) fn is_disk_overdue(&self) -> bool {
+        self.config.check_quorum && self.now > self.disk_deadline()
     }
 
     /// Marks the pending local writes that a quorum of followers has acknowledged.
@@ -42,7 +52,7 @@ impl Raft {
 
     /// Transfers leadership, or else steps down, if a log write has stalled. A sole voter remains leader.
     pub(crate) fn check_disk(&mut self) {
-        if !self.config.check_quorum || self.now <= self.disk_deadline() {
+        if !self.is_disk_overdue() {
             return;
         }
         let Some(oldest) = self.disk.oldest_append() else { return };

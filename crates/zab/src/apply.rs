@@ -1,10 +1,14 @@
 //! Passes entries to the state machine.
 //!
-//! An entry is applied only when it is both committed and locally durable, so applied entries are never truncated and a snapshot
-//! is never ahead of the log. After a restart, entries past the snapshot stay unapplied until the next leader commits or
-//! truncates them (DESIGN 12). Java replays the whole log instead, and reloads on truncation. See `read_only` for the exception.
+//! An entry is applied only when it is committed, so applied entries are never truncated. After a restart, entries past the
+//! snapshot stay unapplied until the next leader commits or truncates them (DESIGN 12). Java replays the whole log instead, and
+//! reloads on truncation. See `read_only` for the exception.
+//!
+//! An entry must also be locally durable, so that no snapshot is ahead of the log. A driver that delays its snapshots instead can
+//! enable *early apply*. A serving server then does not wait for its own disk, as in Java (`CommitProcessor`).
 
 use crate::Config;
+use crate::ensemble::Ensemble;
 use crate::log::Log;
 use crate::outputs::Outputs;
 use alloc::vec::Vec;
@@ -31,11 +35,13 @@ pub(crate) struct Applier {
     /// The last entry of the in-flight `Output::Apply`.
     applying: Option<Position>,
     apply_fetch: Option<PendingReadForApply>,
+    /// The maximum size of the unsynced entries during early apply. `None` disables it.
+    pub(crate) early_bytes_max: Option<usize>,
 }
 
 impl Applier {
     pub(crate) fn new(applied: Position) -> Applier {
-        Applier { applied, applying: None, apply_fetch: None }
+        Applier { applied, applying: None, apply_fetch: None, early_bytes_max: None }
     }
 
     pub(crate) fn applied(&self) -> Position {
@@ -53,8 +59,17 @@ impl Applier {
     /// Read-only mode may apply uncommitted entries up to `recovered`.
     pub(crate) fn check(&self, log: &Log, recovered: Position) {
         assert!(self.applied <= log.last(), "applied {} beyond the log's end {}", self.applied, log.last());
-        let applicable = log.committed().max(recovered).min(log.disk.synced());
+        let written = if self.early_bytes_max.is_some() { log.last() } else { log.disk.synced() };
+        let applicable = log.committed().max(recovered).min(written);
         assert!(self.applying.is_none_or(|upto| upto <= applicable), "applying an uncommitted or unsynced entry");
+    }
+
+    /// Whether a serving server may apply committed entries that it has not synced. A reconfig waits for the sync, because the
+    /// driver stores its membership.
+    pub(crate) fn may_apply_early(&self, ensemble: &Ensemble, log: &Log) -> bool {
+        let is_unsynced = |version: Position| version.index > 0 && version > log.disk.synced();
+        self.early_bytes_max.is_some_and(|bytes_max| log.unsynced_bytes_upto(log.last()) <= bytes_max as u64)
+            && !ensemble.memberships().any(|membership| is_unsynced(membership.version))
     }
 
     /// The state machine's position once the in-flight batch is applied.

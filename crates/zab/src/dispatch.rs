@@ -363,10 +363,11 @@ impl Zab {
             self.check_timers();
         }
         self.read_only.on_step(self.role.is_serving(self.applier.applied()), self.now);
-        let upto = self.read_only.apply_limit(&self.role, &self.log, self.now);
+        let is_early = self.role.is_serving(self.applier.applied()) && self.applier.may_apply_early(&self.ensemble, &self.log);
+        let upto = if is_early { self.log.committed() } else { self.read_only.apply_limit(&self.role, &self.log, self.now) };
         self.applier.advance(&self.ensemble.config, &self.log, &mut self.out, upto);
         self.lead(|leader| leader.send_up_to_date());
-        self.log.measure_staleness(self.now, self.role.is_serving(self.applier.applied()));
+        self.log.measure_staleness(self.now, !is_early && self.role.is_serving(self.applier.applied()));
         if self.role.is_serving(self.applier.applied()) {
             self.ballot.reachability = Reachability::default();
         }

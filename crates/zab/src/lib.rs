@@ -378,6 +378,19 @@ impl Consensus for Zab {
         self.has_detector = true;
     }
 
+    fn enable_early_apply(&mut self, backlog_bytes_max: usize) {
+        self.applier.early_bytes_max = Some(backlog_bytes_max);
+    }
+
+    fn durable(&self) -> Position {
+        self.log.disk.synced()
+    }
+
+    /// A request is valid only on its connection, which ends with the leader's epoch.
+    fn binds_forwarded_writes(&self) -> bool {
+        true
+    }
+
     fn monitored_leader(&self) -> Option<MonitoredLeader> {
         let RoleState::Following(following) = &self.role else { return None };
         following.leader_with_heartbeats(self.config())

@@ -1,12 +1,12 @@
-//! Limits how far the local disk may lag. Entries stay in memory until they are durable, and are applied only then (DESIGN 12).
+//! Limits how far the local disk may lag. Entries stay in memory until they are durable.
 //!
-//! A slow disk makes this server's clients wait, and the driver limits their pending writes. Java never leaves because of its own
+//! Beyond the limit of early apply (see `apply`), a slow disk makes this server's clients wait, and the driver limits their pending writes. Java never leaves because of its own
 //! disk. This server does so only if its clients are better served by a peer:
 //!
 //! | Server | Condition | Action |
 //! |---|---|---|
 //! | Serving or leading | No write has completed for syncLimit | Leaves. On an observer, no peer would detect the stall |
-//! | Serving | A committed entry is still unsynced after syncLimit | Leaves, because its clients read stale data |
+//! | Serving | A committed entry has waited for the disk for syncLimit | Leaves, because its clients read stale data |
 //! | Serving learner | Twice `inflight_bytes_max` is unsynced | Leaves. If it stopped reading instead, it would miss the pings |
 //! | Leader | A write is syncLimit old, and the followers are ahead by `uncommitted_bytes_max` | Steps down |
 //! | Synchronizing learner | `inflight_bytes_max` is unsynced | Stops reading, which paces the leader |
@@ -43,12 +43,12 @@ impl Log {
     }
 
     /// Called at the end of each step.
-    pub(crate) fn measure_staleness(&mut self, now: Instant, is_serving: bool) {
-        let committed = is_serving.then_some(self.committed());
+    pub(crate) fn measure_staleness(&mut self, now: Instant, clients_wait: bool) {
+        let committed = clients_wait.then_some(self.committed());
         self.disk.track_commit(committed, now);
     }
 
-    fn unsynced_bytes_upto(&self, position: Position) -> u64 {
+    pub(crate) fn unsynced_bytes_upto(&self, position: Position) -> u64 {
         let synced = self.disk.synced();
         if position <= synced { 0 } else { self.history().bytes_upto(position) - self.history().bytes_upto(synced) }
     }

@@ -105,7 +105,8 @@ fn leader_disk_stalled() {
         injector.stall_disk(cluster.members[leader].pid());
         // The stall is detected only on a write.
         quorate(&["put", "key", "value", "--endpoints", &cluster.members[(leader + 1) % 3].client]);
-        hold_fault(3);
+        // The leader serves from its followers' disks for 10 election timeouts.
+        hold_fault(12);
         injector.release_disks();
     });
 }

@@ -6,7 +6,8 @@
 //!   follower   received ─queue─▶ Forwarded ─replication─▶ Appended ─fsync─▶ … as above
 //! ```
 //!
-//! Replication runs in parallel with the local fsync. The overlap counts as fsync, so the phases add up to the total.
+//! Replication runs in parallel with the local fsync. The overlap counts as fsync, so the phases add up to the total. A write
+//! that is applied before its fsync has not waited for it.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -77,13 +78,16 @@ impl Timeline {
         let batch = find(Stage::Appended, position.unwrap_or(0), received);
         let (entry, appended) = (position.or(batch.map(|mark| mark.position)).unwrap_or(u64::MAX), time(batch));
         let submitted = time(find(Stage::Forwarded, 0, received)).min(appended);
-        let synced = time(find(Stage::Synced, entry, received));
+        let synced = find(Stage::Synced, entry, received);
+        let is_early = position.is_some()
+            && find(Stage::Applied, entry, received).is_some_and(|applied| synced.is_none_or(|synced| synced.at > applied.at));
+        let synced = if is_early { received } else { time(synced) };
         let (committed, applied) = match find(Stage::Applied, entry, received) {
             // That batch did not contain the write.
             Some(_) if position.is_none() => (finished, finished),
             applied => {
                 let applied = time(applied).max(submitted);
-                // An entry that the other members have committed still waits for the local fsync.
+                // An entry that the other members have committed may still wait for the local fsync.
                 (time(find(Stage::Committed, entry, received)).max(synced).clamp(submitted, applied), applied)
             }
         };
@@ -106,7 +110,7 @@ impl Timeline {
             None => received,
         };
         let applied = reached(Stage::Applied);
-        let synced = reached(Stage::Synced).min(applied);
+        let synced = Some(reached(Stage::Synced)).filter(|&synced| synced <= applied).unwrap_or(received);
         Phases { fsync: synced - received, apply: applied - synced, replication: finished - applied, ..Phases::default() }
     }
 
@@ -143,6 +147,10 @@ mod tests {
         assert_eq!(
             phases(Some(5), &[(Appended, 5, 10), (Committed, 5, 30), (Synced, 5, 90), (Applied, 5, 110)]),
             [0, 80, 0, 20, 0]
+        );
+        assert_eq!(
+            phases(Some(5), &[(Appended, 5, 10), (Committed, 5, 80), (Applied, 5, 90), (Synced, 5, 95)]),
+            [0, 0, 70, 10, 20]
         );
     }
 

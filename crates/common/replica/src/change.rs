@@ -1,8 +1,9 @@
 //! Membership changes. They go into the log one at a time, and take effect when they are applied (as in etcd).
 
-use crate::request::{UnsentRequests, WriteRequest, weight};
-use crate::respond::reject;
+use crate::request::{UnsentRequests, WriteRequest};
+use crate::respond::{Retry, Submission, reject};
 use crate::{Codec, Effect, Effects, ProtocolCommand, Rejection, Replica};
+use alloc::vec::Vec;
 use consensus::{DropReason, Position, StateMachine};
 
 /// A leader's membership changes that the protocol has not accepted yet.
@@ -63,13 +64,14 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         match result {
             Ok(()) => {
                 let WriteRequest { id, token, deadline, encoded, .. } = request;
-                self.waiting.insert(id, token, epoch, None, deadline, weight(&encoded));
+                self.waiting.insert(id, token, &encoded, Submission { epoch, to: None, deadline, retry: Retry::Never });
                 if let Some(next) = self.next() {
                     self.proposed_until = Position::new(next.epoch, next.index + 1);
                 }
             }
             // Leadership changed before the protocol received the change.
-            Err(DropReason::NotLeader) => self.unsent.push(request),
+            Err(DropReason::NotLeader) if request.from == self.me => self.unsent.push(request),
+            Err(DropReason::NotLeader) => self.return_to_forwarders(Vec::from([request.into_encoded(epoch)]), effects),
             // Retry if a new leader is still applying inherited entries. Otherwise a concurrent change may have invalidated the
             // request, so the client must check again.
             Err(DropReason::Busy) if applied.epoch < epoch => {

@@ -20,6 +20,8 @@ pub enum Event<Machine, Request, Query> {
     Report(ProtocolReport),
     /// Client writes, proposed as a batch.
     Requests(Vec<(RequestToken, Request)>),
+    /// No write that is in doubt can be applied any more. Submits these again, in this order, and rejects the others.
+    Resubmit(Vec<RequestToken>),
     /// Linearizable reads, confirmed as a batch.
     Queries(Vec<(RequestToken, Query)>),
     /// A serializable read, served from the locally applied state.

@@ -15,7 +15,7 @@
 //! - [`event_loop`] orders the protocol's inputs and effects for every driver, and `shutdown` the steps of a graceful shutdown.
 //! - `request` proposes or forwards a write, `apply` applies the committed entry, and `respond` routes the response to its
 //!   client.
-//! - `read` serves reads.
+//! - `resubmit` repeats the writes that an election has lost, and `read` serves reads.
 //! - `timers` handles timer-generated commands, such as expirations.
 //! - `snapshot` triggers snapshots, and `stall` detects a stalled replica.
 //! - `batching` groups proposals into replication rounds, and `overload` implements admission control.
@@ -42,6 +42,7 @@ mod protocol_io;
 mod read;
 mod request;
 mod respond;
+mod resubmit;
 mod shutdown;
 mod snapshot;
 mod space;
@@ -72,6 +73,7 @@ use core::time::Duration;
 use read::PendingReads;
 use request::UnsentRequests;
 use respond::PendingWrites;
+use resubmit::RecentIds;
 use timers::TimerCommands;
 use transfer::LeaderTransfer;
 
@@ -95,6 +97,8 @@ pub struct Options {
     pub waiting_bytes_max: usize,
     /// Maximum size of the entries and peer messages queued for the replica. Above it, reading from peers pauses.
     pub backlog_bytes_max: usize,
+    /// Maximum size of the entries that wait for the local disk while committed ones are applied regardless.
+    pub early_apply_bytes_max: usize,
     /// Base interval for stall detection. A leader probes its replica twice per interval, and suspends expirations for one
     /// interval if a probe is half an interval late. After 20 intervals (at least 20 s) without a response, it transfers
     /// leadership. A non-leader logs a warning if its replica applies nothing for that long.
@@ -123,6 +127,7 @@ impl Default for Options {
             overload: OverloadPolicy::Shed,
             waiting_bytes_max: 64 << 20,
             backlog_bytes_max: 256 << 20,
+            early_apply_bytes_max: 16 << 20,
             stall_timeout: Duration::from_secs(1),
             batch_bytes_max: 1 << 20,
             batch_delay_max: Duration::ZERO,
@@ -184,6 +189,12 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     returned_in_epoch: Option<u64>,
     /// Requests that this member returned in the current epoch. Go members resend them while they still consider it the leader.
     returned_requests: BTreeSet<RequestId>,
+    /// Writes that were forwarded to this leader in the current epoch.
+    forwarded_ids: RecentIds,
+    /// Whether [`Replica::resubmit_lost`] has work.
+    has_lost_writes: bool,
+    /// See [`Replica::durable`].
+    durable: Position,
     /// Backlog bytes consumed but not yet acknowledged to the protocol runner.
     consumed_bytes: usize,
     timer_commands: TimerCommands<M::Request>,
@@ -229,6 +240,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             leadership: 0,
             protocol,
             proposed_until: Position::ZERO,
+            durable: machine.applied(),
             machine,
             codec,
             now: Instant::ZERO,
@@ -241,6 +253,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             unsent: UnsentRequests::default(),
             returned_in_epoch: None,
             returned_requests: BTreeSet::new(),
+            forwarded_ids: RecentIds::default(),
+            has_lost_writes: false,
             changes: PendingMemberChanges::default(),
             consumed_bytes: 0,
             timer_commands: TimerCommands::new(),
@@ -281,6 +295,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             Event::Timeout => {}
             Event::Report(report) => self.on_report(report, effects),
             Event::Requests(requests) => self.on_requests(requests, effects),
+            Event::Resubmit(tokens) => self.on_resubmit(tokens, effects),
             Event::Queries(queries) => self.on_queries(queries, effects),
             Event::LocalQuery(token, query) => self.on_local_query(token, query, effects),
             Event::TakeSnapshot => self.begin_snapshot(effects),
@@ -344,6 +359,12 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.protocol.serving
     }
 
+    /// A position that the local log is known to have synced. The state machine may be ahead of it, but what it stores must not be.
+    /// Advances on [`ProtocolCommand::AwaitSync`].
+    pub fn durable(&self) -> Position {
+        self.durable
+    }
+
     /// The applied cluster membership.
     pub fn configuration(&self) -> &Configuration {
         &self.configuration
@@ -395,16 +416,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         match report {
             ProtocolReport::State(state) => self.on_state(state, effects),
             ProtocolReport::Role { leadership, epoch, role } => self.on_role(leadership, epoch, role, effects),
-            ProtocolReport::Link { peer, is_up: true } => {
-                self.connected_peers.insert(peer);
-                self.closing_links.remove(&peer);
-            }
-            ProtocolReport::Link { peer, is_up: false } => {
-                self.connected_peers.remove(&peer);
-                if self.leader() == Some(peer) {
-                    self.waiting.shorten_forwarded_deadlines(self.now + self.options.lost_link_timeout);
-                }
-            }
+            ProtocolReport::Link { peer, is_up } => self.on_link(peer, is_up),
+            ProtocolReport::Synced(position) => self.durable = self.durable.max(position),
             ProtocolReport::LeaderSuspected => self.waiting.on_leader_suspected(),
             ProtocolReport::Apply(entries) => self.on_apply(entries, effects),
             ProtocolReport::ReadReady(id) => self.on_read_ready(id, effects),
@@ -422,12 +435,27 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
+    fn on_link(&mut self, peer: NodeId, is_up: bool) {
+        if is_up {
+            self.connected_peers.insert(peer);
+            self.closing_links.remove(&peer);
+        } else {
+            self.connected_peers.remove(&peer);
+        }
+        if self.leader() == Some(peer) {
+            self.waiting.on_leader_link_changed(is_up, self.now + self.options.lost_link_timeout);
+        }
+    }
+
     fn on_state(&mut self, state: ProtocolState, effects: &mut Effects<M>) {
         if state.serving && !state.keeps_sessions_alive {
             self.keep_sessions_alive(effects);
         }
         let was_serving = core::mem::replace(&mut self.protocol, state).serving;
-        if was_serving && !state.serving {
+        if was_serving && !state.serving && self.is_ordered() {
+            self.doubt_writes();
+            self.reject_all_reads(effects);
+        } else if was_serving && !state.serving {
             self.reject_all(effects);
         }
         if was_serving != state.serving {
@@ -438,6 +466,11 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     fn on_role(&mut self, leadership: u64, epoch: u64, role: Role, effects: &mut Effects<M>) {
         if epoch != self.epoch {
             self.returned_requests.clear();
+            self.forwarded_ids = RecentIds::default();
+        }
+        // No write may reach the next leader before those in doubt, even if the protocol already serves under it.
+        if leadership != self.leadership && self.is_ordered() {
+            self.on_state(ProtocolState { serving: false, ..self.protocol }, effects);
         }
         (self.epoch, self.role) = (epoch, role);
         if core::mem::replace(&mut self.leadership, leadership) != leadership {

@@ -29,6 +29,8 @@ pub enum ProtocolCommand {
     Forward {
         /// The expected leadership.
         leadership: u64,
+        /// The expected value of [`ProtocolState::binds_forwarded_writes`].
+        is_bound: bool,
         /// The requests.
         requests: Vec<EncodedRequest>,
     },
@@ -74,6 +76,8 @@ pub enum ProtocolCommand {
     MembersChanged(Configuration),
     /// See [`ProtocolEffect::SaveSnapshot`](crate::ProtocolEffect::SaveSnapshot).
     SaveSnapshot(Snapshot, DetachedSnapshot),
+    /// Requests [`ProtocolReport::Synced`] once the local log is durable up to this applied position.
+    AwaitSync(Position),
     /// The machine is durable up to this snapshot.
     Durable(Snapshot),
     /// Like `Durable`, but keeps no entries for slow followers.
@@ -117,6 +121,8 @@ pub enum ProtocolReport {
     LeaderSuspected,
     /// These entries are committed: apply them.
     Apply(Vec<Entry>),
+    /// The response to [`ProtocolCommand::AwaitSync`].
+    Synced(Position),
     /// See [`consensus::Output::ReadReady`].
     ReadReady(ReadId),
     /// A read will not be confirmed.
@@ -175,6 +181,8 @@ pub struct ProtocolState {
     pub timers_enabled: bool,
     /// See [`consensus::Consensus::keeps_sessions_alive`].
     pub keeps_sessions_alive: bool,
+    /// See [`consensus::Consensus::binds_forwarded_writes`].
+    pub binds_forwarded_writes: bool,
 }
 
 /// A write request, encoded for forwarding.
@@ -183,6 +191,8 @@ pub struct EncodedRequest {
     pub(crate) id: RequestId,
     /// The member that received the request from the client.
     pub(crate) from: NodeId,
+    /// The epoch in which it was submitted.
+    pub(crate) epoch: u64,
     pub(crate) kind: EntryKind,
     pub(crate) encoded: Bytes,
 }

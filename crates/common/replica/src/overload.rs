@@ -27,11 +27,16 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.options.waiting_bytes_max.checked_sub(self.waiting.bytes() + self.unsent.bytes())
     }
 
+    /// Whether the writes of a connection must keep their order.
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.options.overload != OverloadPolicy::Shed
+    }
+
     /// The reason, if any, to reject a write from a local client.
     pub(crate) fn write_rejection(&self) -> Option<Rejection> {
         match self.options.overload {
             OverloadPolicy::Shed => self.write_capacity().is_none().then_some(Rejection::TooManyRequests),
-            // Earlier writes were dropped when the member stopped serving.
+            // Earlier writes are in doubt since the member stopped serving.
             OverloadPolicy::Backpressure { .. } => (!self.serving()).then_some(Rejection::LeaderChanged),
         }
     }
@@ -53,7 +58,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Handles a dropped write from `peer`. If order matters, closes the link and drops its later writes. Otherwise the request
     /// times out on the peer.
     pub(crate) fn on_forwarded_dropped(&mut self, peer: NodeId, reason: &'static str, effects: &mut Effects<M>) {
-        if self.options.overload != OverloadPolicy::Shed && self.closing_links.insert(peer) {
+        if self.is_ordered() && self.closing_links.insert(peer) {
             effects.push(Effect::Command(ProtocolCommand::CloseLink { leadership: self.leadership, peer, reason }));
         }
     }

@@ -25,6 +25,8 @@ enum QueuedCommand {
     Barrier,
 }
 
+type EffectOf<C> = ProtocolEffect<<C as Consensus>::Message, <C as Consensus>::Decision>;
+
 /// Runs a consensus protocol for a [`Replica`](crate::Replica), which may be on another thread.
 pub struct ProtocolRunner<C: Consensus> {
     me: NodeId,
@@ -45,6 +47,8 @@ pub struct ProtocolRunner<C: Consensus> {
     /// Messages that each wait for a [`ProtocolCommand::BarrierPassed`]. Set to `None` when the link closes or leadership
     /// changes.
     deferred: VecDeque<Option<(NodeId, C::Message)>>,
+    /// Effects that store applied state, which must not get ahead of the log. Each waits until its position is synced.
+    awaiting_sync: VecDeque<(Position, EffectOf<C>)>,
     detector: FailureDetector,
     priority: PriorityPolicy,
     probes: ReplicaProbes,
@@ -72,6 +76,8 @@ impl<C: Consensus> ProtocolRunner<C> {
         if options.failure_detector {
             consensus.enable_failure_detector();
         }
+        consensus.enable_early_apply(options.early_apply_bytes_max);
+        let binds_forwarded_writes = consensus.binds_forwarded_writes();
         let (epoch, committed) = (consensus.epoch(), consensus.committed());
         ProtocolRunner {
             me,
@@ -90,10 +96,12 @@ impl<C: Consensus> ProtocolRunner<C> {
                 serving: false,
                 timers_enabled: true,
                 keeps_sessions_alive: false,
+                binds_forwarded_writes,
             },
             queued: VecDeque::new(),
             round: ReplicationRound::NONE,
             deferred: VecDeque::new(),
+            awaiting_sync: VecDeque::new(),
             detector: FailureDetector::default(),
             probes: ReplicaProbes::default(),
             apply_wait: ApplyWait::default(),
@@ -144,7 +152,9 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.queued.push_back(QueuedCommand::Propose(commands, requests));
             }
             ProtocolCommand::Propose { requests, .. } => effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))),
-            ProtocolCommand::Forward { leadership, requests } => self.forward(now, leadership, requests, effects),
+            ProtocolCommand::Forward { leadership, is_bound, requests } => {
+                self.forward(now, leadership, is_bound, requests, effects)
+            }
             ProtocolCommand::ReturnToForwarder { to, requests } => {
                 self.step(now, Input::Tell { to, note: SideMessage::Request(requests) }, effects);
             }
@@ -176,11 +186,17 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.process_outputs(effects);
             }
             ProtocolCommand::SaveSnapshot(..)
+            | ProtocolCommand::AwaitSync(_)
             | ProtocolCommand::Durable(_)
             | ProtocolCommand::TrimLog(_)
             | ProtocolCommand::RequireSnapshot(_)
                 if self.installing => {}
-            ProtocolCommand::SaveSnapshot(snapshot, chunks) => effects.push(ProtocolEffect::SaveSnapshot { snapshot, chunks }),
+            ProtocolCommand::SaveSnapshot(snapshot, chunks) => {
+                self.awaiting_sync.push_back((snapshot.position, ProtocolEffect::SaveSnapshot { snapshot, chunks }));
+            }
+            ProtocolCommand::AwaitSync(position) => {
+                self.awaiting_sync.push_back((position, ProtocolEffect::Report(ProtocolReport::Synced(position))));
+            }
             ProtocolCommand::Durable(snapshot) => {
                 let upto = snapshot.position.index.saturating_sub(self.options.entries_kept);
                 self.compact_log(now, snapshot, upto, effects);
@@ -261,7 +277,7 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Counts a peer-triggered report toward the backlog until the replica consumes it.
-    fn track_backlog(&mut self, report: ProtocolReport) -> ProtocolEffect<C::Message, C::Decision> {
+    fn track_backlog(&mut self, report: ProtocolReport) -> EffectOf<C> {
         self.unconsumed_bytes += report.backlog_bytes();
         ProtocolEffect::Report(report)
     }
@@ -285,11 +301,18 @@ impl<C: Consensus> ProtocolRunner<C> {
         effects.push(self.track_backlog(ProtocolReport::Link { peer, is_up }));
     }
 
-    fn forward(&mut self, now: Instant, leadership: u64, requests: Vec<EncodedRequest>, effects: &mut ProtocolEffects<C>) {
+    fn forward(
+        &mut self,
+        now: Instant,
+        leadership: u64,
+        is_bound: bool,
+        requests: Vec<EncodedRequest>,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         self.fire_expired_timers(now, effects);
         // Forward only over an established link: unsent requests can still go to the next leader.
-        let leader =
-            self.role.leader(self.me).filter(|leader| self.is_current(leadership) && self.connected_peers.contains(leader));
+        let is_as_expected = self.is_current(leadership) && is_bound == self.consensus.binds_forwarded_writes();
+        let leader = self.role.leader(self.me).filter(|leader| is_as_expected && self.connected_peers.contains(leader));
         let Some(to) = leader else { return effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))) };
         let (ids, proposals): (Vec<RequestId>, _) = requests.into_iter().map(|it| (it.id, (it.kind, it.encoded))).unzip();
         if let Err(reason) = self.try_step(now, Input::Tell { to, note: SideMessage::Request(proposals) }, effects) {
@@ -327,6 +350,9 @@ impl<C: Consensus> ProtocolRunner<C> {
     fn flush(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if !self.queued.is_empty() {
             self.propose_queued(now, effects);
+        }
+        while self.awaiting_sync.front().is_some_and(|(position, _)| *position <= self.consensus.durable()) {
+            effects.extend(self.awaiting_sync.pop_front().map(|(_, effect)| effect));
         }
         self.monitor_replica(now, effects);
         self.monitor_leader(now, effects);
@@ -420,6 +446,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             serving: self.consensus.serving(),
             timers_enabled: self.consensus.is_sure(),
             keeps_sessions_alive: self.consensus.keeps_sessions_alive(),
+            binds_forwarded_writes: self.consensus.binds_forwarded_writes(),
         };
         if state != self.reported {
             self.reported = state;
@@ -478,6 +505,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 Output::SendSnapshot { to, message } => ProtocolEffect::SendSnapshot { to, message },
                 Output::InstallSnapshot { snapshot, entries } => {
                     self.installing = true;
+                    self.awaiting_sync.clear();
                     effects.push(report(ProtocolReport::Installing));
                     ProtocolEffect::InstallSnapshot { snapshot, entries }
                 }
@@ -503,7 +531,8 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     fn on_role(&mut self, epoch: u64, role: Role, effects: &mut ProtocolEffects<C>) {
         // A ZooKeeper follower that becomes an observer, or the reverse, reconnects to the same leader. Writes may be lost with the old link.
-        let reconnects = self.options.overload != OverloadPolicy::Shed && role != self.role;
+        let is_ordered = self.options.overload != OverloadPolicy::Shed;
+        let reconnects = is_ordered && role != self.role;
         let leadership_changed = reconnects || epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
         (self.epoch, self.role) = (epoch, role);
         self.leadership += u64::from(leadership_changed);
@@ -511,6 +540,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         if leadership_changed {
             // The replica resets its copy too.
             self.reported.accepts_from = None;
+            self.reported.serving &= !is_ordered;
             self.round = ReplicationRound::NONE;
             self.deferred.iter_mut().for_each(|message| *message = None);
             for command in self.queued.drain(..) {

@@ -64,6 +64,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.since_snapshot = SinceSnapshot::default();
         // Requests submitted to earlier leaders are either in the snapshot or lost. This member cannot determine which.
         self.reject_before_epoch(snapshot.position.epoch, effects);
+        self.waiting.forbid_retries(snapshot.position.epoch);
+        self.durable = snapshot.position;
         effects.push(Effect::Command(ProtocolCommand::Installed(snapshot)));
     }
 }

@@ -196,6 +196,10 @@ pub(crate) struct Member {
     pub(crate) is_busy: bool,
     pub(crate) log: Vec<Entry>,
     pub(crate) responses: BTreeMap<RequestToken, RequestResult<Vec<Bytes>>>,
+    /// Requests whose clients have given up.
+    pub(crate) canceled: BTreeSet<RequestToken>,
+    /// If set, the disk is stalled, and these writes are pending.
+    pub(crate) unsynced: Option<Vec<consensus::Ticket>>,
     pub(crate) chunks: Vec<Bytes>,
     pub(crate) compacted: u64,
     pub(crate) outgoing_snapshots: Vec<(NodeId, Message)>,
@@ -209,6 +213,9 @@ impl Member {
     pub(crate) fn run_replica(&mut self, now: Instant, event: Event<List, Bytes, ListQuery>) {
         let mut effects = Vec::new();
         self.replica.handle(now, WallTime::default(), event, &mut effects);
+        if let Some(event) = self.replica.resubmit_lost(|token| !self.canceled.contains(&token)) {
+            self.replica.handle(now, WallTime::default(), event, &mut effects);
+        }
         for effect in effects {
             match effect {
                 Effect::Command(command) => self.commands.push_back(command),
@@ -268,6 +275,8 @@ impl Cluster {
                     is_busy: false,
                     log,
                     responses,
+                    canceled: BTreeSet::new(),
+                    unsynced: None,
                     chunks,
                     compacted: 0,
                     outgoing_snapshots,
@@ -334,7 +343,10 @@ impl Cluster {
                             member.log.truncate(after.index as usize);
                             member.log.extend(entries);
                         }
-                        inputs.push_back(Input::Persisted { ticket });
+                        match &mut member.unsynced {
+                            Some(pending) => pending.push(ticket),
+                            None => inputs.push_back(Input::Persisted { ticket }),
+                        }
                     }
                     ProtocolEffect::Send { to, message } => self.in_flight.push_back((id, to, message)),
                     ProtocolEffect::SaveSnapshot { snapshot, chunks } => {

@@ -1,10 +1,12 @@
 //! Replica tests on a three-member Raft cluster with instant disks and a test-controlled network.
 
 mod batching;
+mod early_apply;
 mod harness;
 mod overload;
 mod priority;
 mod reads;
+mod resubmit;
 mod threads;
 
 use consensus::{Configuration, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId, Position, Role, Snapshot};
@@ -150,7 +152,7 @@ fn timer_request_waits_for_log_but_is_dropped_on_leader_change() {
 }
 
 #[test]
-fn write_forwarded_to_dead_leader_is_rejected_and_not_retried() {
+fn unbound_write_forwarded_to_dead_leader_is_rejected_and_not_retried() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.blocked_links.insert((follower, leader));

@@ -15,6 +15,7 @@ const LOG_FULL: ProtocolState = ProtocolState {
     serving: true,
     timers_enabled: true,
     keeps_sessions_alive: false,
+    binds_forwarded_writes: true,
 };
 
 /// Member 1, whose log is initially full.
@@ -32,6 +33,8 @@ impl Leader {
             Replica::new(NodeId(1), LOG_FULL, List::default(), ListCodec { next: 1 << 64 }, Configuration::of(ids()), options);
         let mut leader = Leader { replica, now: Instant::ZERO, effects: Vec::new() };
         leader.report(ProtocolReport::Role { leadership: 1, epoch: 1, role: Role::Leader });
+        leader.report(ProtocolReport::State(LOG_FULL));
+        leader.effects.clear();
         leader
     }
 
@@ -89,4 +92,20 @@ fn dropped_write_blocks_later_writes_from_same_link() {
     leader.report(ProtocolReport::Link { peer: NodeId(2), is_up: true });
     leader.forward(2, "c");
     assert_eq!(leader.actions(), ["close 2", "a", "b", "close 3", "c"]);
+}
+
+#[test]
+fn writes_in_doubt_reach_the_next_leadership_only_when_the_driver_submits_them() {
+    let mut leader = Leader::new(1 << 20);
+    let writes = ["a", "b", "c"].into_iter().zip(1..).map(|(item, token)| (RequestToken(token), item.into()));
+    leader.replica.handle(leader.now, WallTime::default(), Event::Requests(writes.collect()), &mut leader.effects);
+    leader.forward(2, "from the earlier epoch");
+    leader.report(ProtocolReport::Role { leadership: 2, epoch: 2, role: Role::Leader });
+    leader.open_log();
+    assert!(matches!(leader.effects[..], [Effect::Serving(false), Effect::Serving(true)]), "{:?}", leader.effects);
+    leader.effects.clear();
+    let resubmit = Event::Resubmit(vec![RequestToken(1), RequestToken(3)]);
+    leader.replica.handle(leader.now, WallTime::default(), resubmit, &mut leader.effects);
+    assert!(matches!(leader.effects.remove(0), Effect::Respond { token: RequestToken(2), .. }));
+    assert_eq!(leader.actions(), ["a", "c"]);
 }

@@ -27,8 +27,8 @@ fn leader_survives_busy_state_machines() {
 }
 
 #[test]
-fn stale_proposal_is_forwarded_or_rejected() {
-    for (lag, expect_applied) in [(Duration::ZERO, true), (Duration::from_millis(500), false)] {
+fn stale_proposal_is_forwarded_once() {
+    for lag in [Duration::ZERO, Duration::from_millis(500)] {
         let mut cluster = Cluster::new(&Options::default());
         let (old, new) = (cluster.leader(), cluster.follower());
         cluster.advance(Duration::from_millis(500));
@@ -44,8 +44,8 @@ fn stale_proposal_is_forwarded_or_rejected() {
         cluster.run(old, VecDeque::new());
         cluster.advance(Duration::from_millis(500));
         assert_eq!(cluster.leader(), new);
-        assert_eq!(is_applied(Some(cluster.response(old, RequestToken(2000)).expect("request completed"))), expect_applied);
-        assert_eq!(cluster.items(new).len(), usize::from(expect_applied));
+        assert!(is_applied(cluster.response(old, RequestToken(2000))));
+        assert_eq!(cluster.items(new), ["late"]);
     }
 }
 

@@ -101,6 +101,8 @@ pub enum HousekeepingEffect {
     Notify(StreamId, WatchResponse),
     /// Read a page of history and pass it to [`Housekeeping::on_page`].
     Read(DataFileId, PageRequest),
+    /// Send [`replica::ProtocolCommand::AwaitSync`] to the protocol.
+    AwaitSync(Position),
     /// Write the batch to the data file, then call [`Housekeeping::on_flushed`].
     Flush(DataFileId, FlushBatch),
     /// Compute a checksum over a read view and pass it to [`Housekeeping::on_hashed`].
@@ -139,6 +141,8 @@ pub struct Housekeeping<Proof> {
     watchers: Watchers,
     sweeper: Sweeper,
     flusher: Flusher<Proof>,
+    /// The flush that waits for the log. At startup, the log must contain the data file's position.
+    unsynced_flush: Option<FlushBatch>,
     /// Requests waiting for the data file to be durable up to an index.
     durability_waiters: Vec<(u64, RequestToken)>,
     file: DataFileId,
@@ -151,6 +155,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
             watchers: Watchers::new(watches),
             sweeper: Sweeper::new(options.step_size),
             flusher: Flusher::new(applied, options),
+            unsynced_flush: None,
             durability_waiters: Vec::new(),
             file: DataFileId::default(),
         }
@@ -188,7 +193,12 @@ impl<Proof: Copy> Housekeeping<Proof> {
         let has_waiters = !self.durability_waiters.is_empty() || self.sweeper.has_flush_waiters();
         if self.flusher.is_due(now, replica.machine().keyspace(), has_waiters) {
             let snapshot = replica.snapshot_metadata();
-            let flush = self.flusher.begin(snapshot, replica.machine_mut().keyspace_mut());
+            if snapshot.position > replica.durable() {
+                driver.execute(replica.machine().keyspace(), HousekeepingEffect::AwaitSync(snapshot.position));
+            }
+            self.unsynced_flush = Some(self.flusher.begin(snapshot, replica.machine_mut().keyspace_mut()));
+        }
+        if let Some(flush) = self.unsynced_flush.take_if(|flush| flush.applied <= replica.durable()) {
             driver.execute(replica.machine().keyspace(), HousekeepingEffect::Flush(self.file, flush));
         }
         if !has_waiters {
@@ -263,12 +273,14 @@ impl<Proof: Copy> Housekeeping<Proof> {
 
     /// Call this before a peer's snapshot replaces the state machine and data file.
     pub fn on_install(&mut self) {
+        self.unsynced_flush = None;
         self.flusher.on_install();
     }
 
     /// Call this after installing a snapshot that covers the log up to `applied`.
     pub fn on_installed(&mut self, applied: Position) {
         self.file.0 += 1;
+        self.unsynced_flush = None;
         self.flusher.on_installed(applied);
         self.sweeper.restart_checksum();
     }
@@ -331,6 +343,7 @@ mod tests {
                 serving: true,
                 timers_enabled: true,
                 keeps_sessions_alive: false,
+                binds_forwarded_writes: false,
             },
             Machine::new(),
             NoopCodec,
@@ -363,10 +376,15 @@ mod tests {
     }
 
     #[test]
-    fn flush_to_replaced_file_is_ignored() {
+    fn flush_waits_for_the_log_and_is_ignored_if_its_file_was_replaced() {
         let (mut member, mut housekeeping) = member();
         let flushed = |member: &mut Member, housekeeping: &mut Housekeeping<u32>| {
             put(member.machine_mut(), b"key", 1);
+            let position = member.machine().applied();
+            let effects = run_iteration(member, housekeeping).unwrap();
+            assert!(matches!(effects[..], [HousekeepingEffect::AwaitSync(awaited)] if awaited == position), "{effects:?}");
+            let synced = replica::Event::Report(replica::ProtocolReport::Synced(position));
+            member.handle(Instant::ZERO, consensus::WallTime::default(), synced, &mut Vec::new());
             let effects = run_iteration(member, housekeeping).unwrap();
             let files = effects
                 .iter()

@@ -326,7 +326,7 @@ async fn stream(request: &Request<Incoming>, ctx: &PeerPortState, timed_out: Wri
     }
     debug!(peer = %from, ?stream, "a peer opened a stream");
     ctx.transport.receive_announcements(request.headers());
-    Ok(StreamBody::new(shared.clone(), peer, stream, incarnation(request.headers()), timed_out))
+    Ok(StreamBody::new(shared.clone(), peer, stream, request.headers(), timed_out))
 }
 
 async fn snapshot_post(request: Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {

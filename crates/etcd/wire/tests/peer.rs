@@ -81,7 +81,7 @@ fn non_append() -> impl Strategy<Value = Body> {
 fn any_message() -> impl Strategy<Value = Envelope> {
     prop_oneof![append(), (any::<u64>(), non_append())].prop_map(|(term, body)| {
         // Forwarded requests carry term 0.
-        let term = if matches!(body, Body::Propose { .. } | Body::ReadIndex { .. }) { 0 } else { term };
+        let term = if matches!(body, Body::ReadIndex { .. }) { 0 } else { term };
         from_remote(term, body)
     })
 }

@@ -65,6 +65,18 @@ impl<P: SystemUnderTest> Consensus for CheckedCore<P> {
         self.inner.enable_failure_detector();
     }
 
+    fn enable_early_apply(&mut self, backlog_bytes_max: usize) {
+        self.inner.enable_early_apply(backlog_bytes_max);
+    }
+
+    fn durable(&self) -> Position {
+        self.inner.durable()
+    }
+
+    fn binds_forwarded_writes(&self) -> bool {
+        self.inner.binds_forwarded_writes()
+    }
+
     fn monitored_leader(&self) -> Option<MonitoredLeader> {
         self.inner.monitored_leader()
     }

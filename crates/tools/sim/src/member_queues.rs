@@ -62,6 +62,13 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
+    /// Queues a command outside an event of the replica.
+    pub(crate) fn send_command(&mut self, member: usize, command: ProtocolCommand) {
+        self.process(member).queues.commands.push_back(command);
+        let (incarnation, half) = (self.members[member].incarnation, MemberThread::Protocol);
+        self.schedule_after(Duration::ZERO, SimEvent::ThreadWakes { member, incarnation, half, stalled_until: Instant::ZERO });
+    }
+
     fn drain_commands(&mut self, member: usize) {
         while let Some(process) = self.members[member].process.as_mut().filter(|process| !process.queues.commands.is_empty()) {
             let commands = std::mem::take(&mut process.queues.commands);

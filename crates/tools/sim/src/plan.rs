@@ -233,6 +233,7 @@ fn replica_options(options: &SimOptions, rng: &mut Rng) -> replica::Options {
         snapshot_entries: if options.measures_recovery() { 100_000 } else { [20, 50, 50, 200, 1_000][rng.below(5) as usize] },
         snapshot_chunk_bytes: [64, 1 << 10][rng.below(2) as usize],
         backlog_bytes_max: if options.seed % 5 == 2 && !options.measures_recovery() { 16 << 10 } else { 256 << 20 },
+        early_apply_bytes_max: if options.seed % 4 == 1 { 2 << 10 } else { 16 << 20 },
         entries_kept: [0, 10, 200][rng.below(3) as usize],
         ..replica::Options::default()
     }

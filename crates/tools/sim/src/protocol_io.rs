@@ -102,7 +102,10 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
         match op {
             StorageOp::Write(writes) => writes.into_iter().for_each(|write| world.submit_log_job(member, LogJob::Persist(write))),
             StorageOp::Fetch(request) => fetch(world, member, &request),
-            StorageOp::SaveSnapshot { snapshot, chunks } => log_thread::write_snapshot_chunk(world, member, snapshot, chunks),
+            StorageOp::SaveSnapshot { snapshot, chunks } => {
+                world.checker.borrow_mut().check_stored_state(member, snapshot.position);
+                log_thread::write_snapshot_chunk(world, member, snapshot, chunks);
+            }
             StorageOp::CompactLog { upto } => world.submit_log_job(member, LogJob::Compact(upto)),
             StorageOp::InstallSnapshot { entries, .. } => {
                 world.process(member).saving = None;

@@ -107,6 +107,9 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     if world.priorities.transfers > 0 {
         checks.insert("priority transfers", world.priorities.transfers);
     }
+    if world.driver.resubmissions > 0 {
+        checks.insert("resubmissions", world.driver.resubmissions);
+    }
     let checker = world.checker.borrow();
     let now = checker.now;
     if let Some(violation) = &violation {

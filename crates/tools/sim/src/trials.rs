@@ -159,8 +159,8 @@ fn pause_core<P: SystemUnderTest>(world: &mut World<P>, core: &[usize], paused: 
     world.checker.violation().is_none()
 }
 
-/// Stalls the leader's disk under write load. The followers have the entries that it cannot sync, so one of them must take
-/// over soon.
+/// Stalls the leader's disk under write load. The followers have the entries that it cannot sync, so clients are served,
+/// and one of the followers takes over in the end.
 fn stall_leader_disk<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
     let timeout = world.plan.liveness_timeout();
     let Some(leader) = world.members.agreed_leader(&world.checker, core) else { return true };
@@ -169,13 +169,16 @@ fn stall_leader_disk<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -
         return true;
     }
     world.trace.record(world.time.now(), 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
-    world.members[leader].next_sync_delay = timeout * 12;
+    world.members[leader].next_sync_delay = timeout * 20;
     liveness::probe_core(world, core);
+    if !world.run_until(world.time.now() + timeout * 8) || !check_serving(world, &rest) {
+        return false;
+    }
     if !world.run_until(world.time.now() + timeout * 8) {
         return false;
     }
     if world.members.agreed_leader(&world.checker, &rest).is_none() {
-        let detail = format!("no healthy member took over within eight election timeouts after the disk of m{} hung", leader + 1);
+        let detail = format!("no healthy member took over within 16 election timeouts after the disk of m{} hung", leader + 1);
         world.violate(Invariant::Liveness, detail);
         return false;
     }

@@ -53,6 +53,8 @@ pub(crate) struct DriverState<P: SystemUnderTest> {
     pub(crate) batch: ProtocolBatch<P>,
     /// `Some` if each member's protocol and replica run on separate threads.
     pub(crate) thread_delays: Option<Rng>,
+    /// How often a member has submitted lost writes again.
+    pub(crate) resubmissions: u64,
 }
 
 /// A scheduled event.
@@ -126,6 +128,7 @@ impl<P: SystemUnderTest> World<P> {
                 effects: Vec::new(),
                 batch: ProtocolBatch::<P>::default(),
                 thread_delays: thread_delay_rng(options.seed),
+                resubmissions: 0,
             },
             priorities: Priorities::new(options, plan.members_max()),
             network,

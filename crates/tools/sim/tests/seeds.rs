@@ -20,6 +20,18 @@ fn raft_invariants_hold() {
 }
 
 #[test]
+fn lost_writes_are_submitted_again() {
+    for protocol in [SimTarget::Raft, SimTarget::ZooKeeper] {
+        let resubmits = (1..=50).any(|seed| {
+            let outcome = run(&SimOptions { protocol, ..short(seed) });
+            assert_eq!(outcome.violation, None);
+            outcome.checks.contains_key("resubmissions")
+        });
+        assert!(resubmits, "{protocol:?}");
+    }
+}
+
+#[test]
 fn clusters_recover_in_time() {
     for protocol in [SimTarget::Raft, SimTarget::Zab] {
         let summary =

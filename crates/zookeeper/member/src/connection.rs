@@ -4,6 +4,7 @@ use crate::backpressure::OUTPUT_BYTES_HIGH;
 use crate::lease::SessionLease;
 use crate::login::LoginStage;
 use crate::order::Ownership;
+use crate::overtake::QueueSummary;
 use crate::reply::EncodedReply;
 use crate::stats::short_name;
 use crate::trace::ConnectionTraces;
@@ -100,6 +101,7 @@ pub(crate) struct Connection {
     pub(crate) queue_bytes: usize,
     /// Number of requests in `queue` that are served from the tree.
     pub(crate) queued_reads: usize,
+    pub(crate) summary: QueueSummary,
     /// Whether the next request in `input` is blocked by a pending request of this or another connection.
     pub(crate) is_blocked: bool,
     /// Whether the connection is waiting for capacity in the [window](crate::window).
@@ -159,6 +161,7 @@ impl Connection {
             queue: VecDeque::new(),
             queue_bytes: 0,
             queued_reads: 0,
+            summary: QueueSummary::default(),
             is_blocked: false,
             awaits_window: false,
             output: BytesMut::new(),
@@ -187,6 +190,7 @@ impl Connection {
             self.queue_bytes += bytes;
             self.queued_reads += 1;
         }
+        self.summary.on_enqueued(&waiting);
         self.queue.push_back(waiting);
     }
 
@@ -196,6 +200,7 @@ impl Connection {
             self.queue_bytes -= bytes;
             self.queued_reads -= 1;
         }
+        self.summary.on_dequeued(&next);
         Some(next)
     }
 
@@ -203,6 +208,7 @@ impl Connection {
     pub(crate) fn clear_queue(&mut self) -> usize {
         self.queue_bytes = 0;
         self.queued_reads = 0;
+        self.summary = QueueSummary::default();
         core::mem::take(&mut self.queue).len()
     }
 

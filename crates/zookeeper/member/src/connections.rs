@@ -45,8 +45,10 @@ pub struct Settings {
     pub connections_max: usize,
     /// maxClientCnxns: maximum number of connections per address, or 0 for no limit.
     pub connections_per_address_max: usize,
-    /// quorate.electionHoldMs: maximum time for which connections stay open without a leader. Requires `session_leases`.
+    /// The time for which all connections stay open without a leader. Requires `session_leases`.
     pub election_hold: Duration,
+    /// The maximum time for which a session with a long timeout stays connected.
+    pub session_hold_max: Duration,
     /// Whether a session gets output only while the leader has recently confirmed it.
     pub session_leases: bool,
     /// Client authentication settings.

@@ -6,13 +6,17 @@
 //!      └──────────────────────┘
 //! ```
 //!
+//! A session is held for as long as its client is better off here than reconnecting; see [`crate::lease`]. That ends
+//! soon after the others have a leader. Handshakes wait only briefly, because their clients lose nothing by trying another server.
+//!
 //! While draining, new writes, syncs and handshakes stay in the input buffers. While holding, all requests do, including pings.
 //!
 //! # Safety
 //!
-//! **FIFO order.** A connection with a pending write is closed when the hold begins, because the write's outcome is unknown. On
-//! every other connection all earlier writes have completed, and the later requests run in order afterwards. A pending sync has
-//! no effect, so it is submitted again.
+//! **Exactly once, in order.** The pending writes are *in doubt* during a hold, and get their replies if they are applied. A sync
+//! ends the hold. It covers the whole history of a new leader. With the same leader, it follows all writes from the old link
+//! through the leader's queue. So a write that is still pending afterwards can never commit, and is submitted again before the
+//! connection's later requests (`replica/resubmit`). A pending sync has no effect, so it is submitted again too.
 //!
 //! A client may have moved to another server and left a write behind on its old connection (ZOOKEEPER-417). That write must fail:
 //!
@@ -35,6 +39,7 @@ use crate::submissions::Submissions;
 use crate::{Outcome, ServerView};
 use alloc::collections::BTreeSet;
 use consensus::{Instant, Role};
+use core::time::Duration;
 use replica::{Rejection, RequestToken};
 
 /// Input after which a held connection is no longer read. Below it, reading continues in order to detect a disconnect.
@@ -43,8 +48,7 @@ pub(crate) const HELD_INPUT_BYTES_HIGH: usize = 16 << 10;
 /// The state of the connections around an election.
 #[derive(Default)]
 pub(crate) struct ElectionHold {
-    /// The deadline of the current hold.
-    until: Option<Instant>,
+    timer: Option<HoldTimer>,
     /// Whether the replica has stopped serving, and not started again.
     is_leaderless: bool,
     drain: TransferDrain,
@@ -58,6 +62,17 @@ pub(crate) struct ElectionHold {
     has_rejoined: bool,
 }
 
+#[derive(Clone, Copy)]
+struct HoldTimer {
+    began_at: Instant,
+    /// When the next connection has been held for too long.
+    until: Instant,
+    /// Whether only established sessions are still held.
+    is_extended: bool,
+    /// When this server must have joined the leader that it knows of. The clients are better off at another server afterwards.
+    join_by: Instant,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 enum TransferDrain {
     #[default]
@@ -68,7 +83,7 @@ enum TransferDrain {
 
 impl ElectionHold {
     pub(crate) fn is_holding(&self) -> bool {
-        self.until.is_some()
+        self.timer.is_some()
     }
 
     pub(crate) fn is_leaderless(&self) -> bool {
@@ -81,7 +96,39 @@ impl ElectionHold {
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        self.until.unwrap_or(Instant::NEVER)
+        self.timer.map_or(Instant::NEVER, |timer| timer.until.min(timer.join_by))
+    }
+
+    /// Whether a handshake waits, instead of being processed or refused.
+    pub(crate) fn defers_handshakes(&self) -> bool {
+        self.awaits_next_leader() && !(self.is_leaderless && self.timer.is_some_and(|timer| timer.is_extended))
+    }
+
+    /// Limits the hold to `duration` from now if this server follows a leader, but does not serve yet.
+    pub(crate) fn on_role(&mut self, view: &ServerView<'_>, duration: Duration) {
+        let has_leader = matches!(view.role, Role::Follower { leader: Some(_) } | Role::Learner { leader: Some(_) });
+        if let Some(timer) = self.timer.as_mut().filter(|_| has_leader && self.is_leaderless) {
+            timer.join_by = timer.join_by.min(view.now + duration);
+        }
+    }
+
+    /// When the hold began, if it has reached the time of an extension.
+    pub(crate) fn expired(&self, now: Instant) -> Option<Instant> {
+        self.timer.filter(|timer| timer.until <= now).map(|timer| timer.began_at)
+    }
+
+    /// How often a write may be submitted again. It may be the write itself that makes the leader close the link, or fail. An
+    /// observer's master may be Java's, which could still read from the old link in the same epoch.
+    pub(crate) fn resubmissions_max(&self) -> u8 {
+        match self.served_in {
+            Some((_, Role::Learner { .. })) if self.has_rejoined => 0,
+            _ if self.has_rejoined => 1,
+            _ => 3,
+        }
+    }
+
+    pub(crate) fn extend(&mut self, until: Instant) {
+        self.timer = self.timer.map(|timer| HoldTimer { until, is_extended: true, ..timer });
     }
 
     pub(crate) fn begin_drain(&mut self) {
@@ -113,9 +160,9 @@ impl ElectionHold {
     }
 
     /// Begins a hold, and returns whether it did. A second election does not extend the hold.
-    pub(crate) fn begin(&mut self, until: Instant) -> bool {
+    pub(crate) fn begin(&mut self, now: Instant, duration: Duration) -> bool {
         let is_new = !self.is_holding();
-        self.until.get_or_insert(until);
+        self.timer.get_or_insert(HoldTimer { began_at: now, until: now + duration, is_extended: false, join_by: Instant::NEVER });
         is_new
     }
 
@@ -123,12 +170,13 @@ impl ElectionHold {
     pub(crate) fn on_started_serving(&mut self, view: &ServerView<'_>) -> bool {
         let previous = self.served_in.replace((view.epoch, view.role)).filter(|&(epoch, _)| epoch == view.epoch);
         (self.is_leaderless, self.has_rejoined) = (false, previous.is_some());
+        self.timer = self.timer.map(|timer| HoldTimer { join_by: Instant::NEVER, ..timer });
         self.is_holding() && previous.is_some_and(|(_, role)| role != view.role)
     }
 
-    /// Whether the hold has timed out, or its server now leads with `leaderServes=no`.
+    /// Whether the holding server is slow to join its leader, or now leads with `leaderServes=no`.
     pub(crate) fn has_failed(&self, view: &ServerView<'_>) -> bool {
-        self.until.is_some_and(|until| until <= view.now || !self.is_leaderless && !view.serving)
+        self.timer.is_some_and(|timer| timer.join_by <= view.now || !self.is_leaderless && !view.serving)
     }
 
     /// Whether the hold must be abandoned if a confirmation reveals a [legacy leader](crate::lease), which replies to it before
@@ -163,7 +211,7 @@ impl ElectionHold {
 
     /// Ends the hold. Returns the syncs that waited for the next leader.
     pub(crate) fn end(&mut self) -> BTreeSet<RequestToken> {
-        self.until = None;
+        self.timer = None;
         core::mem::take(&mut self.syncs)
     }
 }

@@ -134,7 +134,7 @@ impl Connections {
         self.outputs.push(IterationOutput::Session(note));
     }
 
-    /// Records that the server started or stopped serving. When it stops, all pending requests have already been rejected, and
+    /// Records that the server started or stopped serving. When it stops, pending syncs have already been rejected, and
     /// the clients are held or disconnected. [Count the relayed reads](Connections::count_relayed) first.
     pub fn on_serving(&mut self, serving: bool) {
         self.outputs.push(if serving { IterationOutput::StartedServing } else { IterationOutput::StoppedServing });
@@ -142,6 +142,8 @@ impl Connections {
 
     /// Records that a snapshot is about to replace the tree, which disconnects all sessions.
     pub fn on_replacing_tree(&mut self) {
+        // The snapshot also replaces the deferred entries.
+        self.submissions.overtaking.finish_iteration();
         self.outputs.push(IterationOutput::TreeReplaced);
     }
 
@@ -168,6 +170,7 @@ impl Connections {
                 IterationOutput::TransferBegan => self.hold.begin_drain(),
             }
         }
+        self.hold.on_role(view, self.settings.election_hold);
         if outputs.capacity() <= OUTPUTS_CAPACITY_MAX {
             self.outputs = outputs;
         }
@@ -180,6 +183,12 @@ impl Connections {
                 }
             }
         });
+        self.submissions.queued.entries.append(&mut self.submissions.overtaking.finish_iteration());
+    }
+
+    /// Removes the committed entries that must [wait for a read](crate::overtake). They return with the queued requests.
+    pub fn defer_entries(&mut self, entries: &mut Vec<Entry>) {
+        self.submissions.overtaking.defer(entries);
     }
 
     /// Runs `work`, which may read the current server state. No results may be buffered.
@@ -269,11 +278,13 @@ impl Connections {
 
     /// Replies to queued requests in order, stopping at the first that is not ready.
     pub(crate) fn reply_to_queued(&mut self, view: &ServerView<'_>, id: ConnectionId) {
-        self.drain_ready(id, Some(view).filter(|_| !self.is_holding()), view.now);
+        self.drain_ready(id, Some(view), view.now);
     }
 
     fn drain_ready(&mut self, id: ConnectionId, view: Option<&ServerView<'_>>, now: Instant) {
-        while let Some(next) = self.table.dequeue_ready(id, view.is_some_and(|view| !view.work.is_over_budget())) {
+        let is_holding = self.is_holding();
+        let may_read = || !is_holding && view.is_some_and(|view| !view.work.is_over_budget());
+        while let Some(next) = self.table.dequeue_ready(id, view.is_some(), may_read()) {
             match (next, view) {
                 (WaitingRequest::Submitted { xid, op, received_at, outcome: Some(outcome), .. }, _) => {
                     self.handle_outcome(ReplyTarget { id, xid, op, received_at }, now, outcome)

@@ -33,6 +33,8 @@ impl Connections {
     pub fn on_timeout(&mut self, view: &ServerView<'_>) {
         if self.hold.has_failed(view) {
             self.abandon_hold();
+        } else if let Some(began_at) = self.hold.expired(view.now) {
+            self.extend_hold(began_at, view.now);
         }
         self.close_unconfirmed(view.now);
         let is_urgent = view.serving && self.hold.begin_sync(&mut self.submissions);
@@ -41,6 +43,34 @@ impl Connections {
             self.submissions.queued.notes.extend(touches.into_iter().chain([self.confirmations.begin(view.now)]));
         }
         self.finish_iteration(view);
+    }
+
+    /// Continues to hold the sessions whose timeouts allow it, and disconnects the other clients.
+    fn extend_hold(&mut self, began_at: Instant, now: Instant) {
+        let held_until = |this: &Connections, id| {
+            let connection = this.table.get(id).filter(|connection| connection.stage == ConnectionStage::Open)?;
+            Some(this.confirmations.hold_until(connection, began_at, this.settings.session_hold_max)).filter(|&until| until > now)
+        };
+        let ids = self.table.ids();
+        let Some(until) = ids.iter().filter_map(|&id| held_until(self, id)).min() else { return self.abandon_hold() };
+        self.hold.extend(until);
+        for id in ids {
+            if held_until(self, id).is_none() {
+                self.end_hold_of(id);
+            }
+        }
+    }
+
+    /// Disconnects a session. A waiting handshake is processed as if it had just arrived.
+    fn end_hold_of(&mut self, id: ConnectionId) {
+        if let Some(connection @ Connection { stage: ConnectionStage::Opening | ConnectionStage::Open, .. }) = self.table.get(id)
+        {
+            if let Some(op) = connection.pending_write() {
+                self.log_event(id, ConnectionEventKind::OutcomeUnknown { op, rejection: Rejection::LeaderChanged });
+            }
+            self.close_without_backlog(id);
+        }
+        self.table.mark_dirty(id);
     }
 
     /// Called when a connection requests a global session.
@@ -85,18 +115,17 @@ impl Connections {
         }
         self.confirmations.cancel(now);
         if self.settings.election_hold.is_zero() {
-            return self.close_all();
+            self.close_all();
+            return self.submissions.settle_writes(&self.table);
         }
-        if !self.hold.begin(now + self.settings.election_hold) {
+        // The hold may have been released in this iteration. Its writes are still in doubt.
+        self.submissions.queued.resubmitted = None;
+        if !self.hold.begin(now, self.settings.election_hold) {
             return;
         }
         for id in self.table.ids() {
             let Some(connection) = self.table.get_mut(id) else { continue };
             connection.active_before_hold = connection.last_active;
-            if let Some(op) = connection.pending_write() {
-                self.log_event(id, ConnectionEventKind::OutcomeUnknown { op, rejection: Rejection::LeaderChanged });
-                self.close(id);
-            }
             // The next flush revokes the read permit.
             self.table.mark_dirty(id);
         }
@@ -138,17 +167,21 @@ impl Connections {
         if !was_holding {
             return;
         }
+        for id in self.submissions.resubmitted_connections(self.hold.resubmissions_max()) {
+            self.end_hold_of(id);
+        }
         for id in self.table.ids() {
             let Some(connection) = self.table.get_mut(id) else { continue };
             if connection.lease.is_some() && now.since(connection.active_before_hold) >= connection.read_timeout() {
                 self.close(id);
-            } else if connection.stage == ConnectionStage::Opening {
+            } else if connection.stage == ConnectionStage::Opening && connection.queue.is_empty() {
                 self.claim_session(id);
             } else if connection.fence_unless_recorded() {
                 self.close_fenced(id);
             }
             self.table.mark_dirty(id);
         }
+        self.submissions.settle_writes(&self.table);
     }
 
     pub(crate) fn close_fenced(&mut self, id: ConnectionId) {
@@ -156,16 +189,14 @@ impl Connections {
         self.close(id);
     }
 
-    /// Disconnects all sessions. Waiting handshakes are processed as if they had just arrived.
+    /// Disconnects all sessions.
     pub(crate) fn abandon_hold(&mut self) {
         let syncs = self.hold.end();
         self.watches.unwatch_all();
         for id in self.table.ids() {
-            if let Some(Connection { stage: ConnectionStage::Opening | ConnectionStage::Open, .. }) = self.table.get(id) {
-                self.close_without_backlog(id);
-            }
-            self.table.mark_dirty(id);
+            self.end_hold_of(id);
         }
+        self.submissions.settle_writes(&self.table);
         self.sessions.take_touches(&mut self.table);
         for token in syncs {
             if let Some(request) = self.submissions.complete(&mut self.table, token) {

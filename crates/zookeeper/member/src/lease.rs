@@ -23,6 +23,9 @@
 //! connection is reset before that, unless the next confirmation has succeeded. This half assumes that the server can still reach
 //! the client.
 //!
+//! **A [hold](crate::hold)** lasts until C + 0.5 T, so the client has at least T/6 to resume its session elsewhere. It ends by
+//! C + syncLimit, when a Java server would have left a silent leader.
+//!
 //! **A legacy leader** (Java, or an older Quorate) replies without consulting a quorum. It sends no heartbeats either, so it is not
 //! replaced early, and may pause for up to syncLimit. Under it, clients are served as in Java, and the leases only limit a hold.
 //!
@@ -102,6 +105,15 @@ impl Confirmations {
             Some(lease) if !connection.ignores_input => self.close_at(lease),
             _ => Instant::NEVER,
         }
+    }
+
+    /// Until when a session is held, at most for `duration_max`. A local session cannot move, and counts from the hold's start.
+    pub(crate) fn hold_until(&self, connection: &Connection, began_at: Instant, duration_max: Duration) -> Instant {
+        let (since, timeout) = match connection.lease {
+            Some(lease) => (self.last.unwrap_or(began_at).min(began_at), lease.timeout),
+            None => (began_at, Duration::from_millis(connection.timeout.max(0) as u64)),
+        };
+        since + (timeout / 2).min(duration_max)
     }
 
     pub(crate) fn check_at(&self) -> Instant {

@@ -15,7 +15,8 @@
 //! ```
 //!
 //! Each connection gets its replies in request order. A read waits for the session's earlier writes, and is then served from the
-//! local tree. The order belongs to the session, and so extends across its connections (`order`).
+//! local tree. The order belongs to the session, and so extends across its connections (`order`). A later write need not wait
+//! for the read (`overtake`).
 //!
 //! Connections stay open through an election (`hold`), and get output only while their session cannot expire soon (`lease`).
 //!
@@ -52,6 +53,7 @@ mod local;
 mod login;
 mod open_sockets;
 mod order;
+mod overtake;
 mod published_nodes;
 mod publisher;
 mod read;

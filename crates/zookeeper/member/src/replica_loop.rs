@@ -9,7 +9,7 @@ use crate::Connections;
 use crate::iteration::needs_session_touches;
 use consensus::{Instant, Position, Role, StateMachine};
 use core::time::Duration;
-use replica::{Event, ShutdownPlan};
+use replica::{Event, ProtocolReport, ShutdownPlan};
 
 /// An event for the replica of `Io`.
 pub type ReplicaEvent<Io> = Event<
@@ -66,7 +66,10 @@ pub fn finish<Io: ReplicaIo>(io: &mut Io) {
 }
 
 /// Passes an event to the replica, after any session activity that the leader must see first.
-pub fn handle<Io: ReplicaIo>(io: &mut Io, now: Instant, event: ReplicaEvent<Io>) {
+pub fn handle<Io: ReplicaIo>(io: &mut Io, now: Instant, mut event: ReplicaEvent<Io>) {
+    if let Event::Report(ProtocolReport::Apply(entries)) = &mut event {
+        io.update_connections(|connections| connections.defer_entries(entries));
+    }
     let role = io.role();
     if needs_session_touches(&event, role) {
         io.count_relayed();

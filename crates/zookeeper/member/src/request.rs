@@ -98,7 +98,7 @@ impl Connections {
                 }
                 FrameStart::Length(frame_len) => frame_len,
             };
-            if is_handshake && self.hold.awaits_next_leader() {
+            if is_handshake && self.hold.defers_handshakes() {
                 return consumed;
             }
             if !view.serving && !view.read_only {
@@ -188,8 +188,8 @@ impl Connections {
             return true;
         }
         if let RequestBody::Write(write) = &request {
-            // A read must not see the session's later writes, and the tree keeps no old versions.
-            if connection.queued_reads > 0 {
+            let capacity = self.submissions.overtaking.capacity(self.table.buffered_bytes(), self.settings.frame_bytes_max);
+            if !connection.may_submit_write(capacity) {
                 return false;
             }
             match self.sessions.route_write(session, write, self.settings.tree.upgrade_local_sessions) {
@@ -269,6 +269,7 @@ impl Connections {
                 if connection.queue.is_empty() {
                     self.serve_locally(view, id, call, received_at);
                 } else {
+                    connection.on_read(view.tree, &call.request);
                     self.table.enqueue(id, WaitingRequest::Local { request: Box::new(call), bytes: frame.len(), received_at });
                 }
             }
@@ -311,7 +312,8 @@ impl Connections {
         request: ClientWriteRequest,
         frame_bytes: usize,
     ) {
-        let Some(connection) = self.table.get(id) else { return };
+        let Some(connection) = self.table.get_mut(id) else { return };
+        self.submissions.overtaking.insert((request.session, request.cxid), connection.on_write(frame_bytes));
         let (token, bytes) = (self.submissions.token(), frame_bytes + connection.id_bytes());
         if let Some(audit) = &mut self.audit {
             audit.on_submitted(&self.settings, connection, token, &request.op);

@@ -1,5 +1,7 @@
 //! Writes and syncs, from their submission to the replica until its response.
 
+use crate::connection::ConnectionStage;
+use crate::overtake::OvertakingWrites;
 use crate::table::ConnectionTable;
 use crate::trace::Trace;
 use crate::window::RequestWindow;
@@ -18,6 +20,7 @@ pub(crate) struct Submissions {
     in_flight: BTreeSet<(i64, i32)>,
     /// Connections blocked until the in-flight write with the same id completes.
     write_id_waiters: BTreeMap<(i64, i32), ConnectionId>,
+    pub(crate) overtaking: OvertakingWrites,
     pub(crate) window: RequestWindow,
     pub(crate) queued: QueuedReplicaRequests,
 }
@@ -27,6 +30,8 @@ pub(crate) struct RequestAwaitingReplica {
     pub(crate) connection: ConnectionId,
     /// For writes, the session and cxid that identify the request in the log.
     write_id: Option<(i64, i32)>,
+    /// How often the write was submitted again.
+    resubmissions: u8,
     /// For syncs, a copy to submit to the next leader.
     sync: Option<Box<Query>>,
     /// Bytes reserved in the [window](crate::window).
@@ -47,6 +52,7 @@ impl Submissions {
             awaiting: BTreeMap::new(),
             in_flight: BTreeSet::new(),
             write_id_waiters: BTreeMap::new(),
+            overtaking: OvertakingWrites::default(),
             window: RequestWindow::new(window_bytes),
             queued: QueuedReplicaRequests::default(),
         }
@@ -68,8 +74,10 @@ impl Submissions {
         trace: Option<Trace>,
     ) {
         let (write_id, bytes) = ((write.session, write.cxid), self.window.reserve(bytes));
-        self.awaiting
-            .insert(token, RequestAwaitingReplica { connection: id, write_id: Some(write_id), sync: None, bytes, trace });
+        self.awaiting.insert(
+            token,
+            RequestAwaitingReplica { connection: id, write_id: Some(write_id), resubmissions: 0, sync: None, bytes, trace },
+        );
         self.in_flight.insert(write_id);
         self.queued.writes.push((token, write));
     }
@@ -84,7 +92,8 @@ impl Submissions {
         trace: Option<Trace>,
     ) {
         let (sync, bytes) = (Some(Box::new(query.clone())), self.window.reserve(bytes));
-        self.awaiting.insert(token, RequestAwaitingReplica { connection: id, write_id: None, sync, bytes, trace });
+        self.awaiting
+            .insert(token, RequestAwaitingReplica { connection: id, write_id: None, resubmissions: 0, sync, bytes, trace });
         self.queued.queries.push((token, query));
     }
 
@@ -92,6 +101,24 @@ impl Submissions {
     pub(crate) fn resubmit_sync(&mut self, token: RequestToken) {
         let sync = self.awaiting.get(&token).and_then(|request| request.sync.as_deref());
         self.queued.queries.extend(sync.map(|sync| (token, sync.clone())));
+    }
+
+    /// The connections with a write that was submitted again at least `times` times.
+    pub(crate) fn resubmitted_connections(&self, times: u8) -> BTreeSet<ConnectionId> {
+        let exhausted = self.awaiting.values().filter(|request| request.is_write() && request.resubmissions >= times);
+        exhausted.map(|request| request.connection).collect()
+    }
+
+    /// Submits the writes in doubt again if their connections are still open, in their original order, and gives up the others.
+    /// None of them may be able to commit any more, unless all their connections are closed.
+    pub(crate) fn settle_writes(&mut self, table: &ConnectionTable) {
+        let is_open = |id| table.get(id).is_some_and(|connection| connection.stage != ConnectionStage::Closing);
+        let lost = self.awaiting.iter_mut().filter(|(_, request)| request.is_write() && is_open(request.connection));
+        let tokens = lost.map(|(&token, request)| {
+            request.resubmissions += 1;
+            token
+        });
+        self.queued.resubmitted = Some(tokens.collect());
     }
 
     /// Submits a sync for the server itself.
@@ -111,6 +138,7 @@ impl Submissions {
 
     fn on_write_completed(&mut self, table: &mut ConnectionTable, write_id: (i64, i32)) {
         self.in_flight.remove(&write_id);
+        self.overtaking.remove(write_id);
         if let Some(waiter) = self.write_id_waiters.remove(&write_id) {
             table.mark_dirty(waiter);
         }

@@ -6,6 +6,7 @@ mod elections;
 mod hostile;
 mod local;
 mod logins;
+mod overtaking;
 mod reconnects;
 mod relays;
 mod requests;
@@ -55,6 +56,8 @@ struct Harness {
     has_legacy_leader: bool,
     /// Move records that the leader has queued.
     move_records: Vec<ClientWriteRequest>,
+    /// Writes that were pending when the leader was lost.
+    in_doubt: Vec<(RequestToken, ClientWriteRequest)>,
     serving: bool,
     read_only: bool,
     /// Opcode by xid, for each client.
@@ -75,6 +78,7 @@ impl Harness {
             outstanding_max: 1000,
             window_bytes: 32 << 20,
             election_hold: Duration::ZERO,
+            session_hold_max: Duration::ZERO,
             session_leases: false,
             connections_max: 1 << 20,
             connections_per_address_max: 60,
@@ -93,6 +97,7 @@ impl Harness {
             leader_epoch_start: Position::ZERO,
             has_legacy_leader: false,
             move_records: Vec::new(),
+            in_doubt: Vec::new(),
             serving: true,
             read_only: false,
             operations: HashMap::new(),
@@ -165,8 +170,18 @@ impl Harness {
     /// Runs one iteration: applies the requests, then sends watch events and replies.
     fn run_iteration(&mut self) {
         self.deliver_notes();
-        let requests = self.connections.take_requests();
+        let mut requests = self.connections.take_requests();
+        if let Some(tokens) = requests.resubmitted {
+            let (again, rejected): (Vec<_>, _) = self.in_doubt.drain(..).partition(|(token, _)| tokens.contains(token));
+            requests.writes.splice(..0, again);
+            for (token, _) in rejected {
+                self.connections.on_response(token, RequestResult::Rejected(replica::Rejection::LeaderChanged));
+            }
+        }
         for (token, request) in requests.writes {
+            if self.connections.submissions.overtaking.contains((request.session, request.cxid)) {
+                self.finish_iteration();
+            }
             let (position, response) = self.apply(request);
             self.connections.on_response(token, RequestResult::Applied(position, response));
         }

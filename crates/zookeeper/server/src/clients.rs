@@ -110,6 +110,7 @@ impl Clients {
             outstanding_max: config.outstanding_max,
             window_bytes: WINDOW_BYTES,
             election_hold,
+            session_hold_max: if config.extends_election_hold { config.sync_timeout() } else { Duration::ZERO },
             session_leases: config.has_session_leases(),
             connections_max: if config.max_connections == 0 { usize::MAX } else { config.max_connections as usize },
             connections_per_address_max: config.max_client_connections as usize,

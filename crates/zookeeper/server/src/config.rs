@@ -56,8 +56,10 @@ pub struct Config {
     pub sync_limit: u32,
     /// Whether to replace an unreachable or hung leader before `sync_limit` expires.
     pub failure_detector: bool,
-    /// `quorate.electionHoldMs`: maximum time for which clients stay connected without a leader.
+    /// `quorate.electionHoldMs`: the time for which clients stay connected without a leader.
     pub election_hold: Duration,
+    /// Whether long sessions are held for longer, because that key is not set.
+    pub extends_election_hold: bool,
     /// Leadership moves to the healthy voter with the highest priority.
     pub leader_priority: LeaderPriority,
     /// The schedule of the background scrub.
@@ -199,6 +201,7 @@ impl Config {
             init_limit: 10,
             failure_detector: true,
             election_hold: Duration::from_secs(1),
+            extends_election_hold: true,
             leader_priority: LeaderPriority::default(),
             scrub: ScrubSettings::default(),
             sync_limit: 5,

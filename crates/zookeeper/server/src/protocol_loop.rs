@@ -219,10 +219,8 @@ impl ProtocolLoop {
         }
     }
 
-    /// A transaction is applied only once it is also synced here (DESIGN 12), so the wait for that counts as fsync.
     fn mark_commit(&mut self) {
-        let zab = self.protocol.consensus();
-        let committed = consensus::Consensus::committed(zab).min(zab.synced());
+        let committed = consensus::Consensus::committed(self.protocol.consensus());
         if std::mem::replace(&mut self.marked_commit, committed) != committed {
             self.mark(Stage::Committed, committed);
         }

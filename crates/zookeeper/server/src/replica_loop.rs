@@ -98,7 +98,7 @@ impl ReplicaLoop {
         let mut expiry_guard = ExpiryGuard::default();
         loop {
             let deadline = self.core.replica.borrow().deadline();
-            if deadline == Instant::ZERO {
+            if deadline == Instant::ZERO || self.core.has_deferred_entries() {
                 // More work is ready, but let the other tasks on this thread run first.
                 yield_now().await;
             }

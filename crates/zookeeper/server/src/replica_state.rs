@@ -156,6 +156,10 @@ impl ReplicaThreadState {
         self.wake();
     }
 
+    pub(crate) fn has_deferred_entries(&self) -> bool {
+        self.commands.borrow().requests.has_entries()
+    }
+
     /// Queues a journal entry.
     pub(crate) fn record(&self, event: journal::Event, text: &'static str) {
         self.commands.borrow_mut().journal_events.push((event, text));

@@ -274,6 +274,10 @@ impl ReplicaLoop {
 
     fn handle(&mut self, event: Event) {
         self.replica.handle(self.now, self.wall, event, &mut self.effects);
+        // A client that has given up may have sent later writes, which this one would overwrite.
+        if let Some(event) = self.replica.resubmit_lost(|token| self.pending.is_awaited(token)) {
+            self.replica.handle(self.now, self.wall, event, &mut self.effects);
+        }
     }
 
     fn on_protocol(&mut self, message: MessageFromProtocol) -> Result<(), FatalError> {
@@ -613,6 +617,9 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
                     let _ = events.send(DiskThreadsEvent::Data(DataEvent::Hashed(file, Box::new(job), hash)));
                 });
                 spawn(self.outputs.panic_watch.task(hashed));
+            }
+            HousekeepingEffect::AwaitSync(position) => {
+                self.outputs.protocol.send(MessageFromReplica::Command(ProtocolCommand::AwaitSync(position)), false);
             }
             HousekeepingEffect::Flush(file, flush) => {
                 let _ = self.outputs.data.send(DataCommand::Flush { file, data: machine.values().file().clone(), flush });

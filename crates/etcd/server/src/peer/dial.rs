@@ -2,7 +2,6 @@
 
 use super::blocks::Blocks;
 use super::framing::Decoder;
-use super::identity::incarnation;
 use super::known_members::{DUPLICATE_STATUS, PeerIdentityError};
 use super::link::{OpenStream, StreamEnd};
 use super::rejected::RejectionKind;
@@ -200,7 +199,7 @@ async fn check_response(shared: &TransportState, peer: &Peer, response: StreamRe
 
 /// Reads frames until the stream ends.
 async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, response: StreamResponse) {
-    let stream = peer.link.open_stream(incarnation(response.headers()));
+    let stream = peer.link.open_stream(response.headers());
     peer.outbox(StreamType::Message).expect_probe();
     // Bitnami's start script waits for this message, as proof that the cluster still accepts this member.
     info!(remote_peer_id = %peer.id, stream = ?kind, "established TCP streaming connection with remote peer");

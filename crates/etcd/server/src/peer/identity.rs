@@ -9,6 +9,8 @@ use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 /// Quorate extension: a value that changes with every process start. Go members do not send it and ignore it.
 const INCARNATION: &str = "x-quorate-incarnation";
+/// Announces that the sender accepts proposals that are bound to a term.
+const BOUND_PROPOSALS: &str = "x-quorate-bound-proposals";
 
 /// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a copy of a member's data
 /// directory.
@@ -72,7 +74,7 @@ impl Identity {
         headers.insert(SERVER_VERSION, HeaderValue::from_static(SERVER));
         headers.insert(MIN_CLUSTER_VERSION, HeaderValue::from_static(MIN_CLUSTER));
         self.add_cluster_id(headers);
-        headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
+        self.add_process(headers);
         let PeerUrlsAtIndex { urls, as_of } = &*self.peer_urls();
         headers.insert(PEER_URLS, header_value(&join_urls(urls)));
         headers.insert(URLS_AS_OF, header_value(as_of));
@@ -84,8 +86,13 @@ impl Identity {
         self.add_cluster_id(headers);
         if stream {
             headers.insert(SERVER_VERSION, HeaderValue::from_static(SERVER));
-            headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
+            self.add_process(headers);
         }
+    }
+
+    fn add_process(&self, headers: &mut HeaderMap) {
+        headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
+        headers.insert(BOUND_PROPOSALS, HeaderValue::from_static("1"));
     }
 
     /// Adds the cluster id without identifying the sender.
@@ -104,6 +111,10 @@ impl Identity {
 /// Returns the sender's incarnation, or 0 if it sent none.
 pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
     headers.get(INCARNATION).and_then(|value| u64::from_str_radix(value.to_str().ok()?, 16).ok()).unwrap_or(0)
+}
+
+pub(super) fn accepts_bound_proposals(headers: &HeaderMap) -> bool {
+    headers.contains_key(BOUND_PROPOSALS)
 }
 
 /// Returns the sender's advertised URLs. Go members send no index.

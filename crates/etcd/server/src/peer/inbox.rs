@@ -22,6 +22,7 @@ pub(crate) enum PeerEvent {
     Connected {
         peer: NodeId,
         incarnation: u64,
+        accepts_bound_proposals: bool,
     },
     Disconnected {
         peer: NodeId,

@@ -14,6 +14,7 @@
 //!    └──────────────── (Disconnected: Refused) ─ every address refuses ───┘
 //! ```
 
+use super::identity::{accepts_bound_proposals, incarnation};
 use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::estimated_size;
 use super::urls::UrlPicker;
@@ -23,6 +24,7 @@ use consensus::{LinkLoss, NodeId};
 use etcd_member::{LinkState, SinglePeerLinkTracker};
 use etcd_wire::peer::Envelope;
 use etcd_wire::url::Url;
+use hyper::HeaderMap;
 use runtime::panic_watch::PanicWatch;
 use runtime::peer_socket::is_refused;
 use std::net::SocketAddr;
@@ -90,8 +92,12 @@ impl Link {
         Arc::new(Link { peer, urls, dial_timeout, inbox, panic_watch, state: Mutex::default(), went_down: Notify::new() })
     }
 
-    /// Registers a new stream to or from the peer's process `incarnation`.
-    pub(crate) fn open_stream(self: &Arc<Link>, incarnation: u64) -> OpenStream {
+    /// Registers a new stream to or from the peer's process that sent `headers`.
+    pub(crate) fn open_stream(self: &Arc<Link>, headers: &HeaderMap) -> OpenStream {
+        self.open(incarnation(headers), accepts_bound_proposals(headers))
+    }
+
+    fn open(self: &Arc<Link>, incarnation: u64, accepts_bound_proposals: bool) -> OpenStream {
         let mut state = self.state();
         // The peer's process was replaced, possibly by the other implementation. The old one is dead even if its streams still
         // look open.
@@ -105,7 +111,7 @@ impl Link {
         if !state.link.is_up() {
             state.link.connect(incarnation);
             state.up_since = Some(Instant::now());
-            self.inbox.send(PeerEvent::Connected { peer: self.peer, incarnation });
+            self.inbox.send(PeerEvent::Connected { peer: self.peer, incarnation, accepts_bound_proposals });
         }
         OpenStream { link: self.clone(), generation: state.link.generation(), end: StreamEnd::Closed }
     }
@@ -337,7 +343,7 @@ mod tests {
     async fn dead_process_is_reported_as_refused() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let stream = link.open_stream(1);
+        let stream = link.open(1, true);
         drop(listener);
         stream.end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
@@ -347,7 +353,7 @@ mod tests {
     async fn listening_peer_is_reported_as_lost() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        link.open_stream(1).end(StreamEnd::Closed);
+        link.open(1, true).end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
     }
 
@@ -355,8 +361,8 @@ mod tests {
     async fn loss_is_reported_if_a_redial_overtakes_the_probe() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        link.open_stream(1).end(StreamEnd::Closed);
-        let redialed = link.open_stream(1);
+        link.open(1, true).end(StreamEnd::Closed);
+        let redialed = link.open(1, true);
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
@@ -367,7 +373,7 @@ mod tests {
     async fn reprobe_detects_listener_that_closes_last() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        link.open_stream(1).end(StreamEnd::Closed);
+        link.open(1, true).end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
         drop(listener);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
@@ -378,7 +384,7 @@ mod tests {
         let (listener, port) = listener().await;
         drop(listener);
         let (link, mut events) = link_to(port).await;
-        link.open_stream(1).end(StreamEnd::Abandoned);
+        link.open(1, true).end(StreamEnd::Abandoned);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
     }
 
@@ -386,8 +392,8 @@ mod tests {
     async fn link_stays_up_while_one_stream_is_open() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let remaining = link.open_stream(1);
-        link.open_stream(1).end(StreamEnd::Closed);
+        let remaining = link.open(1, true);
+        link.open(1, true).end(StreamEnd::Closed);
         while link.state().probing {
             tokio::task::yield_now().await;
         }
@@ -401,9 +407,9 @@ mod tests {
     async fn new_incarnation_invalidates_old_streams() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let old = link.open_stream(1);
+        let old = link.open(1, true);
         let loss = link.next_loss();
-        let new = link.open_stream(2);
+        let new = link.open(2, true);
         assert!(futures_util::FutureExt::now_or_never(loss).is_some(), "readers of the old streams must wake up");
         assert!(old.is_stale() && !new.is_stale());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
@@ -412,7 +418,7 @@ mod tests {
         drop(old);
         assert!(events.try_recv().is_err(), "closing a stale stream must emit no event");
         // The peer is replaced by a Go member, which sends no incarnation.
-        let go = link.open_stream(0);
+        let go = link.open(0, true);
         assert!(new.is_stale() && !go.is_stale() && link.incarnation() == 0);
     }
 
@@ -420,7 +426,7 @@ mod tests {
     async fn disconnect_stops_delivery() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let stream = link.open_stream(1);
+        let stream = link.open(1, true);
         link.disconnect();
         let message = raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
         assert!(stream.is_stale() && !stream.deliver(Envelope { from: PEER, to: NodeId(1), message }).await);
@@ -436,7 +442,7 @@ mod tests {
         let (link, mut events) = link_to(port).await;
         let message = || raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
         let envelope = || Envelope { from: NodeId(2), to: NodeId(1), message: message() };
-        let _new = link.open_stream(2);
+        let _new = link.open(2, true);
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         link.deliver_posted(envelope(), 1).await;
         assert!(events.try_recv().is_err());
@@ -453,7 +459,7 @@ mod tests {
         let (link, mut events) = link_to(port).await;
         let body = || raft::Body::Heartbeat { commit: 0, context: bytes::Bytes::new() };
         let envelope = || Envelope { from: PEER, to: NodeId(1), message: raft::Message { term: 1, body: body() } };
-        let stream = link.open_stream(1);
+        let stream = link.open(1, true);
         // Fill the inbox, so that the posted message has to wait.
         let full = link.inbox.space(usize::MAX).await;
         let (to, message) = (link.clone(), envelope());
@@ -467,7 +473,7 @@ mod tests {
         // A message that was still in flight.
         link.deliver_posted(envelope(), 1).await;
         assert!(events.try_recv().is_err());
-        let _next = link.open_stream(2);
+        let _next = link.open(2, true);
         link.deliver_posted(envelope(), 2).await;
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Received { .. })));

@@ -38,16 +38,16 @@ pub(crate) struct StreamBody {
 }
 
 impl StreamBody {
-    /// Creates the body for a stream opened by `peer`'s process `incarnation`.
+    /// Creates the body for a stream that `peer` opened with `headers`.
     pub(crate) fn new(
         shared: Arc<TransportState>,
         peer: Arc<Peer>,
         kind: StreamType,
-        incarnation: u64,
+        headers: &hyper::HeaderMap,
         timed_out: WriteTimedOutFlag,
     ) -> StreamBody {
         let queue = peer.outbox(kind).attach();
-        let stream = peer.link.open_stream(incarnation);
+        let stream = peer.link.open_stream(headers);
         let heartbeat = Box::pin(sleep(HEARTBEAT_INTERVAL));
         let sent = shared.metrics.peer_sent(peer.id);
         StreamBody { shared, peer, queue, encoder: Encoder::new(kind), stream, heartbeat, timed_out, sent }

@@ -3,6 +3,7 @@
 //! | # | etcd's name | [`Body`] | fields beyond type, to, from, term |
 //! |---|---|---|---|
 //! | 2 | Prop | `Propose` | entries without position; term 0 |
+//! | 102 | – | `Propose` with a term | entries without position |
 //! | 3 | App | `Append` | index and logTerm of the previous entry, entries, commit |
 //! | 4 | AppResp | `Appended`, `Refused` | index; reject, rejectHint and logTerm: the last possible match |
 //! | 5, 17 | Vote, PreVote | `RequestVote`, `RequestPreVote` | index and logTerm of the last entry; context |
@@ -106,9 +107,9 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
         Body::Heartbeat { commit, context } => BorrowedMessage { kind: kind::HEARTBEAT, commit: *commit, context, ..base },
         Body::HeartbeatAck { context } => BorrowedMessage { kind: kind::HEARTBEAT_RESP, context, ..base },
         Body::InstallSnapshot { snapshot } => BorrowedMessage { kind: kind::SNAP, snapshot: Some(snapshot), ..base },
-        // A forwarded client request carries term 0: Go receivers skip the term check for such messages.
         Body::Propose { proposals } => {
-            BorrowedMessage { kind: kind::PROP, term: 0, entries: EntriesFieldContents::Proposals(proposals), ..base }
+            let kind = if *term == 0 { kind::PROP } else { kind::BOUND_PROP };
+            BorrowedMessage { kind, entries: EntriesFieldContents::Proposals(proposals), ..base }
         }
         Body::ReadIndex { context } => {
             BorrowedMessage { kind: kind::READ_INDEX, term: 0, entries: EntriesFieldContents::Context(context), ..base }
@@ -152,7 +153,7 @@ fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Mal
     // This type names the transferee instead of the sender.
     let sender = if message.r#type() == kind::TRANSFER_LEADER { remote } else { from };
     let kind = message.r#type();
-    let term = message.term();
+    let term = if kind == kind::PROP { 0 } else { message.term() };
     Ok(match body(message)? {
         Some(body) => ReceivedMessage::Message(Envelope { from: sender, to, message: Message { term, body } }),
         None => ReceivedMessage::Ignored { kind },
@@ -194,7 +195,7 @@ fn body(message: pb::Message) -> Result<Option<Body>, Malformed> {
         kind::HEARTBEAT => Body::Heartbeat { commit: message.commit(), context },
         kind::HEARTBEAT_RESP => Body::HeartbeatAck { context },
         kind::SNAP => Body::InstallSnapshot { snapshot: snapshot(message)? },
-        kind::PROP => propose(message)?,
+        kind::PROP | kind::BOUND_PROP => propose(message)?,
         kind::READ_INDEX => Body::ReadIndex { context: only_entry(message)? },
         kind::READ_INDEX_RESP => Body::ReadIndexReady { index: message.index(), context: only_entry(message)? },
         kind::TRANSFER_LEADER => Body::TransferLeadership { to: NodeId(message.from()) },

@@ -23,6 +23,8 @@ pub(super) mod kind {
     pub(in super::super) const READ_INDEX_RESP: u32 = 16;
     pub(in super::super) const PRE_VOTE: u32 = 17;
     pub(in super::super) const PRE_VOTE_RESP: u32 = 18;
+    /// Quorate only. Go members and earlier releases ignore an unknown type, so they can never append such a proposal.
+    pub(in super::super) const BOUND_PROP: u32 = 102;
 }
 
 /// A raftpb.Message with borrowed fields.

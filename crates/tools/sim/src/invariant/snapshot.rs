@@ -57,6 +57,17 @@ impl<P: SystemUnderTest> Checker<P> {
         self.members[member].applied = ordinal.unwrap_or(0);
     }
 
+    /// Checks the start of a snapshot or a flush, which must not get ahead of the durable log.
+    pub(crate) fn check_stored_state(&mut self, member: usize, position: Position) {
+        let record = &self.members[member];
+        if !record.corrupt && self.histories.ordinal(position).is_some_and(|ordinal| ordinal > record.synced) {
+            self.violate(
+                Invariant::SnapshotIntegrity,
+                format!("member {} stores its state at {position} before its log", member + 1),
+            );
+        }
+    }
+
     /// Records that a local snapshot was reported to the member as durable.
     pub(crate) fn snapshot_saved(&mut self, member: usize, position: Position) {
         let ordinal = self.histories.ordinal(position).unwrap_or(0);

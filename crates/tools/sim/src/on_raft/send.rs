@@ -50,8 +50,10 @@ pub(super) fn transmit<S: Stack>(
             if delayed {
                 world.trace.faults.count(Fault::Delay);
             }
-            // Forwarded proposals travel on a stream that never duplicates, and the receiver could not detect duplicates.
-            if let Some(duplicate_at) = duplicate_at.filter(|_| !matches!(message.body, Body::Propose { .. })) {
+            // As in Go etcd, leaders of two terms could each append a copy of a proposal without a term.
+            if let Some(duplicate_at) =
+                duplicate_at.filter(|_| !matches!(message, Message { term: 0, body: Body::Propose { .. } }))
+            {
                 world.trace.faults.count(Fault::Duplicate);
                 let message = message.clone();
                 world.time.schedule_at(

@@ -135,6 +135,7 @@ impl ClientPort {
             // Half of the processes get a window smaller than a burst.
             window_bytes: if (member as u64 + incarnation).is_multiple_of(2) { 32 << 20 } else { 4 << 10 },
             election_hold: Duration::from_millis([1_000, 5_000, 5_000, 200, 0][(member + incarnation as usize) % 5]),
+            session_hold_max: Duration::from_secs([10, 10, 0][(member + incarnation as usize) % 3]),
             session_leases: true,
             connections_max: 1_000,
             connections_per_address_max: 0,

@@ -31,7 +31,6 @@ impl<S: Stack> Checker<Zab<S>> {
                 Output::ChangeRole { epoch, role } => self.on_role(member, *epoch, *role),
                 Output::Apply { entries } => {
                     let last = entries.last().map_or(Position::ZERO, |entry| entry.position);
-                    self.check_applies_synced(member, last);
                     self.record_read_only_replay(member, last);
                 }
                 // The fetched entries may arrive after read-only mode has ended.

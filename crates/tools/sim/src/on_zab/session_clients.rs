@@ -273,14 +273,13 @@ pub(super) fn lose_connection(world: &mut World<Zab<ZooKeeperStack>>, client: us
     }
     close_connection(world, client);
     let session_client = &mut world.clients.session_clients[client];
-    for PendingRequest { operation, .. } in std::mem::take(&mut session_client.pending) {
-        // The client never learns the result.
-        match operation {
-            SessionOperation::Set(node_index)
-            | SessionOperation::CheckAndSet(node_index)
-            | SessionOperation::Delete(node_index) => drop(session_client.nodes.swap_remove(node_index)),
-            _ => {}
-        }
+    // The client never learns the results. Its pending writes all have the same node.
+    let written_node = std::mem::take(&mut session_client.pending).into_iter().find_map(|pending| match pending.operation {
+        SessionOperation::Set(node) | SessionOperation::CheckAndSet(node) | SessionOperation::Delete(node) => Some(node),
+        _ => None,
+    });
+    if let Some(node_index) = written_node {
+        session_client.nodes.swap_remove(node_index);
     }
 }
 
@@ -379,6 +378,7 @@ fn send_requests(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
             SessionOperation::Set(node_index),
             SessionOperation::Read(node_index),
             SessionOperation::ReadRegister { watch },
+            SessionOperation::Set(node_index),
         ],
         80..86 => &[SessionOperation::CheckAndSet(node_index), SessionOperation::Read(node_index)],
         86..92 => &[SessionOperation::Delete(node_index)],

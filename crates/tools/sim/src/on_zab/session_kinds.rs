@@ -18,7 +18,7 @@ use zookeeper_wire::client::ConnectResponse;
 /// The observations that read-only mode is checked against.
 #[derive(Default)]
 pub(super) struct ReadOnlyRecord {
-    /// The last transaction that each server has served under a leader, across restarts.
+    /// The last transaction that each server has served under a leader and has synced. A restart can lose the others.
     served: SmallMap<usize, Position>,
     /// The servers and zxids at which read-only mode was active.
     active_at: BTreeSet<(usize, i64)>,
@@ -34,9 +34,10 @@ pub(super) fn check_read_only_mode(world: &mut World<Zab<ZooKeeperStack>>, membe
     let (status, serving) = (process.replica.status(), process.replica.serving());
     let is_ready = process.protocol.consensus().core().serves_read_only();
     let (is_read_only, applied) = (zookeeper_member::is_read_only(&status, serving, || is_ready), status.applied);
+    let durable = consensus::Consensus::durable(process.protocol.consensus());
     let served = world.clients.read_only.served.get_or_insert_with(member, || Position::ZERO);
     if serving {
-        *served = applied;
+        *served = applied.min(durable);
         if !world.checker.borrow().is_committed(applied) {
             world.violate(
                 Invariant::ReadOnlyModeIsSafe,

@@ -42,7 +42,8 @@ impl Harness {
     pub(super) fn lose_leader(&mut self) {
         self.move_records.clear();
         let requests = self.connections.take_requests();
-        for token in requests.writes.iter().map(|write| write.0).chain(requests.queries.iter().map(|query| query.0)) {
+        self.in_doubt.extend(requests.writes);
+        for (token, _) in requests.queries {
             self.connections.on_response(token, RequestResult::Rejected(Rejection::LeaderChanged));
         }
         self.set_serving(false);
@@ -87,13 +88,132 @@ fn held_requests_run_in_order_after_revalidation() {
     }
 }
 
-#[test]
-fn write_with_unknown_outcome_closes_the_connection_even_behind_a_sync() {
+/// Creates a client whose requests 2 and 3 are writes in doubt, and whose request 4 has arrived during the election.
+fn with_writes_in_doubt() -> (Harness, ConnectionId) {
     let (mut harness, id) = Harness::holding(false);
-    harness.call(id, &sync(2));
-    harness.call(id, &RequestWithHeader::write(3, set("/a", "two")));
+    harness.call(id, &RequestWithHeader::write(2, set("/a", "two")));
+    harness.call(id, &RequestWithHeader::write(3, set("/a", "three")));
     harness.lose_leader();
+    harness.call(id, &RequestWithHeader::write(4, set("/a", "four")));
+    (harness, id)
+}
+
+#[test]
+fn lost_writes_are_submitted_again_in_order() {
+    for survivors in 0..=2 {
+        let (mut harness, id) = with_writes_in_doubt();
+        for (token, request) in harness.in_doubt.drain(..survivors).collect::<Vec<_>>() {
+            let (position, response) = harness.apply(request);
+            harness.connections.on_response(token, RequestResult::Applied(position, response));
+        }
+        harness.find_leader();
+        harness.call(id, &RequestWithHeader::read(5, get("/a"), false));
+        assert_eq!(harness.received(id), ["2 ok", "3 ok", "4 ok", "5 four"]);
+        assert_eq!(harness.tree.stat("/a").expect("node exists").version, 3);
+    }
+}
+
+#[test]
+fn lost_writes_stay_lost_if_the_client_has_left_or_may_have_moved() {
+    let endings: [fn(&mut Harness, ConnectionId); 3] = [
+        |harness, id| harness.connections.on_connection_lost(id),
+        |harness, _| harness.epoch += 2,
+        |harness, _| harness.advance(1_000),
+    ];
+    for end in endings {
+        let (mut harness, id) = Harness::holding(false);
+        harness.set_serving(true);
+        harness.confirm();
+        harness.call(id, &RequestWithHeader::write(2, set("/a", "two")));
+        harness.lose_leader();
+        end(&mut harness, id);
+        harness.find_leader();
+        assert!(harness.is_closed(id) && harness.connections.submissions.is_empty());
+        assert_eq!(harness.tree.stat("/a").expect("node exists").version, 0);
+    }
+}
+
+#[test]
+fn writes_stay_in_doubt_if_the_next_leader_fails_as_the_hold_ends() {
+    let (mut harness, id) = with_writes_in_doubt();
+    harness.epoch += 1;
+    harness.set_serving(true);
+    harness.advance(0);
+    harness.deliver_notes();
+    for (token, query) in harness.connections.take_requests().queries {
+        harness.connections.on_response(token, RequestResult::Read(harness.tree.applied(), harness.tree.read(query)));
+    }
+    harness.set_serving(false);
+    assert_eq!(harness.connections.take_requests().resubmitted, None);
+    harness.epoch += 1;
+    harness.find_leader();
+    assert_eq!(harness.received(id), ["2 ok", "3 ok", "4 ok"]);
+}
+
+#[test]
+fn write_that_is_lost_again_and_again_closes_its_connection() {
+    let observer = Role::Learner { leader: Some(NodeId(2)) };
+    for (role, new_epochs, losses_max) in [(Role::Leader, 1, 3), (Role::Leader, 0, 1), (observer, 1, 3), (observer, 0, 0)] {
+        let (mut harness, id) = Harness::holding(false);
+        harness.role = role;
+        harness.find_leader();
+        harness.call(id, &RequestWithHeader::write(2, set("/a", "two")));
+        for losses in 1..=losses_max + 1 {
+            harness.lose_leader();
+            harness.epoch += new_epochs;
+            harness.set_serving(true);
+            harness.advance(0);
+            harness.run_iteration();
+            assert_eq!(harness.is_closed(id), losses > losses_max, "{role:?}, {new_epochs}, {losses}");
+        }
+    }
+}
+
+#[test]
+fn hold_is_not_extended_if_the_others_have_a_leader() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.connections.settings.session_hold_max = Duration::from_secs(10);
+    harness.lose_leader();
+    harness.advance(1_500);
+    for leader in [Some(NodeId(2)), None] {
+        harness.role = Role::Follower { leader };
+        harness.finish_iteration();
+    }
+    harness.advance(999);
+    assert!(!harness.is_closed(id));
+    harness.advance(1);
     assert!(harness.is_closed(id));
+}
+
+#[test]
+fn lost_creation_of_a_session_is_submitted_again() {
+    let (mut harness, _) = Harness::holding(false);
+    let id = harness.connect();
+    harness.send(id, &connect_request(0, Bytes::new(), 0));
+    harness.lose_leader();
+    harness.find_leader();
+    let session = harness.connect_response(id).session;
+    assert!(harness.tree.session_timeout(session).is_some());
+}
+
+#[test]
+fn session_is_held_for_half_its_timeout_but_a_handshake_is_not() {
+    for (hold_max_ms, held_ms) in [(10_000, 5_000), (3_000, 3_000)] {
+        let (mut harness, id) = Harness::holding(false);
+        harness.connections.settings.session_hold_max = Duration::from_millis(hold_max_ms);
+        harness.lose_leader();
+        let (early, late) = (harness.connect(), harness.connect());
+        harness.send(early, &connect_request(0, Bytes::new(), 0));
+        harness.advance(999);
+        assert!(!harness.is_closed(early));
+        harness.advance(1);
+        harness.send(late, &connect_request(0, Bytes::new(), 0));
+        assert!(harness.is_closed(early) && harness.is_closed(late));
+        harness.advance(held_ms - 1_001);
+        assert!(!harness.is_closed(id));
+        harness.advance(1);
+        assert!(harness.is_closed(id) && !harness.connections.is_holding());
+    }
 }
 
 #[test]

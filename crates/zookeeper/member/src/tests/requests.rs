@@ -13,12 +13,8 @@ fn read_sees_earlier_writes_but_not_later_ones() {
     harness.call(id, &RequestWithHeader::write(4, set("/a", "two")));
     harness.call(id, &RequestWithHeader::read(5, get("/a"), false));
     assert_eq!(harness.received(id), ["1 error -101"], "the read before the write is served immediately");
-    assert_eq!(harness.connections.submissions.queued.writes.len(), 1, "the second write waits for the read before it");
-    assert!(!harness.connections.wants_input(id));
     harness.run_iteration();
-    assert_eq!(harness.received(id), ["2 ok", "3 one"]);
-    harness.run_iteration();
-    assert_eq!(harness.received(id), ["4 ok", "5 two"]);
+    assert_eq!(harness.received(id), ["2 ok", "3 one", "4 ok", "5 two"]);
     assert!(harness.connections.wants_input(id));
 }
 

@@ -379,7 +379,9 @@ impl EtcdWorld {
                 let delay = self.read_latency(5);
                 self.clients.schedule(&mut self.time, delay, EtcdEvent::ReadPage { member, incarnation, file, request });
             }
+            HousekeepingEffect::AwaitSync(position) => self.send_command(member, replica::ProtocolCommand::AwaitSync(position)),
             HousekeepingEffect::Flush(file, flush) => {
+                self.checker.borrow_mut().check_stored_state(member, flush.applied);
                 flushes::begin_flush(self, member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) })
             }
             HousekeepingEffect::Hash(file, job) => {

@@ -50,14 +50,6 @@ impl<S: Stack> Checker<Zab<S>> {
             || record.synced >= ordinal && record.log.get(ordinal as usize - 1).is_some_and(|logged| logged.position == position)
     }
 
-    /// A server applies only entries that its own log has synced.
-    pub(crate) fn check_applies_synced(&mut self, member: usize, last: Position) {
-        if self.histories.ordinal(last).is_none_or(|ordinal| !self.is_synced(member, ordinal, last)) {
-            let detail = format!("member {} applied {last} before syncing it", member + 1);
-            self.violate(Invariant::SyncBeforeAck, detail);
-        }
-    }
-
     /// Checks a snapshot and the following entries that a learner starts to install.
     pub(crate) fn on_merge(&mut self, member: usize, position: Position, entries: &[Entry]) {
         let last = entries.last().map_or(position, |entry| entry.position);
