@@ -5,6 +5,7 @@ pub mod compatibility;
 pub mod corruption;
 pub mod dead_host;
 pub mod diagnosis;
+pub mod elections;
 pub mod environments;
 pub mod examples;
 pub mod faults;

@@ -18,7 +18,7 @@
 mod etcd;
 mod history;
 mod inject;
-mod process;
+pub mod process;
 mod report;
 mod round;
 mod schedule;

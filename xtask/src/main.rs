@@ -50,6 +50,8 @@ usage: cargo xtask <command>
   prove faults [--products etcd,zookeeper] [--seed 1] [--seconds 3600] [--only FAULT,…] [--binary FILE]
            run the same faults on Quorate, the original and a mixed cluster, and compare what real clients see;
            uses a release build of HEAD unless `--binary` is given; needs root, iproute2, nftables and strace
+  prove elections
+           fail leaders under real clients, which must not notice; needs root and iproute2
   prove diagnosis
            stage incidents that `quorate status` and the status page must name; needs root, iproute2 and nftables
   prove release [--binary FILE]

@@ -63,6 +63,11 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
         stages.run("diagnosis", diagnosis);
         return stages.report();
     }
+    if arguments == ["elections"] {
+        let mut stages = Stages::default();
+        stages.run("clients through elections", elections);
+        return stages.report();
+    }
     if arguments == ["mutants"] {
         let mut stages = Stages::default();
         stages.run("mutants", mutants::prove);
@@ -71,7 +76,7 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or one of corruption, diagnosis, faults, mutants and release, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or one of corruption, diagnosis, elections, faults, mutants and release, or no argument",
             names.join(", ")
         ));
     }
@@ -93,8 +98,7 @@ fn release_checks() -> Stages {
     stages.run("build Rust clients", peers::client::build);
     let clients = ["--workspace", "--test", "processes"];
     stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
-    let elections = ["--ignored", "--test-threads=1", "zookeeper::originals::elections::"];
-    stages.run("clients through elections", || cargo_test(&clients, &elections, &[]));
+    stages.run("clients through elections", elections);
     stages.run("IPv6-only hosts", || cargo_test(&clients, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")]));
     stages.run("incidents", || incidents(None));
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
@@ -112,6 +116,13 @@ fn release_checks() -> Stages {
         IMPAIRMENTS.iter().try_for_each(|scenarios| on_hosts(&[scenarios, "--duration=600", "--peer-tls=off"]))
     });
     stages
+}
+
+/// Fails leaders under real clients. The timeouts are real, so the tests run one at a time.
+fn elections() -> Result<TestResults, String> {
+    peers::fetch()?;
+    let filter = ["--ignored", "--test-threads=1", "zookeeper::originals::elections::", "deployment::elections::"];
+    cargo_test(&["--workspace", "--test", "processes"], &filter, &[("CI", "true")])
 }
 
 /// Stages incidents that the status commands and the status page must name. Only two run at once: on an overloaded machine,

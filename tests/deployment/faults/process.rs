@@ -2,10 +2,14 @@
 
 use crate::support;
 use rustix::process::Signal;
-use std::fs;
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 use tempfile::NamedTempFile;
+
+/// Timeout for a command. The programs give up on a client much sooner.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Killed when dropped.
 pub struct Process {
@@ -54,6 +58,40 @@ impl Drop for Process {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+/// A program that reads commands, and prints `ok` after the output of each.
+pub struct Program {
+    process: Process,
+    /// The length of the output of earlier commands.
+    consumed_bytes: usize,
+}
+
+impl Program {
+    pub fn spawn(command: &mut Command) -> Program {
+        Program { process: Process::spawn(command), consumed_bytes: 0 }
+    }
+
+    /// Runs a command in all programs at once, and returns their output.
+    pub fn command_all(programs: &mut [Program], line: &str) -> String {
+        programs.iter_mut().for_each(|program| program.process.send(line));
+        programs.iter_mut().map(Program::response).collect()
+    }
+
+    fn response(&mut self) -> String {
+        let start = Instant::now();
+        loop {
+            if self.process.stdout_bytes() > self.consumed_bytes as u64 {
+                let output = self.process.stdout();
+                if let Some(response) = output[self.consumed_bytes..].strip_suffix("ok\n") {
+                    self.consumed_bytes = output.len();
+                    return response.to_owned();
+                }
+            }
+            assert!(!self.process.has_exited() && start.elapsed() < COMMAND_TIMEOUT, "clients failed: {}", self.process.stderr());
+            thread::sleep(Duration::from_millis(100));
+        }
     }
 }
 

@@ -15,7 +15,7 @@
 
 use super::history::{History, Hold, Operation};
 use super::inject::Certificates;
-use super::process::Process;
+use super::process::Program;
 use super::report::Outcome;
 use super::round::{Product, Side};
 use super::schedule::Load;
@@ -27,18 +27,10 @@ use std::{fs, thread};
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/deployment/faults/zookeeper");
 /// Time for all servers to join a quorum. On a busy machine, three JVMs with TLS can need more than a minute.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
-/// Timeout for a command. The programs give up on a client much sooner.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub struct ZooKeeper {
     programs: Vec<Program>,
     ensemble: Ensemble,
-}
-
-struct Program {
-    process: Process,
-    /// The length of the output of earlier commands.
-    consumed_bytes: usize,
 }
 
 impl Product for ZooKeeper {
@@ -75,7 +67,7 @@ impl Product for ZooKeeper {
         for mut command in
             [python(&format!("{PROGRAMS}/clients.py"), &[]), java("curator-5.7.1", &[], &format!("{PROGRAMS}/Clients.java"))]
         {
-            self.programs.push(Program { process: Process::spawn(command.args(&addresses)), consumed_bytes: 0 });
+            self.programs.push(Program::spawn(command.args(&addresses)));
         }
     }
 
@@ -123,25 +115,7 @@ impl Product for ZooKeeper {
 impl ZooKeeper {
     /// Runs a command in both programs, and returns their output.
     fn command(&mut self, line: &str) -> String {
-        self.programs.iter_mut().for_each(|program| program.process.send(line));
-        self.programs.iter_mut().map(Program::response).collect()
-    }
-}
-
-impl Program {
-    fn response(&mut self) -> String {
-        let start = Instant::now();
-        loop {
-            if self.process.stdout_bytes() > self.consumed_bytes as u64 {
-                let output = self.process.stdout();
-                if let Some(response) = output[self.consumed_bytes..].strip_suffix("ok\n") {
-                    self.consumed_bytes = output.len();
-                    return response.to_owned();
-                }
-            }
-            assert!(!self.process.has_exited() && start.elapsed() < COMMAND_TIMEOUT, "clients failed: {}", self.process.stderr());
-            thread::sleep(Duration::from_millis(100));
-        }
+        Program::command_all(&mut self.programs, line)
     }
 }
 
