@@ -124,6 +124,10 @@ pub(crate) trait Stack: Sized + 'static {
         effects: &mut Vec<ReplicaEffect<Zab<Self>>>,
     ) -> Result<(), Exited> {
         world.step_replica(member, event, effects);
+        // This stack has no connections to hold, so it gives up the writes in doubt that the leader's history has not resolved.
+        if effects.iter().any(|effect| matches!(effect, replica::Effect::Serving(true))) {
+            world.step_replica(member, replica::Event::Resubmit(Vec::new()), effects);
+        }
         world.execute_effects(member, effects.drain(..))
     }
     /// See [`SystemUnderTest::after_protocol`].
