@@ -546,10 +546,11 @@ impl SessionClientsAndPorts {
         let number = session_client.xid;
         let node = |node_index: usize| session_client.nodes[node_index].0.clone();
         let data = Some(Bytes::copy_from_slice(&count.to_be_bytes()));
+        let pending_sets = session_client.pending.iter().filter(|it| matches!(it.operation, SessionOperation::Set(_))).count();
         let set = |node_index: usize| WriteOp::SetData {
             path: node(node_index),
             data: data.clone(),
-            version: session_client.nodes[node_index].1,
+            version: session_client.nodes[node_index].1 + pending_sets as i32,
         };
         let request = match operation {
             SessionOperation::Ping => RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping },
