@@ -120,6 +120,34 @@ fn leader_steps_down_if_follower_is_ahead() {
 }
 
 #[test]
+fn later_epoch_of_a_pending_voter_matters_only_if_it_has_the_reconfig() {
+    fn membership(version: Position, voters: &[u64]) -> zab::Membership {
+        zab::Membership { version, configuration: Configuration::of(voters.iter().copied().map(id)), text: Bytes::new() }
+    }
+    let discover = |last| {
+        let present = membership(at(2, 0), &[1, 2, 3]);
+        let mut config = Config::new(id(3), present.configuration.clone());
+        let read = |entry: &consensus::Entry| (entry.position == at(4, 2)).then(|| membership(entry.position, &[3, 4]));
+        config.reconfiguration = Some(zab::ReconfigSetup { read, present, pending: Vec::new() });
+        let mut server = TestServer::with_config(config, &disk(), 9);
+        let vote = Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 3 };
+        server.notify(4, State::Looking, vote, server.zab.round());
+        server.win_election();
+        for peer in [2, 4] {
+            server.connect(peer);
+            server.receive(peer, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
+        }
+        server.sync();
+        server.receive(2, Packet::AckEpoch { current: Some(4), last: Some(at(4, 1)) });
+        server.receive(4, Packet::AckEpoch { current: Some(5), last: Some(last) });
+        server.sync();
+        (server.zab.state(), server.packets(4).contains(&Packet::NewLeader { epoch: 6 }))
+    };
+    assert_eq!(discover(at(4, 1)), (State::Leading, true));
+    assert_eq!(discover(at(4, 2)), (State::Looking, false));
+}
+
+#[test]
 fn learner_with_log_prefix_gets_diff() {
     let newleader = [Packet::NewLeader { epoch: 5 }];
     let diff = [Packet::Diff { upto: at(4, 2) }];

@@ -199,6 +199,18 @@ impl Ensemble {
         self.memberships.as_ref()?.next_change()
     }
 
+    /// Whether a server has a vote only through logged reconfigs after its `last` transaction. It has then acknowledged nothing
+    /// in those memberships, and a later epoch of the active one would show at a quorum of that. So its currentEpoch does not
+    /// disqualify this leader. It must not, because the server is unaware of its vote, and would never campaign.
+    pub(crate) fn votes_only_after(&self, id: NodeId, last: Position) -> bool {
+        let Some(memberships) = &self.memberships else { return false };
+        let mut with_vote =
+            memberships.pending.iter().filter(|pending| pending.membership.configuration.weight(id) > 0).peekable();
+        memberships.present.configuration.weight(id) == 0
+            && with_vote.peek().is_some()
+            && with_vote.all(|pending| pending.is_logged && pending.membership.version > last)
+    }
+
     /// Updates the pending memberships for an appended entry.
     pub(crate) fn track_reconfig(&mut self, log: &Log, entry: &Entry) {
         if self.memberships.as_mut().is_some_and(|memberships| memberships.track(entry)) {
