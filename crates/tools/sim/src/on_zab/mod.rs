@@ -15,6 +15,7 @@ mod invariant;
 mod java_server;
 mod links;
 mod observe;
+mod prepared_requests;
 mod rare_states;
 mod reconfigure;
 mod record;

@@ -2,6 +2,7 @@
 //!
 //! The history branches where a leader's transactions were discarded. A read-only server may serve such a branch.
 
+use super::prepared_requests::PreparedRequests;
 use super::session_checks::{CheckError, ends_session};
 use super::tree_model::{TreeModel, Trigger};
 use crate::invariant::Invariant;
@@ -25,6 +26,7 @@ pub(super) struct TreeHistory {
     pub(super) pending_set_data: BTreeMap<Position, String>,
     /// The sessions for which a leader has prepared createSession.
     pub(super) global_sessions: BTreeSet<i64>,
+    prepared: PreparedRequests,
     /// Number of deleted containers and TTL nodes.
     pub(super) expired_nodes: u64,
     pub(super) violation: Option<CheckError>,
@@ -46,6 +48,7 @@ impl Default for TreeHistory {
             writes: BTreeMap::new(),
             pending_set_data: BTreeMap::new(),
             global_sessions: BTreeSet::new(),
+            prepared: PreparedRequests::default(),
             expired_nodes: 0,
             violation: None,
         }
@@ -58,6 +61,10 @@ impl TreeHistory {
         let zxid = txn.header.position.zxid() as i64;
         let previous = self.version_at(if txn.header.position.index > 1 { zxid - 1 } else { applied.zxid() as i64 });
         self.by_zxid.insert(zxid, previous);
+        if let Some(earlier) = self.prepared.insert(applied, &txn.header) {
+            let detail = format!("the request of {:?} is already in the history at {earlier}", txn.header);
+            self.violation.get_or_insert((Invariant::AppliedOnce, detail));
+        }
         match &txn.change {
             Change::SetData { path, .. } => self.pending_set_data.insert(txn.header.position, path.clone()),
             _ => self.pending_set_data.remove(&txn.header.position),
