@@ -112,6 +112,8 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) pending: VecDeque<PendingPersist>,
     /// Ordinal of the last snapshot reported to the member as durable.
     pub(crate) snapshot: u64,
+    /// Ordinal at which the state machine was last read from disk.
+    pub(crate) restored: u64,
     /// Number of snapshots installed from peers.
     pub(crate) installs: u64,
     /// The disk was wiped.
@@ -153,6 +155,7 @@ impl<P: SystemUnderTest> MemberRecord<P> {
             hard_state_synced: HardState::default(),
             pending: VecDeque::new(),
             snapshot: 0,
+            restored: 0,
             installs: 0,
             disk_lost: false,
             corrupt: false,

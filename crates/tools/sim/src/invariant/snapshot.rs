@@ -54,13 +54,16 @@ impl<P: SystemUnderTest> Checker<P> {
             let detail = format!("snapshot of member {} at {position} does not match the applied state", member + 1);
             self.violate(Invariant::SnapshotIntegrity, detail);
         }
-        self.members[member].applied = ordinal.unwrap_or(0);
+        let record = &mut self.members[member];
+        record.applied = ordinal.unwrap_or(0);
+        record.restored = record.applied;
     }
 
-    /// Checks the start of a snapshot or a flush, which must not get ahead of the durable log.
+    /// Checks the start of a snapshot or a flush, which must not get ahead of the durable log or of an installed snapshot.
     pub(crate) fn check_stored_state(&mut self, member: usize, position: Position) {
         let record = &self.members[member];
-        if !record.corrupt && self.histories.ordinal(position).is_some_and(|ordinal| ordinal > record.synced) {
+        if !record.corrupt && self.histories.ordinal(position).is_some_and(|ordinal| ordinal > record.synced.max(record.restored))
+        {
             self.violate(
                 Invariant::SnapshotIntegrity,
                 format!("member {} stores its state at {position} before its log", member + 1),
