@@ -212,7 +212,9 @@ async fn removed_member_shuts_down() {
     cluster.members[leader] = None;
     until("no new leader was elected", async || client.put("after", "1").await.is_ok()).await;
     assert_eq!(list(&client).await.len(), 2);
-    assert_eq!(remove(&client, id).await.unwrap_err().message(), "etcdserver: member not found");
+    // The request goes through the log, so it can also fail if a busy machine causes another election.
+    let is_unknown = async || remove(&client, id).await.unwrap_err().message() == "etcdserver: member not found";
+    until("the removed member is still known", is_unknown).await;
     // Restarted with its old data directory, the member detects its removal again.
     let mut member = etcd_server::Server::start(cluster.configs[leader].clone()).await.unwrap();
     assert!(matches!(member.stopped().await, Err(FatalError::Removed)));

@@ -310,15 +310,17 @@ fn transfer_encodes_transferee_in_from() {
 }
 
 #[test]
-fn proposals_and_reads_carry_term_zero() {
-    for body in [
-        Body::Propose { proposals: vec![(EntryKind::Command, Bytes::from_static(b"x"))] },
-        Body::ReadIndex { context: Bytes::from_static(b"12345678") },
-    ] {
+fn only_bound_proposals_carry_a_term() {
+    let encode = |term, body| {
         let mut out = BytesMut::new();
-        message::encode(&from_remote(5, body), &mut out);
-        assert_eq!(pb::Message::decode(&out[..]).unwrap().term(), 0);
-    }
+        message::encode(&from_remote(term, body), &mut out);
+        let message = pb::Message::decode(&out[..]).unwrap();
+        (message.r#type(), message.term())
+    };
+    let proposal = || Body::Propose { proposals: vec![(EntryKind::Command, Bytes::from_static(b"x"))] };
+    assert_eq!(encode(0, proposal()), (2, 0));
+    assert_eq!(encode(5, proposal()), (102, 5));
+    assert_eq!(encode(5, Body::ReadIndex { context: Bytes::from_static(b"12345678") }), (15, 0));
 }
 
 #[test]
