@@ -257,6 +257,10 @@ impl Follower<'_> {
                 if attempts >= self.ensemble.config.connect_attempts || is_down {
                     return Err(LeaveReason::Unreachable { attempts });
                 }
+                // A refusal shows that the host is up, so postpone the polls. They would restart a Java winner's finalize wait.
+                if loss == LinkLoss::Refused {
+                    self.following.last_contact = self.now;
+                }
                 self.following.stage = Stage::Connecting { retry_at: Some(self.now + self.ensemble.config.connect_retry) };
             }
             _ => return Err(if loss == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
