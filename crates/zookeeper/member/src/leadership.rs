@@ -41,6 +41,9 @@ impl Connections {
         if self.confirmations.check(view, self.table.all().filter_map(|connection| connection.lease), is_urgent) {
             let touches = self.report_touches(view.is_leader(), view.now);
             self.submissions.queued.notes.extend(touches.into_iter().chain([self.confirmations.begin(view.now)]));
+            for Connection { lease, last_active, .. } in self.table.all_mut() {
+                lease.iter_mut().for_each(|lease| lease.on_confirmation_began(*last_active));
+            }
         }
         self.finish_iteration(view);
     }
@@ -91,6 +94,7 @@ impl Connections {
         // After a pause, the reply may be handled before the timer, although the touches arrived too late.
         self.close_unconfirmed(now);
         self.confirmations.renew(began, has_quorum, now);
+        self.table.all_mut().filter_map(|connection| connection.lease.as_mut()).for_each(|lease| lease.on_confirmed());
         for id in self.table.ids() {
             if self.table.get(id).is_some_and(|connection| !connection.output.is_empty()) {
                 self.table.mark_dirty(id);

@@ -27,7 +27,8 @@
 //! C + syncLimit, when a Java server would have left a silent leader.
 //!
 //! **A legacy leader** (Java, or an older Quorate) replies without consulting a quorum. It sends no heartbeats either, so it is not
-//! replaced early, and may pause for up to syncLimit. Under it, clients are served as in Java, and the leases only limit a hold.
+//! replaced early, and may pause for up to syncLimit. Under it, no output is withheld except during a hold. A connection
+//! is reset only just before that leader would expire its session: T after the last activity that a confirmation has followed.
 //!
 //! Local and read-only sessions own no ephemeral nodes, and need no lease.
 
@@ -46,6 +47,20 @@ pub(crate) struct SessionLease {
     timeout: Duration,
     /// When the connection got its session.
     since: Instant,
+    /// The client's last activity before the confirmation in flight.
+    reported_activity: Instant,
+    /// The same for the last successful confirmation. The leader has received a touch since then.
+    confirmed_activity: Instant,
+}
+
+impl SessionLease {
+    pub(crate) fn on_confirmation_began(&mut self, last_active: Instant) {
+        self.reported_activity = last_active;
+    }
+
+    pub(crate) fn on_confirmed(&mut self) {
+        self.confirmed_activity = self.reported_activity;
+    }
 }
 
 /// The progress of this server's confirmations.
@@ -81,7 +96,12 @@ impl Confirmations {
     pub(crate) fn begin_lease(&mut self, view: &ServerView<'_>, connection: &mut Connection) {
         // A new leader uses the timeout with which the session was created.
         let timeout = connection.timeout.min(view.tree.session_timeout(connection.session).unwrap_or(i32::MAX));
-        let lease = SessionLease { timeout: Duration::from_millis(timeout.max(1) as u64), since: view.now };
+        let lease = SessionLease {
+            timeout: Duration::from_millis(timeout.max(1) as u64),
+            since: view.now,
+            reported_activity: view.now,
+            confirmed_activity: view.now,
+        };
         connection.lease = Some(lease);
         let due = if self.pending.is_some() { self.close_at(lease) } else { self.renew_at(lease) };
         self.check_at = self.check_at.min(due);
@@ -94,7 +114,10 @@ impl Confirmations {
 
     /// Whether the connection has waited too long for a confirmation.
     pub(crate) fn is_unconfirmed(&self, connection: &Connection, is_holding: bool, now: Instant) -> bool {
-        self.enforced_lease(connection, is_holding).is_some_and(|lease| self.close_at(lease) <= now)
+        match self.enforced_lease(connection, is_holding) {
+            Some(lease) => self.close_at(lease) <= now,
+            None => connection.lease.is_some_and(|lease| self.legacy_close_at(lease) <= now),
+        }
     }
 
     /// The time from which a closed connection must deliver nothing. No more confirmations cover it.
@@ -130,10 +153,8 @@ impl Confirmations {
         for lease in leases {
             renew_at = renew_at.min(self.renew_at(lease));
             timeout_max = timeout_max.max(lease.timeout);
-            let close_at = self.close_at(lease);
-            if close_at > view.now {
-                check_at = check_at.min(close_at);
-            }
+            let close_times = [self.close_at(lease), self.legacy_close_at(lease)];
+            check_at = close_times.into_iter().filter(|&at| at > view.now).fold(check_at, Instant::min);
         }
         // The request may be lost, and its reply could no longer save any connection.
         self.pending.take_if(|(_, began)| view.now.since(*began) >= timeout_max * 6 / 10);
@@ -181,5 +202,9 @@ impl Confirmations {
 
     fn close_at(&self, lease: SessionLease) -> Instant {
         self.last.unwrap_or(Instant::ZERO).max(lease.since) + lease.timeout * 6 / 10
+    }
+
+    fn legacy_close_at(&self, lease: SessionLease) -> Instant {
+        self.close_at(lease).max(lease.confirmed_activity + lease.timeout * 29 / 30)
     }
 }

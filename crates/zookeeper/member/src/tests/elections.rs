@@ -358,7 +358,7 @@ fn late_confirmation_does_not_save_an_overdue_connection() {
 }
 
 #[test]
-fn lease_under_a_legacy_leader_only_limits_the_hold() {
+fn lease_under_a_legacy_leader_withholds_nothing_but_limits_the_hold() {
     let (mut harness, id) = Harness::holding(false);
     harness.has_legacy_leader = true;
     harness.advance(1_000);
@@ -368,6 +368,24 @@ fn lease_under_a_legacy_leader_only_limits_the_hold() {
     assert_eq!(harness.received(id), ["-2 ok"]);
     harness.lose_leader();
     harness.advance(0);
+    assert!(harness.is_closed(id));
+}
+
+#[test]
+fn connection_is_reset_just_before_a_legacy_leader_would_expire_its_session() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.has_legacy_leader = true;
+    let timeout = harness.connections.table.get(id).expect("connection is open").timeout as u64;
+    // The leader learns of the first ping, but not of the second.
+    harness.advance(timeout / 20);
+    harness.call(id, &PING);
+    harness.advance(timeout / 20);
+    harness.confirm();
+    harness.advance(timeout * 8 / 10);
+    harness.call(id, &PING);
+    harness.advance(timeout / 10);
+    assert!(!harness.is_closed(id));
+    harness.advance(timeout / 40);
     assert!(harness.is_closed(id));
 }
 
