@@ -100,6 +100,8 @@ fn shared_events(entries: &[Entry]) -> BTreeMap<SharedEvent<'_>, Vec<(usize, Tim
     // Each server's latest election. Rounds reset when a process restarts, so the epoch is needed to identify one.
     let mut elected = BTreeMap::<usize, (&str, i64, Timestamp)>::new();
     let mut looking_since = BTreeMap::<usize, Timestamp>::new();
+    // Servers that have not served since their start. One can end an earlier round of the others from their last votes.
+    let mut starting = BTreeSet::new();
     for entry in entries {
         let mut add = |event, at| shared_events.entry(event).or_default().push((entry.clock, at));
         match &entry.event {
@@ -109,6 +111,10 @@ fn shared_events(entries: &[Entry]) -> BTreeMap<SharedEvent<'_>, Vec<(usize, Tim
             Event::VoteGranted { candidate, term, pre_vote: false } => {
                 add(SharedEvent::Campaign { candidate, term: *term }, entry.at)
             }
+            Event::Started { .. } => {
+                starting.insert(entry.clock);
+            }
+            Event::ElectionEnded { round: 2.., .. } if starting.contains(&entry.clock) => {}
             Event::ElectionEnded { leader, round, .. }
                 if looking_since.get(&entry.clock).is_none_or(|since| entry.at.duration_since(*since) < LOOKING_DURATION_MAX) =>
             {
@@ -119,6 +125,7 @@ fn shared_events(entries: &[Entry]) -> BTreeMap<SharedEvent<'_>, Vec<(usize, Tim
                 looking_since.insert(entry.clock, entry.at);
             }
             Event::Leading { term, .. } | Event::Following { term, .. } => {
+                starting.remove(&entry.clock);
                 if let Some((leader, round, at)) = elected.remove(&entry.clock) {
                     add(SharedEvent::Election { leader, round, epoch: *term }, at);
                 }

@@ -91,3 +91,23 @@ fn status_and_journal_report_same_leaders() {
         }
     }
 }
+
+#[test]
+fn restarted_server_that_ends_an_old_election_round_shows_no_clock_skew() {
+    let started = r#""kind":"started","cluster":null,"timeout_ms":10000"#;
+    let elected = r#""kind":"election_ended","leader":"3","round":2,"votes":2,"voters":3,"down":0"#;
+    let following = |leader, term| format!(r#""kind":"following","leader":"{leader}","term":{term}"#);
+    let (before, after) = (following(2, 1), following(3, 2));
+    let directory = tempfile::tempdir().unwrap();
+    for (server, events) in [
+        (1, &[(10, started), (10, &before), (11, elected), (11, &after)][..]),
+        (2, &[(17, started), (17, elected), (17, &after)]),
+    ] {
+        let line = |(second, fields): &(u8, &str)| {
+            format!("2026-01-01T00:00:{second}Z server {server} event\t{{{fields},\"server\":\"{server}\"}}\n")
+        };
+        fs::write(directory.path().join(format!("m{server}.journal")), events.iter().map(line).collect::<String>()).unwrap();
+    }
+    let report = build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], tls: tls(), all: true }).unwrap();
+    assert!(report.contains("server 3") && !report.contains("The clock of"), "{report}");
+}
