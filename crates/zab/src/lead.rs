@@ -53,6 +53,8 @@ pub(crate) struct Leading {
     pub(crate) looking: SmallSet<NodeId>,
     /// When a quorum was last in contact.
     pub(crate) quorum_at: Instant,
+    /// Nothing expires before this time, because a quorum has not replied to the pings.
+    pub(crate) timers_resume_at: Instant,
     /// Time of the next half tick. Pings are sent every half tick, and the quorum is checked every full tick.
     pub(crate) half_tick_at: Instant,
     pub(crate) full_tick: bool,
@@ -109,6 +111,7 @@ impl Leading {
             learners: SmallMap::new(),
             looking: SmallSet::new(),
             quorum_at: now,
+            timers_resume_at: Instant::ZERO,
             half_tick_at: Instant::NEVER,
             full_tick: false,
             heartbeat_at: Instant::NEVER,

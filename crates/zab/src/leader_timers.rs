@@ -87,10 +87,23 @@ impl Leader<'_> {
             // This server was a voter only in a previous list that has been pruned.
             return Ok(true);
         }
+        self.suspend_timers_without_quorum();
         self.check_ack_timeouts();
         self.drop_lagging_learners();
         self.ping();
         Ok(false)
+    }
+
+    /// A leader that is cut off receives no touches. Its closeSession proposals would make its history the newest, so that it
+    /// would win the next election and commit them. Java has this race if the session timeout is not above syncLimit.
+    ///
+    /// The timers resume at least half a tick after the contact does, when the ping replies have delivered the touches.
+    fn suspend_timers_without_quorum(&mut self) {
+        let (me, tick) = (self.ensemble.id(), self.ensemble.config.tick);
+        let has_replied = |id| self.leading.learners.get(&id).is_some_and(|learner| self.now.since(learner.last_contact) <= tick);
+        if !self.ensemble.lists.is_quorum(|id| id == me || has_replied(id)) {
+            self.leading.timers_resume_at = self.now + tick;
+        }
     }
 
     pub(crate) fn ping(&mut self) {

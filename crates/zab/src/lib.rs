@@ -425,7 +425,8 @@ impl Consensus for Zab {
     fn is_sure(&self) -> bool {
         // After a pause, wait for ping replies, which carry the followers' session keep-alives.
         let has_resumed = self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config().tick / 2;
-        has_resumed && !self.unleased.awaits_lease_reports(&self.role)
+        let is_cut_off = matches!(&self.role, RoleState::Leading(leading) if self.now < leading.timers_resume_at);
+        has_resumed && !is_cut_off && !self.unleased.awaits_lease_reports(&self.role)
     }
 
     fn needs_backpressure(&self) -> bool {

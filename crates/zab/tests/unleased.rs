@@ -114,6 +114,22 @@ fn new_leader_waits_for_unleased_server_until_sync_limit_or_its_return() {
 }
 
 #[test]
+fn leader_without_a_quorum_expires_nothing_until_the_touches_have_arrived() {
+    let mut server = successor(&[]);
+    run(&mut server, 2, 3_000);
+    assert!(server.zab.is_sure());
+    (0..6).for_each(|_| server.wait(millis(500)));
+    for _ in 0..10 {
+        assert!(server.zab.serving() && !server.zab.is_sure());
+        server.wait(millis(500));
+    }
+    run(&mut server, 2, 1_000);
+    assert!(!server.zab.is_sure(), "other followers' touches may still be on their way");
+    run(&mut server, 2, 1_500);
+    assert!(server.zab.is_sure());
+}
+
+#[test]
 fn later_election_inherits_the_remaining_time() {
     assert_eq!(keep_alive_ms(&mut successor(&[(4, 3_000)]), 2), 3_000);
     assert_eq!(keep_alive_ms(&mut successor(&[(4, -3_000)]), 2), 3_000);
