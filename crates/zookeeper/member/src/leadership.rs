@@ -201,7 +201,10 @@ impl Connections {
             self.end_hold_of(id);
         }
         self.submissions.settle_writes(&self.table);
-        self.sessions.take_touches(&mut self.table);
+        // The next leader restarts the timeouts. The current one has done so already, and needs the activity since then.
+        if self.hold.is_leaderless() {
+            self.sessions.take_touches(&mut self.table);
+        }
         for token in syncs {
             if let Some(request) = self.submissions.complete(&mut self.table, token) {
                 self.trace_reply(request.trace);

@@ -412,3 +412,15 @@ fn client_cannot_resume_the_id_of_a_confirmation() {
     harness.send(id, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
     assert!(harness.is_closed(id) && harness.connections.take_requests().is_empty());
 }
+
+#[test]
+fn abandoned_hold_keeps_the_activity_since_the_leader_restarted_the_timeouts() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.lose_leader();
+    harness.tree.lead(harness.now);
+    harness.set_serving(true);
+    harness.now = harness.now + Duration::from_secs(11);
+    harness.call(id, &PING);
+    harness.connections.abandon_hold();
+    assert_eq!(harness.take_touches().iter().map(|touch| touch.at).collect::<Vec<_>>(), [harness.now]);
+}
