@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// The place of a client whose only member has the fault.
+pub const FAULTY_MEMBER: &str = "a faulty member";
 /// The place of a client whose only member, in the mixed cluster, is an original with a fault. Quorate cannot help that client.
 pub const FAULTY_ORIGINAL: &str = "a faulty original";
 

@@ -2,7 +2,7 @@
 
 use super::history::{Harm, History};
 use super::inject::{self, Certificates};
-use super::report::{FAULTY_ORIGINAL, Outcome, Report};
+use super::report::{FAULTY_MEMBER, FAULTY_ORIGINAL, Outcome, Report};
 use super::schedule::{Fault, Load, Target};
 use crate::support::small_disk::SmallDisk;
 use std::collections::BTreeSet;
@@ -146,7 +146,7 @@ impl<P: Product> Testbed<P> {
                 None => "any member",
                 Some(member) if !targets.contains(member) => "a healthy member",
                 Some(member) if side == Side::Mixed && side.originals()[*member] => FAULTY_ORIGINAL,
-                Some(_) => "a faulty member",
+                Some(_) => FAULTY_MEMBER,
             };
             report.add(*outcome, format!("{client} at {place}"));
         }

@@ -3,9 +3,9 @@
 //! A broken guarantee fails at once, whatever the original does. Harm fails if it recurs under a fault that never causes it on the
 //! original. Much harm depends on a race or on a busy machine, so a fault with such harm is repeated.
 
-use super::report::{FAULTY_ORIGINAL, Finding, Outcome, Report};
+use super::report::{FAULTY_MEMBER, FAULTY_ORIGINAL, Finding, Outcome, Report};
 use super::round::Side;
-use super::schedule::Fault;
+use super::schedule::{Fault, Kind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -14,6 +14,7 @@ use std::fmt;
 const CONFIRMATIONS: usize = 4;
 /// The number of rounds without the harm that ends the repetitions.
 const MISSES_MAX: usize = 2;
+const SESSION_SECONDS: u64 = 10;
 /// Curator gives up a 10 s session after this time without a response: the read timeout, and then the session timeout.
 const CURATOR_PATIENCE_MS: u64 = 16_000;
 
@@ -74,7 +75,8 @@ fn suspects(rounds: &[Comparison]) -> BTreeMap<(Fault, Side, &Finding), Vec<usiz
             for finding in round.findings(side) {
                 let is_excused = on_original.contains(&(round.fault, finding))
                     || finding.subject.ends_with(FAULTY_ORIGINAL)
-                    || round.is_unavoidable(side, finding);
+                    || round.is_unavoidable(side, finding)
+                    || round.is_expiry_due(side, finding);
                 if finding.outcome.breaks_guarantee() || (is_comparable && !is_excused) {
                     suspects.entry((round.fault, side, finding)).or_default().push(number);
                 }
@@ -121,6 +123,16 @@ impl Comparison {
         let outlasts_curator = |side: Side| self.reports[side as usize].stall_ms > CURATOR_PATIENCE_MS;
         let is_curator_expiry = finding.outcome == Outcome::Expiry && finding.subject.starts_with("Curator");
         side == Side::Mixed && is_curator_expiry && outlasts_curator(Side::Mixed) && outlasts_curator(Side::Original)
+    }
+
+    /// A client that knows only a member without peers must lose its session, or its locks would never be released. The original
+    /// spares it only if it has no leader for the whole fault.
+    fn is_expiry_due(&self, side: Side, finding: &Finding) -> bool {
+        let Fault { kind, seconds, .. } = self.fault;
+        let is_cut_off = matches!(kind, Kind::Partition | Kind::InboundLoss | Kind::OutboundLoss) && seconds > SESSION_SECONDS;
+        let has_outage = |side: Side| self.reports[side as usize].stall_ms > seconds * 1000;
+        let is_pinned_expiry = finding.outcome == Outcome::Expiry && finding.subject.ends_with(FAULTY_MEMBER);
+        is_cut_off && is_pinned_expiry && has_outage(Side::Original) && !has_outage(side)
     }
 
     fn findings(&self, side: Side) -> impl Iterator<Item = &Finding> {
@@ -193,6 +205,23 @@ mod tests {
         };
         assert!(!fails_after(Mixed, [0, 20_000, 20_000]));
         assert!(fails_after(Mixed, [0, 10_000, 20_000]) && fails_after(Quorate, [20_000; 3]));
+    }
+
+    #[test]
+    fn expiry_at_a_partitioned_member_is_excused_only_if_the_original_had_no_leader() {
+        let fails_after = |name: &str, subject, stalls: [u64; 3]| {
+            let fault = FAULTS.iter().position(|fault| fault.to_string().starts_with(name)).unwrap();
+            let mut rounds = [(); CONFIRMATIONS].map(|()| round(fault, &[(Quorate, Expiry, subject)]));
+            for (report, stall) in rounds.iter_mut().flat_map(|round| round.reports.iter_mut().zip(stalls)) {
+                report.stall_ms = stall;
+            }
+            fails(&rounds)
+        };
+        assert!(!fails_after("Partition/Leader/20s", FAULTY_MEMBER, [5_000, 23_000, 0]));
+        assert!(fails_after("Partition/Leader/20s", FAULTY_MEMBER, [5_000, 11_000, 0]));
+        assert!(fails_after("Partition/Leader/20s", FAULTY_MEMBER, [23_000; 3]));
+        assert!(fails_after("Partition/Leader/20s", "a healthy member", [5_000, 23_000, 0]));
+        assert!(fails_after("Partition/Leader/3s", FAULTY_MEMBER, [0, 23_000, 0]));
     }
 
     #[test]
