@@ -114,6 +114,8 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
             return Err(format!("unknown benchmark {:?}; expected {expected}", selected.join(" ")));
         }
     };
+    // A missing original must not be reported only after the release build.
+    pages.iter().try_for_each(|page| (page.original_args)().map(drop))?;
     crate::peers::fetch()?;
     let program = binary.map_or_else(crate::dist::binary, Ok)?;
     let binary = fs::read(&program).map_err(|error| format!("cannot read {}: {error}", program.display()))?;
@@ -149,6 +151,8 @@ fn compare(program: &Path, page: &Page, saved: &SavedRuns, errors: &mut Vec<Stri
     let mut compared: Vec<Comparison> =
         page.workloads.iter().map(|workload| Comparison { workload, rounds: Vec::new() }).collect();
     let mut floors = Vec::new();
+    let original_args = (page.original_args)()?;
+    let original_args: Vec<&str> = original_args.iter().map(String::as_str).collect();
     for round in 1..=ROUNDS {
         floors.push(saved.get_or_measure(("floor", round), || {
             let medians: std::io::Result<_> = [floor::fsync_ms(), floor::round_trip_ms()].into_iter().collect();
@@ -161,7 +165,7 @@ fn compare(program: &Path, page: &Page, saved: &SavedRuns, errors: &mut Vec<Stri
                 let key = (workload.arguments, server_args, &pointers, round);
                 saved.get_or_measure(key, || measure(program, page, workload, server_args))
             };
-            match run(&["--peer", page.peer]).and_then(|theirs| Ok(Round { theirs, ours: run(&QUORATE_ARGS)? })) {
+            match run(&original_args).and_then(|theirs| Ok(Round { theirs, ours: run(&QUORATE_ARGS)? })) {
                 Ok(round) => rounds.push(round),
                 Err(error) => errors.push(error),
             }

@@ -289,3 +289,11 @@ fn memory_and_startup_benches_spawn_members() {
         assert!(client.run_failing("bench etcd memory --keys 10").contains("needs a newly started cluster"), "{kind:?}");
     }
 }
+
+#[test]
+fn replace_bench_adds_a_member_that_serves_the_keys() {
+    let output = Command::new(quorate_binary()).args(["bench", "etcd", "replace", "--keys", "2500", "--json"]).output().unwrap();
+    let report: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
+    assert!(report["serves_s"].as_f64() > Some(0.0), "{report}");
+}

@@ -2,6 +2,10 @@
 
 use super::page::{CPU, Page};
 use super::{Better, Metric, ROUNDS, Workload, workload};
+use crate::shell::read;
+use std::process::Command;
+
+const GO_VERSION: &str = "3.7.1";
 
 const METRICS: [Metric; 6] = [
     Metric { label: "requests per second", pointer: "/requests_per_second", better: Better::Higher },
@@ -64,8 +68,11 @@ const START: [Metric; 3] = [
     Metric { label: "memory after startup, MB", pointer: "/server_memory", better: Better::Lower },
 ];
 
+const REPLACEMENT: [Metric; 1] =
+    [Metric { label: "until the new member serves, s", pointer: "/serves_s", better: Better::Lower }];
+
 /// Each client has one request in flight. The totals keep this page to about ten minutes on two cores.
-const WORKLOADS: [Workload; 21] = [
+const WORKLOADS: [Workload; 22] = [
     workload("put, one client", "put --clients 1 --total 3000", &METRICS, ROUNDS),
     workload("lease keep-alive, 100 clients on all members", "lease --leases 8000 --total 50000", &LEASES, ROUNDS),
     workload(
@@ -98,6 +105,7 @@ const WORKLOADS: [Workload; 21] = [
     workload("put, one client, with one concurrent 100 MB list", "lists --clients 1 --lists 1 --total 1000", &LISTS, 1),
     workload("put, 10 clients, with four concurrent 100 MB lists", "lists --clients 10 --total 2000", &LISTS, 1),
     workload("startup of one member with 1,000,000 keys", "startup --keys 1000000", &START, 1),
+    workload("replacement of a member with 1 GB", "replace --keys 1000000 --value-size 1000 --batch 50", &REPLACEMENT, 1),
     workload("put, 100 clients, 50,000 keys, TLS", "put --clients 100 --total 50000 --tls", &METRICS, 1),
     workload("linearizable range, 100 clients, TLS", "range --clients 100 --total 60000 --keys 10000 --tls", &METRICS, 1),
     workload("Kubernetes workload, three apiservers, TLS", "kubernetes --total 12000 --compact-every 3000 --tls", &METRICS, 1),
@@ -109,18 +117,18 @@ const MEMORY: usize = 4;
 
 pub(super) const PAGE: Page = Page {
     name: "etcd",
-    peer: "go",
-    original: "Go 3.5.16",
+    original_args: go_args,
+    original: "Go 3.7.1",
     extra_args: &[],
     workloads: &WORKLOADS,
     intro: "# etcd benchmarks\n\n\
-        Go etcd 3.5.16 and Quorate run alternately, each with three members on loopback and the load generator on the same machine.\n\
+        Go etcd 3.7.1 and Quorate run alternately, each with three members on loopback and the load generator on the same machine.\n\
         Quorate runs with `--threads 4`.\n\n\
         Values are 256 bytes by default. Each client has one request in flight, sent in a single write as Go's client does. Clients\n\
         have their own connections, except that 1000 clients share 100. A single client connects to the leader. Keep-alives use one\n\
         stream per client, whereas etcd's `benchmark` tool opens a stream for each keep-alive.\n\n\
-        `cargo xtask bench etcd` regenerates this page. To run one workload, pass the arguments below its heading to\n\
-        `quorate bench etcd`, with `--threads 4`, `--peer go`, or the `--endpoints` of an existing cluster.\n\n\
+        `QUORATE_GO_ETCD=FILE cargo xtask bench etcd` regenerates this page. To run one workload, pass the arguments below its heading to\n\
+        `quorate bench etcd`, with `--threads 4`, `--peer go --binary FILE`, or the `--endpoints` of an existing cluster.\n\n\
         ![CPU time and memory of Go etcd and Quorate](bench-etcd.svg)\n",
     bars: &[
         (0, CPU, "µs of CPU per put"),
@@ -131,3 +139,17 @@ pub(super) const PAGE: Page = Page {
         (4, MEMORY, "MB of memory afterwards"),
     ],
 };
+
+/// Selects the baseline. No distribution packages it, so `cargo xtask peers` cannot install it.
+fn go_args() -> Result<Vec<String>, String> {
+    let advice = format!("set QUORATE_GO_ETCD to the `etcd` binary of Go etcd's release v{GO_VERSION}");
+    let binary = std::env::var("QUORATE_GO_ETCD").map_err(|_| format!("the etcd benchmarks need their baseline: {advice}"))?;
+    let binary = std::fs::canonicalize(&binary).map_err(|error| format!("cannot use {binary}: {error}; {advice}"))?;
+    let version = read(Command::new(&binary).arg("--version"))?;
+    match version.lines().next().unwrap_or_default() {
+        line if line.strip_prefix("etcd Version: ") == Some(GO_VERSION) => {
+            Ok(["--peer", "go", "--binary", &binary.display().to_string()].map(str::to_owned).into())
+        }
+        line => Err(format!("{} reports {line:?}; {advice}", binary.display())),
+    }
+}

@@ -12,8 +12,8 @@ pub(super) const CPU: usize = 3;
 pub(super) struct Page {
     /// The `quorate bench` subcommand, also used in file names.
     pub(super) name: &'static str,
-    /// The `--peer` value that selects the original.
-    pub(super) peer: &'static str,
+    /// Returns the arguments that select the original.
+    pub(super) original_args: fn() -> Result<Vec<String>, String>,
     /// Display name of the original.
     pub(super) original: &'static str,
     /// Arguments passed to every workload.

@@ -42,7 +42,7 @@ const CPU_UNIT: &str = "µs of CPU per request";
 
 pub(super) const PAGE: Page = Page {
     name: "zookeeper",
-    peer: "java",
+    original_args: || Ok(vec!["--peer".to_owned(), "java".to_owned()]),
     original: "Java 3.9.3",
     extra_args: &["--keep"],
     workloads: &WORKLOADS,

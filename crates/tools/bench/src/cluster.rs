@@ -71,6 +71,14 @@ impl LocalEtcdCluster {
         self.members[index].spawn()
     }
 
+    /// Deletes the data of a member that has exited, so that its next start joins the cluster as a new member.
+    pub(super) fn prepare_to_join(&mut self, index: usize) -> Result<(), String> {
+        let member = &mut self.members[index];
+        member.add_argument("--initial-cluster-state=existing");
+        let dir = self.work_dir.join(&member.name);
+        fs::remove_dir_all(&dir).map_err(|error| format!("cannot delete {}: {error}", dir.display()))
+    }
+
     /// Sends a signal to a member's process.
     pub(super) fn signal(&self, index: usize, signal: Signal) {
         self.members[index].signal(signal);

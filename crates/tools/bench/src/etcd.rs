@@ -5,6 +5,7 @@ mod idle;
 mod kubernetes;
 mod lease;
 mod lists;
+mod replace;
 mod requests;
 mod servers;
 mod stalled_watcher;
@@ -34,6 +35,7 @@ pub(super) async fn measure(workload: &WorkloadCommand) -> Result<String, String
             WorkloadCommand::Idle(options) => idle::measure(options).await,
             WorkloadCommand::Memory(options) => fill::measure(options).await,
             WorkloadCommand::Startup(options) => startup::measure(options).await,
+            WorkloadCommand::Replace(options) => replace::measure(options).await,
         }
     };
     tasks.run_until(benchmark).await

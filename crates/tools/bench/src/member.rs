@@ -31,6 +31,10 @@ impl Member {
         self
     }
 
+    pub(super) fn add_argument(&mut self, argument: &str) {
+        self.arguments.push(argument.to_owned());
+    }
+
     pub(super) fn spawn(&mut self) -> Result<(), String> {
         self.process.spawn(&mut member_command(&self.program, &self.arguments))
     }

@@ -45,6 +45,11 @@ pub enum WorkloadCommand {
     /// Measure startup time with a large keyspace
     #[command(after_help = "Example, with a keyspace of 1 GiB: quorate bench etcd startup --keys 3835000")]
     Startup(FillArgs),
+    /// Measure how long the replacement of a member takes to catch up
+    #[command(
+        after_help = "Go etcd sends its log instead of a snapshot until it has 10,000 entries. Choose --batch accordingly."
+    )]
+    Replace(FillArgs),
 }
 
 /// Selects the cluster to benchmark.

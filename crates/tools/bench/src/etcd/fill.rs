@@ -26,18 +26,18 @@ const SETTLE_TIME: Duration = Duration::from_secs(5);
 
 /// Measures memory usage with a large keyspace.
 pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
-    let servers = start_cluster(options).await?;
+    let servers = start_cluster(options, 1).await?;
     let report = run(options, &servers).await;
     servers.shutdown().await;
     report
 }
 
 /// Starts a new cluster, because existing data would skew the results.
-pub(super) async fn start_cluster(options: &FillArgs) -> Result<Servers, String> {
+pub(super) async fn start_cluster(options: &FillArgs, default_members: u16) -> Result<Servers, String> {
     if !options.servers.endpoints.is_empty() {
         return Err("this workload needs a newly started cluster; omit --endpoints".to_owned());
     }
-    Servers::attach_or_start(&options.servers, 1, &FLAGS).await
+    Servers::attach_or_start(&options.servers, default_members, &FLAGS).await
 }
 
 /// A member's resource usage before and after the keys are written.

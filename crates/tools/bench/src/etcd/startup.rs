@@ -31,7 +31,7 @@ struct StartupResult {
 }
 
 pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
-    let mut servers = start_cluster(options).await?;
+    let mut servers = start_cluster(options, 1).await?;
     let starts = run(options, &mut servers).await;
     servers.shutdown().await;
     let starts = starts?;
@@ -63,7 +63,7 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupRes
 }
 
 /// Polls until the key is readable and returns the time since `spawned_at`.
-async fn wait_readable(
+pub(super) async fn wait_readable(
     member: &Endpoint,
     last: &bytes::Bytes,
     serializable: bool,
