@@ -194,7 +194,14 @@ impl DataFile {
 
     /// Writes changes to an incomplete file.
     pub(super) fn spill(&self, UnwrittenChanges { changes, removed }: &UnwrittenChanges) -> Result<(), DataError> {
-        self.write_txn(false, |tables, totals| tables.write(changes, removed, totals))
+        // Each sync costs the disk's latency, but a large one delays the WAL's.
+        const SYNC_BYTES: u64 = 32 << 20;
+        let before = self.totals().bytes;
+        self.0.pages.without_syncs(|| self.write_txn(false, |tables, totals| tables.write(changes, removed, totals)))?;
+        if self.totals().bytes / SYNC_BYTES == before / SYNC_BYTES {
+            return Ok(());
+        }
+        self.with_redb(|| Ok(redb::StorageBackend::sync_data(&self.0.pages)?))
     }
 
     fn write_txn(

@@ -83,6 +83,7 @@ struct CheckedPagesInner {
     batch: Mutex<Vec<u8>>,
     state: Mutex<State>,
     abandoned: AtomicBool,
+    skips_syncs: AtomicBool,
 }
 
 struct State {
@@ -178,7 +179,16 @@ impl CheckedPages {
             batch: Mutex::default(),
             state: Mutex::new(state),
             abandoned: AtomicBool::new(false),
+            skips_syncs: AtomicBool::new(false),
         }))
+    }
+
+    /// Runs a commit without syncing it. A crash can then corrupt the file, so it must be one that the next startup deletes.
+    pub(super) fn without_syncs<T>(&self, commit: impl FnOnce() -> T) -> T {
+        self.0.skips_syncs.store(true, Ordering::Relaxed);
+        let result = commit();
+        self.0.skips_syncs.store(false, Ordering::Relaxed);
+        result
     }
 
     /// Disables all further disk access.
@@ -392,6 +402,9 @@ impl StorageBackend for CheckedPages {
         self.unless_failed(|pages| {
             pages.write_batch()?;
             pages.write_checksums(&mut pages.state())?;
+            if pages.0.skips_syncs.load(Ordering::Relaxed) {
+                return Ok(());
+            }
             pages.0.file.sync().map_err(|error| PageError::from_io(DiskOperation::Sync, &error))
         })
     }
