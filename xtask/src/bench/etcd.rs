@@ -31,11 +31,12 @@ const UNREAD: [Metric; 3] = [
     Metric { label: "max server memory, MB", pointer: "/beside/server_memory", better: Better::Lower },
 ];
 
-const LISTS: [Metric; 6] = [
+const LISTS: [Metric; 7] = [
     Metric { label: "p50 put latency, baseline, ms", pointer: "/without/latency_ms/p50", better: Better::Lower },
     Metric { label: "p50 put latency, contended, ms", pointer: "/beside/latency_ms/p50", better: Better::Lower },
     Metric { label: "p99 put latency, baseline, ms", pointer: "/without/latency_ms/p99", better: Better::Lower },
     Metric { label: "p99 put latency, contended, ms", pointer: "/beside/latency_ms/p99", better: Better::Lower },
+    Metric { label: "puts per second, contended", pointer: "/beside/requests_per_second", better: Better::Higher },
     Metric { label: "listed, MB per second", pointer: "/listed_mb_per_second", better: Better::Higher },
     Metric { label: "max server memory, MB", pointer: "/beside/server_memory", better: Better::Lower },
 ];
@@ -72,7 +73,7 @@ const REPLACEMENT: [Metric; 1] =
     [Metric { label: "until the new member serves, s", pointer: "/serves_s", better: Better::Lower }];
 
 /// Each client has one request in flight. The totals keep this page to about ten minutes on two cores.
-const WORKLOADS: [Workload; 22] = [
+const WORKLOADS: [Workload; 23] = [
     workload("put, one client", "put --clients 1 --total 3000", &METRICS, ROUNDS),
     workload("lease keep-alive, 100 clients on all members", "lease --leases 8000 --total 50000", &LEASES, ROUNDS),
     workload(
@@ -102,14 +103,25 @@ const WORKLOADS: [Workload; 22] = [
         &UNREAD,
         1,
     ),
-    workload("put, one client, with one concurrent 100 MB list", "lists --clients 1 --lists 1 --total 1000", &LISTS, 1),
+    workload(
+        "200 puts per second, with one concurrent 100 MB list",
+        "lists --clients 10 --lists 1 --total 400 --rate 200",
+        &LISTS,
+        1,
+    ),
+    workload("200 puts per second, with four concurrent 100 MB lists", "lists --clients 10 --total 400 --rate 200", &LISTS, 1),
     workload("put, 10 clients, with four concurrent 100 MB lists", "lists --clients 10 --total 2000", &LISTS, 1),
     workload("startup of one member with 1,000,000 keys", "startup --keys 1000000", &START, 1),
-    workload("replacement of a member with 1 GB", "replace --keys 1000000 --value-size 1000 --batch 50", &REPLACEMENT, 1),
+    workload("replacement of a member with 1 GB", "replace --keys 250000 --value-size 4000 --batch 20", &REPLACEMENT, 1),
     workload("put, 100 clients, 50,000 keys, TLS", "put --clients 100 --total 50000 --tls", &METRICS, 1),
     workload("linearizable range, 100 clients, TLS", "range --clients 100 --total 60000 --keys 10000 --tls", &METRICS, 1),
     workload("Kubernetes workload, three apiservers, TLS", "kubernetes --total 12000 --compact-every 3000 --tls", &METRICS, 1),
-    workload("put, 10 clients, with four concurrent 100 MB lists, TLS", "lists --clients 10 --total 2000 --tls", &LISTS, 1),
+    workload(
+        "200 puts per second, with four concurrent 100 MB lists, TLS",
+        "lists --clients 10 --total 400 --rate 200 --tls",
+        &LISTS,
+        1,
+    ),
 ];
 
 /// Index into `METRICS`.

@@ -172,6 +172,9 @@ pub struct ListArgs {
     /// Size of each list in MB, made up of 1000-byte values
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub(crate) megabytes: u16,
+    /// Target puts per second. Without it, faster puts leave less CPU time for the lists [default: unlimited]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) rate: Option<u32>,
     /// Number of baseline puts. With concurrent lists, they are repeated for at least 8 seconds
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) total: u64,

@@ -7,7 +7,7 @@ use super::stalled_watcher::Writer;
 use crate::args::etcd::ListArgs;
 use crate::load::RequestStats;
 use crate::load::etcd::keys::{self, clean, key};
-use crate::load::etcd::{BackgroundListLoad, drive};
+use crate::load::etcd::{BackgroundListLoad, Scheduled, drive};
 use crate::load_result::{LoadResult, UsageMeter, line};
 use crate::{progress, progress_callback};
 use bytes::Bytes;
@@ -71,9 +71,9 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
         };
         let (meter, start, mut stats) = (UsageMeter::start(&servers.processes), Instant::now(), RequestStats::default());
         loop {
-            stats.merge(
-                &drive((0..clients.clients as usize).map(writer).collect(), options.total, progress_callback(&bar)).await?,
-            );
+            let schedule = options.rate.map(|rate| (Instant::now(), rate));
+            let writers = (0..clients.clients as usize).map(|index| Scheduled { client: writer(index), schedule }).collect();
+            stats.merge(&drive(writers, options.total, progress_callback(&bar)).await?);
             if start.elapsed() >= duration_min {
                 return Ok::<_, String>(meter.stop(stats));
             }

@@ -5,16 +5,17 @@ use super::servers::{Servers, implementation_name};
 use super::startup::wait_readable;
 use crate::args::etcd::FillArgs;
 use crate::load::etcd::Connection;
-use crate::load::etcd::keys::key;
+use crate::load::etcd::keys::{self, key};
 use crate::load_result::line;
 use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
-use etcd_wire::pb::etcdserverpb::{MemberAddRequest, MemberListRequest, MemberRemoveRequest};
+use etcd_wire::pb::etcdserverpb::{MemberAddRequest, MemberListRequest, MemberRemoveRequest, PutRequest};
 use rustix::process::Signal;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// A membership change is rejected until the members have been connected for 5 s. This also lets them finish their flushes.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
+const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     if options.servers.members.is_some_and(|members| members < 3) {
@@ -41,7 +42,8 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Duration, Stri
     let cluster = servers.cluster.as_mut().expect("cluster is local");
     let (endpoints, leader) = (cluster.endpoints(), cluster.wait_healthy().await?);
     let replaced = (leader + 1) % endpoints.len();
-    let mut client = ClusterClient::new(Connection::open(&endpoints[leader].url, endpoints[leader].tls.as_ref()).await?);
+    let connection = Connection::open(&endpoints[leader].url, endpoints[leader].tls.as_ref()).await?;
+    let mut client = ClusterClient::with_origin(connection.clone(), connection.origin());
     let failed = |status: tonic::Status| format!("cannot replace a member: {}", status.message());
 
     let members = client.member_list(MemberListRequest::default()).await.map_err(failed)?.into_inner().members;
@@ -58,5 +60,17 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Duration, Stri
 
     let spawned_at = Instant::now();
     cluster.spawn(replaced)?;
-    wait_readable(&endpoints[replaced], &key(options.keys - 1, options.key_size), false, spawned_at).await
+    // After a snapshot, Go etcd 3.7 starts serving only when it has applied another entry.
+    let writes = async {
+        loop {
+            let put = PutRequest { key: key(options.keys, options.key_size), ..Default::default() };
+            let _ = keys::client(&connection).put(put).await;
+            tokio::time::sleep(WRITE_INTERVAL).await;
+        }
+    };
+    let last = key(options.keys - 1, options.key_size);
+    tokio::select! {
+        elapsed = wait_readable(&endpoints[replaced], &last, false, spawned_at) => elapsed,
+        never = writes => never,
+    }
 }

@@ -7,7 +7,7 @@ use crate::args::etcd::WatchArgs;
 use crate::load::RequestStats;
 use crate::load::etcd::Connection;
 use crate::load::etcd::keys::{self, clean, key};
-use crate::load::etcd::{LoadClient, drive};
+use crate::load::etcd::{LoadClient, Scheduled, drive};
 use crate::load_result::{LoadResult, UsageMeter};
 use crate::{progress, progress_callback};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -51,9 +51,8 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<String, String> {
         key_size: clients.key_size,
         value_size: clients.value_size,
         start,
-        schedule,
     };
-    let writers: Vec<Writer> = (0..clients.clients as usize).map(writer).collect();
+    let writers = (0..clients.clients as usize).map(|index| Scheduled { client: writer(index), schedule }).collect();
     let bar = progress(options.total);
     let (put_meter, event_meter) = (UsageMeter::start(&servers.processes), UsageMeter::start(&servers.processes));
     let puts = put_meter.stop(drive(writers, options.total, progress_callback(&bar)).await?);
@@ -126,8 +125,6 @@ struct Writer {
     key_size: u16,
     value_size: usize,
     start: Instant,
-    /// The time of the first put, and the puts per second.
-    schedule: Option<(Instant, u32)>,
 }
 
 impl LoadClient for Writer {
@@ -137,10 +134,6 @@ impl LoadClient for Writer {
         value.put_bytes(b'x', self.value_size.saturating_sub(8));
         let put = PutRequest { key: key(number % self.keys, self.key_size), value: value.freeze(), ..Default::default() };
         self.client.put(put).await.map(drop)
-    }
-
-    fn scheduled_at(&self, number: u64) -> Option<Instant> {
-        self.schedule.map(|(first, rate)| first + Duration::from_secs(number) / rate)
     }
 }
 

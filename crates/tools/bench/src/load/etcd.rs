@@ -8,6 +8,6 @@ mod lists;
 mod requests;
 
 pub(crate) use connection::Connection;
-pub(crate) use drive::{LoadClient, drive};
+pub(crate) use drive::{LoadClient, Scheduled, drive};
 pub(crate) use lists::BackgroundListLoad;
 pub(crate) use requests::{Kind, RequestWorkload};

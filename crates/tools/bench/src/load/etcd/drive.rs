@@ -3,7 +3,7 @@
 use crate::load::{PROGRESS_EVERY, ProgressCallback, RequestStats};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tonic::Status;
 
 /// One client that the load generator drives.
@@ -14,6 +14,23 @@ pub(crate) trait LoadClient: 'static {
     /// Scheduled send time of a request in a rate-limited workload. Time spent waiting for an idle client counts as latency.
     fn scheduled_at(&self, _number: u64) -> Option<Instant> {
         None
+    }
+}
+
+/// A client whose workload has a target rate.
+pub(crate) struct Scheduled<A> {
+    pub(crate) client: A,
+    /// The time of the first request, and the requests per second. `None` means as fast as possible.
+    pub(crate) schedule: Option<(Instant, u32)>,
+}
+
+impl<A: LoadClient> LoadClient for Scheduled<A> {
+    fn send_request(&mut self, number: u64) -> impl Future<Output = Result<(), Status>> {
+        self.client.send_request(number)
+    }
+
+    fn scheduled_at(&self, number: u64) -> Option<Instant> {
+        self.schedule.map(|(first, rate)| first + Duration::from_secs(number) / rate)
     }
 }
 
