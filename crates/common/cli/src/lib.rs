@@ -30,6 +30,8 @@ pub mod logging;
 pub mod nearest;
 pub mod paths;
 pub mod processes;
+pub mod progress;
+pub mod scratch;
 pub mod signals;
 pub mod socket;
 pub mod table;

@@ -21,6 +21,7 @@ mod zookeeper;
 pub use args::{SalvageArgs, VerifyArgs};
 
 use args::Format;
+use cli::progress::with_progress;
 use output::OutputDir;
 use report::Report;
 use std::process::ExitCode;
@@ -33,14 +34,13 @@ const EXIT_ERROR: u8 = 2;
 
 /// Runs `quorate verify`.
 pub fn verify(args: &VerifyArgs) -> ExitCode {
-    let report =
-        is_zookeeper(args).and_then(|is_zookeeper| if is_zookeeper { zookeeper::verify(args) } else { etcd::verify(args) });
+    let report = with_progress("verifying", || if is_zookeeper(args)? { zookeeper::verify(args) } else { etcd::verify(args) });
     finish(report, args.write_out)
 }
 
 /// Runs `quorate salvage`.
 pub fn salvage(args: &SalvageArgs) -> ExitCode {
-    finish(write_member(args), args.source.write_out)
+    finish(with_progress("salvaging", || write_member(args)), args.source.write_out)
 }
 
 fn write_member(args: &SalvageArgs) -> Result<Report> {

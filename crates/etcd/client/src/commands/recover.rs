@@ -19,7 +19,7 @@ pub(crate) fn run(args: &RecoverArgs) -> Result {
 
 /// Converts the data directory for Go etcd.
 pub(crate) fn to_etcd(args: &DataDirArgs) -> Result {
-    convert(args).map(|report| println!("{report}")).map_err(Error::failed)
+    cli::progress::with_progress("converting", || convert(args)).map(|report| println!("{report}")).map_err(Error::failed)
 }
 
 fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> Result<String, String> {

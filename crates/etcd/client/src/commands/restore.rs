@@ -17,7 +17,10 @@ pub(crate) fn run(args: &RestoreArgs, dialect: Dialect) -> Result {
         ));
     }
     let options = restore_options(args).map_err(Error::failed)?;
-    print_report(&options, &restore(&options).map_err(|error| describe(&error, dialect))?);
+    print_report(
+        &options,
+        &cli::progress::with_progress("restoring", || restore(&options)).map_err(|error| describe(&error, dialect))?,
+    );
     Ok(())
 }
 

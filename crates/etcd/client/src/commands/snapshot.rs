@@ -7,6 +7,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::output;
 use bytes::Bytes;
 use cli::dev_endpoints::{Product, endpoints_file_path, read_dev};
+use cli::progress::{Progress, with_progress};
 use etcd_migrate::snapshot_status::snapshot_status;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::{SnapshotRequest, SnapshotResponse};
@@ -22,7 +23,7 @@ use std::time::Duration;
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 pub(super) fn status(ctx: &Context, path: &Path) -> Result {
-    ctx.printer.snapshot_status(&snapshot_status(path).map_err(Error::failed)?)
+    ctx.printer.snapshot_status(&with_progress("verifying the snapshot", || snapshot_status(path)).map_err(Error::failed)?)
 }
 
 /// Saves a snapshot from the first member that responds, even if it has no leader.
@@ -47,6 +48,7 @@ pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
 /// Returns the storage version of the snapshot.
 async fn transfer(mut client: Client, path: &Path) -> Result<String> {
     client.connect().await?;
+    let _progress = Progress::start("saving a snapshot");
     // A member may take long to prepare a large snapshot.
     client.policy.timeout = client.policy.timeout.max(PREPARE_TIMEOUT);
     client.policy.retry_unreachable = false;

@@ -29,6 +29,7 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>, S
     let layout = Layout::current(&data_dir);
     match inspect_data_dir(&data_dir)? {
         Contents::GoEtcd => log_if_slow(format!("importing the etcd data in {}", data_dir.display()), || {
+            let _progress = cli::progress::Progress::start("importing the etcd data");
             import::import_data_dir(&config.data_dir, config.wal_dir.as_deref())
         })?,
         Contents::Legacy | Contents::Migrating => {
