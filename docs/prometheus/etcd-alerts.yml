@@ -200,3 +200,22 @@ groups:
           summary: An etcd member cannot complete its scrub.
           description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} cannot complete its scrub.'
           runbook_url: docs/etcd/monitoring.md#storage-alerts
+
+      - alert: etcdBackupBehind
+        # Some member has had an unarchived write for a minute, and none knows of a newer archived one.
+        expr: min by (job) (quorate_backup_lag_seconds{job=~".*etcd.*"} > 0) > 60 and on (job) (min by (job) (quorate_backup_newest_write_age_seconds{job=~".*etcd.*"} > 0) > 60 or max by (job) (quorate_backup_newest_write_age_seconds{job=~".*etcd.*"}) == 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Recent writes are missing from the etcd backup.
+          description: 'Cluster "{{ $labels.job }}": the writes of the last {{ $value }} s cannot be restored.'
+          runbook_url: docs/problems.md#backup_behind
+
+      - alert: etcdBackupFailing
+        expr: quorate_backup_failing{job=~".*etcd.*"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: An etcd member cannot use the archive of its backup.
+          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} cannot use the archive of its backup.'
+          runbook_url: docs/problems.md#backup_failing

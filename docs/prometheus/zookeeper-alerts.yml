@@ -125,3 +125,22 @@ groups:
           summary: A ZooKeeper server cannot complete its scrub.
           description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} cannot complete its scrub.'
           runbook_url: docs/zookeeper/monitoring.md#storage-alerts
+
+      - alert: ZooKeeperBackupBehind
+        # Some member has had an unarchived write for a minute, and none knows of a newer archived one.
+        expr: min by (job) (quorate_backup_lag_seconds{job=~".*zookeeper.*"} > 0) > 60 and on (job) (min by (job) (quorate_backup_newest_write_age_seconds{job=~".*zookeeper.*"} > 0) > 60 or max by (job) (quorate_backup_newest_write_age_seconds{job=~".*zookeeper.*"}) == 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Recent writes are missing from the ZooKeeper backup.
+          description: 'Ensemble "{{ $labels.job }}": the writes of the last {{ $value }} s cannot be restored.'
+          runbook_url: docs/problems.md#backup_behind
+
+      - alert: ZooKeeperBackupFailing
+        expr: quorate_backup_failing{job=~".*zookeeper.*"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A ZooKeeper server cannot use the archive of its backup.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} cannot use the archive of its backup.'
+          runbook_url: docs/problems.md#backup_failing

@@ -11,6 +11,7 @@ mod examples;
 mod mutation;
 
 mod appends;
+mod backup_archive;
 mod bolt_file;
 mod clients;
 mod corruption;
@@ -58,8 +59,9 @@ pub struct Target {
     pub examples: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 26] = [
+pub const TARGETS: [Target; 27] = [
     Target { name: "appends", run: appends::run, examples: examples::appends },
+    Target { name: "backup_archive", run: backup_archive::run, examples: backup_archive::examples },
     Target { name: "bolt_file", run: bolt_file::run, examples: examples::bolt_file },
     Target { name: "clients", run: clients::run, examples: examples::clients },
     Target { name: "data_file", run: data_file::run, examples: Vec::new },

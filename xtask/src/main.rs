@@ -52,6 +52,8 @@ usage: cargo xtask <command>
            uses a release build of HEAD unless `--binary` is given; needs root, iproute2, nftables and strace
   prove elections
            fail leaders under real clients, which must not notice; needs root and iproute2
+  prove backup
+           restore random points of a continuous backup from a directory and from S3; needs micromamba
   prove diagnosis
            stage incidents that `quorate status` and the status page must name; needs root, iproute2 and nftables
   prove release [--binary FILE]

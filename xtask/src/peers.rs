@@ -16,18 +16,19 @@
 //!
 //! Each Java program's directory has a `classpath` file with one relative jar path per line. Small drivers for client libraries
 //! are also built here: for Curator and, for `prove`, the Rust crates etcd-client and zookeeper-client. Only `prove` fetches
-//! [`kubernetes`], [`clickhouse`] and [`flink`].
+//! the programs of [`conda`], [`clickhouse`] and [`flink`].
 
 mod apt;
 mod archive;
 mod chromium;
 pub(crate) mod clickhouse;
 pub(crate) mod client;
+pub(crate) mod conda;
 mod etcd;
 pub(crate) mod flink;
 mod java;
 mod kerberos;
-pub(crate) mod kubernetes;
+
 pub(crate) mod node;
 mod patroni;
 mod prometheus;

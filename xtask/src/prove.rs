@@ -29,7 +29,7 @@ const IMPAIRMENTS: [&str; 2] = ["--scenario=loss,delay,snapshot", "--scenario=cp
 const ON_IPV6: [&str; 4] = ["etcd::hosts::", "deployment::dead_host::", "zookeeper::reconfig::", "tools::full_disks::"];
 
 const APPLICATIONS: [Application; 3] = [
-    Application { name: "kubernetes", fetch: peers::kubernetes::fetch, tests: "originals::kubernetes::" },
+    Application { name: "kubernetes", fetch: peers::conda::fetch_kubernetes, tests: "originals::kubernetes::" },
     Application { name: "clickhouse", fetch: peers::clickhouse::fetch, tests: "originals::applications::clickhouse_" },
     Application { name: "flink", fetch: peers::flink::fetch, tests: "originals::applications::flink_" },
 ];
@@ -42,6 +42,12 @@ struct Application {
     /// Filter for the ignored process tests.
     tests: &'static str,
 }
+
+type Stage = fn() -> Result<TestResults, String>;
+
+/// The stages that take no options.
+const SINGLE_STAGES: [(&str, Stage); 4] =
+    [("backup", backup), ("diagnosis", diagnosis), ("elections", elections), ("mutants", mutants::prove)];
 
 /// Runs all release checks, or only the check or the applications that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
@@ -58,25 +64,15 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     if arguments.first().is_some_and(|argument| argument == "release") {
         return release_tests::run(release_tests::binary_option(&arguments[1..])?).report();
     }
-    if arguments == ["diagnosis"] {
+    if let Some((name, stage)) = SINGLE_STAGES.iter().find(|(name, _)| arguments == [*name]) {
         let mut stages = Stages::default();
-        stages.run("diagnosis", diagnosis);
-        return stages.report();
-    }
-    if arguments == ["elections"] {
-        let mut stages = Stages::default();
-        stages.run("clients through elections", elections);
-        return stages.report();
-    }
-    if arguments == ["mutants"] {
-        let mut stages = Stages::default();
-        stages.run("mutants", mutants::prove);
+        stages.run(name, stage);
         return stages.report();
     }
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or one of corruption, diagnosis, elections, faults, mutants and release, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or one of backup, corruption, diagnosis, elections, faults, mutants and release, or no argument",
             names.join(", ")
         ));
     }
@@ -99,6 +95,7 @@ fn release_checks() -> Stages {
     let clients = ["--workspace", "--test", "processes"];
     stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
     stages.run("clients through elections", elections);
+    stages.run("backup to S3", backup);
     stages.run("IPv6-only hosts", || cargo_test(&clients, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")]));
     stages.run("incidents", || incidents(None));
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
@@ -119,6 +116,11 @@ fn release_checks() -> Stages {
 }
 
 /// Fails leaders under real clients. The timeouts are real, so the tests run one at a time.
+fn backup() -> Result<TestResults, String> {
+    peers::fetch().and_then(|()| peers::conda::fetch_seaweedfs())?;
+    cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "deployment::backup::"], &[("CI", "true")])
+}
+
 fn elections() -> Result<TestResults, String> {
     peers::fetch()?;
     let filter = ["--ignored", "--test-threads=1", "zookeeper::originals::elections::", "deployment::elections::"];

@@ -46,6 +46,11 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: Box<zookeeper_client::ZkSubcommand>,
     },
+    /// List, verify and restore the archive of a continuous backup
+    Backup {
+        #[command(subcommand)]
+        action: backup::BackupCommand,
+    },
     /// Check the data directory of a stopped member for corruption
     #[command(after_help = "Exit status: 0 if the data is intact, 1 if it is corrupt, 2 if it could not be checked.")]
     Verify(salvage::VerifyArgs),

@@ -15,6 +15,7 @@
 //!   quorate why                                 explains leader changes
 //!   quorate restore                             creates a new cluster from old data directories
 //!   quorate recover                             makes one member the only member
+//!   quorate backup                              restores any point from the archive of a continuous backup
 //!   quorate verify, salvage                     check a data directory, and copy its readable data
 //!   quorate sim, bench                          simulation and benchmarks
 //! ```
@@ -92,6 +93,7 @@ fn command(command: Command) -> ExitCode {
             let _ = std::io::stdout().write_all(&Cli::completion(shell));
             ExitCode::SUCCESS
         }
+        Command::Backup { action } => backup::run(&action),
         Command::Verify(options) => salvage::verify(&options),
         Command::Salvage(options) => salvage::salvage(&options),
         Command::Why(options) => why::run(&options),

@@ -97,6 +97,8 @@ pub struct MemberFacts {
     /// Finished repairs of the last 24 hours.
     pub recent_repairs: u64,
     pub is_scrub_failing: bool,
+    /// `None` without a continuous backup.
+    pub backup: Option<BackupFacts>,
     /// Whether ZooKeeper serves in read-only mode.
     pub is_read_only: bool,
     /// Whether the digest of ZooKeeper's tree differs from the leader's.
@@ -109,6 +111,20 @@ pub struct MemberFacts {
     pub busiest_client: Option<Share>,
     /// Set only if one prefix dominates the space. In bytes.
     pub largest_prefix: Option<Share>,
+}
+
+/// A member's view of the continuous backup.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupFacts {
+    /// `None` until the member has found its own writes in the archive.
+    pub newest_write_age_ms: Option<u64>,
+    /// The age of the oldest write that the member does not know to be restorable, or 0.
+    pub lag_ms: u64,
+    /// The configured limit of the lag.
+    pub interval_ms: u64,
+    /// Whether the member's attempts have failed for that long.
+    pub is_failing: bool,
 }
 
 /// The latest syncs of the log.

@@ -82,6 +82,8 @@ kinds! {
     DiskLow "disk_low",
     CertificateExpiring "certificate_expiring",
     ScrubFailing "scrub_failing",
+    BackupBehind "backup_behind",
+    BackupFailing "backup_failing",
     HugePrefix "huge_prefix",
     NoisyClient "noisy_client",
     StalledWatcher "stalled_watcher",

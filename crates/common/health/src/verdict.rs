@@ -1,6 +1,7 @@
 //! From facts to a verdict.
 
 mod availability;
+mod backup;
 mod network;
 mod quorum;
 mod resources;
@@ -29,6 +30,9 @@ pub struct Verdict {
     pub members: Vec<MemberVerdict>,
     /// The checks that lacked facts.
     pub unknown: Vec<String>,
+    /// The age of the newest write in the archive of the continuous backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_age_ms: Option<u64>,
 }
 
 /// The state of a member, and its main measurements.
@@ -77,6 +81,7 @@ pub fn judge(cluster: &ClusterFacts) -> Verdict {
     judgement.check_availability();
     judgement.check_network();
     judgement.check_resources();
+    judgement.check_backup();
     judgement.finish()
 }
 
@@ -99,6 +104,7 @@ impl Judgement<'_> {
             tolerates,
             members: self.cluster.members.iter().map(|member| self.summarize(member)).collect(),
             unknown: self.unknown(),
+            backup_age_ms: self.backup_age_ms(),
             problems: self.problems,
         }
     }
@@ -119,7 +125,9 @@ impl Judgement<'_> {
             (Some(count), true) => format!("Tolerates at least {}", plural(count as u64, "more failure")),
             (Some(count), false) => format!("Tolerates {}", plural(count as u64, "more failure")),
         };
-        format!("{state}. {tolerance}.")
+        let backup =
+            self.backup_age_ms().map(|age_ms| format!(" The newest archived write is {} old.", backup::duration(age_ms)));
+        format!("{state}. {tolerance}.{}", backup.unwrap_or_default())
     }
 
     fn summarize(&self, member: &Member) -> MemberVerdict {

@@ -1,6 +1,7 @@
 //! The state of a running member's storage: new damage, repairs, the progress of the scrub, and the disk space.
 
 use crate::clock::wall;
+use health::BackupFacts;
 use journal::Event;
 use replica::SpaceLevel;
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub type Metric = (&'static str, &'static str, &'static str, fn(&StorageStatus) -> u64);
 
 /// The metrics that both products export.
-pub const METRICS: [Metric; 8] = [
+pub const METRICS: [Metric; 11] = [
     (
         "quorate_storage_space_level",
         "gauge",
@@ -34,6 +35,15 @@ pub const METRICS: [Metric; 8] = [
     ("quorate_scrub_last_pass_timestamp_seconds", "gauge", "end of the last complete pass, or 0", |status| {
         status.scrub.last_pass_unix_seconds.unwrap_or(0)
     }),
+    ("quorate_backup_newest_write_age_seconds", "gauge", "age of the newest archived write, or 0 if none is known", |status| {
+        status.backup.and_then(|backup| backup.newest_write_age_ms).map_or(0, |age_ms| age_ms.div_ceil(1000))
+    }),
+    ("quorate_backup_lag_seconds", "gauge", "age of the oldest write that is not known to be restorable, or 0", |status| {
+        status.backup.map_or(0, |backup| backup.lag_ms / 1000)
+    }),
+    ("quorate_backup_failing", "gauge", "1 if the member cannot use the archive", |status| {
+        status.backup.is_some_and(|backup| backup.is_failing).into()
+    }),
 ];
 
 /// A handle that all threads of a member share.
@@ -43,6 +53,16 @@ pub struct Integrity {
     status: Arc<Mutex<StorageStatus>>,
     /// The error, if the member stops because it needed too many repairs.
     exhausted: Arc<OnceLock<String>>,
+    backup: Arc<OnceLock<BackupReporter>>,
+}
+
+/// Computes the facts on demand, because the backup's threads may be blocked.
+struct BackupReporter(Box<dyn Fn() -> BackupFacts + Send + Sync>);
+
+impl std::fmt::Debug for BackupReporter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0().fmt(f)
+    }
 }
 
 /// The `storage` object of `/quorate/status`.
@@ -56,6 +76,8 @@ pub struct StorageStatus {
     /// The unfinished repairs and those of the last 24 hours, oldest first.
     pub repairs: Vec<RepairStatus>,
     pub scrub: ScrubStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupFacts>,
     /// The number of the fullest disk's [`SpaceLevel`].
     pub space_level: u64,
 }
@@ -125,7 +147,13 @@ impl Integrity {
     }
 
     pub fn status(&self) -> StorageStatus {
-        self.lock().clone()
+        let backup = self.backup.get().map(|reporter| reporter.0());
+        StorageStatus { backup, ..self.lock().clone() }
+    }
+
+    /// Adds the state of the continuous backup to the status.
+    pub fn report_backup(&self, facts: impl Fn() -> BackupFacts + Send + Sync + 'static) {
+        let _ = self.backup.set(BackupReporter(Box::new(facts)));
     }
 
     /// Publishes the repair history, and passes its changes to `record`. `known` is the history before startup.

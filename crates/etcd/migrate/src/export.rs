@@ -2,11 +2,15 @@
 
 use crate::bolt::Writer;
 use crate::salvage_hint;
+use etcd_storage::DataFile;
 use etcd_storage::{DataError, DataFileExportReader};
 use etcd_wire::backend::{EncodedBucket, KEY_BUCKET, after_keys, before_keys};
 use etcd_wire::v2_store::Membership;
 use keyspace::{SnapshotHead, etcd_row};
-use std::io::{self, Write};
+use std::fs::OpenOptions;
+use std::io::{self, Seek, SeekFrom, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 use std::time::Duration;
 
 /// An error from exporting a snapshot.
@@ -31,6 +35,16 @@ pub fn cluster(head: &SnapshotHead) -> Membership {
         removed: head.removed.clone(),
         cluster_version: head.cluster_version.clone(),
     }
+}
+
+/// Creates a private, synced snapshot file, as `etcdctl snapshot save` does.
+pub fn write_snapshot_file(data: &DataFile, path: &Path) -> Result<(), ExportError> {
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    let mut file = write_database(&mut data.export_reader()?, Writer::new(file)?)?.finish()?;
+    let checksum = crate::backend::checksum(path, true).map_err(io::Error::other)?;
+    file.seek(SeekFrom::End(0))?;
+    file.write_all(&checksum)?;
+    Ok(file.sync_all()?)
 }
 
 /// Writes all buckets row by row. The caller must finish the returned writer.

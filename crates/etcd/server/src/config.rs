@@ -5,6 +5,7 @@ mod discovery;
 pub use discovery::{Discovery, DiscoveryCredentials, DiscoveryService};
 
 use crate::auth::TokenKind;
+use archive::BackupSettings;
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
 use etcd_wire::version::Version;
@@ -75,6 +76,8 @@ pub struct Config {
     pub leader_priority: LeaderPriority,
     /// The schedule of the background scrub.
     pub scrub: ScrubSettings,
+    /// The continuous backup, if it is enabled.
+    pub backup: Option<BackupSettings>,
     /// The version of a new cluster, and the version to which an older cluster may rise without a further request.
     pub target_cluster_version: Option<Version>,
     /// Interval at which the leader checks whether a downgrade is complete. Zero disables the check.
@@ -191,6 +194,7 @@ impl Config {
             failure_detector: true,
             leader_priority: LeaderPriority::default(),
             scrub: ScrubSettings::default(),
+            backup: None,
             target_cluster_version: None,
             downgrade_check_time: Duration::from_secs(5),
             lease_checkpoints: None,

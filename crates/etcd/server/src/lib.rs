@@ -48,6 +48,7 @@ mod server;
 mod shared;
 mod startup;
 
+pub use archive::{BackupSettings, Location as BackupLocation};
 pub use auth::{JwtKeys, TokenKind, TokenOptionError};
 pub use config::{ClusterState, Config, Discovery, DiscoveryCredentials, DiscoveryService, Retention};
 pub use error::{FatalError, StartError, StartOrFatalError};

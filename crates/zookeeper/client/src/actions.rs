@@ -82,7 +82,11 @@ pub(super) async fn perform(
         }
         ZkSubcommand::Config(options) => config(connection, connection_args, options).await,
         ZkSubcommand::Reconfig(options) => reconfig(connection, connection_args, options).await,
-        ZkSubcommand::Watch { .. } | ZkSubcommand::Copy(_) | ZkSubcommand::Status { .. } | ZkSubcommand::Top(_) => {
+        ZkSubcommand::Watch { .. }
+        | ZkSubcommand::Copy(_)
+        | ZkSubcommand::Status { .. }
+        | ZkSubcommand::Top(_)
+        | ZkSubcommand::Snapshot { .. } => {
             unreachable!("dispatched by the caller")
         }
     }

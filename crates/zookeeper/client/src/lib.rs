@@ -19,6 +19,7 @@ mod sasl;
 mod script;
 mod security;
 mod show;
+mod snapshot;
 mod status;
 mod top;
 mod tree;
@@ -77,6 +78,9 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
     let connection_args = &ConnectionArgs { security, ..connection_args.clone() };
     if let ZkSubcommand::Top(options) = action {
         return top::run(connection_args, options).await;
+    }
+    if let ZkSubcommand::Snapshot { action } = action {
+        return snapshot::run(connection_args, action).await;
     }
     if let ZkSubcommand::Watch { path, recursive } = action {
         return watch::watch(connection_args, path, *recursive).await.map_err(actions::Failure::message);

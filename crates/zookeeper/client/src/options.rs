@@ -127,6 +127,11 @@ pub enum ZkSubcommand {
     Reconfig(ReconfigArgs),
     /// Copy a subtree to another ensemble while both are running
     Copy(Box<CopyArgs>),
+    /// Save, verify and restore snapshots
+    Snapshot {
+        #[command(subcommand)]
+        action: crate::snapshot::SnapshotAction,
+    },
     /// Show the status of each server, and the ensemble's health
     Status {
         #[arg(long, help = health::CHECK_HELP)]

@@ -3,6 +3,7 @@
 //! Each part owns its invariants and borrows only what it needs. Only a step that spans several parts is a method of
 //! [`Connections`]: here and in `handshake`, `request`, `iteration`, `leadership` and `send`.
 
+use crate::VirtualNodes;
 use crate::audit::{AuditTrail, authenticated_users};
 use crate::connection::{Connection, ConnectionStage};
 use crate::counters::Counters;
@@ -22,6 +23,7 @@ use crate::{
     AuditEvent, ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoadObserver, LoginSettings, MntrCounters,
     QueuedReplicaRequests, RequestTrace, ServerView, SrvrTrafficStats,
 };
+use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -86,6 +88,7 @@ pub struct Connections {
     pub(crate) audit: Option<AuditTrail>,
     pub(crate) tracer: Tracer,
     pub(crate) load_observer: Option<Arc<dyn LoadObserver>>,
+    pub(crate) virtual_nodes: Option<Rc<dyn VirtualNodes>>,
     pub(crate) counters: Counters,
 }
 
@@ -132,6 +135,7 @@ impl Connections {
             audit: None,
             tracer: Tracer::default(),
             load_observer: None,
+            virtual_nodes: None,
             counters: Counters::default(),
             settings,
         }
@@ -420,6 +424,10 @@ impl Connections {
     /// Sets the observer. Must precede [`Connections::begin_publishing`].
     pub fn set_load_observer(&mut self, observer: Arc<dyn LoadObserver>) {
         self.load_observer = Some(observer);
+    }
+
+    pub fn set_virtual_nodes(&mut self, nodes: Rc<dyn VirtualNodes>) {
+        self.virtual_nodes = Some(nodes);
     }
 
     /// Starts collecting audit events. Transactions up to `replayed` belong to an earlier run, and are not reported again.

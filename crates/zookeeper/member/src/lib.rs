@@ -72,6 +72,7 @@ mod summary;
 mod table;
 mod trace;
 mod view;
+mod virtual_nodes;
 mod watching;
 mod window;
 
@@ -96,6 +97,7 @@ pub use stats::ConnectionStats;
 pub use summary::{AvgMinMax, Distribution, PacketSizes};
 pub use trace::{RequestTrace, operation_name};
 pub use view::{ServerView, is_read_only, reported_position};
+pub use virtual_nodes::{VirtualNodes, VirtualRequest};
 
 /// The result of a client's request.
 pub type Outcome = replica::RequestResult<znodes::Response>;

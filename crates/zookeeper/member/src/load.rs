@@ -1,18 +1,14 @@
 //! Reports requests to the driver, which samples them to attribute the load to clients and paths.
 
-use alloc::vec::Vec;
 use consensus::Instant;
 use core::net::SocketAddr;
-use znodes::{ErrorCode, Id, Tree};
+use znodes::Id;
 use zookeeper_wire::opcode;
 
 /// The driver's side of load accounting.
 pub trait LoadObserver: Send + Sync {
     /// Called for every request, also on the clients' threads, so it must be cheap.
     fn observe(&self, now: Instant, traffic: &Traffic<'_>);
-
-    /// Serves getData for a path that is not in the tree. Fails with `NoNode` unless the path names a report.
-    fn read_report(&self, tree: &Tree, now: Instant, path: &str, ids: &[Id]) -> Result<Vec<u8>, ErrorCode>;
 }
 
 /// Bytes that a client has exchanged with the server.

@@ -3,7 +3,7 @@
 use crate::event::EventLog;
 use crate::reply::{ReplyTarget, Responder};
 use crate::watching::{WATCH_COST_BYTES, WatchTable};
-use crate::{ConnectionEventKind, LoadObserver, ServerView};
+use crate::{ConnectionEventKind, ServerView, VirtualNodes, VirtualRequest};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::BytesMut;
@@ -53,7 +53,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) out: Responder<'a>,
     pub(crate) watches: &'a mut WatchTable,
     pub(crate) events: &'a mut EventLog,
-    pub(crate) load_observer: Option<&'a dyn LoadObserver>,
+    pub(crate) virtual_nodes: Option<&'a dyn VirtualNodes>,
     pub(crate) frame_bytes_max: usize,
 }
 
@@ -127,9 +127,10 @@ impl Reader<'_> {
         let (data, stat) = match view.tree.data(path, &connection.ids) {
             Ok(found) => found,
             Err(ErrorCode::NoNode) => {
-                let observer = self.load_observer.ok_or(ErrorCode::NoNode);
-                let report = observer.and_then(|observer| observer.read_report(view.tree, view.now, path, &connection.ids));
-                let response = report.map(|json| OpResponse::Data { data: Some(json.into()), stat: Stat::default() });
+                let (client, ids) = (connection.address, &connection.ids[..]);
+                let request = VirtualRequest { tree: view.tree, now: view.now, path, client, ids, is_read_only: view.read_only };
+                let data = self.virtual_nodes.ok_or(ErrorCode::NoNode).and_then(|nodes| nodes.read(&request));
+                let response = data.map(|data| OpResponse::Data { data: Some(data), stat: Stat::default() });
                 return self.send_response(&response);
             }
             Err(error) => return self.send_response(&Err(error)),

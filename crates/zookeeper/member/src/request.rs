@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Instant;
-use znodes::{ClientWriteRequest, ErrorCode, Query, QueryOp, WriteOp};
+use znodes::{ClientWriteRequest, ErrorCode, OpResponse, Query, QueryOp, Stat, WriteOp};
 use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_header, encode_reply, xid as reserved};
 use zookeeper_wire::jute::length_limit;
 use zookeeper_wire::{Malformed, opcode};
@@ -185,6 +185,14 @@ impl Connections {
         let session = connection.session;
         if connection.is_read_only && !is_read(&request) {
             self.reject_read_only_write(view, id, xid, &request);
+            return true;
+        }
+        if let RequestBody::Write(WriteOp::SetData { path, data, .. }) = &request
+            && let Some(result) =
+                self.virtual_nodes.as_ref().and_then(|nodes| nodes.write(path, data.as_ref().unwrap_or(&Bytes::new())))
+        {
+            let response = result.map(|()| OpResponse::Stat(Stat::default()));
+            self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)));
             return true;
         }
         if let RequestBody::Write(write) = &request {
@@ -382,7 +390,7 @@ impl Connections {
             out: Responder { table: &mut self.table, counters: &mut self.counters },
             watches: &mut self.watches,
             events: &mut self.events,
-            load_observer: self.load_observer.as_deref(),
+            virtual_nodes: self.virtual_nodes.as_deref(),
             frame_bytes_max: self.settings.frame_bytes_max,
         }
     }

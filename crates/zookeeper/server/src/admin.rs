@@ -23,8 +23,12 @@ mod json;
 mod outcome;
 mod page;
 mod restore;
+mod snapshot_nodes;
 mod top;
+
 mod view;
+
+pub(crate) use snapshot_nodes::SnapshotNodes;
 
 use crate::clients::Clients;
 use crate::four_letter_words::with_metrics;

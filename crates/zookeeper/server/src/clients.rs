@@ -462,7 +462,7 @@ impl Clients {
     }
 }
 
-fn random_secret() -> [u8; 16] {
+pub(crate) fn random_secret() -> [u8; 16] {
     (u128::from(random_u64()) << 64 | u128::from(random_u64())).to_be_bytes()
 }
 

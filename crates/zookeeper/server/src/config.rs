@@ -3,6 +3,7 @@
 use crate::audit::AuditSettings;
 use crate::net::encryption::{AdminTls, ClientTls, PeerTls};
 use crate::peer_auth::PeerAuth;
+use archive::BackupSettings;
 use consensus::{Configuration, NodeId};
 use kerberos::{Acceptor, NameRules};
 use replica::LeaderPriority;
@@ -64,6 +65,8 @@ pub struct Config {
     pub leader_priority: LeaderPriority,
     /// The schedule of the background scrub.
     pub scrub: ScrubSettings,
+    /// The continuous backup, if it is enabled.
+    pub backup: Option<BackupSettings>,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
     /// `maxSessionTimeout`; twenty ticks unless set.
@@ -204,6 +207,7 @@ impl Config {
             extends_election_hold: true,
             leader_priority: LeaderPriority::default(),
             scrub: ScrubSettings::default(),
+            backup: None,
             sync_limit: 5,
             min_session_timeout: 2 * tick,
             max_session_timeout: 20 * tick,

@@ -56,6 +56,7 @@ mod server;
 mod status;
 mod top;
 
+pub use archive::{BackupSettings, Location as BackupLocation};
 pub use audit::{AuditLayout, AuditSettings};
 pub use config::{ClientKerberosSettings, Config, ReconfigSettings};
 pub use error::{FatalError, StartError};

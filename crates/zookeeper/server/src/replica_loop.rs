@@ -55,6 +55,7 @@ pub(crate) struct ReplicaLoop {
     quota_warnings: QuotaWarnings,
     /// See [`MessageFromProtocol::MembershipChanged`].
     moved_by: Option<Position>,
+    backup: Option<archive::Recorder>,
 }
 
 /// The inputs collected for one iteration.
@@ -72,6 +73,7 @@ impl ReplicaLoop {
         protocol: replica_queue::Sender<MessageFromReplica>,
         journal: DecisionLog,
         ready: watch::Sender<bool>,
+        backup: Option<archive::Recorder>,
     ) -> ReplicaLoop {
         ReplicaLoop {
             now: core.clock().now(),
@@ -89,6 +91,7 @@ impl ReplicaLoop {
             metrics_tracker: MetricsTransitionTracker::default(),
             quota_warnings: QuotaWarnings::default(),
             moved_by: None,
+            backup,
         }
     }
 
@@ -137,6 +140,9 @@ impl ReplicaLoop {
             self.ttl_detector.check(&self.core.tree())?;
         }
         replica_loop::finish(self);
+        if let Some(recorder) = &mut self.backup {
+            recorder.record(self.core.serving().then_some((status.applied, status.applied.zxid())));
+        }
         let must_move = |reconfig| replica_loop::must_move(reconfig, status.applied, self.core.serving());
         if self.moved_by.is_some_and(must_move) { Err(FatalError::AddressChanged) } else { Ok(()) }
     }

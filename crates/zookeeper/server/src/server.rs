@@ -1,5 +1,6 @@
 //! The handle through which a program starts and stops a server.
 
+mod backup;
 mod lifecycle;
 mod ports;
 mod rewrite;

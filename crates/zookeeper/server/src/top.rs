@@ -8,6 +8,7 @@ use usage::{DataVersion, KeySyntax, Query, Sampled, SampledRequest, Space, Space
 use znodes::{ErrorCode, Id, Tree};
 use zookeeper_member::{DigestAlgorithm, LoadObserver, Traffic, TrafficKind, operation_name};
 use zookeeper_wire::opcode;
+use zookeeper_wire::snapshot_nodes::{RESTORE, SAVE};
 
 /// Number of nodes that a scan measures between pauses.
 const STEP_NODES: usize = 4096;
@@ -41,6 +42,22 @@ impl ServerUsage {
         Ok(response)
     }
 
+    /// Serves getData for a path that is not in the tree. Fails with `NoNode` unless the path names a report.
+    pub(crate) fn read_report(&self, tree: &Tree, now: Instant, path: &str, ids: &[Id]) -> Result<Vec<u8>, ErrorCode> {
+        let query =
+            Query::parse(path.strip_prefix(VIRTUAL_NODE).ok_or(ErrorCode::NoNode)?).map_err(|_| ErrorCode::BadArguments)?;
+        self.respond(tree, now, &query, ids).map(String::into_bytes)
+    }
+
+    /// The name of an identity for the log, without a password's hash.
+    pub(crate) fn user_name<'a>(&self, id: &'a Id) -> Option<&'a str> {
+        match id.scheme.as_str() {
+            "digest" if !self.digest_algorithm.reveals_credentials(&id.id) => id.id.split(':').next(),
+            "sasl" | "x509" => Some(&id.id),
+            _ => None,
+        }
+    }
+
     pub(crate) fn noisy_client(&self, now: Instant) -> Option<Share> {
         self.usage.noisy_client(now).map(|client| client.anonymous())
     }
@@ -54,15 +71,10 @@ impl ServerUsage {
     #[cold]
     fn record(&self, sampled: Sampled, traffic: &Traffic<'_>) {
         let (op, key) = traffic.kind.op_and_path();
-        if op == opcode::PING || key.starts_with(VIRTUAL_NODE.as_bytes()) {
+        if op == opcode::PING || [VIRTUAL_NODE, SAVE, RESTORE].iter().any(|node| key.starts_with(node.as_bytes())) {
             return;
         }
-        let user = traffic.ids.iter().find_map(|id| match id.scheme.as_str() {
-            // The rest is the password's hash.
-            "digest" if !self.digest_algorithm.reveals_credentials(&id.id) => id.id.split(':').next(),
-            "sasl" | "x509" => Some(&id.id),
-            _ => None,
-        });
+        let user = traffic.ids.iter().find_map(|id| self.user_name(id));
         let request = SampledRequest {
             client: Some(traffic.client),
             user: user.unwrap_or_default().as_bytes(),
@@ -79,12 +91,6 @@ impl LoadObserver for ServerUsage {
         if let Some(sampled) = usage::sample(now, traffic.bytes) {
             self.record(sampled, traffic);
         }
-    }
-
-    fn read_report(&self, tree: &Tree, now: Instant, path: &str, ids: &[Id]) -> Result<Vec<u8>, ErrorCode> {
-        let query =
-            Query::parse(path.strip_prefix(VIRTUAL_NODE).ok_or(ErrorCode::NoNode)?).map_err(|_| ErrorCode::BadArguments)?;
-        self.respond(tree, now, &query, ids).map(String::into_bytes)
     }
 }
 

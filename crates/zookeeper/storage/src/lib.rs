@@ -62,7 +62,7 @@ pub use membership::{read_servers, servers_file, write_servers};
 pub use options::Options;
 pub use snapshot::{
     CorruptSnapshot, PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver,
-    SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
+    SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot, write_snapshot,
 };
 pub use startup::RepairPolicy;
 pub use store::{

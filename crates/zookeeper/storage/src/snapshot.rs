@@ -23,7 +23,7 @@ mod writer;
 
 pub(crate) use catalog::SnapshotSearch;
 pub use catalog::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
-pub use copy::{SnapshotBackupReader, UploadedSnapshot};
+pub use copy::{SnapshotBackupReader, UploadedSnapshot, write_snapshot};
 pub use reader::SnapshotReader;
 pub(crate) use scrub::verify_uncached;
 pub use survey::CorruptSnapshot;

@@ -33,6 +33,7 @@ mod operation;
 pub mod quorum;
 pub mod request;
 pub mod session;
+pub mod snapshot_nodes;
 pub mod txn;
 pub mod words;
 

@@ -135,8 +135,7 @@ impl StateMachine for Tree {
     fn end_snapshot(&mut self, _: SnapshotCursor) {}
 
     fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
-        let mut cursor = SnapshotCursor::new(self);
-        DetachedSnapshot::new(core::iter::from_fn(move || cursor.next_chunk(budget)))
+        self.frozen_snapshot(budget)
     }
 }
 

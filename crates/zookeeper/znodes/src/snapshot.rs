@@ -21,7 +21,7 @@ use crate::{Acl, Tree, TreeDigest};
 use alloc::sync::Arc;
 use alloc::vec::{self, Vec};
 use bytes::{BufMut, Bytes, BytesMut};
-use consensus::Position;
+use consensus::{DetachedSnapshot, Position};
 
 /// A point-in-time view of the tree, and the progress of encoding it.
 pub struct SnapshotCursor {
@@ -45,6 +45,14 @@ enum Stage {
     Node(NodeSlot),
     End,
     Done,
+}
+
+impl Tree {
+    /// A snapshot of the current state, in chunks of about `budget` bytes.
+    pub fn frozen_snapshot(&self, budget: usize) -> DetachedSnapshot {
+        let mut cursor = SnapshotCursor::new(self);
+        DetachedSnapshot::new(core::iter::from_fn(move || cursor.next_chunk(budget)))
+    }
 }
 
 impl SnapshotCursor {

@@ -44,6 +44,12 @@ impl Tree {
     /// Whether a client may see the users, addresses and load of other clients. Many deployments protect their subtrees and leave
     /// the root open. The root's ACL then identifies no administrator, so the client must satisfy all other ACLs too.
     pub fn may_see_usage(&self, ids: &[Id]) -> bool {
+        let has_administrator = self.bypasses_acls(ids) || !self.is_administrator(&[]);
+        (has_administrator || self.acls.len() <= CHECKED_ACLS_MAX) && self.may_read_all(ids)
+    }
+
+    /// Whether a client may read a snapshot. The rule is that of [`Self::may_see_usage`], for any number of ACLs.
+    pub fn may_read_all(&self, ids: &[Id]) -> bool {
         if self.bypasses_acls(ids) || !self.is_administrator(&[]) {
             return self.is_administrator(ids);
         }
@@ -52,7 +58,17 @@ impl Tree {
             self.settings.allows(acl, Permissions::READ, ids)
                 && (!has_owner || self.settings.allows(acl, Permissions::ADMIN, ids))
         };
-        self.acls.len() <= CHECKED_ACLS_MAX && self.acls.iter().all(is_satisfied)
+        self.acls.iter().all(is_satisfied)
+    }
+
+    /// Whether a client may restore a snapshot. If the root is open, it must be able to change the ACL of every node that a
+    /// restore replaces.
+    pub fn may_replace_all(&self, ids: &[Id]) -> bool {
+        if self.bypasses_acls(ids) || !self.is_administrator(&[]) {
+            return self.is_administrator(ids);
+        }
+        let mut replaced = self.nodes.subtree(ROOT).filter(|node| &*node.path != crate::path::CONFIG);
+        replaced.all(|node| self.settings.allows(self.acls.get(node.acl), Permissions::ADMIN, ids))
     }
 
     /// The length of the part of `path` that a client could discover by listing children from the root. Only names that end with a

@@ -81,7 +81,7 @@ fn leader_reports_the_path_quotas() {
 #[test]
 fn each_fact_raises_only_its_own_problem() {
     type Change = fn(&mut MemberFacts);
-    let cases: [(Kind, usize, u8, Change); 18] = [
+    let cases: [(Kind, usize, u8, Change); 20] = [
         (Kind::SlowDisk, 1, 1, |facts| facts.sync = Some(SyncFacts { count: 3, median_us: 150_000, ..SyncFacts::default() })),
         (Kind::DiskStalled, 0, 1, |facts| facts.sync = Some(SyncFacts { pending_us: 5_000_000, ..SyncFacts::default() })),
         (Kind::DiskLow, 1, 1, |facts| facts.disk = Some(DiskSpace { free_bytes: 1 << 30, total_bytes: 1 << 40 })),
@@ -98,6 +98,12 @@ fn each_fact_raises_only_its_own_problem() {
         (Kind::CertificateExpiring, 1, 1, |facts| facts.certificates = Certificate::of_port("peer", (Some(i64::MAX), Some(9)))),
         (Kind::CertificateExpired, 1, 2, |facts| facts.certificates = Certificate::of_port("peer", (Some(i64::MIN), None))),
         (Kind::ScrubFailing, 1, 1, |facts| facts.is_scrub_failing = true),
+        (Kind::BackupBehind, 1, 1, |facts| {
+            facts.backup = Some(crate::BackupFacts { lag_ms: 30, interval_ms: 10, ..Default::default() })
+        }),
+        (Kind::BackupFailing, 1, 1, |facts| {
+            facts.backup = Some(crate::BackupFacts { interval_ms: 10, is_failing: true, ..Default::default() })
+        }),
         (Kind::StorageRepaired, 1, 0, |facts| facts.recent_repairs = 1),
         (Kind::NoisyClient, 1, 0, |facts| facts.busiest_client = Some(Share::default())),
     ];

@@ -54,6 +54,12 @@ impl Log {
         Ok(())
     }
 
+    /// The index up to which the log must be compacted to take about `bytes` at most.
+    pub fn index_for_size(&self, bytes: u64) -> u64 {
+        let count = usize::try_from(bytes / self.options.segment_bytes).unwrap_or(usize::MAX).max(1);
+        self.segments[self.segments.len().saturating_sub(count)].base.index
+    }
+
     /// Number of compacted segments whose files await removal.
     pub fn pending_removals(&self) -> usize {
         self.pending_removal.len()

@@ -82,6 +82,10 @@ impl<F> Index<F> {
         *self = Index::after(base);
     }
 
+    pub(super) fn base(&self) -> u64 {
+        self.base
+    }
+
     /// Plans a read of `first..=last`, or of the prefix that `points` index points cover. The plan is empty if `first` is not in
     /// the log.
     pub(super) fn plan(&self, first: u64, last: u64, points: usize) -> Vec<RecordsToRead<F>> {

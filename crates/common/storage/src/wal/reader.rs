@@ -35,6 +35,11 @@ impl LogReader {
         LogReader { disk, identity, index }
     }
 
+    /// The index before the first entry.
+    pub fn base_index(&self) -> u64 {
+        self.index.lock().expect("index lock poisoned").base()
+    }
+
     /// Reads the longest prefix of `first..=last` whose data fits in `budget` bytes, but at least one entry. The result is empty
     /// if `first` is not in the log.
     ///

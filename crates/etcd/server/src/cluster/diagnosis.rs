@@ -152,6 +152,7 @@ impl Diagnosis {
             is_repairing: storage.repairing || !has_data,
             recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
             is_scrub_failing: storage.scrub.error.is_some(),
+            backup: storage.backup,
             busiest_client: self.usage.noisy_client(),
             largest_prefix: self.status.is_serving().then(|| self.usage.huge_prefix()).flatten(),
             ..MemberFacts::default()

@@ -11,6 +11,7 @@ use super::sources::FlagValues;
 use super::value::{FlagKind, ParsedFlagValue};
 use crate::config::{Discovery, Retention};
 use crate::{ClusterState, Config};
+use archive::BackupSettings;
 use etcd_migrate::data_dir::{DirContents, contents, resolve_wal_dir};
 use etcd_migrate::initial_cluster::{unresolved_host, urls_match};
 use etcd_wire::bootstrap::{InitialClusterError, MemberSpec, parse_initial_cluster};
@@ -137,6 +138,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         downgrade_check_time: values.duration(effective_flag("downgrade-check-time", "experimental-downgrade-check-time")),
         leader_priority: LeaderPriority::new(values.number("leader-priority")).expect("the flag's range was checked"),
         scrub: scrub(values)?,
+        backup: backup(values)?,
         snapshot_count: values.nonzero("snapshot-count"),
         snapshot_catchup_entries: values.nonzero(catchup),
         max_request_bytes: clamp(values.number("max-request-bytes")),
@@ -176,6 +178,15 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         bcrypt_cost: tokens.bcrypt_cost,
         ..defaults
     })
+}
+
+fn backup(values: &FlagValues) -> Result<Option<BackupSettings>, ConfigError> {
+    let settings = [
+        ("--backup-url", values.text("backup-url")),
+        ("--backup-interval", values.text("backup-interval")),
+        ("--backup-retention", values.text("backup-retention")),
+    ];
+    BackupSettings::parse(settings).or_else(invalid)
 }
 
 fn scrub(values: &FlagValues) -> Result<ScrubSettings, ConfigError> {

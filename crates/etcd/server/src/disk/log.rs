@@ -23,6 +23,8 @@ pub(crate) enum LogCommand {
     Install { snapshot: Snapshot, sealed: Box<SealedData> },
     /// Ignore `Compact` from now on: the WAL may have the last copy of a corrupt part of the data file.
     KeepEntries,
+    /// Keep the entries after the index that this returns, up to [`BACKUP_BYTES_MAX`].
+    KeepForBackup(Box<dyn Fn() -> Option<u64> + Send>),
     /// Run a step of the scrub that needs the log.
     Scrub(Box<dyn FnOnce(&mut Log) + Send>),
     /// Store the members' known data directory IDs. `done` is signalled once they are durable.
@@ -41,7 +43,7 @@ pub(crate) fn start(
     let on_failure = failure_reporter(events.clone());
     DiskThread::start(format!("{name}-log"), on_failure, move |commands| {
         let _lock = lock;
-        let mut worker = LogWorker { repairing: log.lost().map(|_| root), log, keeps_entries: false, events, metrics };
+        let mut worker = LogWorker { repairing: log.lost().map(|_| root), log, retention: Retention::default(), events, metrics };
         write_log(&mut worker, commands)?;
         worker.log.close().map_err(FatalError::from)
     })
@@ -51,9 +53,32 @@ struct LogWorker {
     /// The data directory, while the WAL lacks entries that it lost.
     repairing: Option<Disk>,
     log: Log,
-    keeps_entries: bool,
+    retention: Retention,
     events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
+}
+
+/// The size up to which the WAL grows to keep entries that are not archived yet.
+const BACKUP_BYTES_MAX: u64 = 1 << 30;
+
+/// Decides how much of a requested compaction happens now.
+#[derive(Default)]
+struct Retention {
+    keeps_entries: bool,
+    backup_needs: Option<Box<dyn Fn() -> Option<u64> + Send>>,
+    /// A compaction that is not complete.
+    requested: Option<(u64, DurablePosition)>,
+}
+
+impl Retention {
+    fn compact(&mut self, log: &mut Log) -> Result<(), DiskError> {
+        let Some((requested, covered)) = self.requested.filter(|_| !self.keeps_entries) else { return Ok(()) };
+        // The last archived entry proves that the archive is this cluster's.
+        let needed = self.backup_needs.as_ref().and_then(|needs| needs()).map(|index| index.saturating_sub(1));
+        let upto = needed.map_or(requested, |needed| requested.min(needed.max(log.index_for_size(BACKUP_BYTES_MAX))));
+        self.requested.take_if(|_| upto == requested);
+        etcd_storage::compact_wal(log, upto, &covered)
+    }
 }
 
 impl LogWriter for LogWorker {
@@ -78,6 +103,7 @@ impl LogWriter for LogWorker {
         if let Some(last) = batch.last() {
             self.notify_persisted(last.ticket);
         }
+        self.retention.compact(&mut self.log)?;
         self.finish_repair()
     }
 
@@ -85,11 +111,17 @@ impl LogWriter for LogWorker {
         match command {
             LogCommand::Persist(_) => unreachable!("Persist commands are handled by `persist`"),
             LogCommand::KeepEntries => {
-                self.keeps_entries = true;
+                self.retention.keeps_entries = true;
                 Ok(())
             }
-            LogCommand::Compact { .. } if self.keeps_entries => Ok(()),
-            LogCommand::Compact { upto, covered } => etcd_storage::compact_wal(&mut self.log, upto, &covered),
+            LogCommand::KeepForBackup(needs) => {
+                self.retention.backup_needs = Some(needs);
+                Ok(())
+            }
+            LogCommand::Compact { upto, covered } => {
+                self.retention.requested = Some((upto, covered));
+                self.retention.compact(&mut self.log)
+            }
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(sealed.install(&mut self.log)?);
                 let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
@@ -167,7 +199,7 @@ mod tests {
         let mut writer = LogWorker {
             repairing: None,
             log: store.log,
-            keeps_entries: false,
+            retention: Retention::default(),
             events,
             metrics: Arc::new(Metrics::new(NodeId(2))),
         };

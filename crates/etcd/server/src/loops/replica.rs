@@ -76,6 +76,7 @@ pub(crate) struct ReplicaOutputs {
     pub(crate) unsent: UnsentResponses,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) journal: DecisionLogger,
+    pub(crate) backup: Option<archive::Recorder>,
 }
 
 pub(crate) struct ReplicaLoop {
@@ -212,13 +213,26 @@ impl ReplicaLoop {
     }
 
     fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
+        let previous = self.now;
         // The whole batch shares one timestamp.
         (self.now, self.wall) = (self.clock.now(), wall());
         let (now, applied, has_requests) = (self.now, self.replica.status().applied, !batch.requests.is_empty());
         self.replica.shed_queries(self.outputs.unsent.is_full());
         let mut io = Iteration { replica_loop: self, batch, applied, is_busy: has_requests };
         iteration::serve(&mut io, now)?;
-        iteration::finish(&mut io)
+        iteration::finish(&mut io)?;
+        self.record_for_backup(now.since(previous));
+        Ok(())
+    }
+
+    fn record_for_backup(&mut self, since_last_iteration: Duration) {
+        let Some(recorder) = &mut self.outputs.backup else { return };
+        if since_last_iteration > IDLE_WAKEUP_INTERVAL * 5 {
+            recorder.record_pause(since_last_iteration);
+        }
+        let (status, revision) = (self.replica.status(), self.replica.machine().revision());
+        let is_up_to_date = status.leader.is_some() && status.applied.epoch == status.epoch && self.outputs.status.is_serving();
+        recorder.record(is_up_to_date.then_some((status.applied, revision.cast_unsigned())));
     }
 
     fn on_batch_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {

@@ -1,6 +1,7 @@
 //! Connects the parts of a member and starts their threads.
 
 use super::running::RunningMemberParts;
+use crate::cluster::backup::{self, BackupSource};
 use crate::cluster::data_repair::DataRepair;
 use crate::cluster::handles::{ClientQueues, MemberHandles};
 use crate::cluster::space::SpaceController;
@@ -22,6 +23,7 @@ use crate::peer_port::PeerPortState;
 use crate::request_log::audit::AuditLog;
 use crate::shared::status::SharedStatus;
 use crate::startup::rke2::Rke2Dir;
+use archive::{Backup, BackupGuard, MemberDirs};
 use consensus::{NodeId, StateMachine};
 use etcd_member::{Housekeeping, Publisher, Startup};
 use etcd_storage::{AwaitedSnapshot, MembershipFile};
@@ -37,6 +39,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
+use storage::LogReader;
 use storage::scrub::Mirror;
 use storage::{Disk, Lock, Log};
 use tokio::sync::{mpsc, oneshot};
@@ -82,6 +85,7 @@ struct Wiring<'a> {
     data: Sender<DataCommand>,
     reads: Sender<ReadCommand>,
     disk_events: mpsc::UnboundedSender<DiskThreadsEvent>,
+    backup: Option<Backup>,
 }
 
 /// Wires the parts together, starts their threads and opens the listeners.
@@ -106,6 +110,7 @@ fn start(
     let (lock, snapshots) = (Arc::new(lock), Arc::new(snapshots));
 
     let (disk_events, disk) = mpsc::unbounded_channel();
+    let (log_reader, backup) = (log.reader(), config.backup.clone().map(Backup::new));
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone())?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone(), space.clone())?;
     let log = disk::log::start(&config.name, log, root.clone(), lock.clone(), disk_events.clone(), metrics.clone())?;
@@ -129,9 +134,9 @@ fn start(
 
     let journal = DecisionLogger::new(me, member.status.clone(), member.transport.clone(), data.clone());
     journal.record_start(cluster_id, config.election_timeout);
-    let wiring = Wiring { config, me, clock, member, journal, root, space, log, data, reads, disk_events };
+    let wiring = Wiring { config, me, clock, member, journal, root, space, log, data, reads, disk_events, backup };
     let (space_guard, space_controller) = wiring.start_space_monitor()?;
-    let scrub = wiring.start_scrub(mirrors)?;
+    let (scrub, backup) = (wiring.start_scrub(mirrors)?, wiring.start_backup(log_reader)?);
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
     let protocol = ProtocolLoop::new(protocol, clock, wiring.protocol_outputs(to_replica, peer_events));
     let (replica, replica_stopped) = wiring.start_replica(replica, data_repair.is_some(), clients, to_protocol, from_protocol)?;
@@ -159,6 +164,7 @@ fn start(
         data_repair,
         root,
         scrub,
+        backup,
     })
 }
 
@@ -180,6 +186,19 @@ impl Wiring<'_> {
         runtime::scrub::start(self.config.scrub, integrity, record, move |scrubber| {
             files.scrub(scrubber, shared.known_members.member_count() == 1)
         })
+    }
+
+    fn start_backup(&self, log: LogReader) -> io::Result<Option<BackupGuard>> {
+        let (Some(backup), member) = (&self.backup, &self.member) else { return Ok(None) };
+        let (facts, needs, status) = (backup.clone(), backup.clone(), member.status.clone());
+        member.status.integrity().report_backup(move || facts.facts());
+        // A disk that is running full takes precedence.
+        let needs = move || needs.needed_from().filter(|_| !status.trims_log()).map(|position| position.index);
+        let _ = self.log.send(LogCommand::KeepForBackup(Box::new(needs)));
+        let (snapshots, replica, status) = (member.snapshots.clone(), member.replica.clone(), member.status.clone());
+        let source = BackupSource { log, snapshots, replica, status, runtime: tokio::runtime::Handle::current() };
+        let data = [self.config.data_dir.clone()].into_iter().chain(self.config.wal_dir.clone()).collect();
+        backup.start(source, MemberDirs { state_file: self.config.data_dir.join(backup::STATE_FILE), data }).map(Some)
     }
 
     fn protocol_outputs(
@@ -259,6 +278,7 @@ impl Wiring<'_> {
             quota: member.quota.clone(),
             unsent: member.unsent.clone(),
             authenticator: member.authenticator.clone(),
+            backup: self.backup.as_ref().map(Backup::recorder),
         }
     }
 }

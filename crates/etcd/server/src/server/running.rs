@@ -59,6 +59,7 @@ pub(super) struct RunningMemberParts {
     pub rke2: Option<Rke2Dir>,
     pub data_repair: Option<tokio::task::JoinHandle<FatalError>>,
     pub scrub: ScrubHandle,
+    pub backup: Option<archive::BackupGuard>,
     pub root: Disk,
 }
 
@@ -91,6 +92,7 @@ impl RunningMemberParts {
             data_repair,
             root,
             scrub: _scrub,
+            backup: _backup,
         } = self;
         info!(local_member_id = %me, cluster_id = format_args!("{cluster:x}"), name = config.name, "starting etcd server");
         info!(local_member_id = %me, "now serving peer/client/metrics");

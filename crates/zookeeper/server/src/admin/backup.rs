@@ -8,10 +8,14 @@ use super::outcome::{Rejection, internal_error, unavailable, wait_until};
 use super::restore;
 use crate::admin_log::Actor;
 use crate::clients::Clients;
+use crate::config::Config;
 use crate::four_letter_words::NOT_SERVING;
 use crate::messages::AdminRequest;
+use crate::replica_state::ReplicaThreadState;
+use bytes::Bytes;
+use consensus::Position;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, EXPECT, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use runtime::task::spawn_local;
@@ -74,7 +78,7 @@ impl BackupCommand {
         entry.map(|(command, ..)| *command)
     }
 
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         COMMANDS.iter().find(|(command, ..)| *command == self).map_or("", |(_, names, _)| names[0])
     }
 
@@ -146,7 +150,10 @@ impl BackupCommand {
         if !clients.core().tree().is_administrator(&ids) {
             return reject(StatusCode::FORBIDDEN, "Not authorized");
         }
-        let config = clients.core().config();
+        self.check_enabled(clients.core().config())
+    }
+
+    pub(super) fn check_enabled(self, config: &Config) -> Result<(), Rejection> {
         if !(if self == BackupCommand::Snapshot { config.admin_snapshot } else { config.admin_restore }) {
             return Err(unavailable(format!("command is disabled: admin.{}.enabled=false in zoo.cfg", self.name())));
         }
@@ -220,16 +227,29 @@ async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Respons
 }
 
 async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last_runs: &LastRuns) -> Result<Response<ResponseBody>, Rejection> {
-    let (core, started) = (clients.core(), Instant::now());
-    core.shared.is_restoring.store(true, Ordering::Relaxed);
-    let restored = restore::restore(core, body).await;
-    core.shared.is_restoring.store(false, Ordering::Relaxed);
-    let position = restored.inspect_err(|_| {
-        core.metrics().restore_error_count += 1;
-        // A failed restore does not count for the rate limit: the operator may fix the problem and retry at once.
-        last_runs.restore.set(None);
-    })?;
-    core.metrics().restore_time.add(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));
+    let restoring = claim_restore(clients.core()).ok_or_else(|| unavailable("another restore is in progress"))?;
+    // A failed restore does not count for the rate limit: the operator may fix the problem and retry at once.
+    let position = run_restore(clients.core(), restoring, body).await.inspect_err(|_| last_runs.restore.set(None))?;
     let reply = fields([("last_zxid", position.zxid().into())]);
     Ok(text_response(clients, StatusCode::OK, "application/json", render_reply("restore", Ok(reply))))
+}
+
+/// The right to run the only restore.
+pub(super) struct RestoreClaim(());
+
+pub(super) fn claim_restore(core: &ReplicaThreadState) -> Option<RestoreClaim> {
+    (!core.shared.is_restoring.swap(true, Ordering::Relaxed)).then_some(RestoreClaim(()))
+}
+
+pub(super) async fn run_restore(
+    core: &ReplicaThreadState,
+    _: RestoreClaim,
+    body: &mut (impl Body<Data = Bytes> + Unpin),
+) -> Result<Position, Rejection> {
+    let started = Instant::now();
+    let restored = restore::restore(core, body).await;
+    core.shared.is_restoring.store(false, Ordering::Relaxed);
+    let position = restored.inspect_err(|_| core.metrics().restore_error_count += 1)?;
+    core.metrics().restore_time.add(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));
+    Ok(position)
 }

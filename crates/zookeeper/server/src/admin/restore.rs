@@ -5,10 +5,11 @@ use super::outcome::{Rejection, internal_error, unavailable, wait_until};
 use crate::disk::UploadedTree;
 use crate::messages::{AdminRequest, PreparedRestore};
 use crate::replica_state::ReplicaThreadState;
+use bytes::Bytes;
 use consensus::{Position, SmallSet};
 use http_body_util::BodyExt;
 use hyper::StatusCode;
-use hyper::body::{Body, Incoming};
+use hyper::body::Body;
 use runtime::page::LinkState;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
@@ -26,7 +27,10 @@ const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const TRANSFERS_MAX: usize = 10;
 
 /// Replaces the ensemble's tree with the uploaded snapshot. Returns the zxid assigned to it.
-pub(super) async fn restore(core: &ReplicaThreadState, body: &mut Incoming) -> Result<Position, Rejection> {
+pub(super) async fn restore(
+    core: &ReplicaThreadState,
+    body: &mut (impl Body<Data = Bytes> + Unpin),
+) -> Result<Position, Rejection> {
     core.shared.check_restore_preconditions(core.config().me()).map_err(unavailable)?;
     let upload = receive(core, body).await?;
     let (leader_epoch, position) = match choose_zxid(core, upload.latest).await {
@@ -45,7 +49,7 @@ pub(super) async fn restore(core: &ReplicaThreadState, body: &mut Incoming) -> R
     Ok(position)
 }
 
-async fn receive(core: &ReplicaThreadState, body: &mut Incoming) -> Result<UploadedTree, Rejection> {
+async fn receive(core: &ReplicaThreadState, body: &mut (impl Body<Data = Bytes> + Unpin)) -> Result<UploadedTree, Rejection> {
     let (limit, limit_source) = bytes_max(core);
     let too_large = || (StatusCode::PAYLOAD_TOO_LARGE, format!("snapshot exceeds the limit of {limit} bytes ({limit_source})"));
     if body.size_hint().lower() > limit {

@@ -8,6 +8,7 @@ use super::sources::ConfiguredValues;
 use super::{audit, auth_schemes, data_directory, members};
 use crate::Config;
 use crate::membership::stored_memberships;
+use archive::BackupSettings;
 use cli::paths::resolved;
 use consensus::NodeId;
 use replica::LeaderPriority;
@@ -80,6 +81,8 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
         interval: u64::try_from(values.number("quorate.scrub.intervalMs")).ok().map(Duration::from_millis),
         bytes_per_second: NonZeroU64::new(scrub_rate).expect("the key's range was checked"),
     };
+    let backup = ["quorate.backup.url", "quorate.backup.interval", "quorate.backup.retention"].map(|key| (key, values.text(key)));
+    config.backup = BackupSettings::parse(backup).map_err(ConfigError::Validation)?;
     config.failure_detector = values.is_true("quorate.failureDetector");
     config.leader_priority = LeaderPriority::new(values.number("quorate.leaderPriority")).expect("the key's range was checked");
     config.enforce_quota = values.is_true("enforceQuota");

@@ -49,6 +49,7 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         is_repairing: storage.repairing,
         recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
         is_scrub_failing: storage.scrub.error.is_some(),
+        backup: storage.backup,
         is_read_only: clients.is_read_only(),
         has_digest_mismatch: core.tree().digest_mismatches().0 > 0,
         hard_quotas_reached,

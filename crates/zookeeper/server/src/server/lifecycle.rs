@@ -5,8 +5,10 @@
 //!   stop:  transfer leadership, stop accepting, flush replies, join the disk threads
 //! ```
 
+use super::backup;
 use super::ports::Ports;
 use super::{rewrite, scrub, standalone_peers};
+use crate::admin::SnapshotNodes;
 use crate::admin_log::Actor;
 use crate::assemble::{self, repair_policy, storage_options, tree_settings};
 use crate::audit::AuditLog;
@@ -24,6 +26,7 @@ use crate::reconfig::skip_read_only_files;
 use crate::replica_loop::ReplicaLoop;
 use crate::replica_state::ReplicaThreadState;
 use crate::status::SharedStatus;
+use archive::{Backup, BackupGuard};
 use consensus::Position;
 use journal::{Event, Source};
 use replica::ShutdownStep;
@@ -150,8 +153,17 @@ async fn start_and_serve(
     }
     mirror.load();
     let replayed = store.recovered.last;
-    let RunningServerParts { core, replica_loop, protocol, clients, client_addresses, threads, journal, log_commands } =
-        assemble(&config, memberships, factory, (store, space.clone()), ports, ready, reports)?;
+    let RunningServerParts {
+        core,
+        replica_loop,
+        protocol,
+        clients,
+        client_addresses,
+        threads,
+        journal,
+        log_commands,
+        backup: _backup,
+    } = assemble(&config, memberships, factory, (store, space.clone()), ports, ready, reports)?;
     let _scrub = scrub::start(&core, mirror, log_commands, journal.clone()).map_err(StartError::Thread)?;
     if let Some(audit) = audit {
         info!("ZooKeeper audit is enabled.");
@@ -217,6 +229,7 @@ struct RunningServerParts<T> {
     threads: Vec<JoinHandle<()>>,
     journal: DecisionLog,
     log_commands: Sender<disk::LogCommand>,
+    backup: Option<BackupGuard>,
 }
 
 /// Wires the components together and opens the ports.
@@ -245,7 +258,9 @@ fn assemble(
     );
 
     let (disk_events, disk) = mpsc::unbounded_channel();
-    let reader = log.reader();
+    let (reader, backup) = (log.reader(), config.backup.clone().map(Backup::new));
+    let backup_guard =
+        backup.as_ref().map(|backup| backup::start(backup, &core, reader.clone())).transpose().map_err(StartError::Thread)?;
     let log = disk::log::start(
         log,
         lock,
@@ -272,6 +287,7 @@ fn assemble(
     let election_ports = detach(listen(ports.election)?).map_err(StartError::Thread)?;
     let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
     let clients = Clients::new(core.clone(), four_letter_words::execute);
+    SnapshotNodes::install(&clients);
     let client_addresses = ports.clients.open(&clients)?;
     spawn_local(core.panic_watch.task(serve_activity_reports(clients.clone(), reports)));
 
@@ -303,7 +319,15 @@ fn assemble(
     } else {
         SpawnedLoopHandle::from_task(&spawn_local(run(parts)))
     };
-    let replica_loop = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal.clone(), ready).run(from_protocol);
+    let replica_loop = ReplicaLoop::new(
+        core.clone(),
+        clients.clone(),
+        to_protocol,
+        journal.clone(),
+        ready,
+        backup.as_ref().map(Backup::recorder),
+    )
+    .run(from_protocol);
     Ok(RunningServerParts {
         core,
         replica_loop,
@@ -313,6 +337,7 @@ fn assemble(
         threads: vec![log.handle, data.handle],
         log_commands: log.commands,
         journal,
+        backup: backup_guard,
     })
 }
 

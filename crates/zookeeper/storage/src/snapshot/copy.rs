@@ -5,7 +5,11 @@ use super::reader::ReadPurpose;
 use super::writer::SYNC_BYTES;
 use super::{SnapshotError, SnapshotReader, Snapshots};
 use crate::directory;
+use crate::directory::SnapshotCompression;
 use bytes::Bytes;
+use consensus::Position;
+use std::path::{Path, PathBuf};
+use storage::Disk;
 use storage::{DiskError, DiskOperation, File, disk_error};
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -45,6 +49,40 @@ impl SnapshotBackupReader {
     }
 }
 
+impl SnapshotReader {
+    /// Opens a snapshot file of any name for restoring a state machine. The zxid is unknown and is reported as zero.
+    pub fn open_file(path: &Path) -> Result<SnapshotReader, SnapshotError> {
+        let disk = Disk::read_only(path.parent().unwrap_or(Path::new("")));
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let file = disk.open(&name).map_err(disk_error(&disk, DiskOperation::Open, &name))?;
+        let mut start = [0; 2];
+        file.read_at(0, &mut start).map_err(disk_error(&disk, DiskOperation::Read, &name))?;
+        let compression = match start {
+            [0x1f, 0x8b] => SnapshotCompression::Gzip,
+            [0x82, b'S'] => SnapshotCompression::Snappy,
+            _ => SnapshotCompression::Plain,
+        };
+        Ok(SnapshotReader::new(
+            file,
+            CatalogEntry { disk, path: name, compression, position: Position::ZERO },
+            ReadPurpose::Machine,
+        ))
+    }
+}
+
+/// Writes a state machine's snapshot as a private, synced file in the `version-2` of `data_dir`, and returns its path.
+pub fn write_snapshot(
+    data_dir: &Path,
+    position: Position,
+    mut chunks: impl Iterator<Item = Bytes>,
+) -> Result<PathBuf, DiskError> {
+    let disk = Disk::private(data_dir);
+    directory::ensure_version_dir(&disk)?;
+    let mut writer = Snapshots::new(&disk).take(position)?;
+    chunks.try_for_each(|chunk| writer.write(&chunk))?;
+    Ok(data_dir.join(&writer.finish()?.publish()?.entry().path))
+}
+
 /// A temporary snapshot file uploaded by an operator. If dropped, the file remains until the next startup.
 pub struct UploadedSnapshot {
     entry: CatalogEntry,
@@ -56,7 +94,7 @@ impl Snapshots {
     /// Creates a temporary file for an upload.
     pub fn upload(&self) -> Result<UploadedSnapshot, DiskError> {
         directory::ensure_version_dir(self.disk())?;
-        let entry = self.temp_entry("uploaded", consensus::Position::ZERO);
+        let entry = self.temp_entry("uploaded", Position::ZERO);
         let file = entry.disk.create(&entry.path).map_err(disk_error(&entry.disk, DiskOperation::Create, &entry.path))?;
         Ok(UploadedSnapshot { entry, file, length: 0 })
     }

@@ -2,6 +2,7 @@
 
 use super::{Flag, flag};
 use crate::command::value::FlagKind;
+use archive::BackupSettings;
 
 const NO_BBOLT: &str = "Quorate does not use bbolt";
 const PEER_TIMEOUT: &str = "a stalled peer connection is always closed after five seconds";
@@ -34,6 +35,12 @@ pub(super) const FLAGS: &[Flag] = &[
     )
     .quorate_only(),
     flag("scrub-bytes-per-second", FlagKind::Number(u64::MAX), "8388608", "Maximum read rate of the background checks.")
+        .quorate_only(),
+    flag("backup-url", FlagKind::Text, "", "Archive of the continuous backup: a directory or s3://BUCKET/PREFIX. Empty disables it.")
+        .quorate_only(),
+    flag("backup-interval", FlagKind::Text, BackupSettings::INTERVAL_DEFAULT, "Time within which a committed write is in the archive.")
+        .quorate_only(),
+    flag("backup-retention", FlagKind::Text, BackupSettings::RETENTION_DEFAULT, "Age of the oldest point that stays restorable.")
         .quorate_only(),
     flag("max-txn-ops", FlagKind::Number(u64::MAX), "128", "Maximum number of operations per nesting level of a transaction."),
     flag("max-request-bytes", FlagKind::Number(u64::MAX), "1572864", "Maximum size of a client request, in bytes."),

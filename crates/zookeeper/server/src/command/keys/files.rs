@@ -2,6 +2,7 @@
 
 use super::super::value::{COUNT, LONG, ValueKind};
 use super::{ZooCfgKey, file_key, key};
+use archive::BackupSettings;
 use runtime::scrub::ScrubSettings;
 
 const LOG_CATCH_UP: &str = "a lagging follower catches up from the transaction log, however far behind it is; at least 16 MiB of the log before \
@@ -17,6 +18,9 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("autopurge.purgeInterval", OPTIONAL_HOURS, "0"),
     key("quorate.scrub.intervalMs", ValueKind::Number(-1, i64::MAX), "-1"),
     key("quorate.scrub.bytesPerSecond", ValueKind::Number(ScrubSettings::BYTES_PER_SECOND_MIN as i64, i64::MAX), "8388608"),
+    key("quorate.backup.url", ValueKind::Text, ""),
+    key("quorate.backup.interval", ValueKind::Text, BackupSettings::INTERVAL_DEFAULT),
+    key("quorate.backup.retention", ValueKind::Text, BackupSettings::RETENTION_DEFAULT),
     key("forceSync", ValueKind::YesNo, "yes")
         .ignored("the transaction log is always synced before a write is acknowledged, as with forceSync=yes"),
     key("fsync.warningthresholdms", COUNT, "1000").ignored("use the fsynctime metric to monitor fsync latency"),

@@ -1,0 +1,64 @@
+//! The settings of a member's backup.
+
+use crate::{Location, Result};
+use jiff::{Span, SpanRelativeTo};
+use std::time::Duration;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BackupSettings {
+    pub location: Location,
+    /// The time within which a committed write is in the archive, even if the uploading member fails.
+    pub interval: Duration,
+    /// The age of the oldest point that stays restorable.
+    pub retention: Duration,
+}
+
+impl BackupSettings {
+    pub const INTERVAL_DEFAULT: &str = "10s";
+    pub const RETENTION_DEFAULT: &str = "7d";
+
+    /// Parses the values of a product's settings, each with its name. An empty URL turns the backup off.
+    pub fn parse([url, interval, retention]: [(&str, &str); 3]) -> Result<Option<BackupSettings>> {
+        let duration = |(name, text): (&str, &str), min: Duration, max: Duration, limits: &str| match parse_duration(text) {
+            Some(duration) if (min..=max).contains(&duration) => Ok(duration),
+            _ => Err(format!("invalid {name} {text:?}: expected a duration {limits}")),
+        };
+        let settings = (
+            duration(interval, Duration::from_millis(100), Duration::from_secs(3600), "from 100ms to 1h, such as 10s")?,
+            duration(retention, Duration::from_secs(1), Duration::MAX, "of at least 1s, such as 7d or 12h")?,
+        );
+        if url.1.is_empty() {
+            let is_tuned = (interval.1, retention.1) != (Self::INTERVAL_DEFAULT, Self::RETENTION_DEFAULT);
+            let error = format!("{} and {} have no effect without {}: set it, or remove them", interval.0, retention.0, url.0);
+            return if is_tuned { Err(error) } else { Ok(None) };
+        }
+        let location = Location::parse(url.1).map_err(|error| format!("invalid {}: {error}", url.0))?;
+        Ok(Some(BackupSettings { location, interval: settings.0, retention: settings.1 }))
+    }
+}
+
+/// Parses a duration such as `90s`, `1h30m` or `7 days`. A day has 24 hours.
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    let span: Span = text.trim().parse().ok()?;
+    span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(url: &str, interval: &str, retention: &str) -> Result<Option<BackupSettings>> {
+        BackupSettings::parse([("url", url), ("interval", interval), ("retention", retention)])
+    }
+
+    #[test]
+    fn settings_are_validated_and_never_ignored() {
+        assert_eq!(parse("", "10s", "7d"), Ok(None));
+        let settings = parse("/backup", "1m30s", "2 days").unwrap().unwrap();
+        assert_eq!((settings.interval.as_secs(), settings.retention.as_secs()), (90, 2 * 86_400));
+        assert!(parse("", "5s", "7d").unwrap_err().contains("no effect without url"));
+        for (interval, retention) in [("10", "7d"), ("0s", "7d"), ("10s", "-1h"), ("10s", "1 month"), ("2h", "7d")] {
+            assert!(parse("/backup", interval, retention).is_err(), "{interval} {retention}");
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The storage of an archive.
+
+mod directory;
+mod http;
+mod s3;
+
+use crate::Result;
+use bytes::Bytes;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Whole objects by name. Every call may block.
+pub trait Store: Send + Sync {
+    /// Writes an object durably. It appears completely or not at all.
+    fn put(&self, name: &str, contents: Bytes) -> Result<()>;
+
+    fn get(&self, name: &str) -> Result<Option<Bytes>>;
+
+    /// Lists the objects below a top-level directory whose names sort after `after`, in any order.
+    fn list(&self, dir: &str, after: &str) -> Result<Vec<String>>;
+
+    /// Succeeds if the object does not exist.
+    fn delete(&self, name: &str) -> Result<()>;
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Location {
+    Directory(PathBuf),
+    S3 { bucket: String, prefix: String },
+}
+
+impl Location {
+    /// Parses a path, a `file://` URL or an `s3://` URL. The error omits the text, which may contain credentials.
+    pub fn parse(text: &str) -> Result<Location> {
+        const EXPECTED: &str = "expected a directory, file:///DIRECTORY or s3://BUCKET/PREFIX";
+        let Some((scheme, rest)) = text.split_once("://") else {
+            let is_mistyped =
+                text.is_empty() || ["s3:", "file:"].iter().any(|scheme| text.to_ascii_lowercase().starts_with(scheme));
+            return if is_mistyped { Err(EXPECTED.to_owned()) } else { Location::directory(text) };
+        };
+        match scheme.to_ascii_lowercase().as_str() {
+            "file" if rest.starts_with('/') => {
+                Location::directory(&percent_encoding::percent_decode_str(rest).decode_utf8().map_err(|_| EXPECTED)?)
+            }
+            "s3" if rest.contains(['@', '?']) => Err("an S3 URL takes no credentials or options; set AWS_ACCESS_KEY_ID, \
+                 AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL in the environment"
+                .to_owned()),
+            "s3" => {
+                let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+                if bucket.is_empty() || !bucket.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it)) {
+                    return Err("expected s3://BUCKET/PREFIX; set AWS_ENDPOINT_URL for a server other than AWS".to_owned());
+                }
+                Ok(Location::S3 { bucket: bucket.to_owned(), prefix: s3::parse_prefix(prefix)? })
+            }
+            "http" | "https" => Err(format!("{EXPECTED}; the address of an S3 server belongs in AWS_ENDPOINT_URL")),
+            _ => Err(EXPECTED.to_owned()),
+        }
+    }
+
+    fn directory(path: &str) -> Result<Location> {
+        std::path::absolute(path).map(Location::Directory).map_err(|error| error.to_string())
+    }
+
+    /// Opens an existing archive.
+    pub fn open(&self) -> Result<Arc<dyn Store>> {
+        self.open_for_member(false, &[])
+    }
+
+    /// A missing directory is created only if `is_new`: it may be a mount that has failed. The archive leaves space for the
+    /// member's directories if it shares a file system with one.
+    pub(crate) fn open_for_member(&self, is_new: bool, member_dirs: &[PathBuf]) -> Result<Arc<dyn Store>> {
+        Ok(match self {
+            Location::Directory(root) => Arc::new(directory::Directory::open(root, is_new, member_dirs)?),
+            Location::S3 { bucket, prefix } => Arc::new(s3::Bucket::open(bucket, prefix)?),
+        })
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Location::Directory(root) => root.display().fmt(f),
+            Location::S3 { bucket, prefix } => write!(f, "s3://{bucket}/{prefix}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn locations_are_normalized_and_errors_reveal_no_credentials() {
+        for (text, expected) in
+            [("/a/b", "/a/b"), ("file:///a%20b", "/a b"), ("S3://b/x/y/", "s3://b/x/y"), ("s3://b", "s3://b/")]
+        {
+            assert_eq!(Location::parse(text).unwrap().to_string(), expected);
+        }
+        for text in [
+            "s3://key:secret@b/x",
+            "s3://b/x?key=secret",
+            "https://secret/b",
+            "s3:/secret",
+            "s3://h:9000/secret",
+            "s3://b/../secret",
+        ] {
+            assert!(!Location::parse(text).unwrap_err().contains("secret"), "{text}");
+        }
+    }
+}

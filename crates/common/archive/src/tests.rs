@@ -1,0 +1,406 @@
+//! Members with real threads and a real directory, on a log in memory. Entry `n` has revision `n`.
+
+use crate::name::{BASE_DIR, LOG_DIR};
+use crate::*;
+use bytes::Bytes;
+use consensus::{Entry, EntryKind, Position};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+use tempfile::TempDir;
+
+type Log = Arc<Mutex<Vec<Bytes>>>;
+
+struct Cluster {
+    dir: TempDir,
+    archive: PathBuf,
+    retention: Duration,
+    log: Log,
+    members: Vec<Option<Member>>,
+}
+
+struct Member {
+    backup: Backup,
+    recorder: Recorder,
+    log_base: Arc<AtomicU64>,
+    _guard: BackupGuard,
+}
+
+struct FakeSource {
+    log: Log,
+    base: Arc<AtomicU64>,
+}
+
+/// The concatenated entries, of one byte each.
+#[derive(Debug)]
+struct State(Vec<u8>);
+
+fn entry(log: &[Bytes], index: u64) -> Entry {
+    Entry { position: Position::new(1, index), kind: EntryKind::Command, data: log[index as usize - 1].clone() }
+}
+
+impl Source for FakeSource {
+    fn product(&self) -> Product {
+        Product::Etcd
+    }
+
+    fn find(&self, position: Position) -> Result<LogLookup> {
+        let log = self.log.lock().unwrap();
+        Ok(match position.index.cmp(&self.base.load(SeqCst)) {
+            std::cmp::Ordering::Less => LogLookup::Compacted,
+            std::cmp::Ordering::Equal => LogLookup::Start,
+            _ if position.index > log.len() as u64 => LogLookup::Absent,
+            _ => LogLookup::Found(entry(&log, position.index)),
+        })
+    }
+
+    /// Returns few entries, so that segments end between marks.
+    fn read(&self, after: Position, last: Position, _: usize) -> Result<Vec<Entry>> {
+        let log = self.log.lock().unwrap();
+        Ok((after.index + 1..=last.index)
+            .filter(|_| after.index >= self.base.load(SeqCst))
+            .take(7)
+            .map(|index| entry(&log, index))
+            .collect())
+    }
+
+    fn snapshot(&self) -> Result<BaseSnapshot> {
+        let log = self.log.lock().unwrap().clone();
+        Ok(BaseSnapshot {
+            position: Position::new(1, log.len() as u64),
+            point: log.len() as u64,
+            chunks: Box::new(log.into_iter().map(Ok)),
+        })
+    }
+
+    fn hash(&self) -> Option<StateHash> {
+        let state = self.log.lock().unwrap().concat();
+        Some(StateHash { point: state.len() as u64, compacted: 0, value: crc32c::crc32c(&state).into() })
+    }
+}
+
+impl Machine for State {
+    fn apply(&mut self, entry: &Entry) -> Result<()> {
+        self.0.extend(&entry.data);
+        Ok(())
+    }
+
+    fn point(&self) -> u64 {
+        self.0.len() as u64
+    }
+
+    fn hash_like(&mut self, _: &StateHash) -> Result<Option<u64>> {
+        Ok(Some(crc32c::crc32c(&self.0).into()))
+    }
+}
+
+/// Changes the first byte of the snapshot by this amount.
+struct StateLoader(u8);
+
+impl Loader for StateLoader {
+    type Machine = State;
+
+    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<State> {
+        let mut state: Vec<u8> = chunks.flatten().collect();
+        *state.first_mut().ok_or("empty snapshot")? ^= self.0;
+        Ok(State(state))
+    }
+}
+
+impl Cluster {
+    /// Returns once the first write is restorable.
+    fn start(count: usize, retention: Duration) -> Cluster {
+        let dir = TempDir::new().unwrap();
+        let mut cluster =
+            Cluster { archive: dir.path().join("archive"), dir, retention, log: Log::default(), members: Vec::new() };
+        cluster.members = (0..count).map(|number| Some(cluster.member(number))).collect();
+        cluster.write(1);
+        cluster.wait_archived();
+        cluster
+    }
+
+    /// A cluster with the same log and the same archive, but not the members' files.
+    fn restored_copy(&self) -> Cluster {
+        let log = Arc::new(Mutex::new(self.log.lock().unwrap().clone()));
+        Cluster {
+            dir: TempDir::new().unwrap(),
+            archive: self.archive.clone(),
+            retention: self.retention,
+            log,
+            members: Vec::new(),
+        }
+    }
+
+    fn member(&self, number: usize) -> Member {
+        let location = Location::Directory(self.archive.clone());
+        let backup = Backup::new(BackupSettings { location, interval: Duration::from_millis(100), retention: self.retention });
+        let log_base = Arc::<AtomicU64>::default();
+        let dirs = MemberDirs { state_file: self.dir.path().join(format!("m{number}")), data: Vec::new() };
+        let _guard = backup.start(FakeSource { log: self.log.clone(), base: log_base.clone() }, dirs).unwrap();
+        Member { recorder: backup.recorder(), backup, log_base, _guard }
+    }
+
+    fn revision(&self) -> u64 {
+        self.log.lock().unwrap().len() as u64
+    }
+
+    /// The members apply the entries at once.
+    fn write(&mut self, count: usize) {
+        let random = || Bytes::from(vec![runtime::clock::random_u64() as u8]);
+        self.log.lock().unwrap().extend(std::iter::repeat_with(random).take(count));
+        let revision = self.revision();
+        self.members.iter_mut().flatten().for_each(|member| member.recorder.record(Some((Position::new(1, revision), revision))));
+    }
+
+    fn store(&self) -> Arc<dyn Store> {
+        Location::Directory(self.archive.clone()).open().unwrap()
+    }
+
+    fn catalog(&self) -> Option<Catalog> {
+        Catalog::read(&*Location::Directory(self.archive.clone()).open().ok()?).unwrap()
+    }
+
+    fn wait_archived(&self) {
+        wait("the archive has all writes", || {
+            self.catalog().is_some_and(|it| it.ranges().last().is_some_and(|range| range.last.point == self.revision()))
+                && self
+                    .members
+                    .iter()
+                    .flatten()
+                    .all(|member| member.backup.facts().lag_ms == 0 && member.backup.facts().newest_write_age_ms.is_some())
+        });
+    }
+
+    fn restore(&self, target: Target) -> Result<u64> {
+        let State(state) = restore(&*self.store(), &self.catalog().unwrap(), target, &mut StateLoader(0))?.machine;
+        assert_eq!(state, self.log.lock().unwrap()[..state.len()].concat());
+        Ok(state.len() as u64)
+    }
+
+    fn verify(&self, corruption: u8) -> Vec<Result<Option<u64>>> {
+        let ranges = verify(&*self.store(), &self.catalog().unwrap(), &mut StateLoader(corruption)).unwrap();
+        ranges.into_iter().map(|range| range.result).collect()
+    }
+
+    fn objects(&self, dir: &str) -> Vec<PathBuf> {
+        let mut names = self.store().list(dir, "").unwrap();
+        names.sort();
+        names.iter().map(|name| self.archive.join(name)).collect()
+    }
+}
+
+const LONG: Duration = Duration::from_secs(86_400);
+
+fn wait(what: &str, mut condition: impl FnMut() -> bool) {
+    let start = Instant::now();
+    while !condition() {
+        assert!(start.elapsed() < Duration::from_secs(60), "timed out until {what}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// Returns a time that lies between two marks.
+fn pause() -> u64 {
+    std::thread::sleep(Duration::from_millis(10));
+    let now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    std::thread::sleep(Duration::from_millis(10));
+    now_ms
+}
+
+fn flip_bit(path: &Path) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[8] ^= 1;
+    fs::write(path, bytes).unwrap();
+}
+
+#[test]
+fn members_take_turns_without_a_gap() {
+    let mut cluster = Cluster::start(3, LONG);
+    for round in 0..9 {
+        cluster.members[round % 3] = None;
+        cluster.write(20);
+        cluster.wait_archived();
+        cluster.members[round % 3] = Some(cluster.member(round % 3));
+        cluster.write(3);
+    }
+    cluster.wait_archived();
+    assert_eq!(cluster.catalog().unwrap().ranges().len(), 1);
+    for revision in 1..=cluster.revision() {
+        assert_eq!(cluster.restore(Target::Point(revision)), Ok(revision));
+    }
+    wait("a hash is recorded", || cluster.verify(0).last() == Some(&Ok(Some(cluster.revision()))));
+    assert!(cluster.verify(1).last().unwrap().as_ref().unwrap_err().contains("but the cluster recorded"));
+    let error = cluster.restore(Target::Point(1000)).unwrap_err();
+    assert!(error.contains(&format!("nearest restorable point is revision {} at", cluster.revision())), "{error}");
+}
+
+#[test]
+fn time_selects_the_last_write_before_it() {
+    let mut cluster = Cluster::start(1, LONG);
+    // The member has caught up.
+    std::thread::sleep(Duration::from_millis(300));
+    let times = [1, 30, 2].map(|count| {
+        cluster.write(count);
+        (pause(), cluster.revision())
+    });
+    cluster.write(30);
+    cluster.wait_archived();
+    for (time_ms, revision) in times {
+        assert_eq!(cluster.restore(Target::Time(time_ms)), Ok(revision));
+    }
+    assert!(cluster.restore(Target::Time(1)).unwrap_err().contains("outside the archive"));
+    let idle_ms = pause();
+    wait("an idle cluster extends the archive", || cluster.restore(Target::Time(idle_ms)) == Ok(cluster.revision()));
+}
+
+#[test]
+fn time_is_rejected_if_the_member_did_not_see_the_writes_happen() {
+    let mut cluster = Cluster::start(1, LONG);
+    cluster.members[0] = None;
+    cluster.write(5);
+    std::thread::sleep(Duration::from_millis(1500));
+    let time_ms = pause();
+    cluster.members[0] = Some(cluster.member(0));
+    cluster.write(5);
+    cluster.wait_archived();
+    assert!(cluster.restore(Target::Time(time_ms)).unwrap_err().contains("are unknown"));
+    assert_eq!(cluster.restore(Target::Point(6)), Ok(6));
+}
+
+#[test]
+fn outage_leaves_a_gap_only_if_every_log_has_moved_on() {
+    for compacted_members in [1, 2] {
+        let mut cluster = Cluster::start(2, LONG);
+        let away = cluster.dir.path().join("away");
+        fs::rename(&cluster.archive, &away).unwrap();
+        cluster.write(10);
+        wait("the failure is reported", || cluster.members.iter().flatten().all(|member| member.backup.facts().is_failing));
+        cluster.members.iter().flatten().take(compacted_members).for_each(|member| member.log_base.store(5, SeqCst));
+        fs::rename(&away, &cluster.archive).unwrap();
+        cluster.wait_archived();
+        assert_eq!(cluster.restore(Target::Latest), Ok(11));
+        if compacted_members == 2 {
+            let error = cluster.restore(Target::Point(6)).unwrap_err();
+            assert!(error.contains("points are revision 1 at") && error.contains("and revision 11 at"), "{error}");
+            assert!(cluster.catalog().unwrap().missing_objects().is_empty());
+        }
+    }
+}
+
+#[test]
+fn restored_copy_cannot_continue_the_archive() {
+    // It has no log for its snapshot, another log, or a shorter one.
+    for (log_base, own_writes) in [(9, 10), (12, 10), (0, 10), (0, 0)] {
+        let mut cluster = Cluster::start(1, LONG);
+        let mut copy = cluster.restored_copy();
+        cluster.write(8);
+        cluster.wait_archived();
+        cluster.members.clear();
+        copy.members.push(Some(copy.member(0)));
+        copy.members[0].as_ref().unwrap().log_base.store(log_base, SeqCst);
+        let (length, different) = (1 + own_writes * 2, Bytes::from_static(b"different"));
+        copy.log.lock().unwrap().resize(length, different);
+        copy.write(0);
+        wait("the archive is rejected", || copy.members[0].as_ref().unwrap().backup.facts().is_failing);
+        assert_eq!(cluster.restore(Target::Latest), Ok(9));
+    }
+}
+
+#[test]
+fn damage_is_an_error_that_names_the_nearest_point() {
+    let mut cluster = Cluster::start(1, LONG);
+    cluster.write(30);
+    cluster.wait_archived();
+    cluster.members.clear();
+    let segments = cluster.objects(LOG_DIR);
+    let second =
+        segments.iter().find(|path| path.to_string_lossy().rsplit('/').next().unwrap().split('-').nth(2) == Some("f")).unwrap();
+    flip_bit(second);
+    assert_eq!(cluster.restore(Target::Point(8)), Ok(8));
+    for target in [Target::Point(9), Target::Latest] {
+        let error = cluster.restore(target).unwrap_err();
+        assert!(error.contains("checksum mismatch") && error.contains("nearest restorable point is revision 8"), "{error}");
+    }
+    assert!(cluster.verify(0)[0].is_err());
+    fs::remove_file(second).unwrap();
+    assert!(cluster.restore(Target::Latest).unwrap_err().contains("is missing"));
+    assert_eq!(cluster.catalog().unwrap().missing_objects().len(), 1);
+    flip_bit(&cluster.objects(BASE_DIR)[0]);
+    assert!(cluster.restore(Target::Point(1)).unwrap_err().contains("checksum mismatch"));
+}
+
+#[test]
+fn lost_base_snapshot_is_replaced() {
+    let mut cluster = Cluster::start(1, LONG);
+    cluster.members[0] = None;
+    cluster.objects(BASE_DIR).iter().for_each(|part| fs::remove_file(part).unwrap());
+    assert!(cluster.restore(Target::Latest).is_err());
+    cluster.members[0] = Some(cluster.member(0));
+    cluster.write(1);
+    cluster.wait_archived();
+}
+
+#[test]
+fn retention_keeps_what_each_retained_point_needs() {
+    let mut cluster = Cluster::start(1, Duration::from_secs(1));
+    wait("old points expire", || {
+        cluster.write(1);
+        cluster.catalog().unwrap().ranges()[0].first.point > 1
+    });
+    cluster.wait_archived();
+    // Whatever the limit, and wherever the deletion is interrupted.
+    cluster.members.clear();
+    let copy = Cluster { archive: cluster.dir.path().join("copy"), log: cluster.log.clone(), ..cluster.restored_copy() };
+    fs::rename(&cluster.archive, &copy.archive).unwrap();
+    let range = *copy.catalog().unwrap().ranges().last().unwrap();
+    let middle_ms = range.first.time_ms.midpoint(range.last.time_ms);
+    let expected = copy.restore(Target::Time(middle_ms)).unwrap();
+    for (oldest_ms, target, expected) in
+        [(middle_ms, Target::Time(middle_ms), expected), (u64::MAX, Target::Latest, copy.revision())]
+    {
+        for name in copy.catalog().unwrap().expired(oldest_ms) {
+            copy.store().delete(&name).unwrap();
+            assert_eq!(copy.restore(target), Ok(expected));
+            assert_eq!(copy.catalog().unwrap().missing_objects(), [""; 0]);
+        }
+    }
+    assert_eq!(copy.catalog().unwrap().ranges().iter().map(|range| range.base_snapshots).collect::<Vec<_>>(), [1]);
+}
+
+#[test]
+fn stopping_member_uploads_its_last_writes() {
+    let mut cluster = Cluster::start(2, LONG);
+    cluster.write(20);
+    cluster.members.clear();
+    wait("the last upload", || cluster.restore(Target::Latest) == Ok(21));
+}
+
+#[test]
+fn copied_directory_stays_rejected_after_its_log_has_passed_the_archive() {
+    let mut cluster = Cluster::start(1, LONG);
+    let mut copy = cluster.restored_copy();
+    fs::copy(cluster.dir.path().join("m0"), copy.dir.path().join("m0")).unwrap();
+    cluster.write(8);
+    cluster.wait_archived();
+    cluster.members.clear();
+    copy.members.push(Some(copy.member(0)));
+    copy.write(0);
+    let backup = copy.members[0].as_ref().unwrap().backup.clone();
+    wait("the archive is rejected", || backup.facts().is_failing);
+    copy.members[0].as_ref().unwrap().log_base.store(20, SeqCst);
+    copy.write(30);
+    wait("a gap would be overdue", || backup.facts().lag_ms > 1500);
+    assert_eq!(cluster.restore(Target::Latest), Ok(9));
+}
+
+#[test]
+fn base_snapshot_after_a_damaged_segment_is_restorable() {
+    let mut cluster = Cluster::start(1, Duration::from_secs(8));
+    cluster.write(5);
+    wait("another base snapshot", || cluster.catalog().unwrap().runs[0].bases.last().unwrap().moment.point == 6);
+    cluster.members.clear();
+    cluster.objects(LOG_DIR).iter().for_each(|segment| flip_bit(segment));
+    assert_eq!(cluster.restore(Target::Point(6)), Ok(6));
+}

@@ -1,0 +1,47 @@
+//! The state of the continuous backup. The members take turns, so one that is up to date is enough.
+
+use super::Judgement;
+use crate::{BackupFacts, Kind, Member, Problem, Severity};
+
+/// The lag at which the backup is a problem, in backup intervals.
+const LAG_INTERVALS_MAX: u64 = 3;
+
+impl Judgement<'_> {
+    pub(super) fn check_backup(&mut self) {
+        let Some(best) = self.backups().map(|(_, backup)| backup).min_by_key(|backup| backup.lag_ms) else { return };
+        let failing: Vec<&Member> = self.backups().filter(|(_, backup)| backup.is_failing).map(|(member, _)| member).collect();
+        let names = failing.iter().map(|member| self.name(member)).collect::<Vec<_>>().join(", ");
+        let failure = (!failing.is_empty()).then(|| format!("the backup fails on {names}; the log has the reason"));
+        let members = failing.iter().map(|member| member.id.clone()).collect();
+        let (kind, text) = match failure {
+            _ if best.lag_ms >= best.interval_ms.saturating_mul(LAG_INTERVALS_MAX) => {
+                let lag = format!("the writes of the last {} cannot be restored from the archive", duration(best.lag_ms));
+                (Kind::BackupBehind, [lag].into_iter().chain(failure).collect::<Vec<_>>().join(": "))
+            }
+            Some(failure) => (Kind::BackupFailing, failure),
+            None => return,
+        };
+        self.problems.push(Problem { kind, severity: Severity::Warning, members, text, manual: kind.manual() });
+    }
+
+    /// The age of the newest archived write.
+    pub(super) fn backup_age_ms(&self) -> Option<u64> {
+        self.backups().filter_map(|(_, backup)| backup.newest_write_age_ms).min()
+    }
+
+    /// A member without a leader sees no writes, and so no lag.
+    fn backups(&self) -> impl Iterator<Item = (&Member, BackupFacts)> {
+        self.cluster.members.iter().filter_map(|member| {
+            let facts = member.facts.as_ref().filter(|facts| facts.leader.is_some() || self.leader.is_none())?;
+            Some((member, facts.backup?))
+        })
+    }
+}
+
+pub(super) fn duration(millis: u64) -> String {
+    match millis / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    }
+}

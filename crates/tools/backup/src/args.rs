@@ -1,0 +1,102 @@
+//! The command line of `quorate backup`.
+
+use archive::{Product, Result, Target};
+use clap::{Args, Subcommand};
+use jiff::Timestamp;
+use std::path::PathBuf;
+
+#[derive(Subcommand, Clone, Debug)]
+pub enum BackupCommand {
+    /// List the restorable ranges of time and of revisions or zxids, and the gaps between them
+    List(ArchiveArgs),
+    /// Replay the archive, and compare the state's hash with the one that the cluster recorded
+    #[command(after_help = "Exit status: 0 if the archive is intact, 1 if it is damaged, 2 if it could not be checked.")]
+    Verify(ArchiveArgs),
+    /// Write the state at a time, revision or zxid as an ordinary snapshot
+    Restore(RestoreArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ArchiveArgs {
+    /// The archive: a directory or s3://BUCKET/PREFIX. S3 is configured by the AWS_* environment variables
+    pub(crate) url: String,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    pub(crate) archive: ArchiveArgs,
+    #[command(flatten)]
+    pub(crate) target: TargetArgs,
+    /// The snapshot file to create [default: snapshot-REVISION.db for etcd, snapshot.ZXID for ZooKeeper]
+    #[arg(short, long, value_name = "FILE")]
+    pub(crate) output: Option<PathBuf>,
+}
+
+#[derive(Args, Clone, Debug)]
+#[group(required = true, multiple = false)]
+pub(crate) struct TargetArgs {
+    /// A time in RFC 3339, such as 2026-03-01T14:05:00Z, or a duration before now, such as "10m ago"
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| time_ms(text, Timestamp::now()))]
+    to_time: Option<u64>,
+    /// An etcd revision. Its write is included
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(u64).range(1..))]
+    to_revision: Option<u64>,
+    /// A ZooKeeper zxid, in decimal or with 0x. Its transaction is included
+    #[arg(long, value_name = "ZXID", value_parser = zxid)]
+    to_zxid: Option<u64>,
+    /// The end of the archive
+    #[arg(long)]
+    latest: bool,
+}
+
+impl TargetArgs {
+    pub(crate) fn target(&self, product: Product) -> Result<Target> {
+        match (self.to_time, self.to_revision, self.to_zxid, product) {
+            (Some(time_ms), ..) => Ok(Target::Time(time_ms)),
+            (_, Some(point), _, Product::Etcd) | (_, _, Some(point), Product::ZooKeeper) => Ok(Target::Point(point)),
+            (_, Some(_), ..) => Err("this is a ZooKeeper archive, which has no revisions; use --to-zxid".to_owned()),
+            (_, _, Some(_), _) => Err("this is an etcd archive, which has no zxids; use --to-revision".to_owned()),
+            _ => Ok(Target::Latest),
+        }
+    }
+}
+
+fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
+    let text = text.trim();
+    let time = match text.strip_suffix("ago") {
+        Some(duration) => archive::parse_duration(duration).and_then(|duration| now.checked_sub(duration).ok()),
+        None => text.parse().ok(),
+    };
+    time.and_then(|time| u64::try_from(time.as_millisecond()).ok()).ok_or_else(|| {
+        "expected a time with its zone, such as 2026-03-01T14:05:00Z or \"2026-03-01 15:05+01:00\", or a duration such as \"10m ago\""
+            .to_owned()
+    })
+}
+
+fn zxid(text: &str) -> Result<u64> {
+    let lower = text.trim().to_ascii_lowercase();
+    let parsed = lower.strip_prefix("0x").map_or_else(|| lower.parse(), |digits| u64::from_str_radix(digits, 16));
+    parsed.map_err(|_| "expected a zxid such as 0x100000002 or 4294967298".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_needs_a_zone_or_a_duration() {
+        let now = Timestamp::from_second(1_000_000).unwrap();
+        for (text, seconds) in
+            [("10m ago", 999_400), ("1 day 2 hours ago", 906_400), ("1970-01-01 02:00+01:00", 3600), ("1970-01-01T00:00:01Z", 1)]
+        {
+            assert_eq!(time_ms(text, now), Ok(seconds * 1000), "{text}");
+        }
+        for text in ["10m", "ago", "-10m ago", "2026-03-01T14:05:00", "1960-01-01T00:00:00Z", "yesterday"] {
+            assert!(time_ms(text, now).is_err(), "{text}");
+        }
+    }
+}

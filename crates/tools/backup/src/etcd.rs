@@ -1,0 +1,83 @@
+//! Replays an etcd archive into a temporary data file, and exports it in Go etcd's format.
+
+use crate::Export;
+use archive::{Loader, Machine, Result, StateHash};
+use bytes::Bytes;
+use consensus::{Entry, HardState, StateMachine};
+use etcd_storage::layout::Layout;
+use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
+use keyspace::ValueStore;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use storage::{Disk, Identity, LogOptions};
+
+/// Size of the buffered changes that triggers a flush.
+const FLUSH_BYTES: usize = 16 << 20;
+/// Amount of work per step of a compaction or a hash.
+const STEP_BUDGET: usize = 10_000;
+
+/// Keeps the data file in this directory, which it replaces.
+pub(crate) struct EtcdLoader(pub(crate) PathBuf);
+
+pub(crate) struct EtcdMachine(etcd_storage::Machine);
+
+impl Loader for EtcdLoader {
+    type Machine = EtcdMachine;
+
+    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<EtcdMachine> {
+        let _ = std::fs::remove_dir_all(&self.0);
+        let (disk, sizes) = (Layout::current(&self.0).disk(Disk::private), DataFileCacheSizes::default());
+        let OpenOutcome::Blank(blank) = open_keyspace(disk, LogOptions::default(), sizes).map_err(text)? else {
+            return Err(format!("cannot empty {}", self.0.display()));
+        };
+        blank.restore_keyspace(Identity([0; 16]), HardState::default(), chunks, sizes).map(EtcdMachine).map_err(text)
+    }
+}
+
+impl EtcdMachine {
+    fn flush(&mut self) -> Result<()> {
+        while self.0.sweep(STEP_BUDGET) {}
+        let batch = self.0.flush();
+        self.0.values().file().write(&batch).map_err(text)?;
+        self.0.flushed();
+        self.0.values_mut().take_error().map_or(Ok(()), |error| Err(text(error)))
+    }
+}
+
+impl Machine for EtcdMachine {
+    fn apply(&mut self, entry: &Entry) -> Result<()> {
+        match etcd_wire::codec::decode(entry).map_err(text)?.command {
+            // The client got the same error.
+            Some(command) => drop(self.0.apply(entry.position, command, &mut Vec::new())),
+            None => self.0.skip(entry.position),
+        }
+        if self.0.values().waiting_bytes() >= FLUSH_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn point(&self) -> u64 {
+        self.0.revision().cast_unsigned()
+    }
+
+    fn hash_like(&mut self, recorded: &StateHash) -> Result<Option<u64>> {
+        if self.0.status().compacted != recorded.compacted {
+            return Ok(None);
+        }
+        let (mut state, view) = (self.0.begin_hash(0).map_err(text)?, self.0.read_view());
+        let hash = std::iter::repeat_with(|| view.hash_step(&mut state, STEP_BUDGET)).flatten().next();
+        self.0.end_hash(state);
+        Ok(hash.map(|hash| hash.hash.into()))
+    }
+}
+
+impl Export for EtcdMachine {
+    fn export(mut self, dir: &Path) -> Result<PathBuf> {
+        self.flush()?;
+        let path = dir.join("snapshot.db");
+        etcd_migrate::export::write_snapshot_file(self.0.values().file(), &path).map_err(text)?;
+        Ok(path)
+    }
+}
+
+fn text(error: impl Display) -> String {
+    error.to_string()
+}

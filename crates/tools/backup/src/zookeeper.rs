@@ -1,0 +1,53 @@
+//! Replays a ZooKeeper archive into a tree, and exports it in Java's format.
+
+use crate::Export;
+use archive::{Loader, Machine, Result, StateHash};
+use bytes::Bytes;
+use consensus::{Entry, StateMachine};
+use std::path::{Path, PathBuf};
+use znodes::{Settings, Tree};
+
+const CHUNK_BYTES: usize = 1 << 20;
+
+pub(crate) struct TreeLoader;
+
+pub(crate) struct TreeMachine(Tree);
+
+impl Loader for TreeLoader {
+    type Machine = TreeMachine;
+
+    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<TreeMachine> {
+        Tree::restore_with(Settings::default(), chunks).map(TreeMachine).map_err(|error| error.to_string())
+    }
+}
+
+impl Machine for TreeMachine {
+    fn apply(&mut self, entry: &Entry) -> Result<()> {
+        let txn = zookeeper_wire::txn::decode(&entry.data).map_err(|error| error.to_string())?;
+        if txn.header.position != entry.position {
+            return Err(format!("its transaction has the zxid {:#x}", txn.header.position.zxid()));
+        }
+        // The client got the same error.
+        let _ = self.0.apply(entry.position, txn, &mut Vec::new());
+        Ok(())
+    }
+
+    fn point(&self) -> u64 {
+        self.0.applied().zxid()
+    }
+
+    fn time_ms(entry: &Entry) -> Option<u64> {
+        zookeeper_wire::txn::decode(&entry.data).ok()?.header.time.try_into().ok()
+    }
+
+    fn hash_like(&mut self, _: &StateHash) -> Result<Option<u64>> {
+        Ok(Some(self.0.digest()))
+    }
+}
+
+impl Export for TreeMachine {
+    fn export(mut self, dir: &Path) -> Result<PathBuf> {
+        zookeeper_storage::write_snapshot(dir, self.0.applied(), self.0.detached_snapshot(CHUNK_BYTES))
+            .map_err(|error| error.to_string())
+    }
+}

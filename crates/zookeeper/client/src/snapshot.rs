@@ -1,0 +1,132 @@
+//! `quorate zk snapshot`: saves, inspects and restores snapshot files.
+
+mod transfer;
+
+use crate::ConnectionArgs;
+use clap::Subcommand;
+use cli::progress::{Progress, with_progress};
+use cli::scratch::ScratchDir;
+use consensus::{Position, StateMachine};
+use std::fs;
+use std::path::{Path, PathBuf};
+use znodes::{ConfigZnodeContent, Settings, Tree};
+use zookeeper_storage::{SnapshotReader, write_snapshot};
+
+const CHUNK_BYTES: usize = 1 << 20;
+
+#[derive(Subcommand, Clone, Debug)]
+pub enum SnapshotAction {
+    /// Save a snapshot of the tree. The file is replaced only by a complete, verified snapshot
+    Save {
+        /// The snapshot file to write
+        file: PathBuf,
+    },
+    /// Verify a snapshot file and describe it
+    Status {
+        /// A snapshot file from Quorate or Java ZooKeeper
+        file: PathBuf,
+    },
+    /// Replace all data of the ensemble with a snapshot, or create a data directory from it
+    Restore {
+        /// A snapshot file from Quorate or Java ZooKeeper
+        file: PathBuf,
+        /// Write a dataDir for Quorate or Java ZooKeeper instead of contacting a server
+        #[arg(long, value_name = "DIR")]
+        data_dir: Option<PathBuf>,
+    },
+}
+
+pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Result<(), String> {
+    let (text, json) = match action {
+        SnapshotAction::Save { file } => describe(file, &save(args, file).await?, "Saved the snapshot "),
+        SnapshotAction::Status { file } => describe(file, &with_progress("verifying the snapshot", || load(file))?, ""),
+        SnapshotAction::Restore { file, data_dir: Some(dir) } => {
+            let zxid = format!("{:#x}", with_progress("restoring the snapshot", || create_data_dir(file, dir))?.zxid());
+            let text = format!(
+                "Restored zxid {zxid} into {}. Restore every server from the same file, with its own myid and an empty dataLogDir.",
+                dir.display()
+            );
+            (text, serde_json::json!({"zxid": zxid, "dataDir": dir.to_string_lossy()}))
+        }
+        SnapshotAction::Restore { file, data_dir: None } => {
+            // A forgotten option must not replace the data of whichever ensemble runs on this machine.
+            if args.servers.is_empty() {
+                return Err(
+                    "a restore replaces all data: name the ensemble with --servers, or a new directory with --data-dir".into()
+                );
+            }
+            let _progress = Progress::start("restoring the snapshot");
+            load(file)?;
+            let zxid = transfer::upload(args, file).await?;
+            (format!("Restored the snapshot as zxid {zxid}. Restart the clients."), serde_json::json!({"zxid": zxid}))
+        }
+    };
+    println!("{}", if args.json { json.to_string() } else { storage::escape_controls(&text, &[]).to_string() });
+    Ok(())
+}
+
+async fn save(args: &ConnectionArgs, file: &Path) -> Result<Tree, String> {
+    let (scratch, _progress) = (ScratchDir::beside(file)?, Progress::start("saving a snapshot"));
+    let pieces = transfer::download(args).await?;
+    let tree = Tree::restore_with(Settings::default(), &mut pieces.into_iter());
+    let mut tree = tree.map_err(|error| format!("the server sent an invalid snapshot: {error}"))?;
+    if tree.digest_mismatches().0 > 0 {
+        return Err("the snapshot does not match the server's digest; try another server".to_owned());
+    }
+    let written = write(&mut tree, &scratch)?;
+    drop(tree);
+    let saved = load(&written)?;
+    scratch.publish(&written, file).map(|()| saved)
+}
+
+fn create_data_dir(file: &Path, dir: &Path) -> Result<Position, String> {
+    let (mut tree, version_dir) = (load(file)?, dir.join("version-2"));
+    let is_used = |name: &str| name != "myid" && name != "lost+found";
+    let mut names =
+        fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+    if let Some(name) = names.find(|name| is_used(name)) {
+        return Err(format!(
+            "{} is not empty: it contains `{name}`; move the old data away, or choose a new directory",
+            dir.display()
+        ));
+    }
+    storage::Disk::private(dir).create_dir("").map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    // The new ensemble has its own membership.
+    tree.rebase(tree.applied(), &ConfigZnodeContent::default());
+    let scratch = ScratchDir::inside(dir)?;
+    let written = write(&mut tree, &scratch)?;
+    scratch.publish(written.parent().expect("the snapshot is in version-2"), &version_dir).map(|()| tree.applied())
+}
+
+fn write(tree: &mut Tree, scratch: &ScratchDir) -> Result<PathBuf, String> {
+    write_snapshot(scratch.path(), tree.applied(), tree.detached_snapshot(CHUNK_BYTES)).map_err(|error| error.to_string())
+}
+
+/// Reads a file and verifies its checksums. Its zxid is the highest that it mentions.
+fn load(file: &Path) -> Result<Tree, String> {
+    let mut reader = SnapshotReader::open_file(file).map_err(|error| error.to_string())?;
+    let mut failure = None;
+    let mut chunks = std::iter::from_fn(|| reader.next_chunk().map_err(|error| failure = Some(error)).ok()?).fuse();
+    let tree = Tree::restore_with(Settings::default(), &mut chunks);
+    chunks.for_each(drop);
+    failure.map_or(Ok(()), |error| Err(format!("{error}; use another snapshot")))?;
+    let mut tree = tree.map_err(|error| format!("{} is inconsistent: {error}; use another snapshot", file.display()))?;
+    tree.rebase(tree.max_zxid(), &tree.config_node());
+    Ok(tree)
+}
+
+fn describe(file: &Path, tree: &Tree, prefix: &str) -> (String, serde_json::Value) {
+    let (zxid, bytes) = (format!("{:#x}", tree.applied().zxid()), fs::metadata(file).map_or(0, |metadata| metadata.len()));
+    // Without `extendedTypesEnabled`, TTL nodes look like ephemeral nodes without a session.
+    let ephemerals: usize = tree.sessions().keys().filter_map(|id| tree.ephemerals().get(id)).map(|paths| paths.len()).sum();
+    let (nodes, sessions, digest) = (tree.paths("/").len(), tree.sessions().len(), tree.digest());
+    let text = format!(
+        "{prefix}{}: zxid {zxid}, {nodes} nodes ({ephemerals} ephemeral), {sessions} sessions, digest {digest}, {}",
+        file.display(),
+        cli::units::size(bytes)
+    );
+    let json = serde_json::json!({
+        "zxid": zxid, "nodes": nodes, "ephemerals": ephemerals, "sessions": sessions, "digest": digest.to_string(), "bytes": bytes,
+    });
+    (text, json)
+}

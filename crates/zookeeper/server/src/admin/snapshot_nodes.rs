@@ -1,0 +1,175 @@
+//! `snapshot` and `restore` on the client port; see [`zookeeper_wire::snapshot_nodes`].
+//!
+//! More callers reach this port than the admin server, and many ensembles leave the root open while they protect its subtrees.
+//! So an open root grants only what the caller could also do node by node.
+
+use super::backup::{self, BackupCommand};
+use crate::admin_log::Actor;
+use crate::clients::{Clients, random_secret};
+use bytes::Bytes;
+use consensus::DetachedSnapshot;
+use futures_util::StreamExt;
+use hyper::body::Frame;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::task::spawn_local;
+use znodes::{ErrorCode, Id, Tree};
+use zookeeper_member::{VirtualNodes, VirtualRequest};
+use zookeeper_wire::snapshot_nodes::{ERROR, RESTORE, SAVE};
+
+/// A piece is encoded between other requests, and must stay below `jute.maxbuffer`.
+const PIECE_BYTES: usize = 256 << 10;
+const BUFFERED_PIECES_MAX: usize = 8;
+/// Each download keeps its version of the changed nodes in memory.
+const DOWNLOADS_MAX: usize = 4;
+const UPLOAD_BYTES_PER_SECOND_MIN: f64 = 10e3;
+const UPLOAD_GRACE: Duration = Duration::from_secs(120);
+const DOWNLOAD_IDLE_MAX: Duration = Duration::from_secs(30);
+
+/// All virtual nodes of a server.
+pub(crate) struct SnapshotNodes {
+    clients: Weak<Clients>,
+    /// By token, with the time of the last request.
+    downloads: Rc<RefCell<BTreeMap<String, (DetachedSnapshot, Instant)>>>,
+    /// The last restore.
+    upload: Rc<RefCell<Option<Upload>>>,
+}
+
+struct Upload {
+    token: String,
+    /// `None` after the last piece.
+    pieces: Option<mpsc::Sender<Result<Bytes, Aborted>>>,
+    /// The caller's identities, which must still suffice at the end.
+    ids: Vec<Id>,
+    /// Each piece extends it, so that a slow caller cannot block other restores for long.
+    deadline: Instant,
+    result: Option<String>,
+}
+
+struct Aborted;
+
+impl SnapshotNodes {
+    pub(crate) fn install(clients: &Rc<Clients>) {
+        let nodes = SnapshotNodes { clients: Rc::downgrade(clients), downloads: Rc::default(), upload: Rc::default() };
+        clients.update_connections(|connections| connections.set_virtual_nodes(Rc::new(nodes)));
+    }
+
+    fn begin(&self, clients: Rc<Clients>, command: BackupCommand, request: &VirtualRequest<'_>) -> Result<String, String> {
+        let is_authorized = match command {
+            BackupCommand::Snapshot => request.tree.may_read_all(request.ids),
+            BackupCommand::Restore => request.tree.may_replace_all(request.ids),
+        };
+        let users = request.ids.iter().filter_map(|id| clients.usage.user_name(id));
+        let (users, address) = (users.collect::<Vec<_>>().join(","), request.client);
+        let actor = Actor { address: Some(address), session: None, users: &users };
+        let admitted = match command.check_enabled(clients.core().config()) {
+            _ if !is_authorized => Err("not authorized: connect as a superuser, or as a user with all permissions in the ACL \
+                                        of /. If anyone has those, you need access to every node"
+                .to_owned()),
+            _ if request.is_read_only => Err("the server has no quorum".to_owned()),
+            enabled => enabled.map_err(|(_, reason)| reason),
+        };
+        admitted.inspect_err(|reason| clients.rejected_actions.record(actor, command.name(), reason))?;
+        let token: String = random_secret().iter().map(|byte| format!("{byte:02x}")).collect();
+        if command == BackupCommand::Snapshot {
+            self.begin_download(&token, request)?;
+            actor.log(command.name(), "started");
+            return Ok(token);
+        }
+        let restoring = backup::claim_restore(clients.core()).ok_or("another restore is in progress")?;
+        actor.log(command.name(), "started");
+        let (pieces, mut receiver) = mpsc::channel(BUFFERED_PIECES_MAX);
+        let (ids, deadline) = (request.ids.to_vec(), Instant::now() + UPLOAD_GRACE);
+        self.upload.replace(Some(Upload { token: token.clone(), pieces: Some(pieces), ids, deadline, result: None }));
+        let (upload, piece_bytes) = (self.upload.clone(), PIECE_BYTES.min(clients.core().config().jute_max / 2));
+        spawn_local(clients.core().panic_watch.clone().task(async move {
+            let pieces = futures_util::stream::poll_fn(|cx| receiver.poll_recv(cx));
+            let mut body = http_body_util::StreamBody::new(pieces.map(|piece| piece.map(Frame::data)));
+            let restored = backup::run_restore(clients.core(), restoring, &mut body).await.map_err(|(_, reason)| reason);
+            let actor = Actor { address: Some(address), session: None, users: &users };
+            actor.log(command.name(), restored.as_ref().map_or_else(String::as_str, |_| "ok"));
+            if let Some(upload) = upload.borrow_mut().as_mut() {
+                upload.result.get_or_insert(reply(restored.map(|position| format!("{:#x}", position.zxid()))));
+            }
+        }));
+        Ok(format!("{token} {piece_bytes}"))
+    }
+
+    fn begin_download(&self, token: &str, request: &VirtualRequest<'_>) -> Result<(), String> {
+        if self.downloads.borrow().len() == DOWNLOADS_MAX {
+            return Err(format!("the server is sending {DOWNLOADS_MAX} other snapshots; retry later"));
+        }
+        self.downloads.borrow_mut().insert(token.to_owned(), (request.tree.frozen_snapshot(PIECE_BYTES), Instant::now()));
+        let (downloads, token) = (self.downloads.clone(), token.to_owned());
+        spawn_local(async move {
+            let deadline = || downloads.borrow().get(&token).map(|(_, used)| *used + DOWNLOAD_IDLE_MAX);
+            while let Some(deadline) = deadline().filter(|deadline| *deadline > Instant::now()) {
+                tokio::time::sleep_until(deadline.into()).await;
+            }
+            downloads.borrow_mut().remove(&token);
+        });
+        Ok(())
+    }
+
+    fn next_piece(&self, token: &str) -> Result<Bytes, ErrorCode> {
+        let mut downloads = self.downloads.borrow_mut();
+        let (snapshot, used) = downloads.get_mut(token).ok_or(ErrorCode::NoNode)?;
+        *used = Instant::now();
+        Ok(snapshot.next().unwrap_or_else(|| {
+            downloads.remove(token);
+            Bytes::new()
+        }))
+    }
+}
+
+impl VirtualNodes for SnapshotNodes {
+    fn read(&self, request: &VirtualRequest<'_>) -> Result<Bytes, ErrorCode> {
+        let clients = self.clients.upgrade().ok_or(ErrorCode::NoNode)?;
+        match (request.path, request.path.rsplit_once('/')) {
+            (SAVE, _) => Ok(reply(self.begin(clients, BackupCommand::Snapshot, request)).into()),
+            (RESTORE, _) => Ok(reply(self.begin(clients, BackupCommand::Restore, request)).into()),
+            (_, Some((SAVE, token))) => self.next_piece(token),
+            (_, Some((RESTORE, token))) => match &*self.upload.borrow() {
+                Some(upload) if upload.token == token => Ok(upload.result.clone().unwrap_or_default().into()),
+                _ => Err(ErrorCode::NoNode),
+            },
+            _ => clients.usage.read_report(request.tree, request.now, request.path, request.ids).map(Bytes::from),
+        }
+    }
+
+    fn write(&self, path: &str, data: &Bytes) -> Option<Result<(), ErrorCode>> {
+        let token = path.strip_prefix(RESTORE)?.strip_prefix('/')?;
+        let mut upload = self.upload.borrow_mut();
+        Some(match (upload.as_mut().filter(|upload| upload.token == token), self.clients.upgrade()) {
+            (Some(upload), Some(clients)) => upload.add(data, &clients.core().tree()),
+            _ => Err(ErrorCode::NoNode),
+        })
+    }
+}
+
+impl Upload {
+    fn add(&mut self, data: &Bytes, tree: &Tree) -> Result<(), ErrorCode> {
+        let permit = self.pieces.clone().ok_or(ErrorCode::BadArguments)?.try_reserve_owned().map_err(|error| match error {
+            TrySendError::Full(_) => ErrorCode::ThrottledOp,
+            TrySendError::Closed(_) => ErrorCode::BadArguments,
+        })?;
+        self.deadline += Duration::from_secs_f64(data.len() as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
+        let rejection = match data.is_empty() {
+            true => (!tree.may_replace_all(&self.ids)).then_some("not authorized: an ACL has changed during the upload"),
+            false => (Instant::now() > self.deadline).then_some("the upload is too slow"),
+        };
+        if data.is_empty() || rejection.is_some() {
+            (self.pieces, self.result) = (None, rejection.map(|reason| reply(Err(reason.to_owned()))));
+        }
+        permit.send(rejection.map_or(Ok(data.clone()), |_| Err(Aborted)));
+        rejection.map_or(Ok(()), |_| Err(ErrorCode::BadArguments))
+    }
+}
+
+fn reply(result: Result<String, String>) -> String {
+    result.unwrap_or_else(|reason| format!("{ERROR}{reason}"))
+}
