@@ -1,5 +1,6 @@
 //! Tests for both products: certificates, host failures, upgrades, systemd units, manifests and the manual.
 
+pub mod alerts;
 pub mod backup;
 pub mod certificate_expiry;
 pub mod compatibility;

@@ -1,16 +1,18 @@
 # Prometheus alert rules for Quorate, Go etcd and mixed clusters. If you already have etcd's rules, keep them.
 # Names and expressions come from the etcd 3.5 mixin (contrib/mixin), with its defaults: label `instance`, 30 s scrape interval.
 # Each runbook_url is relative to the repository or release archive. Prefix it with the URL of your copy.
+# Rules about a whole cluster aggregate over the labels that identify a member, including those of Kubernetes. If your targets
+# have another such label, add it to each `without (instance, ...)`.
 groups:
   - name: etcd
     rules:
       - alert: etcdMembersDown
         expr: |
           max without (endpoint) (
-            sum without (instance) (up{job=~".*etcd.*"} == bool 0)
+            sum without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (up{job=~".*etcd.*"} == bool 0)
           or
             count without (To) (
-              sum without (instance) (rate(etcd_network_peer_sent_failures_total{job=~".*etcd.*"}[120s])) > 0.01
+              sum without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (rate(etcd_network_peer_sent_failures_total{job=~".*etcd.*"}[120s])) > 0.01
             )
           )
           > 0
@@ -23,7 +25,7 @@ groups:
 
       - alert: etcdInsufficientMembers
         expr: |
-          sum(up{job=~".*etcd.*"} == bool 1) without (instance) < ((count(up{job=~".*etcd.*"}) without (instance) + 1) / 2)
+          sum(up{job=~".*etcd.*"} == bool 1) without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) < ((count(up{job=~".*etcd.*"}) without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) + 1) / 2)
         for: 3m
         labels: { severity: critical }
         annotations:
@@ -42,7 +44,7 @@ groups:
 
       - alert: etcdHighNumberOfLeaderChanges
         expr: |
-          increase((max without (instance) (etcd_server_leader_changes_seen_total{job=~".*etcd.*"}) or 0*absent(etcd_server_leader_changes_seen_total{job=~".*etcd.*"}))[15m:1m]) >= 4
+          increase((max without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (etcd_server_leader_changes_seen_total{job=~".*etcd.*"}) or 0*absent(etcd_server_leader_changes_seen_total{job=~".*etcd.*"}))[15m:1m]) >= 4
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -203,7 +205,10 @@ groups:
 
       - alert: etcdBackupBehind
         # Some member has had an unarchived write for a minute, and none knows of a newer archived one.
-        expr: min by (job) (quorate_backup_lag_seconds{job=~".*etcd.*"} > 0) > 60 and on (job) (min by (job) (quorate_backup_newest_write_age_seconds{job=~".*etcd.*"} > 0) > 60 or max by (job) (quorate_backup_newest_write_age_seconds{job=~".*etcd.*"}) == 0)
+        expr: |
+          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_lag_seconds{job=~".*etcd.*"} > 0) > 60
+          unless
+          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_newest_write_age_seconds{job=~".*etcd.*"} > 0) <= 60
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -219,3 +224,26 @@ groups:
           summary: An etcd member cannot use the archive of its backup.
           description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} cannot use the archive of its backup.'
           runbook_url: docs/problems.md#backup_failing
+
+      - alert: etcdCertificateExpiring
+        expr: |
+          quorate_client_certificate_expiry_timestamp_seconds{job=~".*etcd.*"} - time() < 14 * 86400
+          or
+          quorate_peer_certificate_expiry_timestamp_seconds{job=~".*etcd.*"} - time() < 14 * 86400
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: An etcd member has a certificate that expires within 14 days.
+          description: 'Cluster "{{ $labels.job }}": a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+          runbook_url: docs/problems.md#certificate_expiring
+
+      - alert: etcdAuditRecordsLost
+        expr: |
+          increase(quorate_audit_records_dropped_total{job=~".*etcd.*"}[15m]) > 0
+          or
+          increase(quorate_audit_records_failed_total{job=~".*etcd.*"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: An etcd member has lost audit records.
+          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} has lost audit records in the last 15 minutes.'
+          runbook_url: docs/etcd/audit.md#slow-or-full-disk

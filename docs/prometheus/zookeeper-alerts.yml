@@ -1,5 +1,7 @@
 # Prometheus alert rules for Quorate, Java ZooKeeper and mixed ensembles.
 # Each runbook_url is relative to the repository or release archive. Prefix it with the URL of your copy.
+# Rules about a whole cluster aggregate over the labels that identify a member, including those of Kubernetes. If your targets
+# have another such label, add it to each `without (instance, ...)`.
 groups:
   - name: zookeeper
     rules:
@@ -14,7 +16,10 @@ groups:
 
       - alert: ZooKeeperNoLeader
         # A standalone server has no leader.
-        expr: count by (job) (up{job=~".*zookeeper.*"}) > 1 unless on (job) count by (job) (leader_uptime{job=~".*zookeeper.*"})
+        expr: |
+          count without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (up{job=~".*zookeeper.*"}) > 1
+          unless
+          count without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (leader_uptime{job=~".*zookeeper.*"})
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -128,7 +133,10 @@ groups:
 
       - alert: ZooKeeperBackupBehind
         # Some member has had an unarchived write for a minute, and none knows of a newer archived one.
-        expr: min by (job) (quorate_backup_lag_seconds{job=~".*zookeeper.*"} > 0) > 60 and on (job) (min by (job) (quorate_backup_newest_write_age_seconds{job=~".*zookeeper.*"} > 0) > 60 or max by (job) (quorate_backup_newest_write_age_seconds{job=~".*zookeeper.*"}) == 0)
+        expr: |
+          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_lag_seconds{job=~".*zookeeper.*"} > 0) > 60
+          unless
+          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_newest_write_age_seconds{job=~".*zookeeper.*"} > 0) <= 60
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -144,3 +152,26 @@ groups:
           summary: A ZooKeeper server cannot use the archive of its backup.
           description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} cannot use the archive of its backup.'
           runbook_url: docs/problems.md#backup_failing
+
+      - alert: ZooKeeperCertificateExpiring
+        expr: |
+          quorate_client_certificate_expiry_timestamp_seconds{job=~".*zookeeper.*"} - time() < 14 * 86400
+          or
+          quorate_peer_certificate_expiry_timestamp_seconds{job=~".*zookeeper.*"} - time() < 14 * 86400
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A ZooKeeper server has a certificate that expires within 14 days.
+          description: 'Ensemble "{{ $labels.job }}": a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+          runbook_url: docs/problems.md#certificate_expiring
+
+      - alert: ZooKeeperAuditRecordsLost
+        expr: |
+          increase(quorate_audit_records_dropped{job=~".*zookeeper.*"}[15m]) > 0
+          or
+          increase(quorate_audit_records_failed{job=~".*zookeeper.*"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A ZooKeeper server has lost audit records.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} has lost audit records in the last 15 minutes.'
+          runbook_url: docs/zookeeper/audit.md#lost-records

@@ -117,7 +117,7 @@ fn etcd_metrics_match_reference() {
         let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         exported = types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect();
         documented.iter().all(|row| {
-            ["alarm", "loss", "failure", "snapshot", "TLS"].iter().any(|condition| row[3].ends_with(condition))
+            ["alarm", "loss", "failure", "snapshot", "TLS", "audit log"].iter().any(|condition| row[3].ends_with(condition))
                 || exported.contains_key(&row[0])
         })
     });
@@ -204,7 +204,8 @@ fn every_alert_links_to_an_existing_procedure() {
             let mut headings = page.lines().filter_map(|line| line.strip_prefix('#')?.split_once(' '));
             assert!(headings.any(|(_, title)| title.replace(' ', "-") == anchor), "{alert}: {url} does not exist");
             let row = monitoring.lines().find(|line| line.starts_with(&format!("| {alert} |"))).expect(alert);
-            let link = format!("]({})", url.trim_start_matches(&directory));
+            let relative = url.strip_prefix(&directory).map_or_else(|| url.replacen("docs/", "../", 1), str::to_owned);
+            let link = format!("]({relative})");
             assert!(row.contains(&link), "{alert}: monitoring.md does not link to {url}");
         }
     }

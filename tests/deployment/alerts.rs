@@ -1,0 +1,162 @@
+//! Evaluates every shipped alert rule with `promtool`, on series with the labels that Kubernetes service discovery adds.
+
+use crate::support::{peer, stderr_text};
+use regex::Regex;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+
+/// An alert with its severity, series that fire it, and similar series that do not.
+///
+/// Series are separated by `;`. Each is `METRIC[,LABEL="VALUE"] VALUES...`, with values for each pod. `A+B` starts at A, and grows
+/// by B per minute.
+type Case = (&'static str, &'static str, &'static str);
+
+const SLOW_CALLS: &str = r#"grpc_server_handling_seconds_bucket,grpc_type="unary",le="0.1" 0; grpc_server_handling_seconds_bucket,grpc_type="unary",le="5" 0+9; grpc_server_handling_seconds_bucket,grpc_type="unary",le="+Inf" 0+9"#;
+const FAST_CALLS: &str = r#"grpc_server_handling_seconds_bucket,grpc_type="unary",le="0.1" 0+9; grpc_server_handling_seconds_bucket,grpc_type="unary",le="+Inf" 0+9"#;
+
+const ETCD: &[Case] = &[
+    ("MembersDown critical", "up 1 1 0", "up 1 1 1"),
+    ("InsufficientMembers critical", "up 1 0 0", "up 1 1 0"),
+    ("NoLeader critical", "etcd_server_has_leader 1 0", "etcd_server_has_leader 1 1"),
+    (
+        "HighNumberOfLeaderChanges warning",
+        "etcd_server_leader_changes_seen_total 0+1",
+        "etcd_server_leader_changes_seen_total 0+0.1 0+0.1 0+0.1",
+    ),
+    (
+        "HighNumberOfFailedGRPCRequests warning",
+        r#"grpc_server_handled_total,grpc_code="OK" 0+98; grpc_server_handled_total,grpc_code="Internal" 0+2"#,
+        r#"grpc_server_handled_total,grpc_code="OK" 0+98; grpc_server_handled_total,grpc_code="NotFound" 0+2"#,
+    ),
+    (
+        "HighNumberOfFailedGRPCRequests critical",
+        r#"grpc_server_handled_total,grpc_code="OK" 0+90; grpc_server_handled_total,grpc_code="Internal" 0+10"#,
+        r#"grpc_server_handled_total,grpc_code="OK" 0+98; grpc_server_handled_total,grpc_code="Internal" 0+2"#,
+    ),
+    ("GRPCRequestsSlow critical", SLOW_CALLS, FAST_CALLS),
+    (
+        "MemberCommunicationSlow warning",
+        "etcd_network_peer_round_trip_time_seconds<0.2",
+        "etcd_network_peer_round_trip_time_seconds<0.1",
+    ),
+    (
+        "HighNumberOfFailedProposals warning",
+        "etcd_server_proposals_failed_total 0+400",
+        "etcd_server_proposals_failed_total 0+200",
+    ),
+    ("HighFsyncDurations warning", "etcd_disk_wal_fsync_duration_seconds<0.6", "etcd_disk_wal_fsync_duration_seconds<0.4"),
+    ("HighFsyncDurations critical", "etcd_disk_wal_fsync_duration_seconds<2", "etcd_disk_wal_fsync_duration_seconds<0.6"),
+    (
+        "HighCommitDurations warning",
+        "etcd_disk_backend_commit_duration_seconds<0.3",
+        "etcd_disk_backend_commit_duration_seconds<0.2",
+    ),
+    (
+        "BackendQuotaLowSpace critical",
+        "etcd_mvcc_db_total_size_in_bytes 96; etcd_server_quota_backend_bytes 100",
+        "etcd_mvcc_db_total_size_in_bytes 94; etcd_server_quota_backend_bytes 100",
+    ),
+    (
+        "ExcessiveDatabaseGrowth warning",
+        "etcd_mvcc_db_total_size_in_bytes 0+1.5; etcd_server_quota_backend_bytes 100",
+        "etcd_mvcc_db_total_size_in_bytes 0+0.5; etcd_server_quota_backend_bytes 100",
+    ),
+    ("AuditRecordsLost warning", "quorate_audit_records_failed_total 0+1", "quorate_audit_records_failed_total 5"),
+    ("AuditRecordsLost warning", "quorate_audit_records_dropped_total 0+1", "quorate_audit_records_dropped_total 5"),
+];
+
+const ZOOKEEPER: &[Case] = &[
+    ("ServerDown warning", "up 1 1 0", "up 1 1 1"),
+    ("NoLeader critical", "up 1 1 1", "up 1 1 0; leader_uptime 5"),
+    ("FollowersMissing warning", "synced_followers 1; quorum_size 3", "synced_followers 2; quorum_size 3"),
+    ("ManyElections warning", "election_time_count 0+1", "election_time_count 0+0.1"),
+    ("SlowDisk warning", "fsynctime_sum 0+200; fsynctime_count 0+1", "fsynctime_sum 0+50; fsynctime_count 0+1"),
+    (
+        "SlowWrites warning",
+        "updatelatency_sum 0+300; updatelatency_count 0+1",
+        "updatelatency_sum 0+100; updatelatency_count 0+1",
+    ),
+    ("RequestsWait warning", "outstanding_requests 600", "outstanding_requests 400"),
+    (
+        "FewFilesLeft warning",
+        "open_file_descriptor_count 90; max_file_descriptor_count 100",
+        "open_file_descriptor_count 70; max_file_descriptor_count 100",
+    ),
+    ("DataDiffers critical", "digest_mismatches_count 0+1", "digest_mismatches_count 3"),
+    ("AuditRecordsLost warning", "quorate_audit_records_failed 0+1", "quorate_audit_records_failed 5"),
+    ("AuditRecordsLost warning", "quorate_audit_records_dropped 0+1", "quorate_audit_records_dropped 5"),
+];
+
+const BOTH: &[Case] = &[
+    ("DiskLow warning", "quorate_storage_space_level 1", "quorate_storage_space_level 0 2"),
+    ("DiskFull critical", "quorate_storage_space_level 2", "quorate_storage_space_level 1"),
+    ("StorageRepaired warning", "quorate_storage_recent_repairs 1", "quorate_storage_recent_repairs 0"),
+    ("StorageRepairStuck critical", "quorate_storage_repairing 1", "quorate_storage_repairing 0"),
+    ("ScrubFailing warning", "quorate_scrub_failing 1", "quorate_scrub_failing 0"),
+    // Quiet: one member lags, and another has no backup.
+    (
+        "BackupBehind warning",
+        "quorate_backup_lag_seconds 90 90 0; quorate_backup_newest_write_age_seconds 95 95 0",
+        "quorate_backup_lag_seconds 90 0 0; quorate_backup_newest_write_age_seconds 95 3 0",
+    ),
+    // The archive was never reachable. Quiet: the cluster is idle.
+    (
+        "BackupBehind warning",
+        "quorate_backup_lag_seconds 90; quorate_backup_newest_write_age_seconds 0",
+        "quorate_backup_lag_seconds 0; quorate_backup_newest_write_age_seconds 900",
+    ),
+    ("BackupFailing warning", "quorate_backup_failing 0 1", "quorate_backup_failing 0 0"),
+    (
+        "CertificateExpiring warning",
+        "quorate_peer_certificate_expiry_timestamp_seconds 86400",
+        "quorate_peer_certificate_expiry_timestamp_seconds 2000000",
+    ),
+    (
+        "CertificateExpiring warning",
+        "quorate_client_certificate_expiry_timestamp_seconds 86400",
+        "quorate_client_certificate_expiry_timestamp_seconds 2000000",
+    ),
+];
+
+#[test]
+fn every_rule_fires_on_its_fault_and_not_beside_it() {
+    let Some(promtool) = peer("prometheus-2.42.0/usr/bin/promtool") else { return };
+    for (job, prefix, cases) in [("etcd", "etcd", ETCD), ("zookeeper", "ZooKeeper", ZOOKEEPER)] {
+        let rules = format!("{}/../../docs/prometheus/{job}-alerts.yml", env!("CARGO_MANIFEST_DIR"));
+        let (text, pattern) = (fs::read_to_string(&rules).unwrap(), Regex::new(r"(?s)- alert: (\w+).*?severity: (\w+)").unwrap());
+        let shipped: BTreeSet<String> =
+            pattern.captures_iter(&text).map(|found| format!("{} {}", &found[1], &found[2])).collect();
+        let cases = [cases, BOTH].concat();
+        assert_eq!(shipped, cases.iter().map(|(alert, ..)| format!("{prefix}{alert}")).collect(), "every rule needs a case");
+
+        let tests = cases.iter().flat_map(|(alert, firing, quiet)| {
+            [(firing, 1), (quiet, 0)].map(|(series, count)| rule_test(job, &format!("{prefix}{alert}"), series, count))
+        });
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, json!({"rule_files": [rules], "tests": tests.collect::<Value>()}).to_string()).unwrap();
+        let output = Command::new(&promtool).args(["test", "rules"]).arg(file.path()).output().unwrap();
+        assert!(output.status.success(), "{}", stderr_text(&output));
+    }
+}
+
+fn rule_test(job: &str, alert: &str, series: &str, count: u32) -> Value {
+    // `METRIC<LIMIT` is a histogram whose observations are just below the limit.
+    let expanded = match series.split_once('<') {
+        Some((metric, limit)) => format!(r#"{metric}_bucket,le="{limit}" 0+9; {metric}_bucket,le="+Inf" 0+9"#),
+        None => series.to_owned(),
+    };
+    let inputs = expanded.split("; ").flat_map(|series| {
+        let (selector, values) = series.split_once(' ').unwrap();
+        let (metric, labels) = selector.split_once(',').unwrap_or((selector, ""));
+        values.split(' ').enumerate().map(move |(pod, value)| {
+            let series = format!(r#"{metric}{{job="{job}",namespace="a",instance="{pod}",pod="{pod}",node="{pod}",{labels}}}"#);
+            json!({"series": series, "values": format!("{value}{}x60", if value.contains('+') { "" } else { "+0" })})
+        })
+    });
+    let (name, severity) = alert.split_once(' ').unwrap();
+    let firing = format!(r#"group(ALERTS{{alertname="{name}",severity="{severity}",alertstate="firing"}}) or vector(0)"#);
+    let expected = json!({"expr": firing, "eval_time": "60m", "exp_samples": [{"labels": "{}", "value": count}]});
+    json!({"interval": "1m", "input_series": inputs.collect::<Value>(), "promql_expr_test": [expected]})
+}
