@@ -123,9 +123,10 @@ const BOTH: &[Case] = &[
 #[test]
 fn every_rule_fires_on_its_fault_and_not_beside_it() {
     let Some(promtool) = peer("prometheus-2.42.0/usr/bin/promtool") else { return };
+    let pattern = Regex::new(r"(?s)- alert: (\w+).*?severity: (\w+)").unwrap();
     for (job, prefix, cases) in [("etcd", "etcd", ETCD), ("zookeeper", "ZooKeeper", ZOOKEEPER)] {
         let rules = format!("{}/../../docs/prometheus/{job}-alerts.yml", env!("CARGO_MANIFEST_DIR"));
-        let (text, pattern) = (fs::read_to_string(&rules).unwrap(), Regex::new(r"(?s)- alert: (\w+).*?severity: (\w+)").unwrap());
+        let text = fs::read_to_string(&rules).unwrap();
         let shipped: BTreeSet<String> =
             pattern.captures_iter(&text).map(|found| format!("{} {}", &found[1], &found[2])).collect();
         let cases = [cases, BOTH].concat();
