@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 use tempfile::TempDir;
-use zookeeper_wire::snapshot_nodes::RESTORE;
+use zookeeper_wire::snapshot_nodes::{RESTORE, SAVE};
 
 pub struct ZooKeeper(Ensemble);
 
@@ -137,4 +137,16 @@ fn snapshot_commands_reveal_and_replace_only_what_the_acls_allow() {
     assert!(is_allowed("restore", "owner") && !is_allowed("restore", "other"));
     succeeded(server.run("acl set / auth::cdrwa --digest admin:pw"));
     assert!(is_allowed("save", "admin") && !is_allowed("save", "owner") && !is_allowed("restore", "owner"));
+}
+
+#[test]
+fn snapshot_waits_while_the_server_sends_others() {
+    let (server, dir) = (ZooKeeper(Ensemble::start(&[Kind::Quorate])), TempDir::new().unwrap());
+    let tokens = [(); 4].map(|()| String::from_utf8(server.run(&format!("get {SAVE}")).stdout).unwrap());
+    let command = format!("zk --servers {} snapshot save {}/snapshot --json", server.0.hosts(), dir.path().display());
+    let save = std::thread::spawn(move || quorate(&command, &[]));
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    assert!(!save.is_finished(), "{:?}", save.join());
+    wait("the end of a download", || !server.run(&format!("get {SAVE}/{}", tokens[0].trim())).status.success());
+    succeeded(save.join().unwrap());
 }

@@ -3,7 +3,7 @@
 //!
 //! | request | effect | data of the reply |
 //! |---|---|---|
-//! | getData [`SAVE`] | begins a snapshot | `TOKEN`, or an error |
+//! | getData [`SAVE`] | begins a snapshot | `TOKEN`, or an error; `ThrottledOp` asks to repeat it |
 //! | getData [`SAVE`]`/TOKEN` | | the next piece of the state machine's snapshot; empty at the end |
 //! | getData [`RESTORE`] | begins a restore | `TOKEN PIECE_BYTES_MAX`, or an error |
 //! | setData [`RESTORE`]`/TOKEN` | uploads the next piece of the file; an empty one ends it | `ThrottledOp` asks to repeat it |

@@ -36,7 +36,7 @@ pub(super) enum Work {
     None,
     /// Writes, of which the oldest has this age.
     Writes(Duration),
-    /// So many writes that the log may soon be compacted, or a finished job.
+    /// Writes that are overdue or at risk of log compaction, or a finished base snapshot.
     Urgent(Duration),
 }
 

@@ -61,7 +61,13 @@ async fn connect_to_one(args: &ConnectionArgs) -> Result<(Connection, Connection
 }
 
 async fn begin(connection: &mut Connection, path: &str) -> Result<String, String> {
-    let (data, stat) = connection.data(path, false).await.map_err(|error| match error {
+    let reply = loop {
+        match connection.data(path, false).await {
+            Err(ClientError::Rejected(code)) if code == ErrorCode::ThrottledOp.number() => tokio::time::sleep(RETRY_DELAY).await,
+            reply => break reply,
+        }
+    };
+    let (data, stat) = reply.map_err(|error| match error {
         ClientError::Rejected(code) if code == ErrorCode::NoNode.number() => {
             "the server runs Java ZooKeeper or an earlier Quorate; choose another with --servers, or use its admin server as in \
              docs/zookeeper/backup.md"

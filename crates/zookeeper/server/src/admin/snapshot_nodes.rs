@@ -76,7 +76,7 @@ impl SnapshotNodes {
         admitted.inspect_err(|reason| clients.rejected_actions.record(actor, command.name(), reason))?;
         let token: String = random_secret().iter().map(|byte| format!("{byte:02x}")).collect();
         if command == BackupCommand::Snapshot {
-            self.begin_download(&token, request)?;
+            self.begin_download(&token, request);
             actor.log(command.name(), "started");
             return Ok(token);
         }
@@ -99,10 +99,7 @@ impl SnapshotNodes {
         Ok(format!("{token} {piece_bytes}"))
     }
 
-    fn begin_download(&self, token: &str, request: &VirtualRequest<'_>) -> Result<(), String> {
-        if self.downloads.borrow().len() == DOWNLOADS_MAX {
-            return Err(format!("the server is sending {DOWNLOADS_MAX} other snapshots; retry later"));
-        }
+    fn begin_download(&self, token: &str, request: &VirtualRequest<'_>) {
         self.downloads.borrow_mut().insert(token.to_owned(), (request.tree.frozen_snapshot(PIECE_BYTES), Instant::now()));
         let (downloads, token) = (self.downloads.clone(), token.to_owned());
         spawn_local(async move {
@@ -112,7 +109,6 @@ impl SnapshotNodes {
             }
             downloads.borrow_mut().remove(&token);
         });
-        Ok(())
     }
 
     fn next_piece(&self, token: &str) -> Result<Bytes, ErrorCode> {
@@ -130,6 +126,7 @@ impl VirtualNodes for SnapshotNodes {
     fn read(&self, request: &VirtualRequest<'_>) -> Result<Bytes, ErrorCode> {
         let clients = self.clients.upgrade().ok_or(ErrorCode::NoNode)?;
         match (request.path, request.path.rsplit_once('/')) {
+            (SAVE, _) if self.downloads.borrow().len() >= DOWNLOADS_MAX => Err(ErrorCode::ThrottledOp),
             (SAVE, _) => Ok(reply(self.begin(clients, BackupCommand::Snapshot, request)).into()),
             (RESTORE, _) => Ok(reply(self.begin(clients, BackupCommand::Restore, request)).into()),
             (_, Some((SAVE, token))) => self.next_piece(token),
