@@ -9,6 +9,10 @@ pub(crate) fn fetch_kubernetes() -> Result<(), String> {
     fetch("kubernetes", "1.34.3", &["kubernetes-server", "kubernetes-client"], programs)
 }
 
+pub(crate) fn fetch_helm() -> Result<(), String> {
+    fetch("helm", "4.2.0", &["kubernetes-helm"], "helm")
+}
+
 /// An S3 server.
 pub(crate) fn fetch_seaweedfs() -> Result<(), String> {
     fetch("seaweedfs", "4.18", &["seaweedfs"], "weed")
