@@ -34,7 +34,8 @@ pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf, String>
         symlink("quorate", content.join(name)).map_err(|error| format!("cannot link {name}: {error}"))?;
     }
     docs::write_man_and_completions(&content)?;
-    DOCUMENTS.iter().try_for_each(|document| copy(&release.tree.join(document), &content))?;
+    // The links in docs/prometheus point into the Helm chart.
+    run(Command::new("cp").args(["-a", "--dereference"]).args(DOCUMENTS).arg(&content).current_dir(&release.tree))?;
     write_units(release, &content, "/usr/local/bin")?;
     Ok(content)
 }

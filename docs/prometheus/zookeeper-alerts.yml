@@ -1,0 +1,1 @@
+../../packaging/helm/quorate/files/zookeeper-alerts.yml
