@@ -1,0 +1,97 @@
+{{/* Names, labels and ports. They equal those of Bitnami's charts, so that `helm upgrade` can adopt a release of those. */}}
+
+{{- define "quorate.name" -}}
+{{ .Values.nameOverride | default .Values.product }}
+{{- end }}
+
+{{- define "quorate.fullname" -}}
+{{- $release := .Release.Name | replace "." "-" }}
+{{- if .Values.fullnameOverride }}
+{{- .Values.fullnameOverride }}
+{{- else if contains (include "quorate.name" .) $release }}
+{{- $release }}
+{{- else }}
+{{- printf "%s-%s" $release (include "quorate.name" .) }}
+{{- end }}
+{{- end }}
+
+{{/* The DNS name of the client Service. */}}
+{{- define "quorate.host" -}}
+{{ include "quorate.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The DNS name of the headless Service. A member is <pod>.<domain>. */}}
+{{- define "quorate.domain" -}}
+{{ include "quorate.fullname" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "quorate.scheme" -}}
+{{ ternary "https" "http" .Values.tls.enabled }}
+{{- end }}
+
+{{- define "quorate.clientPort" -}}
+{{ if eq .Values.product "etcd" }}2379{{ else if .Values.tls.enabled }}3181{{ else }}2181{{ end }}
+{{- end }}
+
+{{- define "quorate.metricsPort" -}}
+{{ if eq .Values.product "etcd" }}2381{{ else }}9141{{ end }}
+{{- end }}
+
+{{/* The ports between members, by name. */}}
+{{- define "quorate.peerPorts" -}}
+{{- if eq .Values.product "etcd" }}
+peer: 2380
+{{- else }}
+follower: 2888
+election: 3888
+{{- end }}
+{{- end }}
+
+{{- define "quorate.tlsSecret" -}}
+{{ .Values.tls.existingSecret | default (printf "%s-tls" (include "quorate.fullname" .)) }}
+{{- end }}
+
+{{/* The Prometheus job. It contains the product, by which the dashboards find it. */}}
+{{- define "quorate.job" -}}
+{{ include "quorate.fullname" . }}{{ if not (contains .Values.product (include "quorate.fullname" .)) }}-{{ .Values.product }}{{ end }}
+{{- end }}
+
+{{- define "quorate.image" -}}
+{{- $registry := (.Values.global | default dict).imageRegistry | default .Values.image.registry }}
+{{- with $registry }}{{ . }}/{{ end }}{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{/* Selects all pods of the release, including those of hooks. */}}
+{{- define "quorate.releaseLabels" -}}
+app.kubernetes.io/name: {{ include "quorate.name" . | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* Selects the members. */}}
+{{- define "quorate.selector" -}}
+{{ include "quorate.releaseLabels" . }}
+app.kubernetes.io/component: {{ .Values.product }}
+{{- end }}
+
+{{/* An object's metadata. Takes the root context, a suffix for the name, and optionally more labels. */}}
+{{- define "quorate.metadata" -}}
+{{- $ := first . -}}
+name: {{ print (include "quorate.fullname" $) (index . 1) | quote }}
+namespace: {{ $.Release.Namespace | quote }}
+labels:
+  {{- $labels := include "quorate.selector" $ | fromYaml }}
+  {{- $_ := set $labels "app.kubernetes.io/managed-by" $.Release.Service }}
+  {{- $_ := set $labels "helm.sh/chart" (printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" | trunc 63) }}
+  {{- range slice . 2 }}{{ $labels = merge $labels . }}{{ end }}
+  {{- toYaml $labels | nindent 2 }}
+{{- end }}
+
+{{/* The settings that a running cluster cannot change. */}}
+{{- define "quorate.identity" -}}
+product={{ .Values.product }} domain={{ include "quorate.domain" . }} tls={{ .Values.tls.enabled }} auth.quorum={{ .Values.auth.quorum.enabled }}
+{{- end }}
+
+{{/* The ConfigMap that records the identity. Its name depends on no value. A parent chart's alias changes .Chart.Name. */}}
+{{- define "quorate.identityName" -}}
+{{ .Release.Name }}-{{ .Chart.Name | lower | replace "_" "-" }}-identity
+{{- end }}

@@ -1,0 +1,148 @@
+{{- $name := include "quorate.fullname" . }}
+{{- $global := .Values.global | default dict }}
+{{- $scheme := include "quorate.scheme" . | upper -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "quorate.metadata" (list . "") | nindent 2 }}
+spec:
+  replicas: {{ .Values.replicaCount }}
+  serviceName: {{ $name }}-headless
+  # The first pod bootstraps only after all the others have reported an empty volume.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  # The template does not depend on replicaCount, so scaling restarts no pod.
+  template:
+    metadata:
+      labels: {{- merge (include "quorate.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      {{- $annotations := deepCopy .Values.podAnnotations }}
+      {{- if eq .Values.product "zookeeper" }}
+      {{- $config := list (include "quorate.zookeeper.config" .) (include "quorate.passwords" .) (.Files.Get "files/jaas.sh") }}
+      {{- $_ := set $annotations "checksum/config" (toJson $config | sha256sum) }}
+      {{- end }}
+      {{- with $annotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      {{- include "quorate.podSettings" . | nindent 6 }}
+      serviceAccountName: {{ quote $name }}
+      {{- $affinity := deepCopy .Values.affinity }}
+      {{- if not (hasKey $affinity "podAntiAffinity") }}
+      {{- $term := dict "topologyKey" "kubernetes.io/hostname" }}
+      {{- $_ := set $term "labelSelector" (dict "matchLabels" (include "quorate.selector" . | fromYaml)) }}
+      {{- $soft := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) }}
+      {{- $hard := dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term) }}
+      {{- $_ := set $affinity "podAntiAffinity" (ternary $hard $soft (eq .Values.podAntiAffinityPreset "hard")) }}
+      {{- end }}
+      affinity: {{- toYaml $affinity | nindent 8 }}
+      topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "quorate.selector" . | nindent 14 }}
+        {{- end }}
+      containers:
+        - name: {{ .Values.product }}
+          {{- include "quorate.containerSettings" . | nindent 10 }}
+          {{- if eq .Values.product "etcd" }}
+          command: [quorate, pod, etcd]
+          {{- else if include "quorate.hasJaas" . }}
+          command:
+            - bash
+            - -c
+            - {{ include "quorate.zookeeper.writeJaas" . }} && exec quorate pod zookeeper /etc/quorate/config/zoo.cfg
+          {{- else }}
+          command: [quorate, pod, zookeeper, /etc/quorate/config/zoo.cfg]
+          {{- end }}
+          env:
+            {{- include "quorate.memberEnv" . | nindent 12 }}
+            {{- with .Values.extraEnvVars }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with .Values.backup.existingSecret }}
+          envFrom:
+            - secretRef:
+                name: {{ quote . }}
+          {{- end }}
+          ports:
+            - {name: client, containerPort: {{ include "quorate.clientPort" . }}}
+            {{- range $portName, $port := include "quorate.peerPorts" . | fromYaml }}
+            - {name: {{ $portName }}, containerPort: {{ $port }}}
+            {{- end }}
+            - {name: pod, containerPort: 2390}
+            {{- if .Values.metrics.enabled }}
+            - {name: metrics, containerPort: {{ include "quorate.metricsPort" . }}}
+            {{- end }}
+          startupProbe:
+            httpGet: {path: /livez, port: pod, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 300
+          # Checks only this pod: a restart does not fix quorum loss.
+          livenessProbe:
+            httpGet: {path: /livez, port: pod, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 8
+          # An election does not last long enough to take a pod out of the Service.
+          readinessProbe:
+            httpGet: {path: /readyz, port: pod, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 3
+          {{- with .Values.resources }}
+          resources: {{- toYaml . | nindent 12 }}
+          {{- end }}
+          volumeMounts:
+            - name: data
+              mountPath: /bitnami/{{ .Values.product }}
+            # Without subPath, so that the kubelet updates the file in running pods.
+            - name: size
+              mountPath: /etc/quorate/size
+              readOnly: true
+            - name: tmp
+              mountPath: /tmp
+            {{- include "quorate.credentialMounts" . | trim | nindent 12 }}
+            {{- if .Values.backup.existingClaim }}
+            - name: backup
+              mountPath: /backup
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: size
+          configMap:
+            name: {{ $name }}-size
+        - name: tmp
+          emptyDir: {}
+        {{- include "quorate.credentialVolumes" . | trim | nindent 8 }}
+        {{- with .Values.backup.existingClaim }}
+        - name: backup
+          persistentVolumeClaim:
+            claimName: {{ quote . }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  # Kubernetes rejects any change to this template, so it has no labels. It equals Bitnami's.
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: {{ quote .Values.persistence.size }}
+        {{- with $global.storageClass | default .Values.persistence.storageClass | default $global.defaultStorageClass }}
+        storageClassName: {{ ternary "" . (eq . "-") | quote }}
+        {{- end }}

@@ -1,0 +1,145 @@
+{{- /* Rejects the combinations of values that values.schema.json cannot explain. Renders nothing. */}}
+{{- $v := .Values }}
+{{- $name := include "quorate.fullname" . }}
+{{- $errors := list }}
+
+{{- /* Kubernetes appends 11 characters to a StatefulSet's name in a label of at most 63. */}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) }}
+{{- $errors = append $errors (printf "invalid name %q: set fullnameOverride to at most 52 letters, digits and hyphens, starting with a letter" $name) }}
+{{- end }}
+
+{{- /* Values of the other product. */}}
+{{- $foreign := dict }}
+{{- if eq $v.product "etcd" }}
+{{- $foreign = dict "auth.client" $v.auth.client.enabled "auth.quorum" $v.auth.quorum.enabled "extraConfig" $v.extraConfig }}
+{{- $_ := set $foreign "autopurge" (or (ne (int $v.autopurge.purgeInterval) 1) (ne (int $v.autopurge.snapRetainCount) 3)) }}
+{{- else }}
+{{- $foreign = dict "auth.rbac" $v.auth.rbac.create "auth.token" $v.auth.token.privateKey.existingSecret }}
+{{- $_ := set $foreign "autoCompactionMode" (ne $v.autoCompactionMode "periodic") }}
+{{- $_ := set $foreign "autoCompactionRetention" (ne (toString $v.autoCompactionRetention) "1h") }}
+{{- end }}
+{{- range $key, $isSet := $foreign }}
+{{- if $isSet }}
+{{- $errors = append $errors (printf "%s does not apply to product=%s: remove it, or change the product" $key $v.product) }}
+{{- end }}
+{{- end }}
+{{- if and (eq $v.autoCompactionMode "revision") (not (regexMatch "^[0-9]+$" (include "quorate.scalar" $v.autoCompactionRetention))) }}
+{{- $errors = append $errors "autoCompactionMode=revision needs a number of revisions in autoCompactionRetention" }}
+{{- end }}
+
+{{- /* TLS. */}}
+{{- with $v.tls }}
+{{- if and .enabled (eq (empty .existingSecret) (empty .certManager.issuerRef)) }}
+{{- $errors = append $errors "tls.enabled needs a certificate: set either tls.existingSecret or tls.certManager.issuerRef" }}
+{{- end }}
+{{- if and (not .enabled) (or .existingSecret .certManager.issuerRef .clientAuth) }}
+{{- $errors = append $errors "tls has settings, but is not enabled: set tls.enabled=true, or remove them" }}
+{{- end }}
+{{- if and (or .certManager.issuerRef .certManager.extraDnsNames) (not .certManager.issuerRef.name) }}
+{{- $errors = append $errors "tls.certManager needs an issuer: set tls.certManager.issuerRef.name" }}
+{{- end }}
+{{- end }}
+
+{{- /* Authentication. The chart generates no password, because `helm template` would generate another at every run. */}}
+{{- with $v.auth.rbac }}
+{{- if and .create (eq (empty .rootPassword) (empty .existingSecret)) }}
+{{- $errors = append $errors "auth.rbac.create needs a password: set either auth.rbac.rootPassword or auth.rbac.existingSecret" }}
+{{- end }}
+{{- if and (not .create) (or .rootPassword .existingSecret) }}
+{{- $errors = append $errors "auth.rbac has a password, but is not enabled: set auth.rbac.create=true, or remove the password" }}
+{{- end }}
+{{- end }}
+{{- with $v.auth.token }}
+{{- if and (not .privateKey.existingSecret) (or (ne .signMethod "RS256") (ne .ttl "10m") (ne .privateKey.filename "jwt-token.pem")) }}
+{{- $errors = append $errors "auth.token has settings, but no key: set auth.token.privateKey.existingSecret, or remove them" }}
+{{- end }}
+{{- end }}
+{{- range $key, $role := dict "client" "client" "quorum" "learner" }}
+{{- $auth := get $v.auth $key }}
+{{- $user := get $auth (print $role "User") }}
+{{- $password := get $auth (print $role "Password") }}
+{{- $users := regexSplit "[,; ]+" $auth.serverUsers -1 | compact }}
+{{- $passwords := regexSplit "[,; ]+" $auth.serverPasswords -1 | compact }}
+{{- if not $auth.enabled }}
+{{- if or $user $password $users $passwords $auth.existingSecret }}
+{{- $errors = append $errors (printf "auth.%s has settings, but is not enabled: set auth.%[1]s.enabled=true, or remove them" $key) }}
+{{- end }}
+{{- else if not $user }}
+{{- $errors = append $errors (printf "auth.%s.enabled needs a user: set auth.%[1]s.%sUser" $key $role) }}
+{{- else if or (eq (empty $password) (empty $auth.existingSecret)) (and $auth.existingSecret $passwords) }}
+{{- $errors = append $errors (printf "auth.%s.enabled needs passwords: set either auth.%[1]s.%sPassword or auth.%[1]s.existingSecret" $key $role) }}
+{{- else if and $password (or (ne (len $users) (len $passwords)) (contains "\n" $auth.serverPasswords)) }}
+{{- $errors = append $errors (printf "auth.%s.serverPasswords needs one password for each of serverUsers, without commas, semicolons, spaces or newlines" $key) }}
+{{- else if $password }}
+{{- range $index, $other := $users }}
+{{- if and (eq $other $user) (ne (index $passwords $index) $password) }}
+{{- $errors = append $errors (printf "auth.%s has two passwords for the user %s: remove the user from serverUsers" $key $user) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Backup and restore. */}}
+{{- range $key, $url := dict "backup.url" $v.backup.url "restore.url" $v.restore.url }}
+{{- if and (hasPrefix "/" $url) (not $v.backup.existingClaim) }}
+{{- $errors = append $errors (printf "%s is a directory: set backup.existingClaim to a claim that all members can mount" $key) }}
+{{- end }}
+{{- end }}
+{{- if and $v.backup.url (eq (trimSuffix "/" $v.backup.url) (trimSuffix "/" $v.restore.url)) }}
+{{- $errors = append $errors "backup.url equals restore.url: a restored cluster cannot continue the old archive, so give it a new backup.url" }}
+{{- end }}
+{{- if and (or $v.backup.existingSecret $v.backup.existingClaim) (not (or $v.backup.url $v.restore.url)) }}
+{{- $errors = append $errors "backup has settings, but no archive: set backup.url, or remove them" }}
+{{- end }}
+{{- if and $v.restore.toTime (not $v.restore.url) }}
+{{- $errors = append $errors "restore.toTime needs an archive: set restore.url" }}
+{{- end }}
+
+{{- range list "serviceMonitor" "prometheusRule" "dashboard" }}
+{{- if and (get $v.metrics .).enabled (not $v.metrics.enabled) }}
+{{- $errors = append $errors (printf "metrics.%s.enabled needs metrics: set metrics.enabled=true" .) }}
+{{- end }}
+{{- end }}
+{{- if and (eq $v.podAntiAffinityPreset "hard") (hasKey $v.affinity "podAntiAffinity") }}
+{{- $errors = append $errors "affinity.podAntiAffinity replaces podAntiAffinityPreset: remove one of them" }}
+{{- end }}
+
+{{- /* Settings that the chart or `quorate pod` controls. */}}
+{{- $variables := list }}
+{{- range include "quorate.memberEnv" . | fromYamlArray }}{{ $variables = append $variables .name }}{{ end }}
+{{- range $v.extraEnvVars }}
+{{- if or (has .name $variables) (regexMatch "^(QUORATE_POD_|ETCD_INITIAL_(CLUSTER|ADVERTISE)|ETCD_(NAME|CONFIG_FILE|FORCE_NEW_CLUSTER)$)" .name) }}
+{{- $errors = append $errors (printf "extraEnvVars sets %s, which the chart controls or which is set twice: remove it" .name) }}
+{{- else if regexMatch "^(ZOO_|ALLOW_(NONE_AUTHENTICATION|ANONYMOUS_LOGIN)$|ETCD_ROOT_PASSWORD)" .name }}
+{{- $errors = append $errors (printf "extraEnvVars sets %s, which only the scripts of other images read: use extraConfig or auth" .name) }}
+{{- end }}
+{{- $variables = append $variables .name }}
+{{- end }}
+{{- range $key, $_ := $v.extraConfig }}
+{{- if regexMatch "^(server\\..*|dataDir|clientPort|secureClientPort|sslQuorum|reconfigEnabled|standaloneEnabled|dynamicConfigFile|peerType)$" $key }}
+{{- $errors = append $errors (printf "extraConfig sets %s, which the chart controls: remove it" $key) }}
+{{- end }}
+{{- end }}
+{{- range $key, $_ := include "quorate.selector" . | fromYaml }}
+{{- if hasKey $v.podLabels $key }}
+{{- $errors = append $errors (printf "podLabels sets %s, which selects the pods: remove it" $key) }}
+{{- end }}
+{{- end }}
+
+{{- /*
+  Changes that the running cluster would not survive. `helm template` looks up nothing. There, the Job in hooks.yaml
+  compares the identity, and an adoption with the wrong size or TLS setting stops before it has replaced a second pod.
+*/}}
+{{- with dig "data" "identity" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "quorate.identityName" .)) }}
+{{- if ne . (include "quorate.identity" $) }}
+{{- $errors = append $errors (printf "a running cluster cannot change from %q to %q: restore the previous values, or install another release from a backup" . (include "quorate.identity" $)) }}
+{{- end }}
+{{- else }}
+{{- if .Release.IsUpgrade }}
+{{- $errors = concat $errors (include "quorate.adoptionErrors" . | splitList "\n" | compact) }}
+{{- end }}
+{{- end }}
+
+{{- if $errors }}
+{{- fail (printf "invalid values:\n- %s" (join "\n- " $errors)) }}
+{{- end }}

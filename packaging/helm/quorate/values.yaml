@@ -1,0 +1,159 @@
+# The manual is docs/kubernetes.md. A value that is not in values.schema.json is an error.
+
+# etcd or zookeeper. Cannot be changed after the installation.
+product: etcd
+
+# Number of members, 1 to 9. Change it with `helm upgrade`, not with `kubectl scale`.
+replicaCount: 3
+
+image:
+  registry: ""
+  repository: quorate
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# The members' host names consist of these. They cannot be changed after the installation.
+nameOverride: ""
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+persistence:
+  size: 8Gi
+  # Empty selects the default class, and "-" selects volumes without a class.
+  storageClass: ""
+
+# A member needs 30 MB when idle, and 276 MB with a million etcd keys or 196 MB with 320,000 znodes. A tenth of a core
+# serves about 200 sequential writes per second. There are no limits, because a throttled or killed member causes elections.
+resources:
+  requests:
+    cpu: 100m
+    memory: 256Mi
+
+# One certificate for clients and peers. Cannot be enabled or disabled after the installation.
+tls:
+  enabled: false
+  # A Secret with tls.crt, tls.key and ca.crt. Or let cert-manager issue it.
+  existingSecret: ""
+  certManager:
+    # For example {name: my-ca, kind: ClusterIssuer}. The issuer must provide ca.crt.
+    issuerRef: {}
+    extraDnsNames: []
+  # Require a certificate of the same CA from clients. Peers always need one.
+  clientAuth: false
+
+auth:
+  # etcd: create the user `root` and enable authentication.
+  rbac:
+    create: false
+    rootPassword: ""
+    existingSecret: ""
+    existingSecretPasswordKey: etcd-root-password
+  # etcd: issue JWTs, which survive restarts, instead of simple tokens.
+  token:
+    privateKey:
+      existingSecret: ""
+      filename: jwt-token.pem
+    signMethod: RS256
+    ttl: 10m
+  # ZooKeeper: require SASL (DIGEST-MD5) from clients.
+  client:
+    enabled: false
+    clientUser: ""
+    clientPassword: ""
+    # More users and their passwords, both comma-separated.
+    serverUsers: ""
+    serverPasswords: ""
+    # A Secret with client-password, and with server-password if serverUsers is set.
+    existingSecret: ""
+  # ZooKeeper: require SASL between servers. Cannot be enabled or disabled after the installation.
+  quorum:
+    enabled: false
+    learnerUser: ""
+    learnerPassword: ""
+    serverUsers: ""
+    serverPasswords: ""
+    # A Secret with quorum-learner-password, and with quorum-server-password if serverUsers is set.
+    existingSecret: ""
+
+# etcd: how much history to keep. A retention of 0 disables compaction.
+autoCompactionMode: periodic
+autoCompactionRetention: 1h
+
+# ZooKeeper: hours between purges of old snapshots and logs, and the number of snapshots to keep.
+autopurge:
+  purgeInterval: 1
+  snapRetainCount: 3
+
+# ZooKeeper: more zoo.cfg keys, which take precedence over the chart's. For etcd, set ETCD_* in extraEnvVars.
+extraConfig: {}
+
+backup:
+  # s3://BUCKET/PREFIX, or a directory in /backup.
+  url: ""
+  retention: 7d
+  # A Secret with AWS_* variables. A restore also uses it.
+  existingSecret: ""
+  # A ReadWriteMany claim, mounted at /backup. A restore also uses it.
+  existingClaim: ""
+
+# The archive from which a new cluster starts. Has no effect unless all volumes are empty.
+restore:
+  url: ""
+  # RFC 3339. Defaults to the end of the archive.
+  toTime: ""
+
+metrics:
+  enabled: false
+  # These two need the Prometheus Operator. Use the labels that your Prometheus selects.
+  serviceMonitor:
+    enabled: false
+    interval: 30s
+    labels: {}
+  prometheusRule:
+    enabled: false
+    labels: {}
+  # A ConfigMap for Grafana's sidecar.
+  dashboard:
+    enabled: false
+    labels:
+      grafana_dashboard: "1"
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+serviceAccount:
+  annotations: {}
+
+# Restricts the peer ports to the release's pods. The client and metrics ports stay open.
+networkPolicy:
+  enabled: true
+
+# Allows one eviction at a time.
+pdb:
+  create: true
+
+# `soft` prefers one member per host, and `hard` requires it.
+podAntiAffinityPreset: soft
+# These two replace the default spreading over hosts and zones.
+affinity: {}
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+# Disable it where the platform assigns the IDs, as on OpenShift. The restricted profile applies either way.
+podSecurityContext:
+  enabled: true
+  runAsUser: 1001
+  runAsGroup: 1001
+  fsGroup: 1001
+
+podAnnotations: {}
+podLabels: {}
+extraEnvVars: []
+extraVolumes: []
+extraVolumeMounts: []
