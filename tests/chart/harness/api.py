@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import re
 import ssl
 import threading
 import time
@@ -85,6 +86,11 @@ class Informer:
 
 def key(item):
     return item["metadata"].get("namespace"), item["metadata"]["name"]
+
+
+def byte_count(quantity):
+    number, prefix, binary = re.fullmatch(r"(\d+)([kKMGT]?)(i?)", quantity).groups()
+    return int(number) * (1024 if binary else 1000) ** ["", "K", "M", "G", "T"].index(prefix.upper())
 
 
 def timestamp():

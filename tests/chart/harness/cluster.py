@@ -18,6 +18,7 @@ from .dns import Dns
 from .images import unpack
 from .kubelet import Kubelet
 from .network import Network, isolate
+from .policies import Policies
 from .provisioner import Provisioner
 from .proxy import Proxy
 
@@ -47,8 +48,9 @@ class Cluster:
         informers = [Informer(self.api, f"/api/v1/{kind}", self.spawn) for kind in kinds]
         self.pods, self.services, self.config_maps, self.secrets, self.claims, self.volumes = informers
         self.slices = Informer(self.api, "/apis/discovery.k8s.io/v1/endpointslices", self.spawn)
-        self.dns, self.proxy = Dns(self, dns_delay), Proxy(self)
         self.provisioner, self.kubelet = Provisioner(self), Kubelet(self)
+        self.policies = Policies(self)
+        self.dns, self.proxy = Dns(self, dns_delay), Proxy(self)
 
     def __enter__(self):
         return self

@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from . import images, probes
-from .api import timestamp
+from .api import byte_count, timestamp
 from .environment import expand, variables
 
 RUNTIME = [sys.executable, "-E", "-S", "-B", str(Path(__file__).with_name("runtime.py"))]
@@ -54,6 +54,8 @@ class Container:
         self.state = {"running": {"startedAt": timestamp()}}
         self.pod.event(f"started container {self.name}")
         self.pod.cluster.spawn(self.probe, self.ended)
+        if limit := self.spec["resources"].get("limits", {}).get("memory"):
+            self.pod.cluster.spawn(self.limit_memory, byte_count(limit), self.ended)
 
     def runtime_spec(self):
         pod, image = self.pod, self.image
@@ -104,6 +106,12 @@ class Container:
             self.next_start = time.monotonic() + (1 if self.starts == 1 else min(10 * 2 ** (self.starts - 2), 300))
         else:
             self.state, self.is_finished = state, True
+
+    def limit_memory(self, limit, ended):
+        while not ended.wait(0.2):
+            if anonymous_memory(self.pid) > limit:
+                self.pod.event(f"container {self.name} exceeded its memory limit")
+                self.signal(signal.SIGKILL)
 
     def probe(self, ended):
         if "startupProbe" in self.spec and not next(probes.results(self, self.spec["startupProbe"], ended), False):
@@ -163,3 +171,13 @@ class Container:
             "started": self.is_started and bool(self.process),
             "restartCount": max(self.starts - 1, 0),
         }
+
+
+def anonymous_memory(pid):
+    """Sums over the processes in the PID namespace of `pid`."""
+    total = 0
+    with contextlib.suppress(OSError):
+        for path in Path(f"/proc/{pid}/root").glob("proc/[0-9]*/statm"):
+            resident, shared = map(int, path.read_text().split()[1:3])
+            total += (resident - shared) * os.sysconf("SC_PAGE_SIZE")
+    return total

@@ -4,7 +4,7 @@ import itertools
 import shutil
 import time
 
-from . import volumes
+from . import linux, volumes
 from .api import timestamp
 from .container import Container
 from .environment import Missing
@@ -55,7 +55,7 @@ class Pod:
         init_policy = "Never" if policy == "Never" else "OnFailure"
         self.init_containers = [Container(self, spec, init_policy) for spec in self.spec.get("initContainers", [])]
         self.containers = [Container(self, spec, policy) for spec in self.spec["containers"]]
-        self.volumes, self.transitions = {}, {}
+        self.volumes, self.mount_points, self.transitions = {}, [], {}
         self.sandbox = self.address = self.reported = self.problem = None
         self.is_terminating = False
         self.start_time = timestamp()
@@ -77,10 +77,14 @@ class Pod:
             self.report()
             time.sleep(0.1)
         self.terminate()
-        self.cluster.network.remove_pod(self.sandbox)
+        with self.cluster.network.lock:
+            self.cluster.network.remove_pod(self.sandbox)
+            self.sandbox = None
         self.report()
         while not self.is_deleted():
             time.sleep(0.2)
+        for path in self.mount_points:
+            linux.call("umount2", path, linux.DETACH)
         shutil.rmtree(self.directory)
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self.uid}}
         self.cluster.api.request("DELETE", self.path, options, tolerate=[404, 409])
@@ -129,7 +133,8 @@ class Pod:
 
     def phase(self):
         has_stopped = self.is_terminating and not any(container.process for container in self.init_containers + self.containers)
-        if has_stopped or all(container.is_finished for container in self.containers):
+        has_finished = self.spec["restartPolicy"] != "Always" and all(container.is_finished for container in self.containers)
+        if has_stopped or has_finished:
             return "Succeeded" if all(container.exit_code == 0 for container in self.containers) else "Failed"
         if any(container.is_finished for container in self.pending_init_containers()):
             return "Failed"

@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 
 from . import linux
 
@@ -47,6 +48,8 @@ class Network:
         self.services = ipaddress.ip_network("fd00:10:96::/112" if ipv6 else "10.96.0.0/16")
         self.gateway = str(self.pods[1])
         self.flags = "nodad" if ipv6 else ""
+        # Held while a pod's namespace is changed or removed.
+        self.lock = threading.Lock()
         self.numbers = itertools.count(2)
         # Without a fixed MAC address, a bridge changes its address when a port is added.
         ip(f"""link set lo up

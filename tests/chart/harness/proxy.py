@@ -39,8 +39,9 @@ class Proxy:
 
     def forward(self, client, target):
         with client, contextlib.suppress(OSError):
-            if backends := list(self.backends(*target)):
-                with socket.create_connection(random.choice(backends)) as server:
+            backends = list(self.backends(*target))
+            if backends and self.cluster.policies.admits(client.getpeername()[0], *(backend := random.choice(backends))):
+                with socket.create_connection(backend) as server:
                     requests = self.cluster.spawn(copy, client, server)
                     copy(server, client)
                     requests.join()

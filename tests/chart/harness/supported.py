@@ -7,7 +7,8 @@ def fields(names, **nested):
     return dict.fromkeys(names.split(), ANY) | nested
 
 
-# The restricted Pod Security level requires a seccomp profile. It is the only setting that is accepted without being applied.
+# Only two settings are accepted without being applied: the seccomp profile, which the restricted Pod Security level requires, and
+# a CPU limit, which only slows a container down.
 SECURITY = fields("runAsUser runAsGroup runAsNonRoot", seccompProfile={"type": ["RuntimeDefault"]}, seLinuxOptions={})
 PROBE = fields(
     "exec initialDelaySeconds periodSeconds timeoutSeconds successThreshold failureThreshold",
@@ -18,8 +19,7 @@ CONTAINER = fields(
     "name image imagePullPolicy command args workingDir envFrom terminationMessagePath terminationMessagePolicy",
     env=fields("name value", valueFrom=fields("fieldRef configMapKeyRef secretKeyRef")),
     ports=fields("name containerPort", protocol=["TCP"]),
-    # Requests only affect scheduling. Limits would need cgroups.
-    resources=fields("requests"),
+    resources=fields("requests", limits=fields("cpu memory")),
     volumeMounts=fields("name mountPath readOnly subPath"),
     startupProbe=PROBE,
     livenessProbe=PROBE,
@@ -42,7 +42,7 @@ POD = fields(
     containers=CONTAINER,
     volumes=fields(
         "name persistentVolumeClaim configMap secret",
-        emptyDir=fields("medium"),
+        emptyDir=fields("sizeLimit", medium=["Memory"]),
         downwardAPI=DOWNWARD_API,
         projected=fields("defaultMode", sources=fields("configMap secret serviceAccountToken", downwardAPI=DOWNWARD_API)),
     ),

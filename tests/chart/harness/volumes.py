@@ -6,6 +6,8 @@ import shutil
 import stat
 import time
 
+from . import linux
+from .api import byte_count
 from .environment import Missing, contents, field
 from .provisioner import is_shared
 
@@ -18,6 +20,9 @@ def create(pod, volume):
     path.mkdir(parents=True, exist_ok=True)
     if "emptyDir" not in volume:
         return Projection(pod, volume, path)
+    if source := volume["emptyDir"]:
+        linux.mount("tmpfs", path, "tmpfs", options=f"size={byte_count(source.get('sizeLimit', '1Gi'))}")
+        pod.mount_points.append(path)
     path.chmod(0o777)
     apply_fs_group(path, pod.security)
     return Directory(path, False)
