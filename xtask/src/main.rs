@@ -4,6 +4,7 @@
 //! `mutants save` do.
 
 mod bench;
+mod chart;
 mod compiler;
 mod corruption;
 mod deny;
@@ -54,6 +55,9 @@ usage: cargo xtask <command>
            fail leaders under real clients, which must not notice; needs root and iproute2
   prove backup
            restore random points of a continuous backup from a directory and from S3; needs micromamba
+  prove chart [--binary FILE] [--jobs 5] [--list] [GROUP | SCENARIO | GROUP/SCENARIO]…
+           install, scale, upgrade, damage and restore releases of the Helm chart on a real control plane; uses a
+           release build of HEAD unless `--binary` is given; needs root, iproute2, openssl and micromamba
   prove diagnosis
            stage incidents that `quorate status` and the status page must name; needs root, iproute2 and nftables
   prove release [--binary FILE]

@@ -6,7 +6,7 @@ use crate::search::Effort;
 use crate::shell::{cargo, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{all, cargo_test};
-use crate::{corruption, faults, mutants, peers, release_tests};
+use crate::{chart, corruption, faults, mutants, peers, release_tests};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Failover benchmarks for etcd, then ZooKeeper: the original, Quorate with a killed leader, and Quorate with a hung leader.
@@ -56,6 +56,11 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
         stages.run("faults", || faults::compare(&arguments[1..]));
         return stages.report();
     }
+    if arguments.first().is_some_and(|argument| argument == "chart") {
+        let mut stages = Stages::default();
+        stages.run("Helm chart", || chart::prove(&arguments[1..]));
+        return stages.report();
+    }
     if arguments.first().is_some_and(|argument| argument == "corruption") {
         let mut stages = Stages::default();
         stages.run("corruption trials", || corruption::trials(&arguments[1..]));
@@ -72,7 +77,7 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or one of backup, corruption, diagnosis, elections, faults, mutants and release, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or one of backup, chart, corruption, diagnosis, elections, faults, mutants and release, or no argument",
             names.join(", ")
         ));
     }
@@ -96,6 +101,7 @@ fn release_checks() -> Stages {
     stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
     stages.run("clients through elections", elections);
     stages.run("backup to S3", backup);
+    stages.run("Helm chart", || chart::prove(&[]));
     stages.run("IPv6-only hosts", || cargo_test(&clients, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")]));
     stages.run("incidents", || incidents(None));
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
@@ -115,12 +121,12 @@ fn release_checks() -> Stages {
     stages
 }
 
-/// Fails leaders under real clients. The timeouts are real, so the tests run one at a time.
 fn backup() -> Result<TestResults, String> {
     peers::fetch().and_then(|()| peers::conda::fetch_seaweedfs())?;
     cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "deployment::backup::"], &[("CI", "true")])
 }
 
+/// Fails leaders under real clients. The timeouts are real, so the tests run one at a time.
 fn elections() -> Result<TestResults, String> {
     peers::fetch()?;
     let filter = ["--ignored", "--test-threads=1", "zookeeper::originals::elections::", "deployment::elections::"];

@@ -13,6 +13,10 @@ pub(crate) fn fetch_helm() -> Result<(), String> {
     fetch("helm", "4.2.0", &["kubernetes-helm"], "helm")
 }
 
+pub(crate) fn fetch_helm_3() -> Result<(), String> {
+    fetch("helm", "3.19.0", &["kubernetes-helm"], "helm")
+}
+
 /// An S3 server.
 pub(crate) fn fetch_seaweedfs() -> Result<(), String> {
     fetch("seaweedfs", "4.18", &["seaweedfs"], "weed")
