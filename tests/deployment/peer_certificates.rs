@@ -78,3 +78,28 @@ fn zookeeper_names_the_certificate() {
     let data_dirs = [0, 1, 2].map(|index| ensemble.servers[index].dir.clone());
     assert_diagnosed(&["zk", "status", "--servers"], endpoints, data_dirs, || assert!(fs::copy(old, new).is_ok()));
 }
+
+#[test]
+fn zookeeper_rejects_a_peer_whose_certificate_has_no_allowed_host() {
+    let pki = Pki::new("ca", ECDSA);
+    pki.issue("member", "member", MEMBER, "90");
+    pki.issue("other", "other", &MEMBER.replace("DNS:localhost", "DNS:other"), "90");
+    let files = [
+        ("ssl.quorum.keyStore.location", "member.crt"),
+        ("quorate.ssl.quorum.key.file", "member.key"),
+        ("ssl.quorum.trustStore.location", "ca.crt"),
+    ];
+    let files = files.map(|(key, file)| format!("{key}={}", pki.path(file).display())).join("\n");
+    let types = "ssl.quorum.keyStore.type=PEM\nssl.quorum.trustStore.type=PEM";
+    let settings = ["sslQuorum=true", "quorate.ssl.quorum.allowedHostnames=unused, localhost", types, &files];
+    let mut ensemble = Ensemble::start_with(&[zookeeper::Kind::Quorate; 3], &Setup { settings: &settings, ..Setup::default() });
+    // The server with the highest id opens the election connections.
+    let server = &mut ensemble.servers[2];
+    server.kill();
+    fs::write(&server.config, fs::read_to_string(&server.config).unwrap().replace("/member.", "/other.")).unwrap();
+    server.spawn();
+    wait("the peers to reject it", || {
+        ensemble.servers[..2].iter().all(|server| server.log().contains("none of the allowed hosts"))
+    });
+    assert_eq!(ensemble.servers[2].mode(), None);
+}

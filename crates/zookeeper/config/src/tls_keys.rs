@@ -2,7 +2,7 @@
 
 use super::error::ConfigError;
 use std::path::{Path, PathBuf};
-use tls::{PasswordSource, ProtocolSettings, StoreFormatAndPassword, StoreKind};
+use tls::{CertificateAndKeyPaths, PasswordSource, ProtocolSettings, StoreFormatAndPassword, StoreKind};
 
 /// The configured values of a server or client.
 pub trait KeyLookup {
@@ -38,6 +38,22 @@ pub fn store(
         (path, _) => PasswordSource::File(path.into()),
     };
     Ok(Some((path, StoreFormatAndPassword { kind, password })))
+}
+
+/// The files of the key store at `path`. `key_file` is the name of the key that can move its private key to another file, as
+/// in a Kubernetes Secret.
+pub fn identity(
+    values: &impl KeyLookup,
+    key_file: &str,
+    path: PathBuf,
+    format: &StoreFormatAndPassword,
+) -> Result<CertificateAndKeyPaths, ConfigError> {
+    let key = match values.text(key_file) {
+        "" => path.clone(),
+        _ if format.kind != StoreKind::Pem => return Err(values.invalid(key_file, "requires a key store of type PEM")),
+        file => file.into(),
+    };
+    Ok(CertificateAndKeyPaths { certificate: path, key })
 }
 
 /// The trust store of the whole JVM, which applies where ZooKeeper has none of its own.

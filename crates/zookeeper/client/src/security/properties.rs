@@ -32,6 +32,7 @@ const KEYS: &[&str] = &[
     "zookeeper.server.realm",
     "zookeeper.fips-mode",
     "zookeeper.quorate.ssl.crl.file",
+    "zookeeper.quorate.ssl.key.file",
     "zookeeper.ssl.keyStore.location",
     "zookeeper.ssl.keyStore.type",
     "zookeeper.ssl.keyStore.password",

@@ -4,11 +4,12 @@ use super::properties::{ClientProperties, SECURE, TLS_PREFIX, is_tls_setting};
 use super::warn;
 use crate::encryption::{HostCheck, Transport};
 use std::path::PathBuf;
-use tls::{CertificateAndKeyPaths, Connector, Policy, Settings};
+use tls::{Connector, Policy, Settings};
 use zookeeper_config::error::ConfigError;
-use zookeeper_config::tls_keys::{KeyLookup, jvm_trust_store, protocol, store};
+use zookeeper_config::tls_keys::{KeyLookup, identity, jvm_trust_store, protocol, store};
 
 const CRL_FILE: &str = "zookeeper.quorate.ssl.crl.file";
+const KEY_FILE: &str = "zookeeper.quorate.ssl.key.file";
 
 pub(super) fn transport(properties: &ClientProperties) -> Result<Transport, ConfigError> {
     if !properties.boolean(SECURE, false)? {
@@ -20,12 +21,13 @@ pub(super) fn transport(properties: &ClientProperties) -> Result<Transport, Conf
     properties.check_resolved(is_tls_setting)?;
     check_support(properties)?;
     let (key_path, key_store) = store(properties, TLS_PREFIX, "keyStore")?.unzip();
+    let key_store = key_store.unwrap_or_default();
     let (ca_file, trust_store) = store(properties, TLS_PREFIX, "trustStore")?.or_else(|| jvm_trust_store(properties)).unzip();
     let mut warnings = Vec::new();
     let settings = Settings {
         policy: Policy::Java,
-        identity: key_path.map(|path| CertificateAndKeyPaths { certificate: path.clone(), key: path }),
-        key_store: key_store.unwrap_or_default(),
+        identity: key_path.map(|path| identity(properties, KEY_FILE, path, &key_store)).transpose()?,
+        key_store,
         ca_file,
         trust_store: trust_store.unwrap_or_default(),
         crl_file: properties.get(CRL_FILE).map(PathBuf::from),

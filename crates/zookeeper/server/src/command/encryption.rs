@@ -9,8 +9,8 @@ use super::keys;
 use super::sources::ConfiguredValues;
 use crate::{ClientTls, PeerTls, PeerTlsOptions};
 use std::path::PathBuf;
-use tls::{CertificateAndKeyPaths, Policy, Settings};
-use zookeeper_config::tls_keys::{KeyLookup, jvm_trust_store, protocol, store};
+use tls::{AllowedNames, Policy, Settings};
+use zookeeper_config::tls_keys::{KeyLookup, identity, jvm_trust_store, protocol, store};
 
 /// The prefix of the TLS keys, for clients or between servers.
 #[derive(Clone, Copy)]
@@ -18,11 +18,17 @@ struct TlsKeyPrefix(&'static str);
 
 const CLIENTS: TlsKeyPrefix = TlsKeyPrefix("ssl.");
 const SERVERS: TlsKeyPrefix = TlsKeyPrefix("ssl.quorum.");
+const ALLOWED_HOSTNAMES: &str = "quorate.ssl.quorum.allowedHostnames";
 
 impl TlsKeyPrefix {
     fn key(self, name: &str) -> &'static str {
         let TlsKeyPrefix(prefix) = self;
         keys::all().map(|key| key.name).find(|key| key.strip_prefix(prefix) == Some(name)).expect("key is in the table")
+    }
+
+    /// The key for a private key outside the key store.
+    fn private_key_key(self) -> &'static str {
+        if self.0 == SERVERS.0 { "quorate.ssl.quorum.key.file" } else { "quorate.ssl.key.file" }
     }
 
     /// The key for the certificate revocation list.
@@ -66,6 +72,13 @@ pub(super) fn peer_tls(values: &ConfiguredValues, warnings: &mut Vec<String>) ->
     let mut settings = settings(values, SERVERS, enabling_key, warnings)?;
     settings.check_client_addresses =
         verify_hostnames && (values.is_true(verify_client_key) || !values.is_set(verify_client_key));
+    if values.is_set(ALLOWED_HOSTNAMES) {
+        if !values.text(SERVERS.key("clientAuth")).eq_ignore_ascii_case("need") {
+            return Err(values.invalid(ALLOWED_HOSTNAMES, "requires ssl.quorum.clientAuth=need"));
+        }
+        let hosts = values.text(ALLOWED_HOSTNAMES).split(',').map(|host| host.trim().to_owned());
+        settings.allowed = AllowedNames::Hosts(hosts.collect());
+    }
     let outbound_tls = values.is_true("sslQuorum");
     let options =
         PeerTlsOptions { outbound_tls, is_optional: values.is_true("portUnification") || !outbound_tls, verify_hostnames };
@@ -111,7 +124,7 @@ fn settings(
     let settings = Settings {
         policy: Policy::Java,
         skip_dns_lookups: !values.is_true(side.key("allowReverseDnsLookup")),
-        identity: Some(CertificateAndKeyPaths { certificate: key_store_path.clone(), key: key_store_path }),
+        identity: Some(identity(values, side.private_key_key(), key_store_path, &key_store)?),
         key_store,
         ca_file: trust_store_path,
         trust_store: trust_store.unwrap_or_default(),

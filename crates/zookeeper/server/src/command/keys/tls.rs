@@ -5,6 +5,7 @@ use super::{ZooCfgKey, key};
 
 const SUPPLIER: &str = "certificates can be loaded only from files, not from Java classes";
 const CRL: &str = "CRLs are read from a file (quorate.ssl.crl.file, quorate.ssl.quorum.crl.file) and never fetched";
+const KEY_FILE: &str = "PEM file with the private key, if the PEM key store has only the certificate chain";
 const OCSP: &str = "OCSP responders are not queried, so revoked certificates would be accepted";
 const FIXED_TIMEOUT: &str = "the handshake detection timeout is fixed at 10 seconds";
 
@@ -15,6 +16,7 @@ macro_rules! keys {
             key(concat!($prefix, "keyStore.password"), ValueKind::Text, ""),
             key(concat!($prefix, "keyStore.passwordPath"), ValueKind::Text, ""),
             key(concat!($prefix, "keyStore.type"), ValueKind::Text, ""),
+            key(concat!("quorate.", $prefix, "key.file"), ValueKind::Text, "").extension(KEY_FILE),
             key(concat!($prefix, "trustStore.location"), ValueKind::Text, ""),
             key(concat!($prefix, "trustStore.password"), ValueKind::Text, ""),
             key(concat!($prefix, "trustStore.passwordPath"), ValueKind::Text, ""),
@@ -41,4 +43,8 @@ pub(super) const CLIENT_KEYS: &[ZooCfgKey] = keys!(
     key("ssl.authProvider", ValueKind::Text, "x509").rejected("clients are identified only by their certificate subject"),
     key("ssl.sslProvider", ValueKind::Text, "JDK").ignored("TLS always uses OpenSSL")
 );
-pub(super) const PEER_KEYS: &[ZooCfgKey] = keys!("ssl.quorum.");
+pub(super) const PEER_KEYS: &[ZooCfgKey] = keys!(
+    "ssl.quorum.",
+    key("quorate.ssl.quorum.allowedHostnames", ValueKind::Text, "")
+        .extension("comma-separated host names; a peer's certificate must be valid for one of them")
+);

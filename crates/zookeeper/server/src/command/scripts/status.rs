@@ -10,7 +10,7 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
-use tls::{CertificateAndKeyPaths, Connector, EncryptedSocket, Policy, Settings};
+use tls::{CertificateAndKeyPaths, Connector, EncryptedSocket, Policy, Settings, StoreFormatAndPassword};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
@@ -95,14 +95,14 @@ fn connector(path: &Path) -> Result<Connector, ConfigError> {
     let keys =
         ClientKeys(flags.filter_map(|flag| Some((flag.name.strip_prefix("zookeeper.")?.to_owned(), flag.value))).collect());
     let (ca_file, trust_store) = tls_keys::store(&keys, "ssl.", "trustStore")?.unzip();
-    let mut identity = tls_keys::store(&keys, "ssl.", "keyStore")?;
+    let mut identity = read_identity(&keys)?;
     if identity.is_none() && ca_file.is_none() {
-        identity = tls_keys::store(&load_values(path)?, "ssl.", "keyStore")?;
+        identity = read_identity(&load_values(path)?)?;
     }
-    let (key_file, key_store) = identity.unzip();
+    let (identity, key_store) = identity.unzip();
     let settings = Settings {
         policy: Policy::Java,
-        identity: key_file.map(|key| CertificateAndKeyPaths { certificate: key.clone(), key }),
+        identity,
         key_store: key_store.unwrap_or_default(),
         // The server is local and the request holds no secret. The server's trust store need not contain its own CA.
         insecure_skip_verify: ca_file.is_none(),
@@ -112,6 +112,11 @@ fn connector(path: &Path) -> Result<Connector, ConfigError> {
         ..Settings::default()
     };
     Connector::new(settings, None).map_err(|error| ConfigError::Validation(error.to_string()))
+}
+
+fn read_identity(keys: &impl KeyLookup) -> Result<Option<(CertificateAndKeyPaths, StoreFormatAndPassword)>, ConfigError> {
+    let Some((path, format)) = tls_keys::store(keys, "ssl.", "keyStore")? else { return Ok(None) };
+    Ok(Some((tls_keys::identity(keys, "quorate.ssl.key.file", path, &format)?, format)))
 }
 
 async fn srvr(endpoint: &Endpoint, connector: Option<Connector>) -> io::Result<Vec<u8>> {
