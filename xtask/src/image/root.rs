@@ -16,7 +16,7 @@ const SUITE: &str = "trixie";
 /// glibc is included because the release binary links against it. Name resolution thus works as everywhere else, and only one
 /// binary needs testing. Manifests use `bash -c`, `sh -c` and `nc` for servers and probes, since the official ZooKeeper image
 /// provides them.
-const PACKAGES: [(&str, &[&str]); 8] = [
+const PACKAGES: [(&str, &[&str]); 9] = [
     ("libc6", &["ld-linux", "libc.so", "libm.so", "libpthread.so", "libdl.so", "librt.so", "libresolv.so"]),
     ("libgcc-s1", &["libgcc_s.so"]),
     // Needed only for its license, which libgcc-s1 refers to.
@@ -26,6 +26,8 @@ const PACKAGES: [(&str, &[&str]); 8] = [
     ("netcat-openbsd", &["nc.openbsd"]),
     ("busybox-static", &["busybox"]),
     ("bash-static", &["bash-static"]),
+    // The public CAs, for a backup to S3. The package's own files are replaced by one bundle.
+    ("ca-certificates", &[]),
 ];
 
 /// Directories that Debian symlinks into `/usr`.
@@ -60,6 +62,9 @@ pub(super) fn stage_debian(dir: &Path) -> Result<String, String> {
         let unpacked = empty_dir("package")?;
         run_quiet(Command::new("dpkg").arg("-x").arg(&file).arg(&unpacked))?;
         copy_matching(&unpacked, &unpacked, wanted, dir)?;
+        if package == "ca-certificates" {
+            write_ca_bundle(&unpacked.join("usr/share/ca-certificates/mozilla"), dir)?;
+        }
         let doc = format!("usr/share/doc/{package}");
         if unpacked.join(&doc).is_symlink() {
             copy(&unpacked.join(&doc), &dir.join(&doc))?;
@@ -93,6 +98,17 @@ fn copy_matching(package: &Path, dir: &Path, wanted: &[&str], into: &Path) -> Re
         }
     }
     Ok(())
+}
+
+/// Concatenates the certificates in `source`, as `update-ca-certificates` does.
+fn write_ca_bundle(source: &Path, dir: &Path) -> Result<(), String> {
+    let mut bundle = String::new();
+    for name in names(source)? {
+        let pem = fs::read_to_string(source.join(&name)).map_err(|error| format!("cannot read {name}: {error}"))?;
+        bundle.extend([pem.trim_end(), "\n"]);
+    }
+    create_dir(&dir.join("etc/ssl/certs"))?;
+    write(&dir.join("etc/ssl/certs/ca-certificates.crt"), &bundle)
 }
 
 /// Writes the user, group and name resolution files.

@@ -80,7 +80,10 @@ const CASES: [Case<'_>; 7] = [
             "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379",
             "ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379",
         ],
-        checks: &[("etcdctl member list", "started, default")],
+        checks: &[
+            ("etcdctl member list", "started, default"),
+            ("head -n 1 /etc/ssl/certs/ca-certificates.crt", "BEGIN CERTIFICATE"),
+        ],
         ..DEFAULT_CASE
     },
     Case {
