@@ -91,7 +91,7 @@ labels:
 product={{ .Values.product }} domain={{ include "quorate.domain" . }} tls={{ .Values.tls.enabled }} auth.quorum={{ .Values.auth.quorum.enabled }}
 {{- end }}
 
-{{/* The ConfigMap that records the identity. Its name depends on no value. A parent chart's alias changes .Chart.Name. */}}
-{{- define "quorate.identityName" -}}
-{{ .Release.Name }}-{{ .Chart.Name | lower | replace "_" "-" }}-identity
+{{/* The ConfigMap that records what is installed. Its name depends on no value. A parent chart's alias changes .Chart.Name. */}}
+{{- define "quorate.installedName" -}}
+{{ .Release.Name }}-{{ .Chart.Name | lower | replace "_" "-" }}-installed
 {{- end }}

@@ -44,11 +44,13 @@ securityContext:
     drop: [ALL]
 {{- end }}
 
-{{/* Resources of the hook and the test. The limits satisfy a ResourceQuota. */}}
+{{/* Resources of the hook and the test. A ResourceQuota that requires limits of the members also requires them here. */}}
 {{- define "quorate.toolResources" -}}
 resources:
   requests: {cpu: 10m, memory: 32Mi}
+  {{- if (.Values.resources | default dict).limits }}
   limits: {cpu: 500m, memory: 128Mi}
+  {{- end }}
 {{- end }}
 
 {{/* The variables of `quorate pod wait` and `quorate pod status`. */}}
@@ -163,7 +165,7 @@ resources:
 {{- end }}
 {{- if include "quorate.hasJaas" . }}
 - name: jaas
-  emptyDir: {medium: Memory, sizeLimit: 1Mi}
+  emptyDir: {medium: Memory}
 {{- end }}
 {{- end }}
 
@@ -188,6 +190,8 @@ resources:
   value: {{ include "quorate.domain" . }}
 - name: QUORATE_POD_SIZE_FILE
   value: /etc/quorate/size/size
+- name: QUORATE_POD_REPLICAS_FILE
+  value: /etc/quorate/installed/replicas
 - name: QUORATE_POD_DIR
   value: /bitnami/{{ .Values.product }}/pod
 {{- if .Values.tls.enabled }}

@@ -1,10 +1,11 @@
-# The next upgrade compares its values with this record.
+# What is installed. Unlike the size, it changes only after the Job in hooks.yaml has accepted an upgrade.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- set (include "quorate.metadata" (list . "") | fromYaml) "name" (include "quorate.identityName" .) | toYaml | nindent 2 }}
+  {{- set (include "quorate.metadata" (list . "") | fromYaml) "name" (include "quorate.installedName" .) | toYaml | nindent 2 }}
 data:
   identity: {{ include "quorate.identity" . | quote }}
+  replicas: {{ .Values.replicaCount | quote }}
 {{- if eq .Values.product "zookeeper" }}
 ---
 apiVersion: v1

@@ -39,18 +39,22 @@ spec:
             - bash
             - -c
             - |
-              if [[ -e /etc/quorate/identity/identity ]] && running=$(</etc/quorate/identity/identity) && [[ $running != "$IDENTITY" ]]; then
-                echo "a running cluster cannot change from \"$running\" to \"$IDENTITY\": restore the previous values, or install another release from a backup" >&2
+              file=/etc/quorate/installed/identity
+              if [[ -e $file ]] && running=$(<$file) && [[ $running != "$IDENTITY" ]]; then
+                echo "a running cluster cannot change from \"$running\" to \"$IDENTITY\":" \
+                  "restore the previous values, or install another release from a backup" >&2
                 exit 1
               fi
               exec quorate pod wait --timeout 4m
           env:
             {{- include "quorate.toolEnv" . | nindent 12 }}
+            - name: QUORATE_POD_REPLICAS_FILE
+              value: /etc/quorate/installed/replicas
             - name: IDENTITY
               value: {{ include "quorate.identity" . | quote }}
           volumeMounts:
-            - name: identity
-              mountPath: /etc/quorate/identity
+            - name: installed
+              mountPath: /etc/quorate/installed
               readOnly: true
             {{- if .Values.tls.enabled }}
             - name: tls
@@ -59,9 +63,9 @@ spec:
             {{- end }}
       # Both are optional, because Argo CD also runs this Job before the first installation.
       volumes:
-        - name: identity
+        - name: installed
           configMap:
-            name: {{ include "quorate.identityName" . | quote }}
+            name: {{ include "quorate.installedName" . | quote }}
             optional: true
         {{- if .Values.tls.enabled }}
         - name: tls

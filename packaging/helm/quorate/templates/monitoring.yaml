@@ -18,6 +18,10 @@ spec:
         - action: replace
           targetLabel: job
           replacement: {{ include "quorate.job" $ | quote }}
+        # A pod keeps its name, but not its address.
+        - action: replace
+          sourceLabels: [__meta_kubernetes_pod_name]
+          targetLabel: instance
 {{- end }}
 {{- end }}
 {{- with .Values.metrics.prometheusRule }}

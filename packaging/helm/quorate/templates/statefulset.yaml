@@ -103,9 +103,12 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /bitnami/{{ .Values.product }}
-            # Without subPath, so that the kubelet updates the file in running pods.
+            # Without subPath, so that the kubelet updates the files in running pods.
             - name: size
               mountPath: /etc/quorate/size
+              readOnly: true
+            - name: installed
+              mountPath: /etc/quorate/installed
               readOnly: true
             - name: tmp
               mountPath: /tmp
@@ -121,6 +124,9 @@ spec:
         - name: size
           configMap:
             name: {{ $name }}-size
+        - name: installed
+          configMap:
+            name: {{ include "quorate.installedName" . | quote }}
         - name: tmp
           emptyDir: {}
         {{- include "quorate.credentialVolumes" . | trim | nindent 8 }}

@@ -116,7 +116,7 @@
 {{- $variables = append $variables .name }}
 {{- end }}
 {{- range $key, $_ := $v.extraConfig }}
-{{- if regexMatch "^(server\\..*|dataDir|clientPort|secureClientPort|sslQuorum|reconfigEnabled|standaloneEnabled|dynamicConfigFile|peerType)$" $key }}
+{{- if regexMatch "^(server\\..*|dataDir|dataLogDir|clientPort|secureClientPort|sslQuorum|reconfigEnabled|standaloneEnabled|dynamicConfigFile|peerType)$" $key }}
 {{- $errors = append $errors (printf "extraConfig sets %s, which the chart controls: remove it" $key) }}
 {{- end }}
 {{- end }}
@@ -130,7 +130,7 @@
   Changes that the running cluster would not survive. `helm template` looks up nothing. There, the Job in hooks.yaml
   compares the identity, and an adoption with the wrong size or TLS setting stops before it has replaced a second pod.
 */}}
-{{- with dig "data" "identity" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "quorate.identityName" .)) }}
+{{- with dig "data" "identity" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "quorate.installedName" .)) }}
 {{- if ne . (include "quorate.identity" $) }}
 {{- $errors = append $errors (printf "a running cluster cannot change from %q to %q: restore the previous values, or install another release from a backup" . (include "quorate.identity" $)) }}
 {{- end }}
