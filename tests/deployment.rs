@@ -14,5 +14,6 @@ pub mod faults;
 pub mod manual;
 pub mod originals;
 pub mod peer_certificates;
+pub mod pods;
 pub mod systemd;
 pub mod upgrade;

@@ -37,6 +37,11 @@ pub(crate) enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Run a member in a Kubernetes StatefulSet, and let the cluster manage its membership
+    Pod {
+        #[command(subcommand)]
+        action: Box<pod::PodCommand>,
+    },
     #[command(flatten)]
     EtcdClient(etcd_client::Command),
     /// Read and write a ZooKeeper tree

@@ -7,6 +7,7 @@
 //!   a link named etcdctl, etcdutl or zk*.sh     drop-in replacements for those tools
 //!   a link named docker-entrypoint.sh           the container entrypoint
 //!   a link named zookeeper-server-start.sh      a ZooKeeper server, in place of Kafka's script
+//!   quorate pod                                 either server, with a membership that follows a StatefulSet
 //!   quorate dev                                 a local three-member cluster
 //!   quorate lab                                 elections, step by step in a browser
 //!   quorate check                               configuration validation
@@ -81,6 +82,7 @@ fn serve(server: impl FnOnce() -> ExitCode) -> ExitCode {
 fn command(command: Command) -> ExitCode {
     match command {
         Command::Etcd { .. } | Command::Zookeeper { .. } => unreachable!("handled in main"),
+        Command::Pod { action } => serve(|| pod::run(&action)),
         Command::Dev(options) => dev::run(&options),
         Command::Lab(options) => lab::run(&options),
         Command::Check(options) => check::run(&options),

@@ -11,6 +11,7 @@ pub mod disk_thread;
 pub mod host_probe;
 pub mod integrity;
 pub mod journal_queue;
+pub mod management;
 pub mod page;
 pub mod panic_watch;
 pub mod peer_socket;

@@ -8,6 +8,7 @@ pub(crate) mod data_repair;
 pub(crate) mod diagnosis;
 pub(crate) mod handles;
 pub(crate) mod lessor;
+pub(crate) mod managed;
 pub(crate) mod membership;
 pub(crate) mod promotion;
 pub(crate) mod space;

@@ -11,6 +11,7 @@ mod flags;
 mod gateway;
 mod help;
 mod log;
+pub mod pod;
 mod sources;
 mod systemd;
 mod value;
@@ -33,7 +34,6 @@ pub fn help() -> String {
 
 /// Runs a member until a signal stops it. `arguments` are those after the program's name (or after `etcd`).
 pub fn run(arguments: &[String]) -> ExitCode {
-    let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     match arguments.first().map(String::as_str) {
         Some("gateway") => return gateway::run(arguments),
         Some("grpc-proxy") => {
@@ -42,7 +42,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
         }
         _ => {}
     }
-    match sources::read(arguments, environment) {
+    match sources::read(arguments, environment()) {
         Ok(CommandLine::Help) => {
             print!("{}", help::text());
             ExitCode::SUCCESS
@@ -52,9 +52,15 @@ pub fn run(arguments: &[String]) -> ExitCode {
             println!("etcd Version: {}\nquorate {}", etcd_wire::version::SERVER, cli::version::version());
             ExitCode::SUCCESS
         }
-        Ok(CommandLine::Member(values)) => start(values).unwrap_or_else(|error| report_error(&error)),
+        Ok(CommandLine::Member(values)) => {
+            load(values).map_or_else(|error| report_error(&error), |config| serve(config, exit::report))
+        }
         Err(error) => report_error(&error),
     }
+}
+
+fn environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
 fn report_error(error: &ConfigError) -> ExitCode {
@@ -67,7 +73,8 @@ fn report_error(error: &ConfigError) -> ExitCode {
     }
 }
 
-fn start(mut values: FlagValues) -> Result<ExitCode, ConfigError> {
+/// Validates the settings, and starts logging.
+fn load(mut values: FlagValues) -> Result<Config, ConfigError> {
     let mut warnings = std::mem::take(&mut values.warnings);
     let settings = log::LogSettings::read(&values, &mut warnings)?;
     let checked = config::config(&values, &mut warnings).and_then(|config| data_dir::check(&config.data_dir).map(|()| config));
@@ -82,11 +89,11 @@ fn start(mut values: FlagValues) -> Result<ExitCode, ConfigError> {
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-    Ok(serve(config))
+    Ok(config)
 }
 
 /// Runs the member until it exits. The member has its own threads; the calling thread only waits.
-fn serve(config: Config) -> ExitCode {
+fn serve(config: Config, on_failure: impl FnOnce(&StartOrFatalError) -> ExitCode) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -104,7 +111,7 @@ fn serve(config: Config) -> ExitCode {
             tracing::info!("restarting: {reason}");
             cli::processes::restart()
         }
-        Err(failure) => exit::report(&failure),
+        Err(failure) => on_failure(&failure),
     }
 }
 

@@ -21,6 +21,21 @@ use tls::Settings;
 /// all. The response to an applied write is exempt, because it is too late to reject the write.
 pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 
+/// The settings of a member that runs under `quorate pod`.
+#[derive(Clone)]
+pub struct ManagedSettings {
+    /// The pod's requests.
+    pub management: runtime::management::Management,
+    /// If set, the member enables authentication with this password for `root` before it reports that it serves.
+    pub root_password: Option<String>,
+}
+
+impl std::fmt::Debug for ManagedSettings {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("ManagedSettings").finish_non_exhaustive()
+    }
+}
+
 /// One member's settings, already validated. Names and defaults are those of etcd's flags.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -78,6 +93,8 @@ pub struct Config {
     pub scrub: ScrubSettings,
     /// The continuous backup, if it is enabled.
     pub backup: Option<BackupSettings>,
+    /// Set if `quorate pod` manages the membership.
+    pub managed: Option<ManagedSettings>,
     /// The version of a new cluster, and the version to which an older cluster may rise without a further request.
     pub target_cluster_version: Option<Version>,
     /// Interval at which the leader checks whether a downgrade is complete. Zero disables the check.
@@ -195,6 +212,7 @@ impl Config {
             leader_priority: LeaderPriority::default(),
             scrub: ScrubSettings::default(),
             backup: None,
+            managed: None,
             target_cluster_version: None,
             downgrade_check_time: Duration::from_secs(5),
             lease_checkpoints: None,

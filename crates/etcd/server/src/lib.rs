@@ -50,7 +50,7 @@ mod startup;
 
 pub use archive::{BackupSettings, Location as BackupLocation};
 pub use auth::{JwtKeys, TokenKind, TokenOptionError};
-pub use config::{ClusterState, Config, Discovery, DiscoveryCredentials, DiscoveryService, Retention};
+pub use config::{ClusterState, Config, Discovery, DiscoveryCredentials, DiscoveryService, ManagedSettings, Retention};
 pub use error::{FatalError, StartError, StartOrFatalError};
 pub use logfile::{AuditOutput, Rotation};
 pub use runtime::scrub::ScrubSettings;

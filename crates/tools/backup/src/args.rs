@@ -65,7 +65,7 @@ impl TargetArgs {
     }
 }
 
-fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
+pub(crate) fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
     let text = text.trim();
     let time = match text.strip_suffix("ago") {
         Some(duration) => archive::parse_duration(duration).and_then(|duration| now.checked_sub(duration).ok()),

@@ -45,6 +45,18 @@ pub fn run(command: &BackupCommand) -> ExitCode {
     )
 }
 
+/// Writes the snapshot of `url` at `time`, or at its end, to `output`. Fails if the archive is another product's.
+pub fn restore_file(url: &str, product: Product, time: Option<&str>, output: &Path) -> Result<()> {
+    let target = time.map_or(Ok(Target::Latest), |time| args::time_ms(time, jiff::Timestamp::now()).map(Target::Time))?;
+    let (store, catalog) = open(&ArchiveArgs { url: url.to_owned(), json: false })?;
+    if catalog.product() != product {
+        return Err(format!("the archive is a backup of {}, not of {}", catalog.product().name(), product.name()));
+    }
+    let scratch = ScratchDir::beside(output)?;
+    let (built, _) = build_snapshot(&*store, &catalog, target, &scratch)?;
+    scratch.publish(&built, output)
+}
+
 fn open(args: &ArchiveArgs) -> Result<(Arc<dyn Store>, Catalog)> {
     let location = Location::parse(&args.url).map_err(|error| format!("invalid archive: {error}"))?;
     let store = location.open()?;
@@ -119,10 +131,7 @@ fn restore(args: &RestoreArgs) -> Result<()> {
     };
     args.output.as_deref().map_or(Ok(()), check_absent)?;
     let scratch = args.output.as_deref().map_or_else(|| ScratchDir::inside(Path::new(".")), ScratchDir::beside)?;
-    let (built, moment) = match product {
-        Product::Etcd => build(&*store, &catalog, target, EtcdLoader(scratch.path().join("member")), &scratch),
-        Product::ZooKeeper => build(&*store, &catalog, target, TreeLoader, &scratch),
-    }?;
+    let (built, moment) = build_snapshot(&*store, &catalog, target, &scratch)?;
     let output = args.output.clone().unwrap_or_else(|| match product {
         Product::Etcd => format!("snapshot-{}.db", moment.point).into(),
         Product::ZooKeeper => format!("snapshot.{:x}", moment.point).into(),
@@ -148,6 +157,13 @@ fn restore(args: &RestoreArgs) -> Result<()> {
     (json["product"], json["file"]) = (product.name().into(), file.as_ref().into());
     print(&args.archive, &lines, &json);
     Ok(())
+}
+
+fn build_snapshot(store: &dyn Store, catalog: &Catalog, target: Target, scratch: &ScratchDir) -> Result<(PathBuf, Moment)> {
+    match catalog.product() {
+        Product::Etcd => build(store, catalog, target, EtcdLoader(scratch.path().join("member")), scratch),
+        Product::ZooKeeper => build(store, catalog, target, TreeLoader, scratch),
+    }
 }
 
 fn build<L>(

@@ -31,6 +31,7 @@ pub use encryption::ZkTlsArgs;
 pub use connection::{ClientError, Connection, Session};
 pub use options::{ConnectionArgs, ZkSubcommand};
 pub use script::run as run_script;
+pub use snapshot::create_data_dir;
 pub use status::{srvr, status_if_zookeeper};
 pub use writes::write_node;
 

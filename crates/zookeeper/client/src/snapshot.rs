@@ -79,7 +79,8 @@ async fn save(args: &ConnectionArgs, file: &Path) -> Result<Tree, String> {
     scratch.publish(&written, file).map(|()| saved)
 }
 
-fn create_data_dir(file: &Path, dir: &Path) -> Result<Position, String> {
+/// Creates a server's `dataDir` from a snapshot file.
+pub fn create_data_dir(file: &Path, dir: &Path) -> Result<Position, String> {
     let (mut tree, version_dir) = (load(file)?, dir.join("version-2"));
     let is_used = |name: &str| name != "myid" && name != "lost+found";
     let mut names =

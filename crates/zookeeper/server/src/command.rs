@@ -15,6 +15,7 @@ mod kafka_script;
 mod kerberos_auth;
 mod keys;
 mod members;
+pub mod pod;
 mod scripts;
 mod sources;
 mod value;
@@ -85,13 +86,20 @@ fn execute(command_line: Result<CommandLine, ConfigError>) -> ExitCode {
         }
         Err(error) => Err(error),
     };
-    started.unwrap_or_else(|error| {
-        eprintln!("quorate: {error}");
-        exit_code::fatal(error.exit_code())
-    })
+    started.unwrap_or_else(|error| report_error(&error))
 }
 
-fn start(mut values: ConfiguredValues) -> Result<ExitCode, ConfigError> {
+fn report_error(error: &ConfigError) -> ExitCode {
+    eprintln!("quorate: {error}");
+    exit_code::fatal(error.exit_code())
+}
+
+fn start(values: ConfiguredValues) -> Result<ExitCode, ConfigError> {
+    load(values).map(serve)
+}
+
+/// Validates the settings, and starts logging.
+fn load(mut values: ConfiguredValues) -> Result<Config, ConfigError> {
     kerberos_auth::use_krb5_conf(&values)?;
     let mut warnings = std::mem::take(&mut values.warnings);
     let mut config = config::config(&mut values, &mut warnings).inspect_err(|_| audit::record_failed_start(&values))?;
@@ -103,7 +111,7 @@ fn start(mut values: ConfiguredValues) -> Result<ExitCode, ConfigError> {
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-    Ok(serve(config))
+    Ok(config)
 }
 
 /// The logging settings. The format defaults to ZooKeeper's.

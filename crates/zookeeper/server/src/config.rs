@@ -67,6 +67,8 @@ pub struct Config {
     pub scrub: ScrubSettings,
     /// The continuous backup, if it is enabled.
     pub backup: Option<BackupSettings>,
+    /// Set if `quorate pod` manages the membership.
+    pub management: Option<runtime::management::Management>,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
     /// `maxSessionTimeout`; twenty ticks unless set.
@@ -208,6 +210,7 @@ impl Config {
             leader_priority: LeaderPriority::default(),
             scrub: ScrubSettings::default(),
             backup: None,
+            management: None,
             sync_limit: 5,
             min_session_timeout: 2 * tick,
             max_session_timeout: 20 * tick,

@@ -41,7 +41,7 @@ pub(crate) struct ReplicaLoop {
     clients: Rc<Clients>,
     protocol: replica_queue::Sender<MessageFromReplica>,
     journal: DecisionLog,
-    pending_transfers: SmallMap<RequestToken, oneshot::Sender<Outcome>>,
+    own_replies: SmallMap<RequestToken, oneshot::Sender<Outcome>>,
     admin_requests: AdminRequests,
     /// Start time of the current iteration.
     now: Instant,
@@ -81,7 +81,7 @@ impl ReplicaLoop {
             clients,
             protocol,
             journal,
-            pending_transfers: SmallMap::new(),
+            own_replies: SmallMap::new(),
             admin_requests: AdminRequests::default(),
             wall: wall(),
             batch: ReplicaInputBatch::default(),
@@ -215,7 +215,7 @@ impl ReplicaLoop {
     }
 
     fn on_commands(&mut self, commands: CommandsFromClients) {
-        let CommandsFromClients { requests, leadership_transfers, admin_requests, journal_events } = commands;
+        let CommandsFromClients { requests, own_requests, admin_requests, journal_events } = commands;
         self.admin_requests.add(admin_requests);
         for (event, text) in journal_events {
             info!("{text}");
@@ -224,9 +224,9 @@ impl ReplicaLoop {
         for event in requests.into_events() {
             self.handle(event);
         }
-        for (token, reply) in leadership_transfers {
-            self.pending_transfers.insert(token, reply);
-            self.handle(Event::TransferLeadership { token, to: None });
+        for (token, event, reply) in own_requests {
+            self.own_replies.insert(token, reply);
+            self.handle(event);
         }
     }
 
@@ -328,7 +328,7 @@ impl ReplicaIo for ReplicaLoop {
                     }
                     self.send_to_protocol(MessageFromReplica::Command(command));
                 }
-                Effect::Respond { token, result: response } => match self.pending_transfers.remove(&token) {
+                Effect::Respond { token, result: response } => match self.own_replies.remove(&token) {
                     Some(reply) => drop(reply.send(response)),
                     None => self.clients.update_connections(|connections| connections.on_response(token, response)),
                 },

@@ -15,7 +15,7 @@
 
 use crate::config::Config;
 use crate::disk::UploadedSnapshotImporter;
-use crate::engine::{Replica, Tree};
+use crate::engine::{Event, Replica, Tree};
 use crate::messages::AdminRequest;
 use crate::metrics::MemberCounters;
 use crate::status::{HealthState, ProtocolStatus, SharedStatus, lock};
@@ -59,7 +59,8 @@ pub(crate) struct ReplicaThreadState {
 #[derive(Default)]
 pub(crate) struct CommandsFromClients {
     pub(crate) requests: QueuedReplicaRequests,
-    pub(crate) leadership_transfers: Vec<(RequestToken, oneshot::Sender<Outcome>)>,
+    /// Requests of the server itself, which belong to no session.
+    pub(crate) own_requests: Vec<(RequestToken, Event, oneshot::Sender<Outcome>)>,
     pub(crate) admin_requests: Vec<AdminRequest>,
     pub(crate) journal_events: Vec<(journal::Event, &'static str)>,
 }
@@ -67,7 +68,7 @@ pub(crate) struct CommandsFromClients {
 impl CommandsFromClients {
     fn is_empty(&self) -> bool {
         self.requests.is_empty()
-            && self.leadership_transfers.is_empty()
+            && self.own_requests.is_empty()
             && self.admin_requests.is_empty()
             && self.journal_events.is_empty()
     }
@@ -168,10 +169,15 @@ impl ReplicaThreadState {
 
     /// Requests a leadership transfer to the most up-to-date member.
     pub(crate) fn transfer_leadership(&self) -> oneshot::Receiver<Outcome> {
+        self.own_request(|token| Event::TransferLeadership { token, to: None })
+    }
+
+    /// Submits an event that gets one response.
+    pub(crate) fn own_request(&self, event: impl FnOnce(RequestToken) -> Event) -> oneshot::Receiver<Outcome> {
         let (sender, receiver) = oneshot::channel();
         // Count down, because client tokens count up.
         let token = RequestToken(self.next_token.replace(self.next_token.get() - 1));
-        self.commands.borrow_mut().leadership_transfers.push((token, sender));
+        self.commands.borrow_mut().own_requests.push((token, event(token), sender));
         self.wake();
         receiver
     }

@@ -2,6 +2,7 @@
 
 mod backup;
 mod lifecycle;
+pub(crate) mod managed;
 mod ports;
 mod rewrite;
 mod scrub;

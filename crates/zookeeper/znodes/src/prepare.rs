@@ -8,6 +8,7 @@ use crate::owner::{EphemeralOwner, TTL_MAX};
 use crate::path::{self, CONFIG};
 use crate::paths::{self, PathSet};
 use crate::pending::PendingNode;
+use crate::reconfig::is_own_reconfig;
 use crate::sizes::{MULTI_OP_OVERHEAD_BYTES, TXN_OVERHEAD_BYTES};
 use crate::{
     Acl, Change, ClientWriteRequest, CreateMode, ErrorCode, Header, Id, Permissions, Reconfig, Tree, TreeDigest, Txn, TxnOpCode,
@@ -271,7 +272,9 @@ impl Tree {
         if self.ensemble.is_none() {
             return Err(ErrorCode::ReconfigDisabled);
         }
-        self.check_session(ctx)?;
+        if !is_own_reconfig(ctx.session, &ctx.ids) {
+            self.check_session(ctx)?;
+        }
         let Some(servers) = &self.ensemble else { return Err(ErrorCode::ReconfigDisabled) };
         if servers.is_changing || servers.version < self.prepared_reconfig {
             return Err(ErrorCode::ReconfigInProgress);

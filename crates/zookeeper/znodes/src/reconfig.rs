@@ -3,7 +3,7 @@
 //! The tree does not track membership. The leader's server supplies an [`EnsembleState`], with the current membership and a
 //! function that computes the new one.
 
-use crate::Tree;
+use crate::{ClientWriteRequest, Id, Tree, WriteOp};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use bytes::Bytes;
@@ -37,6 +37,20 @@ pub struct EnsembleState {
     pub voters_min: usize,
     /// Validates a request and computes the new configuration, with the given position as its version.
     pub change: fn(&EnsembleState, &Reconfig, Position) -> Result<String, crate::ErrorCode>,
+}
+
+impl ClientWriteRequest {
+    /// A `reconfig` that the leader's own process requests, as the superuser and without a session. `cxid` must be positive,
+    /// because the tree's internal requests use the negative ones.
+    pub fn own_reconfig(cxid: i32, reconfig: Reconfig) -> ClientWriteRequest {
+        let ids = [Id { scheme: "super".into(), id: String::new() }].into();
+        ClientWriteRequest { session: 0, cxid, ids, op: WriteOp::Reconfig(reconfig) }
+    }
+}
+
+/// No client has session 0.
+pub(crate) fn is_own_reconfig(session: i64, ids: &[Id]) -> bool {
+    session == 0 && ids.iter().any(|id| id.scheme == "super")
 }
 
 impl Tree {

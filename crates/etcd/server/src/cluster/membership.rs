@@ -80,6 +80,14 @@ impl MembershipChangeHandle {
         added
     }
 
+    /// Adds an unstarted voter under an ID that it has chosen.
+    pub(crate) async fn add_voter_with_id(&self, id: u64, peer_url: String) -> Result<(), MembershipRejection> {
+        let members = self.members().await?;
+        let limit = self.learner_limit(&members).await;
+        let change = self.check(&members).add(id, vec![peer_url], false, limit)?;
+        self.change(change, None).await.map(drop)
+    }
+
     /// Removes a member permanently.
     pub(crate) async fn remove(&self, id: u64, origin: Option<&Arc<Origin>>) -> Result<MembersResult, MembershipRejection> {
         self.retry_while_busy(|| self.try_remove(id, origin)).await

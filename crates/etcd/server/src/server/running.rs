@@ -5,6 +5,7 @@ use super::{DiskThreads, MemberCommand};
 use crate::cluster::announce::publish;
 use crate::cluster::compactor;
 use crate::cluster::corruption::{self, CheckSchedule};
+use crate::cluster::managed;
 use crate::cluster::membership::MembershipChangeHandle;
 use crate::cluster::promotion::run_auto_promotion;
 use crate::cluster::space::SpaceController;
@@ -104,6 +105,7 @@ impl RunningMemberParts {
         }
         spawn(panic_watch.task(version.monitor_version()));
         spawn(panic_watch.task(space_controller.run()));
+        spawn(panic_watch.task(managed::run(config.clone(), membership.clone())));
         spawn(panic_watch.task(run_auto_promotion(membership, journal.clone())));
         if let Some(retention) = config.auto_compaction {
             spawn(panic_watch.task(compactor::run(handle.clone(), status.clone(), retention)));

@@ -54,8 +54,17 @@ struct LocatedValue {
 impl ConfiguredValues {
     /// Reads the keys from a file, and adds the JVM flags that Java's server would get.
     pub(super) fn read(path: &Path, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
+        ConfiguredValues::from_properties(path, properties::load(path)?, flags)
+    }
+
+    /// Like [`Self::read`], for keys that were loaded from `path` and then extended.
+    pub(super) fn from_properties(
+        path: &Path,
+        properties: Vec<Property>,
+        flags: SystemPropertyFlags,
+    ) -> Result<ConfiguredValues, ConfigError> {
         let values = ConfiguredValues { file: Some(path.to_owned()), ..ConfiguredValues::default() };
-        values.with_properties(properties::load(path)?)?.with_flags(flags)
+        values.with_properties(properties)?.with_flags(flags)
     }
 
     /// Takes the keys from command-line arguments, and adds the JVM flags that Java's server would get.

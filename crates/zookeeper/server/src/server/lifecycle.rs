@@ -7,7 +7,7 @@
 
 use super::backup;
 use super::ports::Ports;
-use super::{rewrite, scrub, standalone_peers};
+use super::{managed, rewrite, scrub, standalone_peers};
 use crate::admin::SnapshotNodes;
 use crate::admin_log::Actor;
 use crate::assemble::{self, repair_policy, storage_options, tree_settings};
@@ -176,6 +176,7 @@ async fn start_and_serve(
     };
     let space_guard = space.start(core.shared.integrity().clone(), record.clone()).map_err(StartError::Thread)?;
     let _ = started.send(client_addresses);
+    spawn_local(core.panic_watch.task(managed::run(core.clone())));
     spawn_local(core.shared.integrity().clone().monitor(data_disk.clone(), repairs, record.clone()));
     let mut replica_loop = tokio::task::spawn_local(replica_loop);
     let stopped = tokio::select! {

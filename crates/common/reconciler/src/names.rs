@@ -1,0 +1,44 @@
+//! The DNS names of a StatefulSet's pods.
+
+use crate::SIZE_MAX;
+use alloc::format;
+use alloc::string::String;
+
+/// Maps ordinals to names, and the hosts of members to ordinals.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PodNames {
+    stateful_set: String,
+    service: String,
+}
+
+impl PodNames {
+    /// Splits a pod's name, such as `etcd-2`, and also returns its ordinal.
+    pub fn parse(pod: &str, service: &str) -> Result<(PodNames, u8), String> {
+        let (pod, service) = (pod.to_ascii_lowercase(), service.trim_end_matches('.').to_ascii_lowercase());
+        let is_label = |label: &str| !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        if !service.split('.').all(is_label) {
+            return Err(format!(
+                "invalid service {service:?}: expected a DNS name, such as etcd-headless.default.svc.cluster.local"
+            ));
+        }
+        let parts = pod.rsplit_once('-').and_then(|(stateful_set, ordinal)| Some((stateful_set, ordinal.parse::<u8>().ok()?)));
+        match parts.filter(|(stateful_set, ordinal)| is_label(stateful_set) && format!("{stateful_set}-{ordinal}") == pod) {
+            Some((stateful_set, ordinal)) => Ok((PodNames { stateful_set: stateful_set.into(), service }, ordinal)),
+            None => Err(format!("invalid pod name {pod:?}: expected a StatefulSet's name and an ordinal, such as etcd-0")),
+        }
+    }
+
+    pub fn pod(&self, ordinal: u8) -> String {
+        format!("{}-{ordinal}", self.stateful_set)
+    }
+
+    pub fn host(&self, ordinal: u8) -> String {
+        format!("{}.{}", self.pod(ordinal), self.service)
+    }
+
+    /// The pod that `host` names, in full or relative to a search domain. Members of other hosts are left alone.
+    pub fn ordinal(&self, host: &str) -> Option<u8> {
+        let host = format!("{}.", host.trim_end_matches('.').to_ascii_lowercase());
+        (0..SIZE_MAX).find(|&ordinal| format!("{}.", self.host(ordinal)).starts_with(&host))
+    }
+}

@@ -1,0 +1,39 @@
+//! Decides when the StatefulSet may delete the pods beyond the desired size.
+
+use crate::{PodNames, Poll, Probe, SIZE_MAX, Sizes};
+use alloc::format;
+use alloc::string::String;
+
+/// Succeeds if no pod beyond the desired size is a member, or can become one. The error says what is missing.
+///
+/// An upgrade without a scale-down passes even if the cluster is broken, because it may be the repair.
+pub fn check_scale_down(names: &PodNames, sizes: Sizes, poll: &Poll) -> Result<(), String> {
+    let size = sizes.desired;
+    let has_surplus_pod = sizes.replicas > size || (size..SIZE_MAX).any(|ordinal| *poll.probe(ordinal) != Probe::Absent);
+    if !has_surplus_pod {
+        return Ok(());
+    }
+    // A pod with the old size could lead next, and add the members again.
+    if let Some((ordinal, report)) = poll.reports().find(|(_, report)| report.size != size) {
+        return Err(format!(
+            "{} still has the size {}; Kubernetes updates it within about a minute",
+            names.pod(ordinal),
+            report.size
+        ));
+    }
+    if poll.silent(sizes).next().is_none() && poll.reports().all(|(ordinal, _)| poll.ticket(ordinal).is_some()) {
+        return Ok(());
+    }
+    if !poll.servers().any(|(_, _, server)| server.is_leader && server.is_serving) {
+        return Err("the cluster has no leader that could remove members".into());
+    }
+    // The members that stay must know too: without the deleted pods, they could not elect a leader under the old membership.
+    let staying = poll.servers().filter(|&(ordinal, _, server)| ordinal < size || server.is_leader);
+    if let Some((ordinal, _)) = staying.flat_map(|(_, _, server)| server.surplus(names, size)).next() {
+        return Err(format!("{} is still a member", names.pod(ordinal)));
+    }
+    match (0..size).find(|&ordinal| poll.report(ordinal).is_none_or(|report| report.problem.is_some())) {
+        Some(ordinal) => Err(format!("{} is not ready", names.pod(ordinal))),
+        None => Ok(()),
+    }
+}

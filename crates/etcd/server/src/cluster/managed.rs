@@ -1,0 +1,128 @@
+//! Serves the requests of `quorate pod`. They come from this process, so they need no authentication.
+
+use super::membership::{MembershipChangeHandle, MembershipRejection};
+use crate::auth::PasswordWorkers;
+use crate::config::Config;
+use crate::shared::handle::Operation;
+use bytes::Bytes;
+use consensus::{NodeId, Role};
+use etcd_wire::url::{Address, Url};
+use keyspace::{AuthError, AuthRequest, Command, KeyspaceError, Member, Query, ROOT};
+use reconciler::{Change, ServerState};
+use runtime::management::{CONFIRM_TIMEOUT, ManagedServer};
+use std::sync::Arc;
+use tokio::time::timeout;
+use tracing::{info, warn};
+
+/// Runs until the member stops. Returns at once if the member is not managed.
+pub(crate) async fn run(config: Arc<Config>, membership: MembershipChangeHandle) {
+    if let Some(settings) = config.managed.clone() {
+        let member = ManagedMember { config, membership, members: Vec::new(), root_password: settings.root_password };
+        settings.management.serve(member).await;
+    }
+}
+
+struct ManagedMember {
+    config: Arc<Config>,
+    membership: MembershipChangeHandle,
+    /// The latest membership that was read. An overloaded replica rejects reads, which must not make the pod unready.
+    members: Vec<Member>,
+    /// `None` once authentication is enabled, or if it is not required.
+    root_password: Option<String>,
+}
+
+impl ManagedServer for ManagedMember {
+    async fn observe(&mut self, confirm: bool) -> ServerState {
+        let MembershipChangeHandle { handle, shared_status, transport, .. } = self.membership.clone();
+        if shared_status.is_serving() {
+            self.enable_authentication().await;
+        }
+        let before = shared_status.term_and_role();
+        let confirmed = if confirm && before.role == Role::Leader {
+            timeout(CONFIRM_TIMEOUT, handle.linearizable_members()).await.ok().flatten()
+        } else {
+            None
+        };
+        let is_confirmed = confirmed.is_some() && shared_status.term_and_role() == before;
+        let read = if confirmed.is_some() { confirmed } else { timeout(CONFIRM_TIMEOUT, handle.members()).await.ok().flatten() };
+        if let Some(read) = read {
+            self.members = read.members;
+        }
+        let (me, status, connected) = (transport.shared.identity.me, shared_status.status(), transport.connected());
+        let describe = |member: &Member| reconciler::Member {
+            id: member.id,
+            host: member.peer_urls.iter().find_map(|url| host(url)).unwrap_or_default(),
+            is_voter: !member.is_learner,
+            is_active: member.id == me.0 || connected.contains_key(&NodeId(member.id)),
+        };
+        let last_index = shared_status.poll_last_indexes().get(&me).copied().unwrap_or_default();
+        ServerState {
+            id: me.0,
+            members: self.members.iter().map(describe).collect(),
+            version: 0,
+            position: (status.committed.epoch, last_index.max(status.committed.index)),
+            is_serving: shared_status.is_serving() && status.leader.is_some() && self.root_password.is_none(),
+            is_leader: status.role == Role::Leader,
+            is_confirmed,
+        }
+    }
+
+    async fn change(&mut self, change: Change, _: u64) -> Result<(), String> {
+        let changed = match change {
+            Change::Add { id, host } => {
+                let url = peer_url(&self.config.initial_advertise_peer_urls, &host)?;
+                self.membership.add_voter_with_id(id, url.to_string()).await
+            }
+            Change::Remove { id } => self.membership.remove(id, None).await.map(drop),
+            // The successor removes this member.
+            Change::Leave { successor } => {
+                self.membership.handle.transfer(Some(NodeId(successor))).await.map_err(MembershipRejection::NoResponse)
+            }
+        };
+        changed.map_err(|rejection| match rejection {
+            MembershipRejection::Known(error) => error.text().to_owned(),
+            other => format!("{other:?}"),
+        })
+    }
+}
+
+impl ManagedMember {
+    /// Several members may do this at once, or be interrupted, so the result of each step but the last is ignored.
+    async fn enable_authentication(&mut self) {
+        let Some(password) = self.root_password.clone() else { return };
+        let (handle, root) = (&self.membership.handle, || Bytes::from_static(ROOT));
+        match handle.request(Operation::Read(Query::Credentials(root()))).await {
+            Ok(Err(KeyspaceError::Auth(AuthError::NotEnabled))) => {}
+            Ok(_) => return self.root_password = None,
+            Err(_) => return,
+        }
+        let Ok(hash) = PasswordWorkers::new(self.config.bcrypt_cost).hash(password).await else { return };
+        let submit = |request| handle.request(Operation::Write(Command::Auth(request)));
+        let _ = submit(AuthRequest::UserAdd { name: root(), password: Some(hash.clone()), no_password: false }).await;
+        // A client may have created the user, with another password.
+        if !matches!(submit(AuthRequest::UserChangePassword { name: root(), password: Some(hash) }).await, Ok(Ok(_))) {
+            return;
+        }
+        let _ = submit(AuthRequest::RoleAdd { name: root() }).await;
+        let _ = submit(AuthRequest::UserGrantRole { user: root(), role: root() }).await;
+        match submit(AuthRequest::Enable).await {
+            Ok(Ok(_)) => info!("enabled authentication"),
+            failure => warn!(?failure, "failed to enable authentication; retrying"),
+        }
+    }
+}
+
+/// The URL of `host`, with the scheme and the port of the first of `urls`.
+pub(crate) fn peer_url(urls: &[Url], host: &str) -> Result<Url, String> {
+    let Some((url, Address::Tcp { port, .. })) = urls.first().map(|url| (url, url.address())) else {
+        return Err("the first of --listen-peer-urls must be a TCP address, such as http://0.0.0.0:2380".to_owned());
+    };
+    Url::parse(&format!("{}://{host}:{port}", if url.is_secure() { "https" } else { "http" })).map_err(|error| error.to_string())
+}
+
+fn host(url: &str) -> Option<String> {
+    match Url::parse(url).ok()?.address() {
+        Address::Tcp { host, .. } => Some(host.clone()),
+        Address::Unix(_) => None,
+    }
+}

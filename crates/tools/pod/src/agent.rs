@@ -1,0 +1,125 @@
+//! The rounds of a pod: reads the size, polls the pods, observes the server, and executes the decision.
+
+use crate::args::SetArgs;
+use crate::poller::Poller;
+use crate::sizes;
+use crate::volume::PodDir;
+use reconciler::{Action, Change, Pod, PodNames, Poll, Probe, Report, SIZE_MAX, Sizes};
+use runtime::management::ServerHandle;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+/// Interval between rounds.
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// The same during `QUICK_PERIOD` after the start or a change, when more steps usually follow.
+const QUICK_ROUND_INTERVAL: Duration = Duration::from_millis(200);
+const QUICK_PERIOD: Duration = Duration::from_secs(10);
+
+pub(crate) struct Agent {
+    pub(crate) args: SetArgs,
+    pub(crate) names: PodNames,
+    pub(crate) dir: PodDir,
+    pub(crate) pod: Pod,
+    pub(crate) sizes: Sizes,
+    pub(crate) poller: Poller,
+    pub(crate) server: ServerHandle,
+    pub(crate) report: watch::Sender<Report>,
+    /// Carries the actions that the main thread executes before the server runs.
+    pub(crate) main_thread: mpsc::UnboundedSender<Action>,
+}
+
+impl Agent {
+    /// Returns when the process must restart.
+    pub(crate) async fn run(mut self) {
+        let (mut is_started, mut last_action) = (false, Instant::now());
+        let (mut size_log, mut state_log, mut change_log) = (ChangeLog::default(), ChangeLog::default(), ChangeLog::default());
+        loop {
+            match sizes::read(&self.args) {
+                Ok(sizes) => {
+                    size_log.info(format!("the desired size is {}", sizes.desired));
+                    self.sizes = sizes;
+                }
+                Err(error) => size_log.warn(format!("{error}; the desired size stays {}", self.sizes.desired)),
+            }
+            let needs_poll = self.pod.needs_poll();
+            let poll = if needs_poll { self.poller.poll(Some(&self.pod.report())).await } else { Poll::default() };
+            let server = if is_started { self.server.observe(needs_poll).await } else { None };
+            let failures = self.failures(&poll);
+            let action = self.pod.step(self.sizes, poll, server);
+            self.report.send_replace(self.pod.report());
+            match self.pod.wait() {
+                Some(wait) if wait.needs_operator() => state_log.warn(format!("not ready: {}", wait.describe(&self.names))),
+                Some(wait) => state_log.info(format!("not ready: {}{failures}", wait.describe(&self.names))),
+                None => state_log.info("this pod is ready".to_owned()),
+            }
+            match action {
+                Some(Action::Restart) => return warn!("restarting: the leader has another history than this pod's data"),
+                Some(Action::Change { change, version }) => {
+                    let description = self.describe(&change);
+                    match self.server.change(change, version).await {
+                        Ok(()) => {
+                            change_log.info(format!("membership change: {description}"));
+                            last_action = Instant::now();
+                        }
+                        Err(reason) => change_log.info(format!("cannot {description} yet: {reason}")),
+                    }
+                }
+                Some(action) => {
+                    (is_started, last_action) = (true, Instant::now());
+                    let _ = self.main_thread.send(action);
+                }
+                None => {}
+            }
+            if self.dir.is_recovery_requested() {
+                return warn!("restarting for `quorate pod recover`");
+            }
+            sleep(if last_action.elapsed() < QUICK_PERIOD { QUICK_ROUND_INTERVAL } else { ROUND_INTERVAL }).await;
+        }
+    }
+
+    fn failures(&self, poll: &Poll) -> String {
+        let failure = |ordinal| match poll.probe(ordinal) {
+            Probe::Unreachable(reason) => Some(format!("; {}: {reason}", self.names.pod(ordinal))),
+            _ => None,
+        };
+        (0..SIZE_MAX).filter_map(failure).collect()
+    }
+
+    fn describe(&self, change: &Change) -> String {
+        match change {
+            Change::Add { host, .. } => format!("add {host}"),
+            Change::Leave { .. } => "hand over leadership and leave".to_owned(),
+            Change::Remove { id } => {
+                let members = self.pod.report().server.unwrap_or_default().members;
+                let host = members.into_iter().find(|member| member.id == *id).map(|member| member.host).unwrap_or_default();
+                let is_surplus = self.names.ordinal(&host).is_some_and(|ordinal| ordinal >= self.sizes.desired);
+                format!("remove {host} ({})", if is_surplus { "beyond the desired size" } else { "its volume is empty" })
+            }
+        }
+    }
+}
+
+/// Logs a line only if it differs from the previous one.
+#[derive(Default)]
+struct ChangeLog(String);
+
+impl ChangeLog {
+    fn info(&mut self, line: String) {
+        if self.is_new(line) {
+            info!("{}", self.0);
+        }
+    }
+
+    fn warn(&mut self, line: String) {
+        if self.is_new(line) {
+            warn!("{}", self.0);
+        }
+    }
+
+    fn is_new(&mut self, line: String) -> bool {
+        let line = storage::escape_controls(&line, &[]).to_string();
+        std::mem::replace(&mut self.0, line) != self.0
+    }
+}

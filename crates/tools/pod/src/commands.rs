@@ -1,0 +1,120 @@
+//! `quorate pod status`, `wait` and `recover`.
+
+use crate::args::SetArgs;
+use crate::poller::Poller;
+use crate::sizes;
+use crate::volume::PodDir;
+use reconciler::{Lineage, PodNames, Poll, Probe, SIZE_MAX, Sizes, Volume, check_recovery, check_scale_down};
+use runtime::clock::random_u64;
+use std::path::Path;
+use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for the pod's process to complete a recovery.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(600);
+
+pub(crate) fn status(args: &SetArgs) -> Result<ExitCode, String> {
+    let pods = Pods::new(args)?;
+    let poll = pods.poll();
+    pods.print(&poll);
+    let is_ready = (0..pods.sizes.desired).all(|ordinal| poll.report(ordinal).is_some_and(|report| report.problem.is_none()));
+    Ok(ExitCode::from(u8::from(!is_ready)))
+}
+
+pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode, String> {
+    let (pods, started, mut last_reason) = (Pods::new(args)?, Instant::now(), String::new());
+    loop {
+        let poll = pods.poll();
+        let Err(reason) = check_scale_down(&pods.names, pods.sizes, &poll) else {
+            println!("No member has an ordinal of {} or more.", pods.sizes.desired);
+            return Ok(ExitCode::SUCCESS);
+        };
+        if started.elapsed() >= timeout {
+            pods.print(&poll);
+            return Err(format!(
+                "the scale-down did not complete: {reason}. Repair the pods above and retry, or restore the old size"
+            ));
+        }
+        if last_reason != reason {
+            println!("Waiting: {reason}");
+            last_reason = reason;
+        }
+        sleep(POLL_INTERVAL);
+    }
+}
+
+pub(crate) fn recover(args: &SetArgs, dir: &Path, is_confirmed: bool) -> Result<ExitCode, String> {
+    let pods = Pods::new(args)?;
+    let (earlier, poll) = (pods.poll(), pods.poll());
+    pods.print(&poll);
+    let checked = check_recovery(&pods.names, pods.ordinal, pods.sizes, [&earlier, &poll]);
+    let parent = checked.map_err(|rejection| format!("cannot recover: {}", rejection.describe(&pods.names)))?;
+    let (name, dir) = (pods.names.pod(pods.ordinal), PodDir::create(dir)?);
+    if dir.lineage()? != parent {
+        return Err(format!("--dir is not the directory of {name}; run the command in that pod"));
+    }
+    println!("\n{name} becomes the only member, and the other pods join it. Writes that it had not received are lost.");
+    if !is_confirmed {
+        println!("Make sure that no lost member still runs on an unreachable node. Then repeat the command with --yes.");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let (lineage, started) = (Lineage { id: random_u64(), parent: Some(parent.id) }, Instant::now());
+    dir.request_recovery(lineage)?;
+    while started.elapsed() < RECOVERY_TIMEOUT {
+        if let Some(reason) = dir.recovery_failure() {
+            return Err(format!("cannot recover: {reason}"));
+        }
+        let poll = pods.poll();
+        if poll.report(pods.ordinal).is_some_and(|report| report.volume == Volume::Data(lineage) && report.problem.is_none()) {
+            println!("{name} serves clients again. `quorate pod status` shows the others joining.");
+            return Ok(ExitCode::SUCCESS);
+        }
+        sleep(POLL_INTERVAL);
+    }
+    Err(format!("{name} does not serve clients yet; see its log"))
+}
+
+struct Pods {
+    names: PodNames,
+    ordinal: u8,
+    sizes: Sizes,
+    poller: Poller,
+    runtime: Option<Runtime>,
+}
+
+impl Pods {
+    fn new(args: &SetArgs) -> Result<Pods, String> {
+        let ((names, ordinal), sizes) = (args.names()?, sizes::read(args)?);
+        Ok(Pods { names, ordinal, sizes, poller: Poller::new(args)?, runtime: Some(crate::run::runtime()?) })
+    }
+
+    fn poll(&self) -> Poll {
+        self.runtime.as_ref().expect("the runtime exists until the drop").block_on(self.poller.poll(None))
+    }
+
+    fn print(&self, poll: &Poll) {
+        for ordinal in 0..SIZE_MAX {
+            let state = match poll.probe(ordinal) {
+                Probe::Absent if ordinal >= self.sizes.desired => continue,
+                Probe::Absent => "no response: its DNS name does not exist".to_owned(),
+                Probe::Unreachable(reason) => format!("no response: {reason}"),
+                Probe::Responded(report) => match (&report.problem, &report.server) {
+                    (Some(problem), _) => format!("not ready: {problem}"),
+                    (None, Some(server)) if server.is_leader => format!("ready, leader of {} voters", server.voters().count()),
+                    (None, _) => "ready".to_owned(),
+                },
+            };
+            println!("{}  {}", self.names.pod(ordinal), storage::escape_controls(&state, &[]));
+        }
+    }
+}
+
+impl Drop for Pods {
+    /// Does not wait for abandoned DNS lookups.
+    fn drop(&mut self) {
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}

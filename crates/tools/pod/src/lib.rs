@@ -1,0 +1,47 @@
+//! `quorate pod`: runs a member in a pod of a StatefulSet. The decisions are in `reconciler`; this crate does their I/O.
+//!
+//! ```text
+//!   main thread    loads the product's settings ──▶ waits for the decision to start ──▶ runs the server        run, product
+//!   agent thread   each round: reads the size, polls the pods, observes the server, acts                       agent, poller
+//!                  serves the report and the probes                                                            port
+//! ```
+
+#![forbid(unsafe_code)]
+
+#[macro_use]
+extern crate cli;
+
+mod agent;
+mod args;
+mod commands;
+mod poller;
+mod port;
+mod product;
+mod run;
+mod sizes;
+mod volume;
+
+pub use args::PodCommand;
+
+use product::{Etcd, ZooKeeper};
+use std::process::ExitCode;
+
+pub fn run(command: &PodCommand) -> ExitCode {
+    let result = match command {
+        PodCommand::Etcd { member, root_password_file, flags } => {
+            run::run(member, |names, ordinal, _| Etcd::load(flags, names, ordinal, root_password_file.as_deref()))
+        }
+        PodCommand::Zookeeper { member, config } => {
+            run::run(member, |names, ordinal, size| ZooKeeper::load(config, names, ordinal, size))
+        }
+        PodCommand::Status { set } => commands::status(set),
+        PodCommand::Wait { set, timeout } => commands::wait(set, *timeout),
+        PodCommand::Recover { set, dir, yes } => commands::recover(set, &dir.path, *yes),
+    };
+    result.unwrap_or_else(|error| fail(&error))
+}
+
+fn fail(error: &str) -> ExitCode {
+    eprintln!("quorate pod: {error}");
+    ExitCode::FAILURE
+}

@@ -1,0 +1,107 @@
+//! Fetches the reports of all pods.
+
+use crate::args::SetArgs;
+use dns_lookup::{LookupErrorKind, getaddrinfo};
+use futures_util::future::{join_all, select_ok};
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::Request;
+use hyper::body::Bytes;
+use hyper::header::HOST;
+use hyper_util::rt::TokioIo;
+use reconciler::{PodNames, Poll, Probe, Report, SIZE_MAX};
+use std::net::SocketAddr;
+use std::time::Duration;
+use tls::{Connector, Settings, Stream};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+pub(crate) const REPORT_PATH: &str = "/pod";
+/// Timeout for one pod, including the DNS lookup.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for a lookup through the search domains. Some of those lead to a server that never responds.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum size of a report.
+const REPORT_BYTES_MAX: usize = 64 << 10;
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+pub(crate) struct Poller {
+    names: PodNames,
+    port: u16,
+    /// Argo CD runs `wait` before the CA file exists, so an error matters only once a pod does.
+    tls: Result<Option<Connector>, String>,
+}
+
+impl Poller {
+    pub(crate) fn new(args: &SetArgs) -> Result<Poller, String> {
+        let settings = args.ca_file.clone().map(|ca_file| Settings { ca_file: Some(ca_file), ..Settings::default() });
+        let tls = settings.map(|settings| Connector::new(settings, None)).transpose().map_err(|error| error.to_string());
+        Ok(Poller { names: args.names()?.0, port: args.port, tls })
+    }
+
+    pub(crate) fn check_tls(&self) -> Result<(), String> {
+        self.tls.as_ref().map(drop).map_err(String::clone)
+    }
+
+    /// Polls all pods at once. `own` takes the place of the pod that it names.
+    pub(crate) async fn poll(&self, own: Option<&Report>) -> Poll {
+        let probes = (0..SIZE_MAX).map(|ordinal| async move {
+            let host = self.names.host(ordinal);
+            if let Some(own) = own.filter(|own| own.host == host) {
+                return Probe::Responded(own.clone());
+            }
+            match timeout(PROBE_TIMEOUT, self.probe(&host)).await {
+                Ok(Ok(probe)) => probe,
+                Ok(Err(error)) => Probe::Unreachable(error.to_string()),
+                Err(_) => Probe::Unreachable(format!("no response within {} s", PROBE_TIMEOUT.as_secs())),
+            }
+        });
+        Poll::new(&self.names, join_all(probes).await)
+    }
+
+    /// Uses a new connection, because an old one could lead to a pod that has been replaced.
+    async fn probe(&self, host: &str) -> Result<Probe, Error> {
+        let addresses = self.resolve(host).await?;
+        if addresses.is_empty() {
+            return Ok(Probe::Absent);
+        }
+        let (socket, _) = select_ok(addresses.into_iter().map(|address| Box::pin(TcpStream::connect(address)))).await?;
+        socket.set_nodelay(true)?;
+        let stream = match self.tls.as_ref().map_err(String::clone)? {
+            Some(tls) => tls.connect(socket, host).await?,
+            None => Stream::plain(socket),
+        };
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+        let request = Request::get(REPORT_PATH).header(HOST, host).body(Empty::<Bytes>::new())?;
+        let exchange = async move {
+            let body = sender.send_request(request).await?.into_body();
+            Ok::<_, Error>(Limited::new(body, REPORT_BYTES_MAX).collect().await?.to_bytes())
+        };
+        // The connection ends when the exchange drops its sender.
+        let (body, _) = tokio::join!(exchange, connection);
+        Ok(Probe::Responded(serde_json::from_slice(&body?).map_err(|error| format!("invalid report: {error}"))?))
+    }
+
+    /// Returns no address only if DNS denies that the name exists.
+    async fn resolve(&self, host: &str) -> Result<Vec<SocketAddr>, Error> {
+        let (absolute, port) = (format!("{host}."), self.port);
+        let lookup = spawn_blocking(move || {
+            let mut addresses: Vec<SocketAddr> =
+                getaddrinfo(Some(&absolute), None, None)?.flatten().map(|info| info.sockaddr).collect();
+            addresses.iter_mut().for_each(|address| address.set_port(port));
+            addresses.dedup();
+            Ok(addresses)
+        });
+        let error: dns_lookup::LookupError = match lookup.await? {
+            Ok(addresses) => return Ok(addresses),
+            Err(error) => error,
+        };
+        // The name may be relative to a search domain, or be in /etc/hosts.
+        match timeout(SEARCH_TIMEOUT, lookup_host((host, port))).await {
+            Ok(Ok(addresses)) => Ok(addresses.collect()),
+            _ if matches!(error.kind(), LookupErrorKind::NoName | LookupErrorKind::NoData) => Ok(Vec::new()),
+            _ => Err(std::io::Error::from(error).into()),
+        }
+    }
+}

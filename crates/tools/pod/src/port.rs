@@ -1,0 +1,49 @@
+//! The pod's port: its report for the other pods, and the probes of Kubernetes. No request changes anything.
+
+use crate::args::MemberArgs;
+use crate::poller::REPORT_PATH;
+use hyper::body::Incoming;
+use hyper::{Request, Response, StatusCode};
+use reconciler::Report;
+use runtime::web::{self, Body, HttpHandler, full_response, text_response};
+use std::net::Ipv6Addr;
+use std::sync::Arc;
+use tls::{Acceptor, CertificateAndKeyPaths, HandshakeThread, Settings};
+use tokio::sync::watch;
+
+const BACKLOG: u32 = 128;
+
+/// Binds the port, and serves it on the current runtime.
+pub(crate) fn open(args: &MemberArgs, report: watch::Receiver<Report>) -> Result<(), String> {
+    let tls = match (&args.cert_file, &args.key_file, &args.set.ca_file) {
+        (Some(certificate), Some(key), _) => {
+            let identity = Some(CertificateAndKeyPaths { certificate: certificate.clone(), key: key.clone() });
+            let thread = HandshakeThread::start("pod").map_err(|error| format!("cannot start a thread: {error}"))?;
+            Some(Acceptor::new(Settings { identity, ..Settings::default() }, thread).map_err(|error| error.to_string())?)
+        }
+        (_, _, Some(_)) => return Err("--ca-file makes the pods use TLS; also set --cert-file and --key-file".to_owned()),
+        _ => None,
+    };
+    let port = args.set.port;
+    let listener = cli::socket::bind((Ipv6Addr::UNSPECIFIED, port).into(), false).and_then(|socket| socket.listen(BACKLOG));
+    let listener = listener.map_err(|error| format!("cannot listen on port {port}: {error}; choose another with --port"))?;
+    tokio::spawn(web::accept_with_tls(listener, Arc::new(PodPort(report)), tls));
+    Ok(())
+}
+
+struct PodPort(watch::Receiver<Report>);
+
+impl HttpHandler for PodPort {
+    async fn handle(&self, request: Request<Incoming>) -> Response<Body> {
+        let report = self.0.borrow().clone();
+        match (request.uri().path(), &report.problem) {
+            // A restart does not help a pod that waits, or a member without a quorum.
+            ("/livez", _) | ("/readyz", None) => text_response(StatusCode::OK, "ok\n"),
+            ("/readyz", Some(problem)) => text_response(StatusCode::SERVICE_UNAVAILABLE, &format!("{problem}\n")),
+            (REPORT_PATH, _) => {
+                full_response(StatusCode::OK, "application/json", &serde_json::to_string(&report).expect("a report has no maps"))
+            }
+            _ => text_response(StatusCode::NOT_FOUND, "not found: this port serves /livez, /readyz and /pod\n"),
+        }
+    }
+}

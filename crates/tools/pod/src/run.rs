@@ -1,0 +1,162 @@
+//! The main thread of `quorate pod etcd` and `quorate pod zookeeper`.
+
+use crate::agent::Agent;
+use crate::args::MemberArgs;
+use crate::poller::Poller;
+use crate::product::Product;
+use crate::volume::{self, PodDir};
+use crate::{port, sizes};
+use cli::signals::Signals;
+use reconciler::{Action, Pod, PodNames, Start, Volume};
+use runtime::clock::random_u64;
+use runtime::management;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::ExitCode;
+use std::thread;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::{mpsc, oneshot, watch};
+use tracing::{error, info, warn};
+
+/// `load` gets the pods' names, this pod's ordinal and the desired size.
+pub(crate) fn run<P: Product + Send + 'static>(
+    args: &MemberArgs,
+    load: impl FnOnce(&PodNames, u8, u8) -> Result<P, ExitCode>,
+) -> Result<ExitCode, String> {
+    let ((names, ordinal), sizes) = (args.set.names()?, sizes::read(&args.set)?);
+    let (poller, dir) = (Poller::new(&args.set)?, PodDir::create(&args.dir.path)?);
+    poller.check_tls()?;
+    let mut product = match load(&names, ordinal, sizes.desired) {
+        Ok(product) => product,
+        Err(code) => return Ok(code),
+    };
+    check(args, &product)?;
+    if dir.is_recovery_requested() {
+        let result = product.recover();
+        match &result {
+            Ok(()) => warn!("recovered: this pod is now the only member, and the others will join it"),
+            Err(reason) => error!("cannot recover: {reason}"),
+        }
+        // The settings include the stored membership.
+        return Ok(restart_after(dir.finish_recovery(&result)));
+    }
+    dir.remove_scratch()?;
+    // The high bit keeps a ticket apart from ZooKeeper's server IDs.
+    let volume =
+        if product.has_data()? { Volume::Data(dir.lineage()?) } else { Volume::Empty { ticket: random_u64() | 1 << 63 } };
+    let pod = Pod::new(names.clone(), ordinal, P::JOINING, sizes, volume);
+    let ((server, management), (main_thread, mut actions)) = (management::channel(), mpsc::unbounded_channel());
+    let report = watch::Sender::new(pod.report());
+    start_agent(
+        args,
+        Agent { args: args.set.clone(), names, dir: dir.clone(), pod, sizes, poller, server, report, main_thread },
+    )?;
+
+    let (args, pod_dir) = (args.clone(), dir.clone());
+    let prepared = until_signal(move || match actions.blocking_recv() {
+        Some(Action::Start(start)) => prepare(&args, &pod_dir, &mut product, &start).map(|()| Ok(product)),
+        Some(Action::SetDataAside) => Ok(Err(product.data())),
+        _ => Err("the pod's agent has stopped".to_owned()),
+    })?;
+    Ok(match prepared.transpose()? {
+        Some(Ok(product)) => product.serve(management, &dir),
+        Some(Err(superseded)) => set_aside_and_restart(&dir, &superseded),
+        None => ExitCode::SUCCESS,
+    })
+}
+
+fn check(args: &MemberArgs, product: &impl Product) -> Result<(), String> {
+    if product.has_peer_tls() && args.cert_file.is_none() {
+        return Err("the peers use TLS, so the pods' reports need it too; set --cert-file, --key-file and --ca-file".to_owned());
+    }
+    let (dir, data_dir) = (cli::paths::resolved(&args.dir.path), cli::paths::resolved(product.data_dir()));
+    let device = |path: &Path| path.ancestors().find_map(|path| path.metadata().ok()).map(|metadata| metadata.dev());
+    if dir.starts_with(&data_dir) || device(&dir) != device(&data_dir) {
+        return Err(format!(
+            "invalid --dir {}: it must be on the same volume as the data directory {}, and outside that directory",
+            dir.display(),
+            data_dir.display()
+        ));
+    }
+    Ok(())
+}
+
+fn start_agent(args: &MemberArgs, agent: Agent) -> Result<(), String> {
+    let runtime = runtime()?;
+    runtime.block_on(async { port::open(args, agent.report.subscribe()) })?;
+    let run = move || {
+        // The channel to the main thread stays open until the process is replaced.
+        let _main_thread = agent.main_thread.clone();
+        // After a panic, exit: a pod without its agent would report a stale state.
+        if runtime.block_on(runtime.spawn(agent.run())).is_ok() {
+            // The server has no leader, so it loses nothing by an abrupt stop.
+            cli::processes::restart();
+        }
+        std::process::exit(1);
+    };
+    thread::Builder::new().name("pod".to_owned()).spawn(run).map(drop).map_err(|error| format!("cannot start a thread: {error}"))
+}
+
+/// Returns `None` if a signal ends the process first.
+fn until_signal<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<Option<T>, String> {
+    let (sender, result) = oneshot::channel();
+    runtime()?.block_on(async {
+        let mut signals = Signals::listen();
+        thread::Builder::new()
+            .spawn(move || drop(sender.send(work())))
+            .map_err(|error| format!("cannot start a thread: {error}"))?;
+        tokio::select! {
+            biased;
+            () = signals.wait_for_shutdown() => Ok(None),
+            result = result => result.map(Some).map_err(|_| "the preparation of the start panicked".to_owned()),
+        }
+    })
+}
+
+fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: &Start) -> Result<(), String> {
+    product.configure(start)?;
+    match start {
+        Start::Resume => Ok(()),
+        Start::Join { lineage, hosts } => {
+            info!("joining the cluster of {}", hosts.join(", "));
+            dir.set_lineage(*lineage)
+        }
+        Start::Bootstrap(lineage) => {
+            info!("all pods have empty volumes: bootstrapping a new cluster");
+            dir.set_lineage(*lineage)?;
+            let Some(url) = &args.restore_from else { return Ok(()) };
+            restore(url, args.restore_to_time.as_deref(), dir, product)
+                .map_err(|error| format!("cannot restore the backup: {error}"))
+        }
+    }
+}
+
+/// The data appears in one step, so an interrupted restore leaves an empty volume, and is repeated.
+fn restore<P: Product>(url: &str, time: Option<&str>, dir: &PodDir, product: &P) -> Result<(), String> {
+    info!("restoring the backup");
+    let scratch = dir.create_scratch()?;
+    let (snapshot, restored, data) = (scratch.join("snapshot"), scratch.join("data"), product.data());
+    backup::restore_file(url, P::ARCHIVE, time, &snapshot)?;
+    product.restore(&snapshot, &restored)?;
+    storage::Disk::private(product.data_dir())
+        .create_dir("")
+        .map_err(|error| format!("cannot create the data directory: {error}"))?;
+    // A failed start leaves its journal.
+    if data.exists() {
+        volume::rename(&data, &scratch.join("incomplete"))?;
+    }
+    volume::rename(&restored.join(P::DATA), &data)?;
+    dir.remove_scratch()
+}
+
+pub(crate) fn set_aside_and_restart(dir: &PodDir, data: &Path) -> ExitCode {
+    restart_after(dir.set_aside(data).map(|path| warn!("this pod is no longer a member; moved its data to {}", path.display())))
+}
+
+pub(crate) fn restart_after(result: Result<(), String>) -> ExitCode {
+    result.map_or_else(|error| crate::fail(&error), |()| cli::processes::restart())
+}
+
+pub(crate) fn runtime() -> Result<Runtime, String> {
+    Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start a runtime: {error}"))
+}

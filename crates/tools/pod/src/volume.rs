@@ -1,0 +1,124 @@
+//! The pod's own files on the data volume.
+//!
+//! ```text
+//!   cluster            the lineage of the server's data, as JSON
+//!   recover            the lineage after a requested recovery; renamed to `cluster` when the recovery is complete
+//!   recover-failed     the reason why the last recovery failed
+//!   previous-data/     the data that this pod had when it last left the cluster
+//!   scratch/           files of a restore, or of an incomplete first start
+//! ```
+
+use reconciler::Lineage;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use storage::Disk;
+
+const LINEAGE: &str = "cluster";
+const RECOVERY: &str = "recover";
+const RECOVERY_FAILURE: &str = "recover-failed";
+const PREVIOUS_DATA: &str = "previous-data";
+const SCRATCH: &str = "scratch";
+
+#[derive(Clone, Debug)]
+pub(crate) struct PodDir(PathBuf);
+
+impl PodDir {
+    pub(crate) fn create(path: &Path) -> Result<PodDir, String> {
+        Disk::private(path).create_dir("").map_err(failed("create", path))?;
+        Ok(PodDir(path.to_owned()))
+    }
+
+    /// Data that `quorate pod` did not create has the default lineage.
+    pub(crate) fn lineage(&self) -> Result<Lineage, String> {
+        self.read(LINEAGE).map(Option::unwrap_or_default)
+    }
+
+    pub(crate) fn set_lineage(&self, lineage: Lineage) -> Result<(), String> {
+        self.write(LINEAGE, &serde_json::to_string(&lineage).expect("a lineage has only numbers"))
+    }
+
+    pub(crate) fn request_recovery(&self, lineage: Lineage) -> Result<(), String> {
+        self.write(RECOVERY_FAILURE, "")?;
+        self.write(RECOVERY, &serde_json::to_string(&lineage).expect("a lineage has only numbers"))
+    }
+
+    pub(crate) fn is_recovery_requested(&self) -> bool {
+        self.0.join(RECOVERY).exists()
+    }
+
+    pub(crate) fn finish_recovery(&self, result: &Result<(), String>) -> Result<(), String> {
+        let request = self.0.join(RECOVERY);
+        match result {
+            Ok(()) => rename(&request, &self.0.join(LINEAGE)),
+            Err(reason) => {
+                self.write(RECOVERY_FAILURE, reason)?;
+                fs::remove_file(&request).and_then(|()| sync(&self.0)).map_err(failed("remove", &request))
+            }
+        }
+    }
+
+    pub(crate) fn recovery_failure(&self) -> Option<String> {
+        fs::read_to_string(self.0.join(RECOVERY_FAILURE)).ok().filter(|reason| !reason.is_empty())
+    }
+
+    /// Moves `data` here in one step, in place of the data that was set aside before. Returns its new path.
+    pub(crate) fn set_aside(&self, data: &Path) -> Result<PathBuf, String> {
+        let target = self.vacate(PREVIOUS_DATA)?;
+        rename(data, &target).map(|()| target)
+    }
+
+    /// Removes `data` in one step.
+    pub(crate) fn discard(&self, data: &Path) -> Result<(), String> {
+        rename(data, &self.vacate(SCRATCH)?)?;
+        self.remove_scratch()
+    }
+
+    pub(crate) fn create_scratch(&self) -> Result<PathBuf, String> {
+        let scratch = self.vacate(SCRATCH)?;
+        fs::create_dir(&scratch).map_err(failed("create", &scratch))?;
+        Ok(scratch)
+    }
+
+    pub(crate) fn remove_scratch(&self) -> Result<(), String> {
+        self.vacate(SCRATCH).map(drop)
+    }
+
+    fn vacate(&self, name: &str) -> Result<PathBuf, String> {
+        let path = self.0.join(name);
+        match fs::remove_dir_all(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(failed("remove", &path)(error)),
+            _ => Ok(path),
+        }
+    }
+
+    fn read(&self, name: &str) -> Result<Option<Lineage>, String> {
+        let path = self.0.join(name);
+        match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => serde_json::from_slice(&read.map_err(failed("read", &path))?).map(Some).map_err(|error| {
+                format!("{} is corrupt: {error}. Copy it from another pod of this cluster, or remove it", path.display())
+            }),
+        }
+    }
+
+    fn write(&self, name: &str, text: &str) -> Result<(), String> {
+        storage::replace_file(&Disk::private(&self.0), &format!("{name}.tmp"), name, text.as_bytes())
+            .map_err(|error| error.to_string())
+    }
+}
+
+/// Renames durably.
+pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), String> {
+    let renamed = fs::rename(from, to).and_then(|()| [to, from].into_iter().filter_map(Path::parent).try_for_each(sync));
+    renamed.map_err(|error| format!("cannot move {} to {}: {error}", from.display(), to.display()))
+}
+
+fn sync(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+fn failed(operation: &str, path: &Path) -> impl FnOnce(io::Error) -> String {
+    let prefix = format!("cannot {operation} {}", path.display());
+    move |error| format!("{prefix}: {error}")
+}

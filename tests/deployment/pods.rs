@@ -1,0 +1,121 @@
+//! `quorate pod`, with a network namespace for each pod. `cargo xtask prove chart` runs it under Kubernetes.
+
+mod stateful_set;
+
+use crate::support::{network, quorate_binary, stderr_text, wait};
+use stateful_set::{HOSTS, Product, StatefulSet};
+use std::fs;
+use std::process::Command;
+
+fn membership_follows_the_pods(product: Product, is_secure: bool) {
+    let mut set = StatefulSet::new(product, is_secure);
+    set.set_size(3);
+    set.start(0);
+    set.start(1);
+    set.wait_for_status("waiting for a response from pod-2");
+    set.start(2);
+    set.wait_ready(3);
+    set.write(0, "first");
+
+    // An empty pod 0 joins, and does not bootstrap.
+    set.lose_volume(0);
+    set.start(0);
+    set.wait_ready(3);
+    set.write(1, "second");
+
+    set.set_size(1);
+    assert!(set.command(0, &["wait", "--timeout", "60s"]).status.success());
+    set.stop(1);
+    set.stop(2);
+    set.write(0, "alone");
+
+    // The retained volumes have the data of removed members.
+    set.set_size(3);
+    set.start(1);
+    set.start(2);
+    set.wait_ready(3);
+    set.assert_has(&["first", "second", "alone"]);
+    let refused = set.command(2, &["recover", "--yes"]);
+    assert!(!refused.status.success() && stderr_text(&refused).contains("has a quorum"), "{}", stderr_text(&refused));
+
+    set.lose_volume(0);
+    set.lose_volume(1);
+    set.start(0);
+    set.start(1);
+    set.wait_for_status("run `quorate pod recover` in pod-2");
+    let recovered = set.command(2, &["recover", "--yes"]);
+    assert!(recovered.status.success(), "{}", stderr_text(&recovered));
+    set.wait_ready(3);
+    set.assert_has(&["first", "second", "alone"]);
+}
+
+#[test]
+fn etcd_membership_follows_the_pods() {
+    network::run(&HOSTS, || membership_follows_the_pods(Product::Etcd, true));
+}
+
+#[test]
+fn zookeeper_membership_follows_the_pods() {
+    network::run(&HOSTS, || membership_follows_the_pods(Product::ZooKeeper, false));
+}
+
+fn new_cluster_restores_a_backup(product: Product) {
+    let mut set = StatefulSet::new(product, false);
+    let archive = set.path("archive");
+    set.set_size(2);
+    set.backup = Some(archive.clone());
+    set.start(0);
+    set.start(1);
+    set.wait_ready(2);
+    set.write(0, "saved");
+    let verify = || Command::new(quorate_binary()).args(["backup", "verify"]).arg(&archive).output().unwrap().status;
+    wait("a base snapshot", || verify().success());
+    // A stopping member uploads its last writes.
+    for ordinal in [0, 1] {
+        set.stop(ordinal);
+        set.lose_volume(ordinal);
+    }
+    (set.backup, set.restore) = (None, Some(archive));
+    set.start(0);
+    set.start(1);
+    set.wait_ready(2);
+    set.write(0, "later");
+    // The setting stays in the chart's values.
+    set.stop(0);
+    set.start(0);
+    set.wait_ready(2);
+    set.assert_has(&["saved", "later"]);
+}
+
+#[test]
+fn etcd_pods_restore_a_backup() {
+    network::run(&HOSTS[..2], || new_cluster_restores_a_backup(Product::Etcd));
+}
+
+#[test]
+fn zookeeper_pods_restore_a_backup() {
+    network::run(&HOSTS[..2], || new_cluster_restores_a_backup(Product::ZooKeeper));
+}
+
+#[test]
+fn conflicting_settings_are_rejected() {
+    let root = tempfile::tempdir().unwrap();
+    fs::write(root.path().join("servers.cfg"), "dataDir=data\nserver.1=a:1:2\n").unwrap();
+    fs::write(root.path().join("log.cfg"), "dataDir=data\ndataLogDir=log\ninitLimit=5\nsyncLimit=2\n").unwrap();
+    fs::write(root.path().join("size"), "\u{feff}12\r\n").unwrap();
+    for (arguments, expected) in [
+        ("etcd --size 3 --dir pod -- --initial-cluster-state=new", "--initial-cluster-state is not supported"),
+        ("etcd --size 3 --dir pod -- --force-new-cluster", "--force-new-cluster is not supported"),
+        ("etcd --size 3 --dir e/pod -- --data-dir=e", "outside that directory"),
+        ("etcd --size 3 --dir pod --root-password-file absent", "cannot read the root password"),
+        ("etcd --size-file size --dir pod", "invalid size \"12\""),
+        ("etcd --size-file absent --dir pod", "write the desired size into it"),
+        ("zookeeper --size 3 --dir pod servers.cfg", "server.1 is not supported"),
+        ("zookeeper --size 3 --dir pod log.cfg", "dataLogDir is not supported"),
+    ] {
+        let mut command = Command::new(quorate_binary());
+        command.arg("pod").args(arguments.split(' ')).envs([("QUORATE_POD_NAME", "pod-0"), ("QUORATE_POD_SERVICE", "localhost")]);
+        let output = command.current_dir(root.path()).output().unwrap();
+        assert!(!output.status.success() && stderr_text(&output).contains(expected), "{arguments}: {}", stderr_text(&output));
+    }
+}
