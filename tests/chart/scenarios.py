@@ -186,6 +186,9 @@ def presents(release, pod, port, certificate):
 def assert_no_failure(release, started):
     failures = [failure for failure in release.writers.failures if failure.time >= started]
     assert not failures, f"{len(failures)} requests failed at ready pods: {failures[:5]}"
+    # The writers excuse an unready pod.
+    unready = [pod.name for pod in release.namespace.history() if any(lapse >= started for lapse in pod.containers[0].lapses)]
+    assert not unready, f"{unready} became unready"
     writes = release.writers.since(started)
     release.note = f"no failure in {len(writes)} writes, slowest {max(it.finished - it.started for it in writes):.2f} s"
 

@@ -32,6 +32,8 @@ class Container:
         self.state, self.last_state = {"waiting": {"reason": "ContainerCreating"}}, {}
         self.is_started = self.is_ready = self.is_finished = False
         self.starts, self.next_start = 0, 0
+        # Times at which the readiness probe failed the container, unless the pod was being deleted.
+        self.lapses = []
         self.ended = threading.Event()
 
     def step(self, may_start=True):
@@ -123,6 +125,8 @@ class Container:
         for result in probes.results(self, self.spec["readinessProbe"], ended) if "readinessProbe" in self.spec else [True]:
             if result != self.is_ready and not ended.is_set():
                 self.is_ready = result
+                if not result and not self.pod.is_terminating:
+                    self.lapses.append(time.monotonic())
                 self.pod.event(f"container {self.name} is {'ready' if result else 'not ready'}")
 
     def probe_liveness(self, ended):
