@@ -55,6 +55,8 @@ class Etcd:
                 ("grpc.enable_retries", 0),
             ],
         )
+        # gRPC sends call credentials only over TLS. The metadata has the token too.
+        self.client.call_credentials = None
 
     def write(self, name):
         """Returns the revision."""
@@ -82,9 +84,7 @@ class Etcd:
     def call(self, method, request):
         from etcd3 import etcdrpc
 
-        return method(
-            getattr(etcdrpc, request)(), TIMEOUT, credentials=self.client.call_credentials, metadata=self.client.metadata
-        )
+        return method(getattr(etcdrpc, request)(), TIMEOUT, metadata=self.client.metadata)
 
     def close(self):
         self.client.close()
