@@ -1,4 +1,6 @@
-//! Evaluates every shipped alert rule with `promtool`, on series with the labels that Kubernetes service discovery adds.
+//! Evaluates every shipped alert rule with `promtool`, on series with the labels that a ServiceMonitor adds.
+//!
+//! Each fault is evaluated beside a healthy release of the same name in another namespace, and one of another name in the same.
 
 use crate::support::{peer, stderr_text};
 use regex::Regex;
@@ -70,6 +72,9 @@ const ETCD: &[Case] = &[
 const ZOOKEEPER: &[Case] = &[
     ("ServerDown warning", "up 1 1 0", "up 1 1 1"),
     ("NoLeader critical", "up 1 1 1", "up 1 1 0; leader_uptime 5"),
+    // The other pods have no address. Quiet: a standalone server.
+    ("NoLeader critical", "up 1; looking_count 2", "up 1; looking_count 0"),
+    ("NoLeader critical", "up 1 0 0; looking_count 2", "up 1; looking_count 1; leader_uptime 5"),
     ("FollowersMissing warning", "synced_followers 1; quorum_size 3", "synced_followers 2; quorum_size 3"),
     ("ManyElections warning", "election_time_count 0+1", "election_time_count 0+0.1"),
     ("SlowDisk warning", "fsynctime_sum 0+200; fsynctime_count 0+1", "fsynctime_sum 0+50; fsynctime_count 0+1"),
@@ -125,16 +130,14 @@ fn every_rule_fires_on_its_fault_and_not_beside_it() {
     let Some(promtool) = peer("prometheus-2.42.0/usr/bin/promtool") else { return };
     let pattern = Regex::new(r"(?s)- alert: (\w+).*?severity: (\w+)").unwrap();
     for (job, prefix, cases) in [("etcd", "etcd", ETCD), ("zookeeper", "ZooKeeper", ZOOKEEPER)] {
-        let rules = format!("{}/../../docs/prometheus/{job}-alerts.yml", env!("CARGO_MANIFEST_DIR"));
+        let rules = format!("{}/../../packaging/helm/quorate/files/{job}-alerts.yml", env!("CARGO_MANIFEST_DIR"));
         let text = fs::read_to_string(&rules).unwrap();
         let shipped: BTreeSet<String> =
             pattern.captures_iter(&text).map(|found| format!("{} {}", &found[1], &found[2])).collect();
         let cases = [cases, BOTH].concat();
         assert_eq!(shipped, cases.iter().map(|(alert, ..)| format!("{prefix}{alert}")).collect(), "every rule needs a case");
 
-        let tests = cases.iter().flat_map(|(alert, firing, quiet)| {
-            [(firing, 1), (quiet, 0)].map(|(series, count)| rule_test(job, &format!("{prefix}{alert}"), series, count))
-        });
+        let tests = cases.iter().map(|(alert, firing, quiet)| rule_test(job, &format!("{prefix}{alert}"), firing, quiet));
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, json!({"rule_files": [rules], "tests": tests.collect::<Value>()}).to_string()).unwrap();
         let output = Command::new(&promtool).args(["test", "rules"]).arg(file.path()).output().unwrap();
@@ -142,22 +145,54 @@ fn every_rule_fires_on_its_fault_and_not_beside_it() {
     }
 }
 
-fn rule_test(job: &str, alert: &str, series: &str, count: u32) -> Value {
+/// The chart replaces this matcher to restrict the rules to one release.
+#[test]
+fn every_selector_has_the_job_matcher() {
+    let groupings = Regex::new(r"(without|by|on) ?\([^)]*\)").unwrap();
+    let metric = Regex::new(r"\b(up|[a-z]+_\w+)\b[^(]").unwrap();
+    let expression = Regex::new(r"(?s)expr: (.*?\n) +(for|labels):").unwrap();
+    for job in ["etcd", "zookeeper"] {
+        let path = format!("{}/../../packaging/helm/quorate/files/{job}-alerts.yml", env!("CARGO_MANIFEST_DIR"));
+        let text = fs::read_to_string(path).unwrap();
+        let selector = Regex::new(&format!(r#"\w+\{{job=~"\.\*{job}\.\*"[^}}]*\}}"#)).unwrap();
+        assert_eq!(expression.find_iter(&text).count(), text.matches("- alert: ").count());
+        for found in expression.captures_iter(&text) {
+            let rest = groupings.replace_all(&selector.replace_all(&found[1], ""), "").into_owned();
+            assert!(!metric.is_match(&rest), "a metric lacks the matcher: {}", &found[1]);
+        }
+    }
+}
+
+/// The alert must fire for the faulty release, with its job and namespace, and for no other.
+fn rule_test(product: &str, alert: &str, firing: &str, quiet: &str) -> Value {
+    let releases = [("a", "one", firing), ("a", "two", quiet), ("b", "one", quiet)];
+    let inputs =
+        releases.iter().flat_map(|(release, namespace, series)| input_series(&format!("{release}-{product}"), namespace, series));
+    let (name, severity) = alert.split_once(' ').unwrap();
+    let alerts = format!(r#"group by (job, namespace) (ALERTS{{alertname="{name}",severity="{severity}",alertstate="firing"}})"#);
+    let faulty = format!(r#"{{job="a-{product}-headless",namespace="one"}}"#);
+    let expected = json!({"expr": alerts, "eval_time": "60m", "exp_samples": [{"labels": faulty, "value": 1}]});
+    json!({"interval": "1m", "input_series": inputs.collect::<Value>(), "promql_expr_test": [expected]})
+}
+
+fn input_series(stateful_set: &str, namespace: &str, series: &str) -> Vec<Value> {
     // `METRIC<LIMIT` is a histogram whose observations are just below the limit.
     let expanded = match series.split_once('<') {
         Some((metric, limit)) => format!(r#"{metric}_bucket,le="{limit}" 0+9; {metric}_bucket,le="+Inf" 0+9"#),
         None => series.to_owned(),
     };
+    let service = format!("{stateful_set}-headless");
+    let release =
+        &format!(r#"job="{service}",namespace="{namespace}",service="{service}",container="server",endpoint="metrics""#);
     let inputs = expanded.split("; ").flat_map(|series| {
         let (selector, values) = series.split_once(' ').unwrap();
         let (metric, labels) = selector.split_once(',').unwrap_or((selector, ""));
-        values.split(' ').enumerate().map(move |(pod, value)| {
-            let series = format!(r#"{metric}{{job="{job}",namespace="a",instance="{pod}",pod="{pod}",node="{pod}",{labels}}}"#);
+        values.split(' ').enumerate().map(move |(ordinal, value)| {
+            // Where `instance` is relabeled to the pod's name, it repeats in other namespaces.
+            let pod = format!("{stateful_set}-{ordinal}");
+            let series = format!(r#"{metric}{{{release},instance="{pod}",pod="{pod}",node="{ordinal}",{labels}}}"#);
             json!({"series": series, "values": format!("{value}{}x60", if value.contains('+') { "" } else { "+0" })})
         })
     });
-    let (name, severity) = alert.split_once(' ').unwrap();
-    let firing = format!(r#"group(ALERTS{{alertname="{name}",severity="{severity}",alertstate="firing"}}) or vector(0)"#);
-    let expected = json!({"expr": firing, "eval_time": "60m", "exp_samples": [{"labels": "{}", "value": count}]});
-    json!({"interval": "1m", "input_series": inputs.collect::<Value>(), "promql_expr_test": [expected]})
+    inputs.collect()
 }

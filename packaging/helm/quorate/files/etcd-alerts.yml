@@ -143,7 +143,7 @@ groups:
           runbook_url: docs/etcd/troubleshooting.md#slow-disk
 
       - alert: etcdBackendQuotaLowSpace
-        expr: (etcd_mvcc_db_total_size_in_bytes/etcd_server_quota_backend_bytes)*100 > 95
+        expr: (etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*"} / etcd_server_quota_backend_bytes{job=~".*etcd.*"})*100 > 95
         for: 10m
         labels: { severity: critical }
         annotations:
@@ -152,7 +152,7 @@ groups:
           runbook_url: docs/etcd/troubleshooting.md#database-space-exceeded
 
       - alert: etcdExcessiveDatabaseGrowth
-        expr: increase(((etcd_mvcc_db_total_size_in_bytes/etcd_server_quota_backend_bytes)*100)[240m:1m]) > 50
+        expr: increase(((etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*"} / etcd_server_quota_backend_bytes{job=~".*etcd.*"})*100)[240m:1m]) > 50
         for: 10m
         labels: { severity: warning }
         annotations:

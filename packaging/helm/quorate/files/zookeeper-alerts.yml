@@ -15,9 +15,13 @@ groups:
           runbook_url: docs/zookeeper/troubleshooting.md#a-server-is-down
 
       - alert: ZooKeeperNoLeader
-        # A standalone server has no leader.
+        # A standalone server has no leader, and never looks for one. A pod without an address is no target, so `up` may count only one.
         expr: |
-          count without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (up{job=~".*zookeeper.*"}) > 1
+          (
+            count without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (up{job=~".*zookeeper.*"}) > 1
+          or
+            count without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (looking_count{job=~".*zookeeper.*"} > 0)
+          )
           unless
           count without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (leader_uptime{job=~".*zookeeper.*"})
         for: 1m
@@ -28,7 +32,7 @@ groups:
           runbook_url: docs/zookeeper/troubleshooting.md#no-leader
 
       - alert: ZooKeeperFollowersMissing
-        expr: synced_followers{job=~".*zookeeper.*"} < on (instance, job) quorum_size{job=~".*zookeeper.*"} - 1
+        expr: synced_followers{job=~".*zookeeper.*"} < quorum_size{job=~".*zookeeper.*"} - 1
         for: 5m
         labels: { severity: warning }
         annotations:
