@@ -11,6 +11,7 @@ mod originals;
 pub mod pages;
 mod port_layout;
 mod ports;
+pub mod prometheus;
 pub mod random;
 pub mod realm;
 pub mod small_disk;

@@ -1,12 +1,10 @@
 //! Prometheus scrapes three members and evaluates etcd's alert rules. Every metric used by etcd's dashboard must exist.
 
 use crate::support::compare::{command, etcdctl};
-use crate::support::{Cluster, Kind, free_ports, http_get, peer, wait};
-use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use crate::support::prometheus::{self, Prometheus};
+use crate::support::{Cluster, Kind, http_get, peer, wait};
+use serde_json::json;
+use std::io::Read;
 
 /// Metrics used by the etcd mixin's alert rules, then by its dashboard.
 const MIXIN_METRICS: [&str; 25] = [
@@ -37,98 +35,16 @@ const MIXIN_METRICS: [&str; 25] = [
     "process_open_fds",
 ];
 
-/// A Prometheus process that scrapes a cluster. Killed on drop.
-struct Prometheus {
-    child: Child,
-    url: String,
-    _dir: tempfile::TempDir,
-}
-
-impl Prometheus {
-    /// Starts Prometheus with the shipped alert rules, with each `for` duration reduced to 1 s.
-    fn start(program: &std::path::Path, cluster: &Cluster) -> Prometheus {
-        let dir = tempfile::tempdir().expect("create temp dir");
-        let rules = include_str!("../../../docs/prometheus/etcd-alerts.yml");
-        let fast_rules: Vec<&str> =
-            rules.lines().map(|line| if line.trim_start().starts_with("for: ") { "        for: 1s" } else { line }).collect();
-        let write = |name: &str, text: String| {
-            let path = dir.path().join(name);
-            fs::write(&path, text).expect("write config file");
-            path
-        };
-        let rules = write("rules.yml", fast_rules.join("\n"));
-        let targets: Vec<String> = cluster.members.iter().map(|member| member.client.replace("http://", "")).collect();
-        let config = format!(
-            "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
-             rule_files: [{rules:?}]\n\
-             scrape_configs:\n  - job_name: etcd\n    static_configs: [{{ targets: {targets:?} }}]\n"
-        );
-        let config = write("prometheus.yml", config);
-        let url = format!("http://127.0.0.1:{}", free_ports(1)[0]);
-        let child = Command::new(program)
-            .arg(format!("--config.file={}", config.display()))
-            .arg(format!("--storage.tsdb.path={}", dir.path().join("data").display()))
-            .arg(format!("--web.listen-address={}", url.replace("http://", "")))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(fs::File::create(dir.path().join("log")).expect("create log file"))
-            .spawn()
-            .expect("spawn Prometheus");
-        Prometheus { child, url, _dir: dir }
-    }
-
-    /// Returns the `data` field of an API response, or `None` if the request fails.
-    fn api_get(&self, path: &str) -> Option<serde_json::Value> {
-        let address = self.url.strip_prefix("http://")?;
-        let mut stream = TcpStream::connect(address).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
-        // HTTP/1.0 avoids chunked encoding.
-        write!(stream, "GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").ok()?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).ok()?;
-        let (_, body) = response.split_once("\r\n\r\n")?;
-        let response: serde_json::Value = serde_json::from_str(body).ok()?;
-        (response["status"] == "success").then(|| response["data"].clone())
-    }
-
-    /// Counts the members that export `metric`.
-    fn instance_count(&self, metric: &str) -> u64 {
-        let query: String = format!("count(count by (instance) ({metric}))").bytes().map(|byte| format!("%{byte:02x}")).collect();
-        let data = self.api_get(&format!("/api/v1/query?query={query}"));
-        data.and_then(|data| data["result"][0]["value"][1].as_str()?.parse().ok()).unwrap_or(0)
-    }
-
-    fn rules(&self) -> Vec<serde_json::Value> {
-        self.api_get("/api/v1/rules").and_then(|rules| rules["groups"][0]["rules"].as_array().cloned()).unwrap_or_default()
-    }
-
-    fn firing_alerts(&self) -> Vec<String> {
-        let rules = self.rules();
-        let mut firing_alerts: Vec<String> = rules
-            .iter()
-            .filter(|rule| rule["state"] == "firing")
-            .filter_map(|rule| Some(rule["name"].as_str()?.to_owned()))
-            .collect();
-        firing_alerts.dedup();
-        firing_alerts
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 #[test]
 fn etcd_alerts_fire_only_on_unhealthy_cluster() {
-    let (Some(prometheus), Some(ctl)) = (peer("prometheus-2.42.0/usr/bin/prometheus"), peer("etcdctl-3.5.16/etcdctl")) else {
+    let (Some(prometheus), Some(ctl)) = (prometheus::program(), peer("etcdctl-3.5.16/etcdctl")) else {
         return;
     };
     let flags = ["--quota-backend-bytes=1000000000", "--metrics=extensive"];
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &flags, &[]);
-    let prometheus = Prometheus::start(&prometheus, &cluster);
+    let targets: Vec<String> = cluster.members.iter().map(|member| member.client.replace("http://", "")).collect();
+    let prometheus =
+        Prometheus::start(&prometheus, "etcd", json!([{"job_name": "etcd", "static_configs": [{"targets": targets}]}]));
     for member in &cluster.members {
         let put = etcdctl(&ctl, &member.client, &["put", "key", "value"], "");
         assert_eq!(put.stdout, "OK\n", "{put}");
