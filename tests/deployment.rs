@@ -15,5 +15,6 @@ pub mod manual;
 pub mod originals;
 pub mod peer_certificates;
 pub mod pods;
+pub mod sites;
 pub mod systemd;
 pub mod upgrade;

@@ -15,7 +15,7 @@ mod history;
 mod isolation;
 mod network;
 mod proxy;
-mod relay;
+pub mod relay;
 mod report;
 mod run;
 mod scenarios;

@@ -22,6 +22,8 @@ mod usage;
 mod writes;
 mod zookeeper;
 
+pub use hosts::relay;
+
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::process::ExitCode;

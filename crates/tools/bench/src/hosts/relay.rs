@@ -18,15 +18,15 @@ const PROTOCOL_TCP: u8 = 6;
 
 /// The faults of each direction of a link.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Impairment {
-    pub(super) loss_percent: u64,
-    pub(super) delay_min: Duration,
+pub struct Impairment {
+    pub loss_percent: u64,
+    pub delay_min: Duration,
     /// Maximum additional delay, which is uniformly distributed.
-    pub(super) jitter: Duration,
+    pub jitter: Duration,
 }
 
 /// Relays the TCP packets between these source and destination addresses until the process exits.
-pub(super) fn start(links: Vec<(Ipv4Addr, Ipv4Addr)>, impairment: Impairment) -> Result<(), String> {
+pub fn start(links: Vec<(Ipv4Addr, Ipv4Addr)>, impairment: Impairment) -> Result<(), String> {
     let (capture, output) = open_sockets().map_err(|error| format!("cannot open raw sockets to relay packets: {error}"))?;
     let output = Arc::new(output);
     thread::spawn(move || {
