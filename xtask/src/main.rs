@@ -24,6 +24,7 @@ mod screenshots;
 mod script_lint;
 mod search;
 mod shell;
+mod sites;
 mod stages;
 mod standalone;
 mod test;
@@ -53,6 +54,9 @@ usage: cargo xtask <command>
            uses a release build of HEAD unless `--binary` is given; needs root, iproute2, nftables and strace
   prove elections
            fail leaders under real clients, which must not notice; needs root and iproute2
+  prove sites
+           lose either of two sites with a distant tie-breaker, and print the latencies; uses a release build of HEAD
+           unless QUORATE_TEST_BINARY is set; needs root and iproute2
   prove backup
            restore random points of a continuous backup from a directory and from S3; needs micromamba
   prove chart [--binary FILE] [--jobs 5] [--list] [GROUP | SCENARIO | GROUP/SCENARIO]…

@@ -6,7 +6,7 @@ use crate::search::Effort;
 use crate::shell::{cargo, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{all, cargo_test};
-use crate::{chart, corruption, faults, mutants, peers, release_tests};
+use crate::{chart, corruption, faults, mutants, peers, release_tests, sites};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Failover benchmarks for etcd, then ZooKeeper: the original, Quorate with a killed leader, and Quorate with a hung leader.
@@ -46,8 +46,13 @@ struct Application {
 type Stage = fn() -> Result<TestResults, String>;
 
 /// The stages that take no options.
-const SINGLE_STAGES: [(&str, Stage); 4] =
-    [("backup", backup), ("diagnosis", diagnosis), ("elections", elections), ("mutants", mutants::prove)];
+const SINGLE_STAGES: [(&str, Stage); 5] = [
+    ("backup", backup),
+    ("diagnosis", diagnosis),
+    ("elections", elections),
+    ("mutants", mutants::prove),
+    ("sites", sites::prove),
+];
 
 /// Runs all release checks, or only the check or the applications that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
@@ -77,7 +82,7 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or one of backup, chart, corruption, diagnosis, elections, faults, mutants and release, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or one of backup, chart, corruption, diagnosis, elections, faults, mutants, release and sites, or no argument",
             names.join(", ")
         ));
     }
@@ -115,6 +120,7 @@ fn release_checks() -> Stages {
     stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|args| bench_failover(args)));
     let on_hosts = |args: &[&str]| bench_failover(&[&ON_HOSTS, args].concat());
     stages.run("host failures", || on_hosts(&[]));
+    stages.run("two sites", sites::prove);
     stages.run("no needless elections", || {
         IMPAIRMENTS.iter().try_for_each(|scenarios| on_hosts(&[scenarios, "--duration=600", "--peer-tls=off"]))
     });
