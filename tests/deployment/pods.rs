@@ -5,6 +5,7 @@ mod stateful_set;
 use crate::support::{network, quorate_binary, stderr_text, wait};
 use stateful_set::{HOSTS, Product, StatefulSet};
 use std::fs;
+use std::net::TcpStream;
 use std::process::Command;
 
 fn membership_follows_the_pods(product: Product, is_secure: bool) {
@@ -13,6 +14,10 @@ fn membership_follows_the_pods(product: Product, is_secure: bool) {
     set.start(0);
     set.start(1);
     set.wait_for_status("waiting for a response from pod-2");
+    // Idle connections do not keep the port from responding.
+    let _idle: Vec<_> = (0..300).map(|_| TcpStream::connect((HOSTS[0], 2390)).unwrap()).collect();
+    let status = String::from_utf8(set.command(0, &["status"]).stdout).unwrap();
+    assert!(status.starts_with("pod-0  not ready"), "{status}");
     set.start(2);
     set.wait_ready(3);
     set.write(0, "first");
@@ -41,6 +46,10 @@ fn membership_follows_the_pods(product: Product, is_secure: bool) {
     set.lose_volume(0);
     set.lose_volume(1);
     set.start(0);
+    set.wait_for_status("pod-2  not ready: waiting for a leader; no response from pod-1.");
+    assert!(stderr_text(&set.command(2, &["recover", "--yes"])).contains("pod-1 does not report its data"));
+    let plan = set.command(2, &["recover", "--lost", "pod-1"]);
+    assert!(plan.status.success(), "{}", stderr_text(&plan));
     set.start(1);
     set.wait_for_status("run `quorate pod recover` in pod-2");
     let recovered = set.command(2, &["recover", "--yes"]);
@@ -95,6 +104,23 @@ fn etcd_pods_restore_a_backup() {
 #[test]
 fn zookeeper_pods_restore_a_backup() {
     network::run(&HOSTS[..2], || new_cluster_restores_a_backup(Product::ZooKeeper));
+}
+
+#[test]
+fn zookeeper_pod_rejects_a_membership_that_java_may_have_changed() {
+    network::run(&HOSTS[..1], || {
+        let mut set = StatefulSet::new(Product::ZooKeeper, false);
+        set.set_size(1);
+        set.start(0);
+        set.wait_ready(1);
+        set.stop(0);
+        for file in ["acceptedEpoch", "currentEpoch"] {
+            fs::write(set.path("0/data/version-2").join(file), "9").unwrap();
+        }
+        set.set_size(3);
+        set.start(0);
+        wait("the rejection", || fs::read_to_string(set.path("0.log")).unwrap().contains("scale to the earlier size"));
+    });
 }
 
 #[test]

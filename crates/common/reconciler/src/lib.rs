@@ -28,12 +28,13 @@ mod names;
 mod pod;
 mod recovery;
 mod report;
+mod rivals;
 mod scale_down;
 mod wait;
 
 pub use leader::{Change, Joining};
 pub use names::PodNames;
-pub use pod::{Action, Pod, Start};
+pub use pod::{Action, Marks, Pod, Start};
 pub use recovery::{RecoveryRejection, check_recovery};
 pub use report::{Admission, Lineage, Member, Poll, Probe, Report, ServerState, Sizes, Volume};
 pub use scale_down::check_scale_down;

@@ -2,8 +2,10 @@
 
 use crate::leader::Leader;
 use crate::recovery::best_survivor;
+use crate::rivals::{Rival, has_no_rival};
 use crate::{
-    Admission, Change, Joining, Lineage, PodNames, Poll, RecoveryRejection, Report, SIZE_MAX, ServerState, Sizes, Volume, Wait,
+    Admission, Change, Joining, Lineage, Member, PodNames, Poll, RecoveryRejection, Report, SIZE_MAX, ServerState, Sizes, Volume,
+    Wait,
 };
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -31,6 +33,15 @@ pub enum Start {
     Resume,
 }
 
+/// What a pod remembers about its volume's data. A change must be durable before the round's action.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Marks {
+    /// The cluster is new, and has not reached its size yet.
+    pub is_forming: bool,
+    /// Another cluster has been seen with a leader.
+    pub is_foreign: bool,
+}
+
 /// One process of a pod.
 #[derive(Clone, Debug)]
 pub struct Pod {
@@ -39,17 +50,42 @@ pub struct Pod {
     joining: Joining,
     sizes: Sizes,
     volume: Volume,
+    marks: Marks,
     is_started: bool,
-    is_forming: bool,
+    /// The latest observation.
     server: Option<ServerState>,
+    /// The observation that ended the last round, if a quorum confirmed it.
+    confirmed: Option<ServerState>,
     poll: Poll,
     admission: Option<Admission>,
 }
 
 impl Pod {
-    pub fn new(names: PodNames, ordinal: u8, joining: Joining, sizes: Sizes, volume: Volume) -> Pod {
-        let poll = Poll::default();
-        Pod { names, ordinal, joining, sizes, volume, is_started: false, is_forming: false, server: None, poll, admission: None }
+    /// `marks` apply only to a volume with data.
+    pub fn new(names: PodNames, ordinal: u8, joining: Joining, sizes: Sizes, volume: Volume, marks: Marks) -> Pod {
+        let (marks, poll) = (if matches!(volume, Volume::Data(_)) { marks } else { Marks::default() }, Poll::default());
+        Pod {
+            names,
+            ordinal,
+            joining,
+            sizes,
+            volume,
+            marks,
+            is_started: false,
+            server: None,
+            confirmed: None,
+            poll,
+            admission: None,
+        }
+    }
+
+    pub fn marks(&self) -> Marks {
+        self.marks
+    }
+
+    /// Updates the readiness during a poll, which takes seconds if a pod is unreachable.
+    pub fn observe(&mut self, server: Option<ServerState>) {
+        self.server = server;
     }
 
     /// Whether the next round needs the pods' reports, and a leader's confirmation. A settled cluster causes no traffic.
@@ -65,10 +101,10 @@ impl Pod {
     /// Completes a round. `server` must have been observed after `poll`, which includes this pod's own report.
     pub fn step(&mut self, sizes: Sizes, poll: Poll, server: Option<ServerState>) -> Option<Action> {
         let earlier_poll = core::mem::replace(&mut self.poll, poll);
-        let earlier_server = core::mem::replace(&mut self.server, server);
-        (self.sizes, self.admission) = (sizes, None);
+        let earlier_server = core::mem::replace(&mut self.confirmed, server.clone().filter(|server| server.is_confirmed));
+        (self.sizes, self.server, self.admission) = (sizes, server, None);
         if self.server.as_ref().is_some_and(|server| server.voters().count() >= usize::from(sizes.desired)) {
-            self.is_forming = false;
+            self.marks.is_forming = false;
         }
         match self.volume {
             Volume::Empty { ticket } => self.on_empty(ticket, &earlier_poll).map(Action::Start),
@@ -83,7 +119,8 @@ impl Pod {
             volume: self.volume,
             server: self.server.clone(),
             admission: self.admission,
-            is_forming: self.is_forming,
+            is_forming: self.marks.is_forming,
+            is_excluded: self.is_excluded(),
             problem: self.wait().map(|wait| wait.describe(&self.names)),
         }
     }
@@ -93,27 +130,33 @@ impl Pod {
         if self.ordinal >= self.sizes.desired && !self.is_serving_voter() {
             return Some(Wait::Surplus { size: self.sizes.desired });
         }
+        if self.is_serving_voter() {
+            return self.marks.is_forming.then_some(Wait::Forming { size: self.sizes.desired });
+        }
         if let Volume::Data(lineage) = self.volume {
-            if self.is_serving_voter() {
-                return self.is_forming.then_some(Wait::Forming { size: self.sizes.desired });
-            }
-            if let Some((leader, _)) = self.foreign_leader(lineage) {
-                return Some(Wait::ForeignData { leader });
-            }
-            match &self.server {
-                None => return Some(Wait::Starting),
-                Some(server) if server.is_serving => return Some(Wait::CatchingUp),
-                Some(_) => {}
+            let is_pod = |member: &Member| self.names.ordinal(&member.host).is_some();
+            match (&self.server, Rival::find(lineage, &self.poll)) {
+                (_, Some(Rival::Recovered(survivor) | Rival::RecoveredLeader(survivor))) if !self.marks.is_foreign => {
+                    return Some(Wait::Superseded { survivor });
+                }
+                _ if self.marks.is_foreign => return Some(Wait::ForeignData),
+                (None, _) => return Some(Wait::Starting),
+                (Some(server), _) if server.is_serving => return Some(Wait::CatchingUp),
+                (Some(server), _) if !server.members.is_empty() && !server.members.iter().any(is_pod) => {
+                    return Some(Wait::Relocated { host: server.members[0].host.clone() });
+                }
+                _ if self.poll.is_empty() => return Some(Wait::NoLeader { silent: Vec::new() }),
+                _ => {}
             }
         }
         let is_empty = matches!(self.volume, Volume::Empty { .. });
-        let has_data = self.poll.reports().any(|(_, report)| matches!(report.volume, Volume::Data(_)));
-        let leader = self.poll.servers().find(|(_, _, server)| server.is_leader && server.is_serving);
-        Some(match (leader, best_survivor(&self.names, self.sizes, &self.poll, &self.poll)) {
+        let has_data = self.poll.lineages().next().is_some();
+        Some(match (self.poll.leaders().next(), best_survivor(&self.names, self.sizes, &self.poll, &self.poll)) {
             (Some((leader, ..)), _) if is_empty => Wait::Admission { leader },
             (Some(_), _) => Wait::CatchingUp,
             (None, Ok(survivor)) => Wait::MajorityLost { survivor },
             (None, Err(_)) if is_empty && !has_data => Wait::Bootstrap { silent: self.poll.silent(self.sizes).collect() },
+            (None, Err(RecoveryRejection::DeletedPod(ordinal))) => Wait::DeletedPod { ordinal },
             (None, Err(RecoveryRejection::NoSurvivor)) => Wait::NoMemberLeft,
             (None, Err(_)) => Wait::NoLeader { silent: self.poll.silent(self.sizes).collect() },
         })
@@ -127,14 +170,14 @@ impl Pod {
             let is_other = |other: &&String| {
                 self.names.ordinal(other).is_none_or(|ordinal| ordinal != self.ordinal && self.names.host(ordinal) != *host)
             };
-            self.is_forming = *is_forming;
+            self.marks.is_forming = *is_forming;
             (
                 Start::Join { lineage: *lineage, hosts: [host].into_iter().chain(others.filter(is_other)).cloned().collect() },
                 *lineage,
             )
         } else if self.may_bootstrap(earlier) {
             let lineage = Lineage { id: ticket, parent: None };
-            self.is_forming = true;
+            self.marks.is_forming = true;
             (Start::Bootstrap(lineage), lineage)
         } else {
             return None;
@@ -151,30 +194,35 @@ impl Pod {
     }
 
     fn on_data(&mut self, lineage: Lineage, earlier: Option<&ServerState>) -> Option<Action> {
-        if let Some((_, theirs)) = self.foreign_leader(lineage).filter(|_| !self.is_serving_voter()) {
-            // The operator has recovered the cluster without this member. Any other data may be the only copy of a cluster.
-            let is_superseded = theirs.parent == Some(lineage.id);
-            return if self.is_started { Some(Action::Restart) } else { is_superseded.then_some(Action::SetDataAside) };
+        let is_serving = self.is_serving_voter();
+        match Rival::find(lineage, &self.poll) {
+            // This stops even a quorum: the operator has chosen the other history.
+            Some(Rival::RecoveredLeader(_)) => return Some(if self.is_started { Action::Restart } else { Action::SetDataAside }),
+            Some(Rival::Leader(_)) if !is_serving => self.marks.is_foreign = true,
+            _ if has_no_rival(lineage, self.sizes, &self.poll) => self.marks.is_foreign = false,
+            _ => {}
+        }
+        if !is_serving && self.has_rival(lineage) {
+            return self.is_started.then_some(Action::Restart);
         }
         if !core::mem::replace(&mut self.is_started, true) {
             return Some(Action::Start(Start::Resume));
         }
-        let server = self.server.as_ref().filter(|server| server.is_confirmed)?;
-        let identities = |server: &ServerState| server.members.iter().map(|member| member.id).collect::<Vec<_>>();
-        earlier.filter(|earlier| {
-            earlier.is_confirmed && (earlier.version, identities(earlier)) == (server.version, identities(server))
-        })?;
+        let server = self.confirmed.as_ref()?;
+        let identity = |server: &ServerState| (server.version, server.members.iter().map(|member| member.id).collect::<Vec<_>>());
+        earlier.filter(|earlier| identity(earlier) == identity(server))?;
         let leader =
             Leader { names: &self.names, joining: self.joining, size: self.sizes.desired, lineage, server, poll: &self.poll };
         self.admission = leader.admission();
         leader.change().map(|change| Action::Change { change, version: server.version })
     }
 
-    /// A pod that leads another history than this volume's, unless a recovery has replaced that history.
-    fn foreign_leader(&self, own: Lineage) -> Option<(u8, Lineage)> {
-        let leaders = self.poll.servers().filter(|(_, _, server)| server.is_leader && server.is_serving);
-        let mut lineages = leaders.map(|(ordinal, lineage, _)| (ordinal, lineage));
-        lineages.find(|(_, lineage)| !lineage.is_compatible(own) && own.parent != Some(lineage.id))
+    fn has_rival(&self, lineage: Lineage) -> bool {
+        self.marks.is_foreign || Rival::find(lineage, &self.poll).is_some()
+    }
+
+    fn is_excluded(&self) -> bool {
+        !self.is_started && matches!(self.volume, Volume::Data(lineage) if self.has_rival(lineage))
     }
 
     fn is_serving_voter(&self) -> bool {

@@ -19,6 +19,8 @@ pub struct Report {
     pub admission: Option<Admission>,
     /// Whether the cluster is new and has not reached its size yet.
     pub is_forming: bool,
+    /// Whether the pod keeps its server stopped, because another history has replaced its data.
+    pub is_excluded: bool,
     /// Why the pod is not ready, for operators. `None` if it is ready.
     pub problem: Option<String>,
 }
@@ -40,7 +42,7 @@ pub struct Lineage {
 }
 
 impl Lineage {
-    pub(crate) fn is_compatible(self, other: Lineage) -> bool {
+    pub fn is_compatible(self, other: Lineage) -> bool {
         let is_unknown = self.id == 0 || other.id == 0;
         self.id == other.id || is_unknown && self.parent != Some(other.id) && other.parent != Some(self.id)
     }
@@ -57,6 +59,8 @@ pub struct Admission {
 pub struct ServerState {
     pub id: u64,
     pub members: Vec<Member>,
+    /// Uncommitted memberships whose quorums the server also needs.
+    pub pending: Vec<Vec<Member>>,
     /// Changes with the membership. Zero if the members' IDs already do, because they are never reused.
     pub version: u64,
     /// The epoch and index at the end of the log.
@@ -129,6 +133,22 @@ impl Poll {
         Poll((0..SIZE_MAX).zip(probes).map(verify).collect())
     }
 
+    /// Takes an operator's word that a silent pod has lost its volume. A pod that responds speaks for itself.
+    pub fn assume_lost(&mut self, names: &PodNames, ordinal: u8) {
+        if let Some(probe @ (Probe::Absent | Probe::Unreachable(_))) = self.0.get_mut(usize::from(ordinal)) {
+            *probe = Probe::Responded(Report {
+                host: names.host(ordinal),
+                size: 0,
+                volume: Volume::Empty { ticket: 0 },
+                server: None,
+                admission: None,
+                is_forming: false,
+                is_excluded: false,
+                problem: None,
+            });
+        }
+    }
+
     pub fn probe(&self, ordinal: u8) -> &Probe {
         self.0.get(usize::from(ordinal)).unwrap_or(&Probe::Absent)
     }
@@ -144,12 +164,25 @@ impl Poll {
         (0..SIZE_MAX).filter_map(|ordinal| Some((ordinal, self.report(ordinal)?)))
     }
 
-    /// The pods that have data and a running server.
-    pub(crate) fn servers(&self) -> impl Iterator<Item = (u8, Lineage, &ServerState)> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn lineages(&self) -> impl Iterator<Item = (u8, Lineage, &Report)> {
         self.reports().filter_map(|(ordinal, report)| match report.volume {
-            Volume::Data(lineage) => Some((ordinal, lineage, report.server.as_ref()?)),
+            Volume::Data(lineage) => Some((ordinal, lineage, report)),
             Volume::Empty { .. } => None,
         })
+    }
+
+    pub(crate) fn leaders(&self) -> impl Iterator<Item = (u8, Lineage)> {
+        let leaders = self.servers().filter(|(_, _, server)| server.is_leader && server.is_serving);
+        leaders.map(|(ordinal, lineage, _)| (ordinal, lineage))
+    }
+
+    /// The pods that have data and a running server.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = (u8, Lineage, &ServerState)> {
+        self.lineages().filter_map(|(ordinal, lineage, report)| Some((ordinal, lineage, report.server.as_ref()?)))
     }
 
     pub(crate) fn ticket(&self, ordinal: u8) -> Option<u64> {

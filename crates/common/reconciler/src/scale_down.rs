@@ -24,7 +24,7 @@ pub fn check_scale_down(names: &PodNames, sizes: Sizes, poll: &Poll) -> Result<(
     if poll.silent(sizes).next().is_none() && poll.reports().all(|(ordinal, _)| poll.ticket(ordinal).is_some()) {
         return Ok(());
     }
-    if !poll.servers().any(|(_, _, server)| server.is_leader && server.is_serving) {
+    if poll.leaders().next().is_none() {
         return Err("the cluster has no leader that could remove members".into());
     }
     // The members that stay must know too: without the deleted pods, they could not elect a leader under the old membership.

@@ -1,6 +1,6 @@
 //! The reasons why a pod is not ready.
 
-use crate::PodNames;
+use crate::{PodNames, RecoveryRejection};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -26,10 +26,20 @@ pub enum Wait {
     MajorityLost {
         survivor: u8,
     },
+    /// The StatefulSet was scaled down before this member was removed.
+    DeletedPod {
+        ordinal: u8,
+    },
     /// All pods respond, and only unfinished joins have data.
     NoMemberLeft,
-    ForeignData {
-        leader: u8,
+    ForeignData,
+    /// The cluster was recovered without this pod.
+    Superseded {
+        survivor: u8,
+    },
+    /// No member has a pod's name.
+    Relocated {
+        host: String,
     },
     Surplus {
         size: u8,
@@ -39,7 +49,10 @@ pub enum Wait {
 impl Wait {
     /// Whether the pod waits for an operator.
     pub fn needs_operator(&self) -> bool {
-        matches!(self, Wait::MajorityLost { .. } | Wait::NoMemberLeft | Wait::ForeignData { .. })
+        matches!(
+            self,
+            Wait::MajorityLost { .. } | Wait::DeletedPod { .. } | Wait::NoMemberLeft | Wait::ForeignData | Wait::Relocated { .. }
+        )
     }
 
     pub fn describe(&self, names: &PodNames) -> String {
@@ -61,19 +74,27 @@ impl Wait {
                 list(silent)
             ),
             Wait::MajorityLost { survivor } => format!(
-                "too many members have lost their volumes for a quorum. Bring those volumes back, or continue with the remaining \
-                 data: run `quorate pod recover` in {}",
+                "too many members have lost their volumes for a quorum. If those cannot be brought back, continue with the \
+                 remaining data: run `quorate pod recover` in {}",
                 names.pod(*survivor)
             ),
+            Wait::DeletedPod { ordinal } => format!("no leader: {}", RecoveryRejection::DeletedPod(*ordinal).describe(names)),
             Wait::NoMemberLeft => {
                 "all members have lost their volumes, but another pod still has data of the cluster. Save it if you \
                  need it. Then delete all volume claims and pods, to bootstrap a new cluster or restore a backup"
                     .into()
             }
-            Wait::ForeignData { leader } => format!(
-                "this volume has the data of another cluster than the one that {} leads. Save the data if you need it, then \
-                 delete this pod's volume claim and the pod",
-                names.pod(*leader)
+            Wait::ForeignData => {
+                "other pods have run a cluster with another history than this volume's. Decide which data to keep, \
+                 and delete the volume claims and pods that have the other"
+                    .into()
+            }
+            Wait::Superseded { survivor } => {
+                format!("the cluster was recovered without this pod; waiting for {} to have a leader", names.pod(*survivor))
+            }
+            Wait::Relocated { host } => format!(
+                "this volume's members have other names, such as {host:?}. Install under the original name and namespace, or \
+                 restore a backup instead"
             ),
             Wait::Surplus { size } => format!("this pod is not a member, because the desired size is {size}"),
         }

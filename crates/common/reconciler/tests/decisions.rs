@@ -1,7 +1,7 @@
 //! Single decisions that the simulation does not reach.
 
 use reconciler::{Action, Change, Joining, Lineage, Member, Pod, PodNames, Poll, Probe, Report, ServerState, Sizes, Volume};
-use reconciler::{Start, check_scale_down};
+use reconciler::{Marks, RecoveryRejection, Start, Wait, check_recovery, check_scale_down};
 
 const THREE: Sizes = Sizes { desired: 3, replicas: 3 };
 
@@ -10,7 +10,7 @@ fn names() -> PodNames {
 }
 
 fn empty(ordinal: u8, ticket: u64) -> Probe {
-    Probe::Responded(Pod::new(names(), ordinal, Joining::AsLearner, THREE, Volume::Empty { ticket }).report())
+    Probe::Responded(Pod::new(names(), ordinal, Joining::AsLearner, THREE, Volume::Empty { ticket }, Marks::default()).report())
 }
 
 /// The action of a leader whose members have these hosts and are active or not.
@@ -18,7 +18,7 @@ fn decide(sizes: Sizes, members: &[(&str, bool)], probes: &[Probe]) -> Option<Ch
     let member = |(id, &(host, is_active)): (u64, &(&str, bool))| Member { id, host: host.into(), is_voter: true, is_active };
     let members = (1..).zip(members).map(member).collect();
     let server = ServerState { id: 1, members, is_serving: true, is_leader: true, is_confirmed: true, ..ServerState::default() };
-    let mut pod = Pod::new(names(), 0, Joining::AsLearner, sizes, Volume::Data(Lineage::default()));
+    let mut pod = Pod::new(names(), 0, Joining::AsLearner, sizes, Volume::Data(Lineage::default()), Marks::default());
     let mut step = || pod.step(sizes, Poll::new(&names(), probes.to_vec()), Some(server.clone()));
     assert_eq!(step(), Some(Action::Start(Start::Resume)));
     match step()? {
@@ -69,7 +69,7 @@ fn scale_down_keeps_active_members_while_those_that_stay_lack_a_quorum() {
 
 #[test]
 fn bootstrap_needs_the_same_empty_pods_in_two_polls() {
-    let mut pod = Pod::new(names(), 0, Joining::AsLearner, THREE, Volume::Empty { ticket: 10 });
+    let mut pod = Pod::new(names(), 0, Joining::AsLearner, THREE, Volume::Empty { ticket: 10 }, Marks::default());
     let mut step = |ticket| pod.step(THREE, Poll::new(&names(), [empty(0, 10), empty(1, 11), empty(2, ticket)]), None);
     assert_eq!([step(12), step(13)], [None, None]);
     assert!(matches!(step(13), Some(Action::Start(Start::Bootstrap(_)))));
@@ -88,4 +88,179 @@ fn report_of_another_pod_counts_as_silence() {
     let other_release = Probe::Responded(Report { host: "etcd-1.members.other.svc".into(), ..report });
     let poll = Poll::new(&names(), [empty(2, 12), other_release, empty(2, 12)]);
     assert_eq!([0, 1, 2].map(|ordinal| poll.report(ordinal).is_some()), [false, false, true]);
+}
+
+const OLD: Lineage = Lineage { id: 1, parent: None };
+const OTHER: Lineage = Lineage { id: 2, parent: None };
+const RECOVERED: Lineage = Lineage { id: 3, parent: Some(1) };
+
+fn members(ordinals: &[u8]) -> Vec<Member> {
+    ordinals
+        .iter()
+        .map(|&ordinal| Member { id: ordinal.into(), host: names().host(ordinal), is_voter: true, is_active: true })
+        .collect()
+}
+
+fn server(ordinal: u8, voters: &[u8], leads: bool) -> ServerState {
+    ServerState {
+        id: ordinal.into(),
+        members: members(voters),
+        position: (1, 1),
+        is_serving: leads,
+        is_leader: leads,
+        ..ServerState::default()
+    }
+}
+
+fn stopped(ordinal: u8, lineage: Lineage, marks: Marks) -> Pod {
+    Pod::new(names(), ordinal, Joining::AsFollower, THREE, Volume::Data(lineage), marks)
+}
+
+fn running(lineage: Lineage, server: ServerState) -> Probe {
+    let report = stopped(server.id as u8, lineage, Marks::default()).report();
+    Probe::Responded(Report { server: Some(server), ..report })
+}
+
+/// Runs a round of pod 2.
+fn round(pod: &mut Pod, [first, second]: [Probe; 2], server: Option<ServerState>) -> Option<Action> {
+    pod.step(THREE, Poll::new(&names(), [first, second, Probe::Responded(pod.report())]), server)
+}
+
+#[test]
+fn foreign_data_stays_unused_while_the_other_cluster_restarts() {
+    let mut pod = stopped(2, OLD, Marks::default());
+    assert_eq!(round(&mut pod, [running(OTHER, server(0, &[0], true)), empty(1, 11)], None), None);
+    let mut pod = stopped(2, OLD, pod.marks());
+    assert_eq!(round(&mut pod, [Probe::Absent, empty(1, 11)], None), None);
+    assert_eq!(round(&mut pod, [running(OTHER, server(0, &[0], false)), empty(1, 11)], None), None);
+    assert_eq!(pod.wait(), Some(Wait::ForeignData));
+    // The operator has deleted the other cluster.
+    assert_eq!(round(&mut pod, [empty(0, 10), empty(1, 11)], None), Some(Action::Start(Start::Resume)));
+}
+
+#[test]
+fn recovered_data_does_not_follow_the_old_volumes_when_they_return() {
+    let mut pod = stopped(2, RECOVERED, Marks::default());
+    let old = |ordinal| running(OLD, server(ordinal, &[0, 1, 2], ordinal == 0));
+    assert_eq!(round(&mut pod, [old(0), old(1)], None), None);
+    assert_eq!(pod.wait(), Some(Wait::ForeignData));
+}
+
+#[test]
+fn recovered_cluster_stops_the_old_one() {
+    let recovered = |leads| [running(RECOVERED, server(0, &[0], leads)), empty(1, 11)];
+    let mut pod = stopped(2, OLD, Marks::default());
+    assert_eq!(round(&mut pod, [Probe::Absent, Probe::Absent], None), Some(Action::Start(Start::Resume)));
+    assert_eq!(round(&mut pod, recovered(true), Some(server(2, &[0, 1, 2], true))), Some(Action::Restart));
+    let mut pod = stopped(2, OLD, pod.marks());
+    assert_eq!(round(&mut pod, recovered(false), None), None);
+    assert_eq!(round(&mut pod, recovered(true), None), Some(Action::SetDataAside));
+}
+
+#[test]
+fn recovery_counts_an_uncommitted_membership() {
+    let check = |pending| {
+        let survivor = running(OLD, ServerState { pending, ..server(0, &[0], false) });
+        let poll = Poll::new(&names(), [survivor, empty(1, 11), empty(2, 12)]);
+        check_recovery(&names(), 0, THREE, [&poll, &poll])
+    };
+    assert_eq!(check(vec![]), Err(RecoveryRejection::QuorumPossible));
+    assert_eq!(check(vec![members(&[0, 1])]), Ok(OLD));
+}
+
+#[test]
+fn readiness_returns_during_a_poll() {
+    let mut pod = stopped(2, OLD, Marks::default());
+    round(&mut pod, [Probe::Absent, Probe::Absent], None);
+    pod.observe(Some(server(2, &[0, 1, 2], true)));
+    assert_eq!(pod.report().problem, None);
+}
+
+fn with(probe: Probe, edit: impl FnOnce(&mut Report)) -> Probe {
+    let Probe::Responded(mut report) = probe else { unreachable!() };
+    edit(&mut report);
+    Probe::Responded(report)
+}
+
+/// Runs ZooKeeper's pod 0 through a round for each state. Returns the last action, and whether a pod is admitted.
+fn lead(states: &[ServerState], probes: &[Probe]) -> (Option<Action>, bool) {
+    let mut pod = stopped(0, OLD, Marks::default());
+    pod.step(THREE, Poll::default(), None);
+    let actions = states.iter().map(|state| pod.step(THREE, Poll::new(&names(), probes.to_vec()), Some(state.clone())));
+    (actions.collect::<Vec<_>>().pop().flatten(), pod.report().admission.is_some())
+}
+
+#[test]
+fn leader_acts_only_on_a_membership_that_was_confirmed_before_and_after_the_poll() {
+    let unconfirmed = server(0, &[0, 1], true);
+    let confirmed = ServerState { is_confirmed: true, ..unconfirmed.clone() };
+    let admits = |states: [&ServerState; 2]| lead(&states.map(Clone::clone), &[Probe::Absent, Probe::Absent, empty(2, 12)]).1;
+    assert!(admits([&confirmed, &confirmed]));
+    assert!(!admits([&unconfirmed, &confirmed]) && !admits([&confirmed, &unconfirmed]));
+    assert!(!admits([&ServerState { version: 1, ..confirmed.clone() }, &confirmed]));
+    assert!(!admits([&ServerState { members: members(&[0, 1, 2]), ..confirmed.clone() }, &confirmed]));
+}
+
+#[test]
+fn follower_is_added_only_if_it_serves_this_history_and_all_pods_want_it() {
+    let states = vec![ServerState { is_confirmed: true, ..server(0, &[0, 1], true) }; 2];
+    let follower = |lineage, is_serving| running(lineage, ServerState { is_serving, ..server(2, &[0, 1], false) });
+    let leader = || running(OLD, server(0, &[0, 1], true));
+    let adds = |second, third| lead(&states, &[leader(), second, third]).0.is_some();
+    assert!(adds(Probe::Absent, follower(OLD, true)));
+    assert!(!adds(Probe::Absent, follower(OTHER, true)) && !adds(Probe::Absent, follower(OLD, false)));
+    assert!(!adds(with(running(OLD, server(1, &[0, 1], false)), |report| report.size = 2), follower(OLD, true)));
+}
+
+#[test]
+fn removal_leaves_an_active_quorum() {
+    let lost = [Probe::Absent, Probe::Absent, empty(2, 12)];
+    assert_eq!(decide(THREE, &[("etcd-0", true), ("etcd-1", false), ("etcd-2", false)], &lost), None);
+    let two = Sizes { desired: 2, replicas: 3 };
+    assert_eq!(decide(two, &[("etcd-0", true), ("etcd-1", false), ("etcd-2", false)], &[]), None);
+    let all = [("etcd-0", true), ("etcd-1", true), ("etcd-2", true)];
+    assert_eq!(decide(two, &all, &[]), Some(Change::Remove { id: 3 }));
+    // Pod 1 still has the size 3.
+    assert_eq!(decide(two, &all, &[Probe::Absent, running(OLD, server(1, &[0, 1, 2], false))]), None);
+}
+
+#[test]
+fn recovery_needs_proof_that_no_quorum_exists() {
+    use RecoveryRejection::*;
+    let survivor = |ordinal, index| running(OLD, ServerState { position: (1, index), ..server(ordinal, &[0, 1, 2, 3], false) });
+    let poll = |third, fourth| Poll::new(&names(), [survivor(0, 5), empty(1, 11), third, fourth]);
+    let check = |earlier: &Poll, poll: &Poll| check_recovery(&names(), 0, Sizes { desired: 4, replicas: 4 }, [earlier, poll]);
+    let safe = poll(empty(2, 12), survivor(3, 4));
+    assert_eq!(check(&safe, &safe), Ok(OLD));
+    assert_eq!(check(&poll(empty(2, 99), survivor(3, 4)), &safe), Err(QuorumPossible));
+    for (third, fourth, rejection) in [
+        (survivor(2, 4), survivor(3, 4), QuorumPossible),
+        (empty(2, 12), survivor(3, 6), BetterSurvivor(3)),
+        (empty(2, 12), Probe::Absent, Silent(3)),
+        (empty(2, 12), with(survivor(3, 4), |report| report.server = None), Silent(3)),
+        (empty(2, 12), running(OLD, server(3, &[], false)), Silent(3)),
+        (empty(2, 12), running(OLD, server(3, &[3], true)), HasLeader(3)),
+    ] {
+        let poll = poll(third, fourth);
+        assert_eq!(check(&poll, &poll), Err(rejection));
+    }
+}
+
+#[test]
+fn scale_down_waits_for_every_pod_that_stays() {
+    let pod = |ordinal, voters: &[u8], leads| {
+        with(running(OLD, server(ordinal, voters, leads)), |report| (report.size, report.problem) = (2, None))
+    };
+    let check = |probes: [Probe; 2]| check_scale_down(&names(), Sizes { desired: 2, replicas: 3 }, &Poll::new(&names(), probes));
+    let (leader, follower) = (|| pod(0, &[0, 1], true), || pod(1, &[0, 1], false));
+    assert_eq!(check([leader(), follower()]), Ok(()));
+    for (probes, reason) in [
+        ([pod(0, &[0, 1], false), follower()], "no leader"),
+        ([leader(), with(follower(), |report| report.size = 3)], "still has the size 3"),
+        ([leader(), pod(1, &[0, 1, 2], false)], "etcd-2 is still a member"),
+        ([leader(), with(follower(), |report| report.problem = Some(String::new()))], "etcd-1 is not ready"),
+        ([leader(), Probe::Absent], "etcd-1 is not ready"),
+    ] {
+        assert!(check(probes).unwrap_err().contains(reason), "{reason}");
+    }
 }

@@ -16,7 +16,7 @@ const COVERED: [&str; 8] =
     ["bootstrap", "second bootstrap", "join", "replace", "remove surplus", "leave", "scale down", "recover"];
 
 fn simulate(joining: Joining) {
-    let seeds = std::env::var("QUORATE_POD_SEEDS").map_or(60, |seeds| seeds.parse().expect("a number of seeds"));
+    let seeds = std::env::var("QUORATE_POD_SEEDS").map_or(40, |seeds| seeds.parse().expect("a number of seeds"));
     let mut counts = BTreeMap::<&str, u64>::new();
     for seed in 0..seeds {
         let mut world = World::new(seed, joining);

@@ -2,6 +2,7 @@
 
 use reconciler::{Change, ServerState};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::timeout;
@@ -13,20 +14,23 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub fn channel() -> (ServerHandle, Management) {
     let (sender, receiver) = mpsc::channel(1);
-    (ServerHandle(sender), Management(Arc::new(Mutex::new(receiver))))
+    (
+        ServerHandle { requests: sender, has_responded: AtomicBool::new(false), is_hung: Arc::default() },
+        Management(Arc::new(Mutex::new(receiver))),
+    )
 }
 
 /// The operations that a product provides.
 pub trait ManagedServer {
-    /// With `confirm`, a leader first confirms its membership with a quorum.
-    fn observe(&mut self, confirm: bool) -> impl Future<Output = ServerState>;
+    /// With `confirm`, a leader first confirms its membership with a quorum. Returns `None` while the server does not know its data.
+    fn observe(&mut self, confirm: bool) -> impl Future<Output = Option<ServerState>>;
     /// Returns once the outcome is known, or a timeout has passed.
     fn change(&mut self, change: Change, version: u64) -> impl Future<Output = Result<(), String>>;
 }
 
 #[derive(Debug)]
 enum Request {
-    Observe { confirm: bool, reply: oneshot::Sender<ServerState> },
+    Observe { confirm: bool, reply: oneshot::Sender<Option<ServerState>> },
     Change { change: Change, version: u64, reply: oneshot::Sender<Result<(), String>> },
 }
 
@@ -49,22 +53,67 @@ impl Management {
 
 /// The pod's end of the channel.
 #[derive(Debug)]
-pub struct ServerHandle(mpsc::Sender<Request>);
+pub struct ServerHandle {
+    requests: mpsc::Sender<Request>,
+    has_responded: AtomicBool,
+    /// Whether the server has started, and has not responded to the latest observation.
+    pub is_hung: Arc<AtomicBool>,
+}
 
 impl ServerHandle {
     /// Returns `None` if the server is starting, stopping or hung.
     pub async fn observe(&self, confirm: bool) -> Option<ServerState> {
+        self.observe_within(OBSERVE_TIMEOUT, confirm).await
+    }
+
+    async fn observe_within(&self, limit: Duration, confirm: bool) -> Option<ServerState> {
         let (reply, state) = oneshot::channel();
         let request = async {
-            self.0.send(Request::Observe { confirm, reply }).await.ok()?;
-            state.await.ok()
+            self.requests.send(Request::Observe { confirm, reply }).await.ok()?;
+            state.await.ok()?
         };
-        timeout(OBSERVE_TIMEOUT, request).await.ok().flatten()
+        let response = timeout(limit, request).await;
+        // Loading or repairing the data may take any time.
+        let has_responded = self.has_responded.fetch_or(matches!(response, Ok(Some(_))), Ordering::Relaxed);
+        self.is_hung.store(has_responded && response.is_err(), Ordering::Relaxed);
+        response.ok().flatten()
     }
 
     pub async fn change(&self, change: Change, version: u64) -> Result<(), String> {
         let (reply, result) = oneshot::channel();
-        let _ = self.0.send(Request::Change { change, version, reply }).await;
+        let _ = self.requests.send(Request::Change { change, version, reply }).await;
         result.await.unwrap_or_else(|_| Err("the server is stopping".to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Responds once.
+    struct Hanging(Option<ServerState>);
+
+    impl ManagedServer for Hanging {
+        async fn observe(&mut self, _: bool) -> Option<ServerState> {
+            if self.0.is_none() {
+                std::future::pending::<()>().await;
+            }
+            self.0.take()
+        }
+
+        async fn change(&mut self, _: Change, _: u64) -> Result<(), String> {
+            unreachable!()
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_server_that_has_started_can_be_hung() {
+        let (handle, management) = channel();
+        let observe = async |limit| (handle.observe_within(limit, false).await.is_some(), handle.is_hung.load(Ordering::Relaxed));
+        assert_eq!(observe(Duration::ZERO).await, (false, false));
+        // Discard the request that timed out.
+        management.0.lock().await.recv().await;
+        tokio::spawn(management.serve(Hanging(Some(ServerState::default()))));
+        assert_eq!([observe(OBSERVE_TIMEOUT).await, observe(Duration::ZERO).await], [(true, false), (false, true)]);
     }
 }

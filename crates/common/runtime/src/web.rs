@@ -13,7 +13,6 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tls::{Acceptor, Stream};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
@@ -21,8 +20,6 @@ use tokio::sync::Semaphore;
 const CONNECTIONS_MAX: usize = 64;
 /// Delay before retrying a failed `accept`.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
-/// Timeout for the TLS handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Content type of JavaScript modules.
 pub const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -37,30 +34,16 @@ pub trait HttpHandler: Send + Sync + 'static {
 
 /// Accepts connections and serves the page on each.
 pub async fn accept(listener: TcpListener, page: Arc<impl HttpHandler>) {
-    accept_with_tls(listener, page, None).await;
-}
-
-/// Like [`accept`], but serves HTTPS if there is an acceptor.
-pub async fn accept_with_tls(listener: TcpListener, page: Arc<impl HttpHandler>, tls: Option<Acceptor>) {
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let permit = permits.clone().acquire_owned().await.expect("semaphore is never closed");
-        let Ok((socket, peer)) = listener.accept().await else {
+        let Ok((socket, _)) = listener.accept().await else {
             // For example, the process is out of file descriptors.
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let (page, tls) = (page.clone(), tls.clone());
+        let page = page.clone();
         tokio::spawn(async move {
-            let socket = match tls {
-                None => Stream::plain(socket),
-                Some(tls) => {
-                    match tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(socket, peer.ip(), |socket| socket)).await {
-                        Ok(Ok((stream, _))) => stream,
-                        _ => return,
-                    }
-                }
-            };
             let service = service_fn(|request| async { Ok::<_, Infallible>(page.handle(request).await) });
             let mut http = http1::Builder::new();
             // A client that disconnects causes an error, which can be ignored.

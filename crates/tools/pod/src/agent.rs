@@ -34,7 +34,7 @@ impl Agent {
     /// Returns when the process must restart.
     pub(crate) async fn run(mut self) {
         let (mut is_started, mut last_action) = (false, Instant::now());
-        let (mut size_log, mut state_log, mut change_log) = (ChangeLog::default(), ChangeLog::default(), ChangeLog::default());
+        let [mut size_log, mut state_log, mut change_log, mut marks_log] = <[ChangeLog; 4]>::default();
         loop {
             match sizes::read(&self.args) {
                 Ok(sizes) => {
@@ -44,10 +44,14 @@ impl Agent {
                 Err(error) => size_log.warn(format!("{error}; the desired size stays {}", self.sizes.desired)),
             }
             let needs_poll = self.pod.needs_poll();
-            let poll = if needs_poll { self.poller.poll(Some(&self.pod.report())).await } else { Poll::default() };
+            let poll = if needs_poll { self.poll(is_started).await } else { Poll::default() };
             let server = if is_started { self.server.observe(needs_poll).await } else { None };
             let failures = self.failures(&poll);
             let action = self.pod.step(self.sizes, poll, server);
+            // A full disk must not keep a member with data from starting, so an error is only logged.
+            if let Err(error) = self.dir.set_marks(self.pod.marks()) {
+                marks_log.warn(error);
+            }
             self.report.send_replace(self.pod.report());
             match self.pod.wait() {
                 Some(wait) if wait.needs_operator() => state_log.warn(format!("not ready: {}", wait.describe(&self.names))),
@@ -76,6 +80,24 @@ impl Agent {
                 return warn!("restarting for `quorate pod recover`");
             }
             sleep(if last_action.elapsed() < QUICK_PERIOD { QUICK_ROUND_INTERVAL } else { ROUND_INTERVAL }).await;
+        }
+    }
+
+    /// Keeps the readiness current meanwhile.
+    async fn poll(&mut self, is_started: bool) -> Poll {
+        let own = self.pod.report();
+        let observe = async {
+            loop {
+                sleep(QUICK_ROUND_INTERVAL).await;
+                if is_started {
+                    self.pod.observe(self.server.observe(false).await);
+                    self.report.send_replace(self.pod.report());
+                }
+            }
+        };
+        tokio::select! {
+            poll = self.poller.poll(Some(&own)) => poll,
+            never = observe => never,
         }
     }
 

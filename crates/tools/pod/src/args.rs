@@ -45,6 +45,9 @@ pub enum PodCommand {
         set: SetArgs,
         #[command(flatten)]
         dir: DirArg,
+        /// Comma-separated pods that cannot be started, and whose volumes are lost for good
+        #[arg(long, value_name = "PODS", value_delimiter = ',')]
+        lost: Vec<String>,
         /// Remove all other members. Without this flag, only print the plan
         #[arg(long)]
         yes: bool,
@@ -57,7 +60,7 @@ pub struct SetArgs {
     /// This pod's name, such as etcd-0. For status and wait, the name of any pod
     #[arg(long, env = "QUORATE_POD_NAME")]
     name: String,
-    /// DNS name of the headless service, which must publish pods that are not ready
+    /// Full DNS name of the headless service, which must publish pods that are not ready
     #[arg(long, env = "QUORATE_POD_SERVICE", value_name = "DOMAIN")]
     service: String,
     /// Desired number of members, from 1 to 9

@@ -21,6 +21,15 @@ pub(crate) fn status(args: &SetArgs) -> Result<ExitCode, String> {
     let poll = pods.poll();
     pods.print(&poll);
     let is_ready = (0..pods.sizes.desired).all(|ordinal| poll.report(ordinal).is_some_and(|report| report.problem.is_none()));
+    let ready = (0..SIZE_MAX).filter_map(|ordinal| poll.report(ordinal)).filter(|report| report.problem.is_none());
+    let lineages: Vec<Lineage> =
+        ready.filter_map(|report| if let Volume::Data(lineage) = report.volume { Some(lineage) } else { None }).collect();
+    if lineages.iter().any(|lineage| !lineage.is_compatible(lineages[0])) {
+        return Err(
+            "the ready pods form more than one cluster; stop the clients, and delete the volume claims and pods of all but one"
+                .to_owned(),
+        );
+    }
     Ok(ExitCode::from(u8::from(!is_ready)))
 }
 
@@ -35,7 +44,7 @@ pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode, String
         if started.elapsed() >= timeout {
             pods.print(&poll);
             return Err(format!(
-                "the scale-down did not complete: {reason}. Repair the pods above and retry, or restore the old size"
+                "the scale-down did not complete: {reason}. Repair the pods above and retry, or restore the old size with `helm rollback`; until then the cluster keeps trying"
             ));
         }
         if last_reason != reason {
@@ -46,10 +55,17 @@ pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode, String
     }
 }
 
-pub(crate) fn recover(args: &SetArgs, dir: &Path, is_confirmed: bool) -> Result<ExitCode, String> {
+pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed: bool) -> Result<ExitCode, String> {
     let pods = Pods::new(args)?;
-    let (earlier, poll) = (pods.poll(), pods.poll());
+    let (mut earlier, mut poll) = (pods.poll(), pods.poll());
     pods.print(&poll);
+    for name in lost {
+        let ordinal = pods
+            .names
+            .ordinal(name.trim())
+            .ok_or_else(|| format!("invalid --lost {name:?}: expected a pod, such as {}", pods.names.pod(0)))?;
+        [&mut earlier, &mut poll].into_iter().for_each(|poll| poll.assume_lost(&pods.names, ordinal));
+    }
     let checked = check_recovery(&pods.names, pods.ordinal, pods.sizes, [&earlier, &poll]);
     let parent = checked.map_err(|rejection| format!("cannot recover: {}", rejection.describe(&pods.names)))?;
     let (name, dir) = (pods.names.pod(pods.ordinal), PodDir::create(dir)?);

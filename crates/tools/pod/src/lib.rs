@@ -3,7 +3,7 @@
 //! ```text
 //!   main thread    loads the product's settings ──▶ waits for the decision to start ──▶ runs the server        run, product
 //!   agent thread   each round: reads the size, polls the pods, observes the server, acts                       agent, poller
-//!                  serves the report and the probes                                                            port
+//!   port thread    serves the report and the probes                                                            port
 //! ```
 
 #![forbid(unsafe_code)]
@@ -36,7 +36,7 @@ pub fn run(command: &PodCommand) -> ExitCode {
         }
         PodCommand::Status { set } => commands::status(set),
         PodCommand::Wait { set, timeout } => commands::wait(set, *timeout),
-        PodCommand::Recover { set, dir, yes } => commands::recover(set, &dir.path, *yes),
+        PodCommand::Recover { set, dir, lost, yes } => commands::recover(set, &dir.path, lost, *yes),
     };
     result.unwrap_or_else(|error| fail(&error))
 }

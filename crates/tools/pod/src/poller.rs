@@ -1,6 +1,7 @@
 //! Fetches the reports of all pods.
 
 use crate::args::SetArgs;
+use crate::sizes;
 use dns_lookup::{LookupErrorKind, getaddrinfo};
 use futures_util::future::{join_all, select_ok};
 use http_body_util::{BodyExt, Empty, Limited};
@@ -17,8 +18,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 pub(crate) const REPORT_PATH: &str = "/pod";
-/// Timeout for one pod, including the DNS lookup.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for a pod's DNS lookup, and again for its report.
+const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for a lookup through the search domains. Some of those lead to a server that never responds.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of a report.
@@ -28,7 +29,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 
 pub(crate) struct Poller {
     names: PodNames,
-    port: u16,
+    args: SetArgs,
     /// Argo CD runs `wait` before the CA file exists, so an error matters only once a pod does.
     tls: Result<Option<Connector>, String>,
 }
@@ -37,7 +38,7 @@ impl Poller {
     pub(crate) fn new(args: &SetArgs) -> Result<Poller, String> {
         let settings = args.ca_file.clone().map(|ca_file| Settings { ca_file: Some(ca_file), ..Settings::default() });
         let tls = settings.map(|settings| Connector::new(settings, None)).transpose().map_err(|error| error.to_string());
-        Ok(Poller { names: args.names()?.0, port: args.port, tls })
+        Ok(Poller { names: args.names()?.0, args: args.clone(), tls })
     }
 
     pub(crate) fn check_tls(&self) -> Result<(), String> {
@@ -46,26 +47,25 @@ impl Poller {
 
     /// Polls all pods at once. `own` takes the place of the pod that it names.
     pub(crate) async fn poll(&self, own: Option<&Report>) -> Poll {
+        let pods = sizes::pods_max(&self.args).unwrap_or(SIZE_MAX);
         let probes = (0..SIZE_MAX).map(|ordinal| async move {
             let host = self.names.host(ordinal);
             if let Some(own) = own.filter(|own| own.host == host) {
                 return Probe::Responded(own.clone());
             }
-            match timeout(PROBE_TIMEOUT, self.probe(&host)).await {
-                Ok(Ok(probe)) => probe,
-                Ok(Err(error)) => Probe::Unreachable(error.to_string()),
-                Err(_) => Probe::Unreachable(format!("no response within {} s", PROBE_TIMEOUT.as_secs())),
-            }
+            let addresses = match in_time(self.resolve(&host)).await {
+                Ok(addresses) if addresses.is_empty() => return Probe::Absent,
+                Ok(addresses) => addresses,
+                Err(reason) if ordinal < pods => return Probe::Unreachable(format!("cannot resolve its name: {reason}")),
+                Err(_) => return Probe::Absent,
+            };
+            in_time(self.fetch(&host, addresses)).await.map_or_else(Probe::Unreachable, Probe::Responded)
         });
         Poll::new(&self.names, join_all(probes).await)
     }
 
     /// Uses a new connection, because an old one could lead to a pod that has been replaced.
-    async fn probe(&self, host: &str) -> Result<Probe, Error> {
-        let addresses = self.resolve(host).await?;
-        if addresses.is_empty() {
-            return Ok(Probe::Absent);
-        }
+    async fn fetch(&self, host: &str, addresses: Vec<SocketAddr>) -> Result<Report, Error> {
         let (socket, _) = select_ok(addresses.into_iter().map(|address| Box::pin(TcpStream::connect(address)))).await?;
         socket.set_nodelay(true)?;
         let stream = match self.tls.as_ref().map_err(String::clone)? {
@@ -80,12 +80,12 @@ impl Poller {
         };
         // The connection ends when the exchange drops its sender.
         let (body, _) = tokio::join!(exchange, connection);
-        Ok(Probe::Responded(serde_json::from_slice(&body?).map_err(|error| format!("invalid report: {error}"))?))
+        Ok(serde_json::from_slice(&body?).map_err(|error| format!("invalid report: {error}"))?)
     }
 
     /// Returns no address only if DNS denies that the name exists.
     async fn resolve(&self, host: &str) -> Result<Vec<SocketAddr>, Error> {
-        let (absolute, port) = (format!("{host}."), self.port);
+        let (absolute, port) = (format!("{host}."), self.args.port);
         let lookup = spawn_blocking(move || {
             let mut addresses: Vec<SocketAddr> =
                 getaddrinfo(Some(&absolute), None, None)?.flatten().map(|info| info.sockaddr).collect();
@@ -97,11 +97,20 @@ impl Poller {
             Ok(addresses) => return Ok(addresses),
             Err(error) => error,
         };
-        // The name may be relative to a search domain, or be in /etc/hosts.
-        match timeout(SEARCH_TIMEOUT, lookup_host((host, port))).await {
-            Ok(Ok(addresses)) => Ok(addresses.collect()),
-            _ if matches!(error.kind(), LookupErrorKind::NoName | LookupErrorKind::NoData) => Ok(Vec::new()),
+        // A short name is relative to a search domain. A full one must not be searched for: a domain may have a wildcard record.
+        if !host.contains(".svc.")
+            && let Ok(Ok(addresses)) = timeout(SEARCH_TIMEOUT, lookup_host((host, port))).await
+        {
+            return Ok(addresses.collect());
+        }
+        match error.kind() {
+            LookupErrorKind::NoName | LookupErrorKind::NoData => Ok(Vec::new()),
             _ => Err(std::io::Error::from(error).into()),
         }
     }
+}
+
+async fn in_time<T>(step: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
+    let result = timeout(STEP_TIMEOUT, step).await.map_err(|_| format!("no response within {} s", STEP_TIMEOUT.as_secs()))?;
+    result.map_err(|error| error.to_string())
 }

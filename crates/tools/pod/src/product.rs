@@ -1,5 +1,6 @@
 //! The operations that differ between etcd and ZooKeeper.
 
+use crate::run::{restart_after, set_aside};
 use crate::volume::PodDir;
 use etcd_migrate::restore::{RestoreOptions, RestoreTarget};
 use etcd_server::ManagedSettings;
@@ -105,8 +106,8 @@ impl Product for Etcd {
         let data = self.data();
         self.config.managed = Some(ManagedSettings { management, root_password: self.root_password });
         etcd::serve(self.config, |reason| match reason {
-            Rejoin::Removed => crate::run::set_aside_and_restart(dir, &data),
-            Rejoin::NeverStarted => crate::run::restart_after(dir.discard(&data)),
+            Rejoin::Removed => restart_after(set_aside(dir, &data)),
+            Rejoin::NeverStarted => restart_after(dir.discard(&data)),
         })
     }
 }
@@ -149,7 +150,8 @@ impl Product for ZooKeeper {
     }
 
     fn restore(&self, snapshot: &Path, data_dir: &Path) -> Result<(), String> {
-        zookeeper_client::create_data_dir(snapshot, data_dir).map(drop)
+        zookeeper_client::create_data_dir(snapshot, data_dir)?;
+        zookeeper::store_initial_membership(&self.config, data_dir)
     }
 
     fn serve(mut self, management: Management, _: &PodDir) -> ExitCode {

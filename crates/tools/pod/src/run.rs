@@ -44,7 +44,7 @@ pub(crate) fn run<P: Product + Send + 'static>(
     // The high bit keeps a ticket apart from ZooKeeper's server IDs.
     let volume =
         if product.has_data()? { Volume::Data(dir.lineage()?) } else { Volume::Empty { ticket: random_u64() | 1 << 63 } };
-    let pod = Pod::new(names.clone(), ordinal, P::JOINING, sizes, volume);
+    let pod = Pod::new(names.clone(), ordinal, P::JOINING, sizes, volume, dir.marks());
     let ((server, management), (main_thread, mut actions)) = (management::channel(), mpsc::unbounded_channel());
     let report = watch::Sender::new(pod.report());
     start_agent(
@@ -53,16 +53,24 @@ pub(crate) fn run<P: Product + Send + 'static>(
     )?;
 
     let (args, pod_dir) = (args.clone(), dir.clone());
-    let prepared = until_signal(move || match actions.blocking_recv() {
-        Some(Action::Start(start)) => prepare(&args, &pod_dir, &mut product, &start).map(|()| Ok(product)),
-        Some(Action::SetDataAside) => Ok(Err(product.data())),
-        _ => Err("the pod's agent has stopped".to_owned()),
+    let prepared = until_signal(move || {
+        let next = match actions.blocking_recv() {
+            Some(Action::Start(start)) => prepare(&args, &pod_dir, &mut product, &start),
+            Some(Action::SetDataAside) => set_aside(&pod_dir, &product.data()).map(|()| Next::Restart),
+            _ => Err("the pod's agent has stopped".to_owned()),
+        };
+        next.map(|next| (next, product))
     })?;
     Ok(match prepared.transpose()? {
-        Some(Ok(product)) => product.serve(management, &dir),
-        Some(Err(superseded)) => set_aside_and_restart(&dir, &superseded),
+        Some((Next::Serve, product)) => product.serve(management, &dir),
+        Some((Next::Restart, _)) => cli::processes::restart(),
         None => ExitCode::SUCCESS,
     })
+}
+
+enum Next {
+    Serve,
+    Restart,
 }
 
 fn check(args: &MemberArgs, product: &impl Product) -> Result<(), String> {
@@ -82,8 +90,11 @@ fn check(args: &MemberArgs, product: &impl Product) -> Result<(), String> {
 }
 
 fn start_agent(args: &MemberArgs, agent: Agent) -> Result<(), String> {
-    let runtime = runtime()?;
-    runtime.block_on(async { port::open(args, agent.report.subscribe()) })?;
+    // The port has its own thread, because the agent blocks on a slow disk.
+    let (port_runtime, runtime) = (runtime()?, runtime()?);
+    let state = port::PodState { report: agent.report.subscribe(), is_hung: agent.server.is_hung.clone() };
+    port_runtime.block_on(async { port::open(args, state) })?;
+    spawn("pod-port", move || port_runtime.block_on(std::future::pending()))?;
     let run = move || {
         // The channel to the main thread stays open until the process is replaced.
         let _main_thread = agent.main_thread.clone();
@@ -94,7 +105,11 @@ fn start_agent(args: &MemberArgs, agent: Agent) -> Result<(), String> {
         }
         std::process::exit(1);
     };
-    thread::Builder::new().name("pod".to_owned()).spawn(run).map(drop).map_err(|error| format!("cannot start a thread: {error}"))
+    spawn("pod", run)
+}
+
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
+    thread::Builder::new().name(name.to_owned()).spawn(work).map(drop).map_err(|error| format!("cannot start a thread: {error}"))
 }
 
 /// Returns `None` if a signal ends the process first.
@@ -102,9 +117,7 @@ fn until_signal<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) ->
     let (sender, result) = oneshot::channel();
     runtime()?.block_on(async {
         let mut signals = Signals::listen();
-        thread::Builder::new()
-            .spawn(move || drop(sender.send(work())))
-            .map_err(|error| format!("cannot start a thread: {error}"))?;
+        spawn("pod-start", move || drop(sender.send(work())))?;
         tokio::select! {
             biased;
             () = signals.wait_for_shutdown() => Ok(None),
@@ -113,22 +126,27 @@ fn until_signal<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) ->
     })
 }
 
-fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: &Start) -> Result<(), String> {
+fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: &Start) -> Result<Next, String> {
     product.configure(start)?;
     match start {
-        Start::Resume => Ok(()),
+        Start::Resume if args.restore_from.is_some() => info!("--restore-from has no effect: this volume has data"),
+        Start::Resume => {}
         Start::Join { lineage, hosts } => {
             info!("joining the cluster of {}", hosts.join(", "));
-            dir.set_lineage(*lineage)
+            dir.set_lineage(*lineage)?;
         }
         Start::Bootstrap(lineage) => {
             info!("all pods have empty volumes: bootstrapping a new cluster");
             dir.set_lineage(*lineage)?;
-            let Some(url) = &args.restore_from else { return Ok(()) };
-            restore(url, args.restore_to_time.as_deref(), dir, product)
-                .map_err(|error| format!("cannot restore the backup: {error}"))
+            if let Some(url) = &args.restore_from {
+                restore(url, args.restore_to_time.as_deref(), dir, product)
+                    .map_err(|error| format!("cannot restore the backup: {error}"))?;
+                // A restore installs signal handlers that exit at once, which would prevent a graceful shutdown.
+                return Ok(Next::Restart);
+            }
         }
     }
+    Ok(Next::Serve)
 }
 
 /// The data appears in one step, so an interrupted restore leaves an empty volume, and is repeated.
@@ -149,8 +167,8 @@ fn restore<P: Product>(url: &str, time: Option<&str>, dir: &PodDir, product: &P)
     dir.remove_scratch()
 }
 
-pub(crate) fn set_aside_and_restart(dir: &PodDir, data: &Path) -> ExitCode {
-    restart_after(dir.set_aside(data).map(|path| warn!("this pod is no longer a member; moved its data to {}", path.display())))
+pub(crate) fn set_aside(dir: &PodDir, data: &Path) -> Result<(), String> {
+    dir.set_aside(data).map(|path| warn!("this pod is no longer a member; moved its data to {}", path.display()))
 }
 
 pub(crate) fn restart_after(result: Result<(), String>) -> ExitCode {

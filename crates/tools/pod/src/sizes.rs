@@ -17,6 +17,12 @@ pub(crate) fn read(args: &SetArgs) -> Result<Sizes, String> {
     Ok(Sizes { desired, replicas: replicas.unwrap_or(desired) })
 }
 
+/// The number of pods that can exist, if the replica count is known.
+pub(crate) fn pods_max(args: &SetArgs) -> Option<u8> {
+    let replicas = read_file(args.replicas_file.as_deref()?).ok()??;
+    Some(replicas.max(read(args).ok()?.desired))
+}
+
 fn read_file(path: &Path) -> Result<Option<u8>, String> {
     match cli::text::read(path) {
         Ok(bytes) => parse(&String::from_utf8_lossy(&bytes)).map(Some).map_err(|error| format!("{}: {error}", path.display())),

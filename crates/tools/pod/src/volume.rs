@@ -2,19 +2,23 @@
 //!
 //! ```text
 //!   cluster            the lineage of the server's data, as JSON
+//!   forming            exists from a bootstrap until the cluster has reached its size
+//!   foreign            exists while the data must not be used, because the other pods run another cluster
 //!   recover            the lineage after a requested recovery; renamed to `cluster` when the recovery is complete
 //!   recover-failed     the reason why the last recovery failed
 //!   previous-data/     the data that this pod had when it last left the cluster
 //!   scratch/           files of a restore, or of an incomplete first start
 //! ```
 
-use reconciler::Lineage;
+use reconciler::{Lineage, Marks};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use storage::Disk;
 
 const LINEAGE: &str = "cluster";
+const FORMING: &str = "forming";
+const FOREIGN: &str = "foreign";
 const RECOVERY: &str = "recover";
 const RECOVERY_FAILURE: &str = "recover-failed";
 const PREVIOUS_DATA: &str = "previous-data";
@@ -38,6 +42,21 @@ impl PodDir {
         self.write(LINEAGE, &serde_json::to_string(&lineage).expect("a lineage has only numbers"))
     }
 
+    pub(crate) fn marks(&self) -> Marks {
+        Marks { is_forming: self.0.join(FORMING).exists(), is_foreign: self.0.join(FOREIGN).exists() }
+    }
+
+    pub(crate) fn set_marks(&self, marks: Marks) -> Result<(), String> {
+        [(FORMING, marks.is_forming), (FOREIGN, marks.is_foreign)].into_iter().try_for_each(|(name, is_set)| {
+            let path = self.0.join(name);
+            match (path.exists(), is_set) {
+                (false, true) => self.write(name, ""),
+                (true, false) => fs::remove_file(&path).and_then(|()| sync(&self.0)).map_err(failed("remove", &path)),
+                _ => Ok(()),
+            }
+        })
+    }
+
     pub(crate) fn request_recovery(&self, lineage: Lineage) -> Result<(), String> {
         self.write(RECOVERY_FAILURE, "")?;
         self.write(RECOVERY, &serde_json::to_string(&lineage).expect("a lineage has only numbers"))
@@ -50,7 +69,7 @@ impl PodDir {
     pub(crate) fn finish_recovery(&self, result: &Result<(), String>) -> Result<(), String> {
         let request = self.0.join(RECOVERY);
         match result {
-            Ok(()) => rename(&request, &self.0.join(LINEAGE)),
+            Ok(()) => self.set_marks(Marks::default()).and_then(|()| rename(&request, &self.0.join(LINEAGE))),
             Err(reason) => {
                 self.write(RECOVERY_FAILURE, reason)?;
                 fs::remove_file(&request).and_then(|()| sync(&self.0)).map_err(failed("remove", &request))

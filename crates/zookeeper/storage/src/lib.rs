@@ -69,3 +69,4 @@ pub use store::{
     Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, lock_if_used, my_id, open, open_and_repair, reject_foreign,
 };
 pub use survey::{Survey, write_salvaged};
+pub use witness::was_used_by_another_implementation;

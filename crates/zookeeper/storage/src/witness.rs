@@ -100,6 +100,11 @@ impl Evidence {
     }
 }
 
+/// Whether Java, or an earlier release, has entered an epoch since this release last ran on a directory with both data and log.
+pub fn was_used_by_another_implementation(disk: &Disk, current_epoch: u64) -> Result<bool, DiskError> {
+    Ok(Evidence::read(disk)?.head.is_some_and(|head| current_epoch > head.next_current))
+}
+
 /// The writer of the file.
 pub(crate) struct Witness {
     disk: Disk,

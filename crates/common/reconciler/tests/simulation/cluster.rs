@@ -87,8 +87,9 @@ impl World {
         Some(ServerState {
             id: data.id,
             members: data.known_seats.iter().map(describe).collect(),
+            pending: Vec::new(),
             version: if self.joining == Joining::AsFollower { data.known_version } else { 0 },
-            position: (data.history as u64, data.known_version),
+            position: (0, data.known_version),
             is_serving: server.is_serving,
             is_leader: server.is_leader,
             is_confirmed: confirm && leads,

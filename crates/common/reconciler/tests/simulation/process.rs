@@ -24,7 +24,7 @@ impl World {
         let slot = &mut self.slots[usize::from(ordinal)];
         let Some(process) = &mut slot.process else {
             let volume = slot.data.as_ref().map_or(Volume::Empty { ticket }, |data| Volume::Data(data.lineage));
-            let pod = Pod::new(self.names.clone(), ordinal, self.joining, slot.sizes, volume);
+            let pod = Pod::new(self.names.clone(), ordinal, self.joining, slot.sizes, volume, slot.marks);
             slot.process = Some(Process { pod, server: None, round: Round::Idle });
             return;
         };
@@ -37,8 +37,11 @@ impl World {
             Round::Polling { sizes, probes } => {
                 let server = self.observe(ordinal, probes.is_some());
                 let poll = Poll::new(&self.names, probes.unwrap_or_default());
-                let Some(process) = &mut self.slots[usize::from(ordinal)].process else { return };
-                process.pod.step(sizes, poll, server).map_or(Round::Idle, Round::Acting)
+                let slot = &mut self.slots[usize::from(ordinal)];
+                let Some(process) = &mut slot.process else { return };
+                let action = process.pod.step(sizes, poll, server);
+                slot.marks = process.pod.marks();
+                action.map_or(Round::Idle, Round::Acting)
             }
             Round::Acting(action) => {
                 self.act(ordinal, action);

@@ -3,7 +3,7 @@
 use super::cluster::{Data, History};
 use super::process::Process;
 use consensus::Rng;
-use reconciler::{Joining, Lineage, PodNames, Poll, Probe, Sizes, Wait, check_recovery, check_scale_down};
+use reconciler::{Joining, Lineage, Marks, PodNames, Poll, Probe, Sizes, Wait, check_recovery, check_scale_down};
 
 pub const PODS: u8 = 5;
 /// Maximum number of steps without faults until all pods are ready.
@@ -28,6 +28,7 @@ pub struct World {
 #[derive(Debug)]
 pub struct Slot {
     pub data: Option<Data>,
+    pub marks: Marks,
     pub process: Option<Process>,
     /// The pod's copy of the ConfigMaps.
     pub sizes: Sizes,
@@ -49,7 +50,15 @@ impl World {
         let mut rng = Rng::new(seed);
         let size = [1, 3, 3, 5][rng.below(4) as usize];
         let sizes = Sizes { desired: size, replicas: size };
-        let slot = |_| Slot { data: None, process: None, sizes, dns: Dns::Current, is_paused: false, is_partitioned: false };
+        let slot = |_| Slot {
+            data: None,
+            marks: Marks::default(),
+            process: None,
+            sizes,
+            dns: Dns::Current,
+            is_paused: false,
+            is_partitioned: false,
+        };
         World {
             seed,
             rng,
@@ -212,7 +221,7 @@ impl World {
         self.trace.push(format!("pod {ordinal}: recovered"));
         let slot = &mut self.slots[usize::from(ordinal)];
         let (id, serial) = (slot.data.as_ref().unwrap().id, self.rng.draw());
-        slot.process = None;
+        (slot.process, slot.marks) = (None, Marks::default());
         self.found(ordinal, serial, id, Lineage { id: serial, parent: Some(parent.id) });
     }
 
@@ -220,7 +229,8 @@ impl World {
         for ordinal in 0..self.sizes.replicas {
             match self.slots[usize::from(ordinal)].process.as_ref().and_then(|process| process.pod.wait()) {
                 Some(Wait::MajorityLost { survivor }) => self.recover(survivor),
-                Some(Wait::ForeignData { .. }) => self.replace_volume(ordinal),
+                Some(Wait::ForeignData) => self.replace_volume(ordinal),
+                Some(Wait::DeletedPod { ordinal }) => self.sizes.desired = ordinal + 1,
                 Some(Wait::NoMemberLeft) => (0..PODS).for_each(|ordinal| self.replace_volume(ordinal)),
                 _ => continue,
             }

@@ -6,13 +6,14 @@ use crate::config::Config;
 use crate::shared::handle::Operation;
 use bytes::Bytes;
 use consensus::{NodeId, Role};
+use etcd_member::StartupState;
 use etcd_wire::url::{Address, Url};
-use keyspace::{AuthError, AuthRequest, Command, KeyspaceError, Member, Query, ROOT};
+use keyspace::{AuthError, AuthRequest, Command, KeyspaceError, KeyspaceResponse, Member, Query, ROOT};
 use reconciler::{Change, ServerState};
 use runtime::management::{CONFIRM_TIMEOUT, ManagedServer};
 use std::sync::Arc;
 use tokio::time::timeout;
-use tracing::{info, warn};
+use tracing::warn;
 
 /// Runs until the member stops. Returns at once if the member is not managed.
 pub(crate) async fn run(config: Arc<Config>, membership: MembershipChangeHandle) {
@@ -32,8 +33,13 @@ struct ManagedMember {
 }
 
 impl ManagedServer for ManagedMember {
-    async fn observe(&mut self, confirm: bool) -> ServerState {
+    async fn observe(&mut self, confirm: bool) -> Option<ServerState> {
         let MembershipChangeHandle { handle, shared_status, transport, .. } = self.membership.clone();
+        // The protocol loop publishes its last index only after a request.
+        let last_index = *shared_status.poll_last_indexes().get(&transport.shared.identity.me)?;
+        if matches!(shared_status.startup(), StartupState::Replaying | StartupState::Repairing) {
+            return None;
+        }
         if shared_status.is_serving() {
             self.enable_authentication().await;
         }
@@ -44,7 +50,7 @@ impl ManagedServer for ManagedMember {
             None
         };
         let is_confirmed = confirmed.is_some() && shared_status.term_and_role() == before;
-        let read = if confirmed.is_some() { confirmed } else { timeout(CONFIRM_TIMEOUT, handle.members()).await.ok().flatten() };
+        let read = if confirmed.is_some() { confirmed } else { handle.members().await };
         if let Some(read) = read {
             self.members = read.members;
         }
@@ -55,16 +61,16 @@ impl ManagedServer for ManagedMember {
             is_voter: !member.is_learner,
             is_active: member.id == me.0 || connected.contains_key(&NodeId(member.id)),
         };
-        let last_index = shared_status.poll_last_indexes().get(&me).copied().unwrap_or_default();
-        ServerState {
+        Some(ServerState {
             id: me.0,
             members: self.members.iter().map(describe).collect(),
+            pending: Vec::new(),
             version: 0,
             position: (status.committed.epoch, last_index.max(status.committed.index)),
             is_serving: shared_status.is_serving() && status.leader.is_some() && self.root_password.is_none(),
             is_leader: status.role == Role::Leader,
             is_confirmed,
-        }
+        })
     }
 
     async fn change(&mut self, change: Change, _: u64) -> Result<(), String> {
@@ -91,12 +97,20 @@ impl ManagedMember {
     async fn enable_authentication(&mut self) {
         let Some(password) = self.root_password.clone() else { return };
         let (handle, root) = (&self.membership.handle, || Bytes::from_static(ROOT));
+        let passwords = PasswordWorkers::new(self.config.bcrypt_cost);
         match handle.request(Operation::Read(Query::Credentials(root()))).await {
             Ok(Err(KeyspaceError::Auth(AuthError::NotEnabled))) => {}
-            Ok(_) => return self.root_password = None,
+            Ok(credentials) => {
+                if let Ok(KeyspaceResponse::Credentials(stored)) = credentials
+                    && let Ok(false) = passwords.matches(&password, stored.password).await
+                {
+                    warn!("root has another password than the configured one, and keeps it; change it with `user passwd root`");
+                }
+                return self.root_password = None;
+            }
             Err(_) => return,
         }
-        let Ok(hash) = PasswordWorkers::new(self.config.bcrypt_cost).hash(password).await else { return };
+        let Ok(hash) = passwords.hash(password).await else { return };
         let submit = |request| handle.request(Operation::Write(Command::Auth(request)));
         let _ = submit(AuthRequest::UserAdd { name: root(), password: Some(hash.clone()), no_password: false }).await;
         // A client may have created the user, with another password.
@@ -106,7 +120,7 @@ impl ManagedMember {
         let _ = submit(AuthRequest::RoleAdd { name: root() }).await;
         let _ = submit(AuthRequest::UserGrantRole { user: root(), role: root() }).await;
         match submit(AuthRequest::Enable).await {
-            Ok(Ok(_)) => info!("enabled authentication"),
+            Ok(Ok(_)) => warn!("authentication was disabled: enabled it, and gave root the configured password"),
             failure => warn!(?failure, "failed to enable authentication; retrying"),
         }
     }

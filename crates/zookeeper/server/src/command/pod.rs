@@ -14,7 +14,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::ExitCode;
 use storage::Disk;
-use zookeeper_wire::config::Ensemble;
+use zookeeper_wire::config::{Ensemble, Server};
 
 /// The keys that the pod sets, or their prefixes.
 const RESERVED_KEYS: [&str; 7] =
@@ -30,6 +30,8 @@ pub fn load(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Conf
         let message = "dataLogDir is not supported by `quorate pod`, which keeps the data on one volume; remove the key";
         return Err(report_error(&ConfigError::Validation(message.to_owned())));
     }
+    // The pod's own name may not resolve yet, or resolve to its predecessor's address.
+    config.quorum_listen_on_all_ips = true;
     // The data directory has the membership, and zoo.cfg stays as it is.
     config.reconfig.iter_mut().for_each(|reconfig| reconfig.file = None);
     Ok(config)
@@ -47,11 +49,30 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
     }
     let data_dir = Path::new(values.text("dataDir"));
     write_id(data_dir, id(ordinal))?;
-    let client = if values.is_set("clientPort") { format!(";{}", values.number("clientPort")) } else { String::new() };
-    let line = |ordinal| (id(ordinal), format!("{}:2888:3888{client}", names.host(ordinal)));
+    if values.is_set("quorumListenOnAllIPs") && !values.is_true("quorumListenOnAllIPs") {
+        return Err(
+            values.invalid("quorumListenOnAllIPs", "must be true under `quorate pod`, because a pod's DNS record can be stale")
+        );
+    }
+    // Without a client address, the port can change, and Curator keeps its connect string instead of using the pods' names.
+    let line = |ordinal| (id(ordinal), format!("{}:2888:3888", names.host(ordinal)));
+    let is_pod = |server: &Server| server.addresses.iter().any(|address| names.ordinal(&address.host).is_some());
     let mut lines: Vec<(u64, String)> = Vec::new();
     if has_data(data_dir).map_err(ConfigError::DataDir)? {
         match stored_memberships(data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?.first() {
+            // Java does not update the stored membership. With an outdated one, this server could lead a second ensemble.
+            Some(stored) if !stored.servers.keys().map(|id| id.0).eq((0..size).map(id)) && was_used_by_java(data_dir) => {
+                return Err(ConfigError::DataDir(format!(
+                    "Java ZooKeeper has used {} since Quorate stored a membership of {} servers there, and the size is now {size}. \
+                     Return to Java, scale to the earlier size, and change the size after the adoption",
+                    data_dir.display(),
+                    stored.servers.len()
+                )));
+            }
+            // The volumes were copied to another StatefulSet, which must not contact the original.
+            Some(stored) if !stored.servers.values().any(is_pod) => {
+                lines.extend(stored.servers.keys().filter_map(|id| u8::try_from(id.0.checked_sub(1)?).ok()).map(line));
+            }
             Some(stored) => lines.extend(stored.servers.iter().map(|(id, server)| (id.0, server.to_string()))),
             // Java ZooKeeper wrote the data, with a server for each pod.
             None => lines.extend((0..size).map(line)),
@@ -73,6 +94,12 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
 
 fn id(ordinal: u8) -> u64 {
     u64::from(ordinal) + 1
+}
+
+/// Damaged files are left to the repair at startup.
+fn was_used_by_java(data_dir: &Path) -> bool {
+    let was_used = |epoch| zookeeper_storage::was_used_by_another_implementation(&Disk::read_only(data_dir), epoch).ok();
+    epoch(data_dir, "currentEpoch").ok().and_then(was_used).unwrap_or(false)
 }
 
 fn write_id(data_dir: &Path, id: u64) -> Result<(), ConfigError> {
@@ -129,6 +156,11 @@ pub fn configure(config: &mut Config, names: &PodNames, start: &Start) {
         let pods = hosts.iter().filter_map(|host| Some((NodeId(id(names.ordinal(host)?)), server_at(&own, host))));
         config.ensemble.servers.extend(pods);
     }
+}
+
+/// Makes this server the only member of a restored data directory, which would otherwise pass for Java's.
+pub fn store_initial_membership(config: &Config, data_dir: &Path) -> Result<(), String> {
+    store_membership(data_dir, &format!("{}\n", config.ensemble))
 }
 
 /// Durably makes the stopped server the only member.

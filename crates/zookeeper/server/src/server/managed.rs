@@ -1,6 +1,7 @@
 //! Serves the requests of `quorate pod`. They come from this process, so they need neither a session nor authentication.
 
 use crate::engine::Event;
+use crate::membership::stored_memberships;
 use crate::replica_state::{Mode, ReplicaThreadState};
 use consensus::NodeId;
 use reconciler::{Change, Member, ServerState};
@@ -36,7 +37,7 @@ struct ManagedZooKeeper {
 }
 
 impl ManagedServer for ManagedZooKeeper {
-    async fn observe(&mut self, confirm: bool) -> ServerState {
+    async fn observe(&mut self, confirm: bool) -> Option<ServerState> {
         let core = &self.core;
         let epoch = || (core.mode() == Mode::Leader).then(|| core.status().epoch);
         let before = epoch();
@@ -48,7 +49,11 @@ impl ManagedServer for ManagedZooKeeper {
             is_voter: !server.observer,
             is_active: id == me || self.is_synced(id),
         };
-        ServerState {
+        // Only a recovery needs these, so a serving server reads no file.
+        let is_stuck = protocol.is_membership_changing && core.mode() == Mode::Looking;
+        let stored = is_stuck.then(|| stored_memberships(&core.config().data_dir).ok()).flatten().unwrap_or_default();
+        Some(ServerState {
+            pending: stored.iter().skip(1).map(|pending| pending.servers.iter().map(describe).collect()).collect(),
             id: me.0,
             members: ensemble.servers.iter().map(describe).collect(),
             version: ensemble.version,
@@ -56,7 +61,7 @@ impl ManagedServer for ManagedZooKeeper {
             is_serving: core.mode() != Mode::Looking,
             is_leader: core.mode() == Mode::Leader,
             is_confirmed: is_confirmed && !protocol.is_membership_changing,
-        }
+        })
     }
 
     async fn change(&mut self, change: Change, version: u64) -> Result<(), String> {
