@@ -27,6 +27,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      # Helm comes from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - name: Install tools
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -1,6 +1,7 @@
 //! Tests that need the original servers or third-party clients.
 
 pub mod certificate_chains;
+pub mod chart;
 pub mod dashboards;
 pub mod kubernetes;
 pub mod manifests;

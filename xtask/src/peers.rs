@@ -16,7 +16,7 @@
 //!
 //! Each Java program's directory has a `classpath` file with one relative jar path per line. Small drivers for client libraries
 //! are also built here: for Curator and, for `prove`, the Rust crates etcd-client and zookeeper-client. Only `prove` fetches
-//! the programs of [`conda`], [`clickhouse`] and [`flink`].
+//! [`clickhouse`], [`flink`], and the programs of [`conda`] other than Helm.
 
 mod apt;
 mod archive;
@@ -45,7 +45,7 @@ pub(crate) type Fetcher = fn() -> Result<(), String>;
 
 /// Fetches all missing dependencies, continuing after failures.
 pub(crate) fn fetch() -> Result<(), String> {
-    let fetchers: [Fetcher; 11] = [
+    let fetchers: [Fetcher; 12] = [
         etcd::fetch,
         prometheus::fetch,
         zookeeper::fetch,
@@ -57,6 +57,7 @@ pub(crate) fn fetch() -> Result<(), String> {
         node::fetch,
         chromium::fetch,
         patroni::fetch,
+        conda::fetch_helm,
     ];
     let failed: Vec<String> = fetchers.iter().filter_map(|fetcher| fetcher().err()).collect();
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
