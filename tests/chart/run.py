@@ -12,6 +12,8 @@ import sys
 import time
 import traceback
 
+import bitnami
+import identity
 import scenarios
 from harness.cluster import Cluster
 from harness.control_plane import PEERS, ROOT
@@ -39,12 +41,14 @@ class Group:
 
 
 GROUPS = {
-    "etcd": Group("etcd", COMMON),
+    "etcd": Group("etcd", [*COMMON, identity.reject]),
     "zookeeper": Group("zookeeper", COMMON, helm="3.19.0"),
     "etcd-secure": Group("etcd", [*COMMON, scenarios.rotate], is_secure=True, helm="3.19.0"),
     "zookeeper-secure": Group("zookeeper", [*COMMON, scenarios.rotate], is_secure=True),
     "etcd-ipv6": Group("etcd", [scenarios.install], ipv6=True),
     "zookeeper-ipv6": Group("zookeeper", [scenarios.install], ipv6=True),
+    "etcd-bitnami": Group("etcd", [bitnami.adopt, bitnami.adopt_one], helm="3.19.0"),
+    "zookeeper-bitnami": Group("zookeeper", [bitnami.adopt, bitnami.adopt_one]),
 }
 
 

@@ -51,8 +51,10 @@ the Bitnami release removes a member when its pod stops: upgrade it with removeM
 {{- end }}
 {{- /* Helm deletes the old release's Secrets, unless they are marked. */}}
 {{- range list $v.auth.rbac.existingSecret $v.auth.token.privateKey.existingSecret $v.auth.client.existingSecret $v.auth.quorum.existingSecret $v.tls.existingSecret | compact | uniq }}
-{{- $annotations := dig "metadata" "annotations" dict (lookup "v1" "Secret" $.Release.Namespace .) }}
-{{- if and (eq (get $annotations "meta.helm.sh/release-name") $.Release.Name) (ne (get $annotations "helm.sh/resource-policy") "keep") $.Chart.IsRoot }}
+{{- $secret := lookup "v1" "Secret" $.Release.Namespace . }}
+{{- $annotations := dig "metadata" "annotations" dict $secret }}
+{{- $isBitnamis := eq (dig "metadata" "labels" "app.kubernetes.io/name" "" $secret) (include "quorate.name" $) }}
+{{- if and $isBitnamis (eq (get $annotations "meta.helm.sh/release-name") $.Release.Name) (ne (get $annotations "helm.sh/resource-policy") "keep") }}
 the upgrade would delete the Secret {{ . }}: run kubectl annotate --namespace {{ $.Release.Namespace }} secret {{ . }} helm.sh/resource-policy=keep
 {{- end }}
 {{- end }}

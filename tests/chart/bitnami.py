@@ -1,0 +1,169 @@
+"""Adopts a Bitnami release and goes back, with the commands and values of docs/kubernetes-bitnami.md.
+
+bitnami_release/ re-enacts Bitnami's charts and the scripts of their images. Its pods run real Go etcd and Java ZooKeeper.
+"""
+
+import contextlib
+import itertools
+import re
+import subprocess
+import time
+from pathlib import Path
+
+from clients import Credentials
+from harness.control_plane import PEERS, ROOT
+from harness.images import Image
+from release import CHART, WAIT
+from writers import Writers
+
+ORIGINAL = Path(__file__).with_name("bitnami_release")
+MANUAL = (ROOT / "docs/kubernetes-bitnami.md").read_text()
+PASSWORD = "secret"
+
+
+def image(product, files):
+    script = ORIGINAL / f"{product}.sh"
+    scripts = {"/run.sh": script, f"/opt/bitnami/scripts/{product}/healthcheck.sh": script}
+    return Image(files=scripts | {f"/peers/{name}": PEERS / path for name, path in files.items()}, entrypoint=["/run.sh"])
+
+
+IMAGES = {
+    "bitnami/etcd": image("etcd", {"etcd": "etcd-3.5.16/etcd", "etcdctl": "etcdctl-3.5.16/etcdctl"}),
+    "bitnami/zookeeper": image("zookeeper", {"java": "java", "zookeeper": "zookeeper-3.9.3"}),
+}
+
+
+def adopt(release):
+    """Three members keep their identities and all writes through an adoption, the way back, and a second adoption."""
+    original = install_original(release, 3)
+    members = release.members()
+    assert_rejected(release, "needs replicaCount=3", replicaCount=5)
+    assert_rejected(release, "needs fullnameOverride=", fullnameOverride="other")
+    assert_rejected(release, "would delete the Secret")
+    with measure_pause(release, "adoption"):
+        convert(release)
+    with measure_pause(release, "way back"):
+        go_back(release, original)
+    if release.product == "zookeeper":
+        disable_reconfig(release, original)
+    convert(release)
+    # A ZooKeeper server has no identity besides its number.
+    fields = 3 if release.product == "etcd" else 2
+    assert [it[:fields] for it in release.members()] == [it[:fields] for it in members], "the membership changed"
+    # The adopted cluster manages its members.
+    release.lose_volumes(release.pods()[1])
+    release.verify()
+
+
+def adopt_one(release):
+    """Bitnami's default of one replica is adopted, and then grows."""
+    install_original(release, 1)
+    convert(release)
+    release.values["replicaCount"] = 3
+    upgrade(release)
+    release.verify()
+
+
+def install_original(release, size):
+    """Returns the values of the original release."""
+    namespace = release.namespace
+    namespace.cluster.images |= IMAGES
+    if release.product == "etcd":
+        key = subprocess.run(["openssl", "genrsa", "2048"], capture_output=True, text=True, check=True).stdout
+        secrets = {"": {"etcd-root-password": PASSWORD}, "-jwt-token": {"jwt-token.pem": key}}
+    else:
+        secrets = {
+            "-client-auth": dict.fromkeys(["client-password", "server-password"], PASSWORD),
+            "-quorum-auth": dict.fromkeys(["quorum-learner-password", "quorum-server-password"], "other"),
+        }
+    original = {"product": release.product, "replicaCount": size, "secrets": secrets}
+    namespace.helm("install", release.name, ORIGINAL, *WAIT, values=original)
+    release.values["replicaCount"] = size
+    release.credentials = Credentials(user="root" if release.product == "etcd" else "app", password=PASSWORD)
+    # Bitnami's scripts take these steps in the first pod.
+    if release.product == "etcd":
+        for command in [f"user add root:{PASSWORD}", "user grant-role root root", "auth enable"]:
+            namespace.exec(release.pods()[0], "/peers/etcdctl", *command.split())
+    else:
+        client = release.retry("a session", lambda: release.connect(release.pods()[0]))
+        from kazoo.security import make_acl
+
+        for path in ["/", "/zookeeper", "/zookeeper/quota"]:
+            client.client.set_acls(path, [make_acl("sasl", "app", all=True)])
+        client.close()
+    release.writers = Writers(release)
+    verify(release, is_quorate=False)
+    return original
+
+
+def assert_rejected(release, expected, **values):
+    status, output = upgrade(release, check=False, **values)
+    assert status != 0 and expected in output, f"the upgrade with {values} was not rejected:\n{output}"
+
+
+def convert(release):
+    command = re.search(r"kubectl (annotate .*)", MANUAL)[1].replace("=store", f"={release.name}")
+    release.namespace.kubectl(*command.replace("=etcd", f"={release.product}").split())
+    upgrade(release)
+    verify(release, is_quorate=True)
+    release.test()
+
+
+def upgrade(release, check=True, **values):
+    manual = values_file(release, "rbac:" if release.product == "etcd" else "quorum:")
+    arguments = ["upgrade", release.name, CHART, "--values", manual, "--reset-values", *WAIT]
+    return release.namespace.helm(*arguments, values=release.values | values, check=check)
+
+
+def go_back(release, original):
+    namespace, is_etcd = release.namespace, release.product == "etcd"
+    additions = values_file(release, "initContainers:" if is_etcd else "ZOO_RECONFIG_ENABLED")
+    namespace.helm("upgrade", release.name, ORIGINAL, "--values", additions, "--reset-values", *WAIT, values=original)
+    namespace.kubectl("delete", "configmap", f"{release.fullname}-size")
+    verify(release, is_quorate=False)
+    for pod in [] if is_etcd else release.pods():
+        namespace.exec(pod, *re.search(r"kubectl exec \S+ -- (rm .*)", MANUAL)[1].split())
+    # A later restart must work too. For etcd, it must not convert the volume again.
+    restart(release, release.pods()[:1])
+
+
+def disable_reconfig(release, original):
+    release.namespace.helm("upgrade", release.name, ORIGINAL, "--reset-values", values=original)
+    restart(release, release.pods())
+
+
+def restart(release, pods):
+    old = release.uids(pods)
+    release.namespace.kubectl("delete", "pod", "--ignore-not-found", *pods)
+    release.namespace.wait("new pods", lambda: all(uid not in [None, *old] for uid in release.uids(pods)))
+    verify(release, is_quorate=False)
+
+
+def values_file(release, marker):
+    """Writes the manual's YAML block that contains `marker`."""
+    (block,) = [block for block in re.findall(r"```yaml\n(.*?)```", MANUAL, re.DOTALL) if marker in block]
+    path = release.namespace.cluster.directory / "manual.yaml"
+    path.write_text(block.replace("store-", f"{release.name}-"))
+    return path
+
+
+def verify(release, is_quorate):
+    namespace = release.namespace
+    namespace.kubectl("rollout", "status", f"statefulset/{release.fullname}", "--timeout=5m")
+    namespace.wait_ready(*release.pods())
+    images = [namespace.pod(pod)["spec"]["containers"][0]["image"] for pod in release.pods()]
+    assert all(("bitnami" not in image) == is_quorate for image in images), f"unexpected images {images}"
+    release.writers.wait_for_progress()
+    names = release.acknowledged()
+    for pod in release.pods():
+        lost = sorted(names - release.retry(f"the data of {pod}", lambda pod=pod: [release.request(pod, "read")])[0])
+        assert not lost, f"{pod} lacks {len(lost)} of {len(names)} acknowledged writes: {lost[:10]}"
+
+
+@contextlib.contextmanager
+def measure_pause(release, step):
+    """Reports the longest time without an acknowledged write."""
+    started = time.monotonic()
+    yield
+    times = sorted(write.finished for write in release.writers.since(started))
+    release.note += f"{step} paused writes for {max(later - earlier for earlier, later in itertools.pairwise(times)):.1f} s. "

@@ -1,0 +1,10 @@
+#!/bin/bash
+# Stands in for the scripts of Bitnami's etcd image. Unlike those, it never deletes data or changes the membership.
+set -eu
+case $0 in
+*/healthcheck.sh) exec /peers/etcdctl endpoint health --user "root:$(<"$ETCD_ROOT_PASSWORD_FILE")" ;;
+esac
+if [[ -d $ETCD_DATA_DIR ]]; then
+    chmod -R 700 "$ETCD_DATA_DIR"
+fi
+exec /peers/etcd
