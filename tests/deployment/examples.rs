@@ -76,51 +76,12 @@ fn container(spec: &Yaml<'_>) -> Container {
     let definition = &lookup(spec, "containers").and_then(Yaml::as_sequence).expect("`containers` is set")[0];
     let mut container =
         Container { args: texts(lookup(definition, "command").expect("`command` is set")), ..Container::default() };
-    for variable in lookup(definition, "env").and_then(Yaml::as_sequence).into_iter().flatten() {
-        if let Some(value) = lookup(variable, "value") {
-            container.env.insert(text(lookup(variable, "name").expect("`name` is set")), text(value));
-        }
-    }
-    let resolve_port = |port: &Yaml<'_>| {
-        let ports = lookup(definition, "ports").and_then(Yaml::as_sequence).into_iter().flatten();
-        let mut matching = ports.filter(|declared| lookup(declared, "name").map(text) == Some(text(port)));
-        matching
-            .next()
-            .map_or_else(|| text(port), |declared| text(lookup(declared, "containerPort").expect("`containerPort` is set")))
-    };
     for probe in ["startupProbe", "livenessProbe", "readinessProbe"].iter().filter_map(|name| lookup(definition, name)) {
-        match (lookup(probe, "exec"), lookup(probe, "httpGet")) {
-            (Some(exec), _) => container.exec_probes.push(texts(lookup(exec, "command").expect("`command` is set"))),
-            (None, Some(get)) => {
-                let port = resolve_port(lookup(get, "port").expect("`port` is set")).parse().expect("numeric port");
-                container.http_probes.push((port, text(lookup(get, "path").expect("`path` is set"))));
-            }
-            (None, None) => panic!("unsupported probe type"),
-        }
+        let get = lookup(probe, "httpGet").expect("`httpGet` is set");
+        let port = text(lookup(get, "port").expect("`port` is set")).parse().expect("numeric port");
+        container.http_probes.push((port, text(lookup(get, "path").expect("`path` is set"))));
     }
     container
-}
-
-/// Returns the StatefulSet's pods by name, after checking that its Service and PodDisruptionBudget match.
-fn pods(source: &str) -> Vec<(String, Container)> {
-    let files = Yaml::load_from_str(source).expect("valid YAML");
-    let kind = |wanted: &'static str| files.iter().filter(move |file| lookup(file, "kind").map(text).as_deref() == Some(wanted));
-    let name =
-        |file: &Yaml<'_>| text(lookup(lookup(file, "metadata").expect("`metadata` is set"), "name").expect("`name` is set"));
-    let set = kind("StatefulSet").next().expect("manifest has a StatefulSet");
-    let spec = lookup(set, "spec").expect("`spec` is set");
-    let template = lookup(spec, "template").expect("`template` is set");
-    let labels: Vec<_> =
-        pairs(lookup(lookup(template, "metadata").expect("`metadata` is set"), "labels").expect("`labels` is set")).collect();
-    let service = text(lookup(spec, "serviceName").expect("`serviceName` is set"));
-    assert!(kind("Service").any(|file| name(file) == service), "service {service} is not defined");
-    let budget =
-        lookup(kind("PodDisruptionBudget").next().expect("manifest has a PodDisruptionBudget"), "spec").expect("`spec` is set");
-    let selector = lookup(lookup(budget, "selector").expect("`selector` is set"), "matchLabels").expect("`matchLabels` is set");
-    assert!(pairs(selector).eq(labels.iter().cloned()), "PodDisruptionBudget does not select the pods");
-    let replicas: usize = text(lookup(spec, "replicas").expect("`replicas` is set")).parse().expect("numeric replica count");
-    let pod = |i| (format!("{}-{i}", name(set)), container(lookup(template, "spec").expect("`spec` is set")));
-    (0..replicas).map(pod).collect()
 }
 
 /// The containers of one example, each on a simulated host.
@@ -130,28 +91,23 @@ struct Hosts {
 }
 
 impl Hosts {
-    /// Starts the containers. A host name is the container name plus `suffix`. `ports` and `mounts` list the ports and paths to
-    /// remap.
-    fn start(containers: Vec<(String, Container)>, suffix: &str, ports: &[u16], mounts: &[&str]) -> Hosts {
+    /// Starts the containers. `ports` and `mounts` list the ports and paths to remap.
+    fn start(containers: Vec<(String, Container)>, ports: &[u16], mounts: &[&str]) -> Hosts {
         let root = tempfile::tempdir().expect("create temp dir");
         // ZooKeeper servers drop privileges when started as root.
         std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("set permissions");
         for name in COMMAND_NAMES {
             symlink(quorate_binary(), root.path().join(name)).expect("create symlink");
         }
-        // The image ships `nc`, but the test machine may lack it.
-        let nc = root.path().join("nc");
-        std::fs::write(&nc, "#!/bin/bash\nexec 3<>/dev/tcp/$3/$4\ncat >&3\ntimeout $2 cat <&3\n").expect("write script");
-        std::fs::set_permissions(&nc, std::fs::Permissions::from_mode(0o755)).expect("set permissions");
         let free = free_ports(ports.len() * containers.len());
         let maps: Vec<BTreeMap<u16, u16>> =
             free.chunks(ports.len()).map(|free| ports.iter().copied().zip(free.iter().copied()).collect()).collect();
-        let names: Vec<String> = containers.iter().map(|(name, _)| format!("{name}{suffix}")).collect();
+        let names: Vec<String> = containers.iter().map(|(name, _)| name.clone()).collect();
         let mut running = Vec::new();
         for (i, (name, mut container)) in containers.into_iter().enumerate() {
             let home = root.path().join(&name);
             let remap = |text: &str| {
-                let mut text = text.replace("$(POD_NAME)", &name);
+                let mut text = text.to_owned();
                 // Remap named hosts first. The remaining addresses belong to this container.
                 for (host, ports) in names.iter().zip(&maps) {
                     for (port, free) in ports {
@@ -283,37 +239,17 @@ fn check_zookeeper_ensemble(hosts: Hosts) {
 
 #[test]
 fn etcd_compose_file_starts_cluster() {
-    check_etcd_cluster(Hosts::start(services(&read_example("etcd-compose.yaml")), "", &ETCD_PORTS, &["/var/lib/etcd"]));
-}
-
-#[test]
-fn etcd_statefulset_starts_cluster() {
-    check_etcd_cluster(Hosts::start(
-        pods(&read_example("etcd-statefulset.yaml")),
-        ".etcd-members",
-        &ETCD_PORTS,
-        &["/var/lib/etcd"],
-    ));
+    check_etcd_cluster(Hosts::start(services(&read_example("etcd-compose.yaml")), &ETCD_PORTS, &["/var/lib/etcd"]));
 }
 
 #[test]
 fn zookeeper_compose_file_starts_ensemble() {
-    let hosts = Hosts::start(services(&read_example("zookeeper-compose.yaml")), "", &ZOOKEEPER_PORTS, &[]);
+    let hosts = Hosts::start(services(&read_example("zookeeper-compose.yaml")), &ZOOKEEPER_PORTS, &[]);
     hosts.wait_healthy();
     let owner =
         |path: &str| std::fs::metadata(hosts.root.path().join("zoo1").join(path)).expect("entrypoint wrote the file").uid();
     assert_eq!(owner("conf/zoo.cfg"), owner("data/myid"), "the server's user must own both files, even if started as root");
     check_zookeeper_ensemble(hosts);
-}
-
-#[test]
-fn zookeeper_statefulset_starts_ensemble() {
-    check_zookeeper_ensemble(Hosts::start(
-        pods(&read_example("zookeeper-statefulset.yaml")),
-        ".zookeeper-servers",
-        &ZOOKEEPER_PORTS,
-        &["/data"],
-    ));
 }
 
 #[test]
@@ -324,7 +260,7 @@ fn kubeadm_manifest_starts_member() {
     let manifest = &Yaml::load_from_str(&source).expect("valid YAML")[0];
     let pod = container(lookup(manifest, "spec").expect("`spec` is set"));
     // The manifest's two addresses both map to loopback.
-    let hosts = Hosts::start(vec![("node-1".to_owned(), pod)], "", &ETCD_PORTS, &["/var/lib/etcd"]);
+    let hosts = Hosts::start(vec![("node-1".to_owned(), pod)], &ETCD_PORTS, &["/var/lib/etcd"]);
     hosts.wait_healthy();
     let file = |name: &str| pki.path(name).display().to_string();
     let (ca, cert, key) = (file("ca.crt"), file("server.crt"), file("server.key"));

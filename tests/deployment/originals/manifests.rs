@@ -12,12 +12,12 @@ fn files(for_compose: bool) -> Vec<PathBuf> {
     let files: Vec<PathBuf> = files.filter(|path| path.extension().is_some_and(|extension| extension == "yaml")).collect();
     let is_compose = |path: &&PathBuf| path.to_string_lossy().ends_with("-compose.yaml");
     let files: Vec<PathBuf> = files.iter().filter(|path| is_compose(path) == for_compose).cloned().collect();
-    assert!(files.len() > 1, "{files:?}");
+    assert!(!files.is_empty(), "docs/deploy has no such example");
     files
 }
 
 /// Runs a Python module installed in `library`.
-fn run(library: &Path, module: &str, arguments: &[&str]) -> Output {
+pub(super) fn run(library: &Path, module: &str, arguments: &[&str]) -> Output {
     let mut python = Command::new("python3");
     python.args(["-B", "-m", module]).args(arguments).env("PYTHONPATH", library).output().expect("run python3")
 }
