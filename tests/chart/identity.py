@@ -12,18 +12,18 @@ def reject(release):
         values = release.values | change
         status, output = namespace.helm("upgrade", release.name, CHART, values=values, check=False)
         assert status != 0 and "a running cluster cannot change" in output, f"Helm accepts {change}:\n{output}"
-        status, log = run_hooks(release, values)
+        status, log = run_check(release, values)
         assert status != 0 and "a running cluster cannot change" in log, f"the Job accepts {change}:\n{log}"
-    status, log = run_hooks(release, release.values)
+    status, log = run_check(release, release.values)
     assert status == 0, f"the Job rejects unchanged values:\n{log}"
     release.verify()
     assert release.uids(release.pods()) == uids, "a rejected upgrade replaced a pod"
 
 
-def run_hooks(release, values):
-    """Applies the hooks as Argo CD does. Returns the Job's exit status and log."""
+def run_check(release, values):
+    """Applies the first hook as Argo CD does. Returns the Job's exit status and log."""
     namespace, known = release.namespace, len(release.namespace.history())
-    namespace.apply(namespace.helm("template", release.name, CHART, "--show-only=templates/hooks.yaml", values=values))
+    namespace.apply(namespace.helm("template", release.name, CHART, "--show-only=templates/check.yaml", values=values))
     (pod,) = namespace.wait("the Job's pod", lambda: namespace.history()[known:])
     (container,) = pod.containers
     namespace.wait("the Job to end", lambda: container.is_finished)

@@ -112,8 +112,11 @@ fn every_pod_of_the_chart_is_restricted_and_only_members_are_selected() {
     for values in VALUE_SETS {
         let objects = helm.objects(values);
         let of_kind = |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
-        for kind in ["StatefulSet", "Job", "Pod"] {
-            let object = of_kind(kind).next().expect("the chart has this kind");
+        let workloads =
+            ["StatefulSet", "Job", "Pod"].into_iter().flat_map(|kind| of_kind(kind).map(move |object| (kind, object)));
+        let workloads: Vec<_> = workloads.collect();
+        assert_eq!(workloads.len(), 4, "the members, two hooks and the test");
+        for (kind, object) in workloads {
             let pod = if kind == "Pod" { object } else { &object["spec"]["template"] };
             let (outer, inner) = (&pod["spec"]["securityContext"], &pod["spec"]["containers"][0]["securityContext"]);
             assert!(outer["runAsNonRoot"] == true && outer["seccompProfile"]["type"] == "RuntimeDefault", "{kind}: {outer}");

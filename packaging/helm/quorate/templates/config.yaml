@@ -1,4 +1,4 @@
-# What is installed. Unlike the size, it changes only after the Job in hooks.yaml has accepted an upgrade.
+# What is installed. Unlike the size, it changes only after the hooks have accepted an upgrade.
 apiVersion: v1
 kind: ConfigMap
 metadata:

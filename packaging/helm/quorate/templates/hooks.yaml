@@ -33,25 +33,12 @@ spec:
         - name: prepare
           {{- include "quorate.containerSettings" . | nindent 10 }}
           {{- include "quorate.toolResources" . | nindent 10 }}
-          # validate.yaml makes the same comparison, but `helm template` gives it no access to the cluster.
           # The timeout is below Helm's, so that the log has the reason for a failure.
-          command:
-            - bash
-            - -c
-            - |
-              file=/etc/quorate/installed/identity
-              if [[ -e $file ]] && running=$(<$file) && [[ $running != "$IDENTITY" ]]; then
-                echo "a running cluster cannot change from \"$running\" to \"$IDENTITY\":" \
-                  "restore the previous values, or install another release from a backup" >&2
-                exit 1
-              fi
-              exec quorate pod wait --timeout 4m
+          command: [quorate, pod, wait, --timeout, 4m]
           env:
             {{- include "quorate.toolEnv" . | nindent 12 }}
             - name: QUORATE_POD_REPLICAS_FILE
               value: /etc/quorate/installed/replicas
-            - name: IDENTITY
-              value: {{ include "quorate.identity" . | quote }}
           volumeMounts:
             - name: installed
               mountPath: /etc/quorate/installed

@@ -127,7 +127,7 @@
 {{- end }}
 
 {{- /*
-  Changes that the running cluster would not survive. `helm template` looks up nothing. There, the Job in hooks.yaml
+  Changes that the running cluster would not survive. `helm template` looks up nothing. There, the Job in check.yaml
   compares the identity, and an adoption with the wrong size or TLS setting stops before it has replaced a second pod.
 */}}
 {{- with dig "data" "identity" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "quorate.installedName" .)) }}
