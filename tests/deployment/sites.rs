@@ -111,10 +111,14 @@ impl Cluster {
                 self.servers.start([tie_breaker]);
             }
         }
-        for (&(name, _, load), [without, with]) in clients.iter().zip(&results) {
+        for ((name, ..), [without, with]) in clients.iter().zip(&results) {
             println!("{name}, with the tie-breaker: {with}\n{name}, without it: {without}");
-            // A write that waits for the tie-breaker takes at least a round trip. A heavy load also waits for the CPU.
-            assert!(load == Load::Heavy || with.percentile(50) < DISTANT_ROUND_TRIP, "writes wait for the tie-breaker");
+            // A write that waits for the tie-breaker takes at least a round trip. So can one that waits for a busy CPU.
+            if without.percentile(50) < DISTANT_ROUND_TRIP / 4 {
+                assert!(with.percentile(50) < DISTANT_ROUND_TRIP, "writes wait for the tie-breaker");
+            } else {
+                println!("{name}: not compared, because writes are slow even without the tie-breaker");
+            }
         }
         self.assert_one_term(results.iter().flatten());
         self.assert_nothing_lost();
