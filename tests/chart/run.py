@@ -28,6 +28,8 @@ COMMON = [
     scenarios.lose_two,
     scenarios.backup,
 ]
+# These also run with the delays of CoreDNS's cache and of a real kubelet.
+SLOW = [scenarios.scale, scenarios.upgrade, scenarios.lose_one]
 
 
 @dataclasses.dataclass
@@ -38,6 +40,9 @@ class Group:
     is_secure: bool = False
     ipv6: bool = False
     helm: str = "4.2.0"
+    # Seconds by which DNS, and ConfigMap and Secret volumes, are behind.
+    dns_delay: int = 3
+    volume_delay: int = 5
 
 
 GROUPS = {
@@ -45,6 +50,8 @@ GROUPS = {
     "zookeeper": Group("zookeeper", COMMON, helm="3.19.0"),
     "etcd-secure": Group("etcd", [*COMMON, scenarios.rotate], is_secure=True, helm="3.19.0"),
     "zookeeper-secure": Group("zookeeper", [*COMMON, scenarios.rotate], is_secure=True),
+    "etcd-slow": Group("etcd", SLOW, dns_delay=30, volume_delay=60),
+    "zookeeper-slow": Group("zookeeper", SLOW, dns_delay=30, volume_delay=60),
     "etcd-ipv6": Group("etcd", [scenarios.install], ipv6=True),
     "zookeeper-ipv6": Group("zookeeper", [scenarios.install], ipv6=True),
     "etcd-bitnami": Group("etcd", [bitnami.adopt, bitnami.adopt_one], helm="3.19.0"),
@@ -86,7 +93,8 @@ def select(group, names):
 
 def run_group(name, options):
     group, has_failed = GROUPS[name], False
-    with Cluster(f"{options.output}/{name}", options.image, ipv6=group.ipv6) as cluster:
+    delays = {"dns_delay": group.dns_delay, "volume_delay": group.volume_delay}
+    with Cluster(f"{options.output}/{name}", options.image, ipv6=group.ipv6, **delays) as cluster:
         cluster.helm_program = PEERS / f"helm-{group.helm}/env/bin/helm"
         for title, scenario in select(name, options.names).items():
             namespace, started, details = cluster.namespace(title), time.monotonic(), ""

@@ -189,7 +189,7 @@ def assert_no_failure(release, started):
     # The writers excuse an unready pod.
     unready = [pod.name for pod in release.namespace.history() if any(lapse >= started for lapse in pod.containers[0].lapses)]
     assert not unready, f"{unready} became unready"
-    writes = release.writers.since(started)
+    writes = [write for write in release.writers.since(started) if write.is_at_ready_pod]
     release.note = f"no failure in {len(writes)} writes, slowest {max(it.finished - it.started for it in writes):.2f} s"
 
 

@@ -6,7 +6,7 @@ import itertools
 import threading
 import time
 
-Write = collections.namedtuple("Write", "name target started finished position")
+Write = collections.namedtuple("Write", "name target started finished position is_at_ready_pod")
 Failure = collections.namedtuple("Failure", "target time error")
 
 SERVICE = "service"
@@ -58,7 +58,8 @@ class Writers:
                 while not self.stopped.wait(PAUSE_SECONDS):
                     name, started, was_serving = f"w{next(NUMBERS)}", time.monotonic(), self.is_serving(target, uid)
                     position = client.write(name)
-                    self.writes.append(Write(name, target, started, time.monotonic(), position))
+                    is_at_ready_pod = was_serving and self.is_serving(target, uid)
+                    self.writes.append(Write(name, target, started, time.monotonic(), position, is_at_ready_pod))
         except Exception as error:
             failure = Failure(target, time.monotonic(), " ".join(repr(error).split())[:300])
             if was_serving and self.is_serving(target, uid):
