@@ -7,6 +7,7 @@ import re
 import socket
 import ssl
 import sys
+import threading
 from pathlib import Path
 
 from harness.control_plane import PEERS
@@ -15,6 +16,8 @@ from harness.network import host_port
 os.environ |= {"GRPC_ENABLE_FORK_SUPPORT": "0", "GRPC_VERBOSITY": "NONE"}
 sys.path += [str(PEERS / name) for name in ["python-etcd3", "kazoo", "pure-sasl"]]
 logging.getLogger("kazoo").setLevel(logging.CRITICAL + 1)
+# kazoo's connection thread ends with an exception if the password is wrong.
+threading.excepthook = lambda report: report.exc_type.__module__.startswith("kazoo") or threading.__excepthook__(report)
 
 # Timeout for a request, in seconds.
 TIMEOUT = 15
