@@ -63,7 +63,7 @@ def main():
     parser = argparse.ArgumentParser(prog="cargo xtask prove chart [--binary FILE]")
     parser.add_argument("names", nargs="*", metavar="NAME", help="GROUP, SCENARIO or GROUP/SCENARIO; by default all")
     parser.add_argument("--list", action="store_true", help="print the selected scenarios without running them")
-    parser.add_argument("--jobs", type=int, default=5, help="number of groups that run at once")
+    parser.add_argument("--jobs", type=int, default=6, help="number of groups that run at once")
     parser.add_argument("--output", default=ROOT / "target/chart", help="directory for the logs")
     parser.add_argument("--image", help=argparse.SUPPRESS)
     parser.add_argument("--group", help=argparse.SUPPRESS)

@@ -146,8 +146,7 @@ class Container:
         if "sleep" in hook:
             ended.wait(min(hook["sleep"]["seconds"], grace_seconds))
         elif "exec" in hook:
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self.exec(hook["exec"]["command"], timeout=grace_seconds)
+            self.exec(hook["exec"]["command"], timeout=grace_seconds)
         self.signal(signal.SIGTERM)
         # The kubelet always grants two seconds.
         if not ended.wait(max(deadline - time.monotonic(), 2)):
@@ -160,9 +159,9 @@ class Container:
                 os.kill(self.pid, number)
 
     def exec(self, command, timeout, stdin=""):
-        command = [*RUNTIME, "exec", self.directory / "spec.json", str(self.pid), *command]
+        command = [*RUNTIME, "exec", self.directory / "spec.json", str(self.pid), str(timeout), *command]
         output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-        return subprocess.run(command, input=stdin, text=True, errors="replace", timeout=timeout, **output)
+        return subprocess.run(command, input=stdin, text=True, errors="replace", **output)
 
     def status(self):
         return {

@@ -4,7 +4,6 @@ import contextlib
 import http.client
 import socket
 import ssl
-import subprocess
 
 # The kubelet does not verify certificates.
 INSECURE = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -46,5 +45,5 @@ def succeeds(container, probe):
             response = connection.getresponse()
             response.read()
             return 200 <= response.status < 400
-    except (OSError, http.client.HTTPException, subprocess.TimeoutExpired):
+    except (OSError, http.client.HTTPException):
         return False

@@ -1,7 +1,7 @@
 """The container runtime. The kubelet runs this file as a program.
 
-    runtime.py run SPEC         starts a container, writes its process id to a file, and exits with its status
-    runtime.py exec SPEC PID COMMAND...
+    runtime.py run SPEC                           starts a container, writes its process id to a file, and exits with its status
+    runtime.py exec SPEC PID SECONDS COMMAND...   runs a command in a container, and kills it after that time
 
 SPEC is a JSON file from `container.Container`.
 """
@@ -25,7 +25,7 @@ def main():
     if action == "run":
         run(spec)
     else:
-        enter(spec, arguments[0], arguments[1:])
+        enter(spec, arguments[0], int(arguments[1]), arguments[2:])
 
 
 def run(spec):
@@ -47,12 +47,16 @@ def run(spec):
     sys.exit(linux.wait_for_exit(pid))
 
 
-def enter(spec, target, command):
+def enter(spec, target, seconds, command):
     for namespace in [os.open(f"/proc/{target}/ns/{kind}", os.O_RDONLY) for kind in ["net", "uts", "ipc", "pid", "mnt"]]:
         linux.call("setns", namespace, 0)
     pid = os.fork()
     if pid == 0:
+        os.setsid()
         execute(spec, command)
+    # This process must outlive the command. Nobody else would reap it, and the container cannot end before that.
+    signal.signal(signal.SIGALRM, lambda *_: os.killpg(pid, signal.SIGKILL))
+    signal.alarm(max(seconds, 1))
     sys.exit(linux.wait_for_exit(pid))
 
 
