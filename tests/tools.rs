@@ -7,6 +7,7 @@ pub mod dev;
 pub mod dev_page;
 pub mod etcdctl;
 pub mod full_disks;
+pub mod grammar;
 pub mod host_failover;
 pub mod incidents;
 pub mod lab;

@@ -25,6 +25,7 @@ fn invalid_flags_report_cause_and_use_etcd_exit_codes() {
         (&["--cert-file", "c.pem"], 1, "--cert-file requires --key-file"),
         (&["gateway", "start", "--listen-addr=23790"], 1, "cannot listen on --listen-addr=23790"),
         (&["grpc-proxy", "start"], 2, "grpc-proxy is not supported"),
+        (&["--config", "m1.yml"], 1, "did you mean --config-file?"),
         (&["--config-file", "/nowhere.yml"], 1, "cannot use the configuration file /nowhere.yml"),
     ] {
         let output = quorate(&[&["etcd"], arguments].concat());

@@ -1,11 +1,12 @@
 //! Command-line arguments. `quorate etcd` and `quorate zookeeper` parse theirs separately.
 
 use bench::args::BenchCommand;
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use dev::args::DevArgs;
 use lab::args::{LabArgs, SimArgs};
 use std::path::PathBuf;
 use why::args::WhyArgs;
+use zookeeper_client::ConnectionArgs;
 
 /// One binary that replaces etcd and ZooKeeper.
 #[derive(Parser)]
@@ -47,7 +48,7 @@ pub(crate) enum Command {
     /// Read and write a ZooKeeper tree
     Zk {
         #[command(flatten)]
-        reach: Box<zookeeper_client::ConnectionArgs>,
+        reach: Box<ConnectionArgs>,
         #[command(subcommand)]
         action: Box<zookeeper_client::ZkSubcommand>,
     },
@@ -76,6 +77,8 @@ pub(crate) enum Command {
         /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
+    /// Print the version and the build details
+    Version,
     /// Print the table of etcd flags for docs/reference/
     #[command(hide = true)]
     FlagTable,
@@ -97,10 +100,24 @@ pub(crate) enum Command {
 }
 
 impl Cli {
+    pub(crate) fn definition() -> clap::Command {
+        crate::help::group_commands(Cli::command().mut_subcommand("zk", ConnectionArgs::add_output_option))
+    }
+
+    /// Exits if the command line is invalid, or requests help.
+    pub(crate) fn from_command_line() -> Cli {
+        let matches = Cli::definition().get_matches();
+        let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut Cli::definition()).exit());
+        if let (Command::Zk { reach, .. }, Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
+            reach.apply_output_option(matches);
+        }
+        cli
+    }
+
     /// Generates a shell completion script that omits hidden commands.
     pub(crate) fn completion(shell: clap_complete::Shell) -> Vec<u8> {
         let mut script = Vec::new();
-        let all = Cli::command();
+        let all = Cli::definition();
         let visible = all.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
         clap_complete::generate(shell, &mut clap::Command::new("quorate").subcommands(visible), "quorate", &mut script);
         script
@@ -109,7 +126,7 @@ impl Cli {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CheckArgs {
-    /// An etcd.yml, a zoo.cfg, or a file of ETCD_* variables such as /etc/default/etcd [default: the current environment]
+    /// An etcd.yml, a zoo.cfg, a JAAS file, or a file of ETCD_* variables such as /etc/default/etcd [default: the current environment]
     pub(crate) file: Option<PathBuf>,
     /// Exit with status 1 if there are warnings
     #[arg(long)]
@@ -122,10 +139,9 @@ pub(crate) struct CheckArgs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn the_command_line_is_consistent() {
-        Cli::command().debug_assert();
+        Cli::definition().debug_assert();
     }
 }

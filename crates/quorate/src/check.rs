@@ -15,6 +15,8 @@ enum ConfigFormat {
     Variables,
     /// ZooKeeper's zoo.cfg.
     ZooCfg,
+    /// The login modules for ZooKeeper's SASL.
+    Jaas,
 }
 
 pub(crate) fn run(options: &args::CheckArgs) -> ExitCode {
@@ -68,12 +70,13 @@ fn dry_run(options: &args::CheckArgs) -> Result<CheckReport, StartupFailure> {
                 variables.clone(),
             )
         }
-        ConfigFormat::ZooCfg if !options.flags.is_empty() => {
+        ConfigFormat::ZooCfg | ConfigFormat::Jaas if !options.flags.is_empty() => {
             let reason =
                 format!("{} is a ZooKeeper configuration and cannot be combined with etcd flags after --", path.display());
             Err(StartupFailure { reason, code: 2 })
         }
         ConfigFormat::ZooCfg => zookeeper_server::command::dry_run(path),
+        ConfigFormat::Jaas => zookeeper_server::command::check_jaas(path),
     }
 }
 
@@ -105,6 +108,7 @@ fn detect_format(path: &Path, content: &str) -> ConfigFormat {
     match extension {
         "cfg" | "properties" => ConfigFormat::ZooCfg,
         "yml" | "yaml" => ConfigFormat::Yaml,
+        _ if content.contains('{') && content_lines(content).any(|line| line.contains("LoginModule")) => ConfigFormat::Jaas,
         _ if content_lines(content).next().is_some_and(is_property) => ConfigFormat::ZooCfg,
         _ => ConfigFormat::Yaml,
     }

@@ -29,12 +29,12 @@ extern crate cli;
 mod args;
 mod check;
 mod container;
+mod help;
 mod manual;
 mod version;
 
 use args::{Cli, Command};
 use bench::args::BenchCommand;
-use clap::Parser;
 use cli::processes;
 use lab::simulate;
 use std::io::Write as _;
@@ -68,8 +68,14 @@ fn main() -> ExitCode {
         }
         (_, Some("zookeeper")) => serve(|| zookeeper_server::command::run(&arguments[2..])),
         (_, Some(processes::SUPERVISED_SUBCOMMAND)) => processes::exec_supervised(&arguments[2..]),
+        (_, Some(name @ ("lock" | "elect" | "make-mirror" | "downgrade"))) => {
+            eprintln!(
+                "quorate: {name} is a command of etcdctl; run `etcdctl {name}`, where etcdctl may be a link to this program"
+            );
+            ExitCode::from(2)
+        }
         _ if version::is_requested(&arguments[1..]) => version::print_verbose(),
-        _ => command(Cli::parse().command),
+        _ => command(Cli::from_command_line().command),
     }
 }
 
@@ -103,6 +109,7 @@ fn command(command: Command) -> ExitCode {
         Command::Bench { action: BenchCommand::Failover(options) } => bench::failover(&options),
         Command::Bench { action: BenchCommand::Zookeeper(options) } => bench::zookeeper(&options),
         Command::Bench { action: BenchCommand::Etcd { load } } => bench::etcd(&load),
+        Command::Version => version::print_verbose(),
         Command::FlagTable => {
             print!("{}", etcd_server::command::flag_table());
             ExitCode::SUCCESS

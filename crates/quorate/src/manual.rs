@@ -2,14 +2,13 @@
 
 use crate::args::Cli;
 
-use clap::CommandFactory;
 use clap_mangen::roff::{Roff, roman};
 use std::io;
 use std::path::Path;
 
 /// Writes one page per command into `dir`.
 pub(crate) fn write(dir: &Path) -> io::Result<()> {
-    clap_mangen::generate_to(Cli::command(), dir)?;
+    clap_mangen::generate_to(Cli::definition(), dir)?;
     for mut tool in etcd_client::tool_definitions() {
         let help = tool.render_help().to_string();
         page(dir, tool.get_name(), "replacement for the etcd tool of the same name", &help)?;

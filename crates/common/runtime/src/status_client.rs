@@ -8,6 +8,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use journal::StatusEvent;
 use serde::Deserialize;
+use std::error::Error;
 use std::time::Duration;
 use tls::{Connector, HttpConnector};
 
@@ -86,7 +87,13 @@ impl StatusClient {
 
     /// Fetches a member's status. Returns `None` on error or timeout.
     pub async fn status(&self, client_url: &str, timeout: Duration) -> Option<MemberReport> {
-        serde_json::from_slice(&self.get(client_url, "/quorate/status", timeout).await?).ok()
+        self.try_status(client_url, timeout).await.ok()
+    }
+
+    /// Like [`Self::status`], with the reason for a failure.
+    pub async fn try_status(&self, client_url: &str, timeout: Duration) -> Result<MemberReport, String> {
+        let body = self.try_get(client_url, "/quorate/status", timeout).await?;
+        serde_json::from_slice(&body).map_err(|_| "the response is not a member's status".to_owned())
     }
 
     /// Fetches a member's facts about its cluster.
@@ -116,11 +123,23 @@ impl StatusClient {
     }
 
     async fn get(&self, client_url: &str, path: &str, timeout: Duration) -> Option<Bytes> {
-        let uri = format!("{client_url}{path}").parse().ok()?;
-        let request = async {
-            let response = self.client.get(uri).await.ok().filter(|response| response.status().is_success())?;
-            Some(response.into_body().collect().await.ok()?.to_bytes())
-        };
-        tokio::time::timeout(timeout, request).await.ok().flatten()
+        self.try_get(client_url, path, timeout).await.ok()
     }
+
+    async fn try_get(&self, client_url: &str, path: &str, timeout: Duration) -> Result<Bytes, String> {
+        let uri = format!("{client_url}{path}").parse::<hyper::Uri>().map_err(|error| root_cause(&error))?;
+        let request = async {
+            let response = self.client.get(uri).await.map_err(|error| root_cause(&error))?;
+            if !response.status().is_success() {
+                return Err(format!("HTTP status {}", response.status()));
+            }
+            Ok(response.into_body().collect().await.map_err(|error| root_cause(&error))?.to_bytes())
+        };
+        tokio::time::timeout(timeout, request).await.unwrap_or_else(|_| Err("timed out".to_owned()))
+    }
+}
+
+/// The outer errors only say that a connection failed.
+fn root_cause(error: &(dyn Error + 'static)) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
 }

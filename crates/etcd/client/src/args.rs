@@ -69,6 +69,20 @@ pub(crate) enum QuorateCommand {
     /// List and disarm alarms
     #[command(subcommand)]
     Alarm(cluster::AlarmCommand),
+    /// Query individual endpoints
+    #[command(subcommand)]
+    Endpoint(cluster::EndpointCommand),
+    /// Defragment members (Quorate members reclaim space automatically)
+    Defrag {
+        #[command(flatten)]
+        scope: cluster::ScopeArgs,
+    },
+    /// Transfer leadership; the endpoints must include the current leader
+    MoveLeader {
+        /// Hexadecimal ID of the new leader
+        #[arg(value_name = "MEMBER", value_parser = cluster::member_id)]
+        id: u64,
+    },
     /// Show which prefixes take the space, and which clients and prefixes make the load
     Top(usage::TopArgs),
     /// Show, upgrade or downgrade the etcd cluster version

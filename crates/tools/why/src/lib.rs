@@ -62,7 +62,12 @@ pub fn run(options: &args::WhyArgs) -> ExitCode {
 }
 
 fn build_report(options: &args::WhyArgs) -> Result<String, String> {
-    let paths = if options.places.is_empty() { dev_dirs()? } else { options.places.clone() };
+    let endpoints: Vec<String> = options.endpoints.iter().filter(|endpoint| !endpoint.is_empty()).cloned().collect();
+    let paths = match (&options.places[..], &endpoints[..]) {
+        ([], []) => dev_dirs()?,
+        ([], _) => etcd_client::Endpoint::parse_all(&endpoints, &options.tls)?.into_iter().map(endpoint_url).collect(),
+        (places, _) => places.to_vec(),
+    };
     let clusters = sources::read(&paths, &options.tls)?;
     let several = clusters.len() > 1;
     let mut output = String::new();
@@ -120,6 +125,11 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String, String> {
         }
     }
     Ok(sections.join("\n"))
+}
+
+fn endpoint_url(endpoint: etcd_client::Endpoint) -> PathBuf {
+    let address = endpoint.url.split_once("://").map_or(endpoint.url.as_str(), |(_, address)| address);
+    format!("{}://{address}", if endpoint.tls.is_some() { "https" } else { "http" }).into()
 }
 
 fn dev_dirs() -> Result<Vec<PathBuf>, String> {

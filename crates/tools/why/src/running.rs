@@ -25,9 +25,9 @@ pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(St
             journals.push((url.to_owned(), journal));
             continue;
         }
-        let report = runtime.block_on(client.status(base, REQUEST_TIMEOUT)).ok_or_else(|| {
+        let report = runtime.block_on(client.try_status(base, REQUEST_TIMEOUT)).map_err(|reason| {
             format!(
-                "cannot get the status of {url}; use an etcd client URL or a ZooKeeper AdminServer URL, or the data \
+                "cannot get the status of {url}: {reason}; use an etcd client URL or a ZooKeeper AdminServer URL, or the data \
                  directory if the member is down. For a port with TLS, use https:// and --cacert, and add --cert and --key if it \
                  requires a client certificate"
             )

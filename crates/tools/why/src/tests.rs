@@ -35,7 +35,8 @@ fn analyze(format: &str, product: &str, edit: impl Fn(usize, &str) -> String) ->
             recorded(format, product, file).lines().enumerate().map(|(index, line)| edit(index, line) + "\n").collect();
         fs::write(directory.path().join(file), edited).unwrap();
     }
-    build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], tls: tls(), all: true }).unwrap()
+    build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], endpoints: Vec::new(), tls: tls(), all: true })
+        .unwrap()
 }
 
 fn unchanged(_: usize, line: &str) -> String {
@@ -108,6 +109,8 @@ fn restarted_server_that_ends_an_old_election_round_shows_no_clock_skew() {
         };
         fs::write(directory.path().join(format!("m{server}.journal")), events.iter().map(line).collect::<String>()).unwrap();
     }
-    let report = build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], tls: tls(), all: true }).unwrap();
+    let report =
+        build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], endpoints: Vec::new(), tls: tls(), all: true })
+            .unwrap();
     assert!(report.contains("server 3") && !report.contains("The clock of"), "{report}");
 }

@@ -7,17 +7,17 @@ pub(crate) use subcommands::{AclAction, ConfigArgs, MultiOperation, QuotaAction,
 use super::copy::CopyArgs;
 use super::encryption::ZkTlsArgs;
 use super::security::{Security, SecurityArgs};
-use clap::{Args, Subcommand};
+use clap::{Arg, ArgMatches, Args, Command, Subcommand};
 use std::time::Duration;
 
 /// Connection and output options.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ConnectionArgs {
     /// Comma-separated servers [default: those of a running `quorate dev --zookeeper`, otherwise 127.0.0.1:2181]
-    #[arg(long, value_delimiter = ',', global = true)]
+    #[arg(long, visible_alias = "endpoints", value_delimiter = ',', global = true)]
     pub servers: Vec<String>,
     /// Authenticate with digest credentials
-    #[arg(long, value_name = "USER:PASSWORD", global = true)]
+    #[arg(long, visible_alias = "user", value_name = "USER:PASSWORD", global = true)]
     pub digest: Option<String>,
     /// Authenticate with any scheme, such as "digest:user:password". Can be repeated
     #[arg(long, value_name = "SCHEME:CREDENTIALS", value_parser = identity, global = true)]
@@ -35,6 +35,24 @@ pub struct ConnectionArgs {
     /// Loaded from the options above before the first connection.
     #[arg(skip)]
     pub(crate) security: Security,
+}
+
+const WRITE_OUT: &str = "write-out";
+
+impl ConnectionArgs {
+    /// Adds the etcd client's `-w` to `quorate zk` and its subcommands. It cannot be global, because `config -w` watches.
+    pub fn add_output_option(command: Command) -> Command {
+        let is_taken = command.get_arguments().any(|arg| arg.get_short() == Some('w'));
+        let option = Arg::new(WRITE_OUT).long(WRITE_OUT).short((!is_taken).then_some('w')).value_name("FORMAT");
+        let option = option.value_parser(["simple", "table", "json"]).help("Output format. json is the same as --json");
+        command.arg(option).mut_subcommands(ConnectionArgs::add_output_option)
+    }
+
+    /// Applies that option from the matches of `quorate zk`.
+    pub fn apply_output_option(&mut self, matches: &ArgMatches) {
+        let mut levels = std::iter::successors(Some(matches), |matches| Some(matches.subcommand()?.1));
+        self.json |= levels.any(|matches| matches.get_one::<String>(WRITE_OUT).is_some_and(|format| format == "json"));
+    }
 }
 
 /// A client's auth scheme and credentials.
@@ -76,6 +94,7 @@ pub enum ZkSubcommand {
         version: i32,
     },
     /// Delete a node
+    #[command(visible_alias = "delete")]
     Rm {
         /// Node path
         #[arg(value_parser = path)]

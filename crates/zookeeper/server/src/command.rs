@@ -34,7 +34,7 @@ use zookeeper_config::{error, flags, jaas, process, properties, system_propertie
 
 pub use compatibility::key_table;
 pub use container::EntrypointFiles;
-pub use dry_run::dry_run;
+pub use dry_run::{check_jaas, dry_run};
 pub use scripts::{run_cleanup_script, run_initialize_script, run_script};
 
 /// The `--help` text.

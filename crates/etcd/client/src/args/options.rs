@@ -68,6 +68,9 @@ pub(crate) struct QuorateOptions {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_parser = quorate_format())]
     pub(crate) write_out: Option<Format>,
+    /// Same as -w json
+    #[arg(long, conflicts_with = "write_out")]
+    pub(crate) json: bool,
     /// Request timeout, including retries
     #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds)]
     pub(crate) timeout: Duration,

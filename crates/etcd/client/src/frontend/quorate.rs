@@ -3,7 +3,7 @@
 use crate::args::cluster::MemberCommand;
 use crate::args::options::QuorateOptions;
 use crate::args::{QuorateCommand, SharedCommand, arguments_of};
-use crate::commands::{self, Context, block_on, maintenance, recover, restore, status, watch};
+use crate::commands::{self, Context, block_on, endpoint, maintenance, recover, restore, status, watch};
 use crate::connection::Policy;
 use crate::dialect::Dialect;
 use crate::output::Format;
@@ -19,8 +19,8 @@ pub struct Command {
 impl Command {
     /// Runs the command, and reports any error on standard error.
     pub fn run(self, status_fallback: status::StatusFallback) -> ExitCode {
-        let QuorateOptions { write_out, timeout, connection } = self.options;
-        let format = write_out.unwrap_or(match *self.command {
+        let QuorateOptions { write_out, json, timeout, connection } = self.options;
+        let format = write_out.or(json.then_some(Format::Json)).unwrap_or(match *self.command {
             QuorateCommand::Status { .. } | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => {
                 Format::Columns
             }
@@ -33,6 +33,9 @@ impl Command {
                 return status::run(&ctx, check, status_fallback).unwrap_or_else(|error| error.report(Dialect::Quorate));
             }
             QuorateCommand::Alarm(command) => block_on(maintenance::alarm(&ctx, command)),
+            QuorateCommand::Endpoint(command) => block_on(endpoint::run(&ctx, command)),
+            QuorateCommand::Defrag { scope } => block_on(endpoint::defragment(&ctx, scope)),
+            QuorateCommand::MoveLeader { id } => block_on(maintenance::move_leader(&ctx, id)),
             QuorateCommand::Top(args) => block_on(commands::top::run(&ctx, &args)),
             QuorateCommand::ClusterVersion(command) => block_on(commands::version::run(&ctx, command)),
             QuorateCommand::Restore(args) => restore::run(&args, Dialect::Quorate),
@@ -50,7 +53,9 @@ fn add_options(parent: &str, command: clap::Command, options: &[clap::Arg]) -> c
     match (parent, name.as_str()) {
         _ if command.has_subcommands() => command.mut_subcommands(|child| add_options(&name, child, options)),
         (_, "restore" | "recover" | "to-etcd") => command,
-        ("snapshot", "status") => command.args(options.iter().filter(|arg| arg.get_id() == "write_out")),
+        ("snapshot", "status") => {
+            command.args(options.iter().filter(|arg| arg.get_id() == "write_out" || arg.get_id() == "json"))
+        }
         _ => command.args(options),
     }
 }
@@ -58,7 +63,9 @@ fn add_options(parent: &str, command: clap::Command, options: &[clap::Arg]) -> c
 impl Subcommand for Command {
     fn augment_subcommands(parent: clap::Command) -> clap::Command {
         let root = QuorateCommand::augment_subcommands(clap::Command::default());
-        let root = add_options("", root, &arguments_of::<QuorateOptions>());
+        // `quorate zk` calls the endpoints servers.
+        let with_alias = |arg: clap::Arg| if arg.get_id() == "endpoints" { arg.alias("servers") } else { arg };
+        let root = add_options("", root, &arguments_of::<QuorateOptions>().into_iter().map(with_alias).collect::<Vec<_>>());
         parent.subcommands(root.get_subcommands().map(|command| command.clone().display_order(None)))
     }
 
@@ -81,7 +88,8 @@ impl FromArgMatches for Command {
         let options = if contacts_cluster {
             QuorateOptions::from_arg_matches(leaf)?
         } else {
-            QuorateOptions { write_out: leaf.try_get_one("write_out").ok().flatten().copied(), ..Default::default() }
+            let (write_out, json) = (leaf.try_get_one("write_out").ok().flatten(), leaf.try_get_one("json").ok().flatten());
+            QuorateOptions { write_out: write_out.copied(), json: json == Some(&true), ..Default::default() }
         };
         Ok(Command { command: Box::new(QuorateCommand::from_arg_matches(matches)?), options })
     }

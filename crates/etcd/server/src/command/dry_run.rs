@@ -3,7 +3,7 @@
 use super::data_dir;
 use super::error::ConfigError;
 use super::sources::{self, CommandLine, FlagValues};
-use crate::{ClusterState, Config, Discovery};
+use crate::{ClusterState, Config, Discovery, Retention};
 use cli::check::{CheckReport, StartupFailure, directories, ports};
 use etcd_migrate::data_dir::{DirContents, contents};
 use etcd_storage::layout::{Contents, Layout};
@@ -78,6 +78,10 @@ fn check_member(mut values: FlagValues) -> Result<CheckReport, ConfigError> {
     }
     let (heartbeat, election) = (config.heartbeat_interval.as_millis(), config.election_timeout.as_millis());
     facts.push(("election", format!("timeout {election} ms, heartbeat interval {heartbeat} ms")));
+    facts.push(("quota", config.quota_backend_bytes.map_or("none".to_owned(), cli::units::size)));
+    facts.push(("compaction", describe_compaction(config.auto_compaction)));
+    facts.push(("client TLS", describe_tls(&config.client_tls, &config.listen_client_urls)));
+    facts.push(("peer TLS", describe_tls(&config.peer_tls, &config.listen_peer_urls)));
     Ok(CheckReport { facts, warnings })
 }
 
@@ -139,6 +143,31 @@ fn describe_cluster(config: &Config) -> String {
         ClusterState::Existing => format!("joins the existing cluster of {names}; requires a prior `member add`"),
         ClusterState::New => format!("bootstraps a new cluster of {names} with token {token}"),
     }
+}
+
+fn describe_compaction(retention: Option<Retention>) -> String {
+    match retention {
+        None => "only on request".to_owned(),
+        Some(Retention::Revisions(count)) => format!("automatic, keeps {count} revisions"),
+        Some(Retention::Period(period)) => format!("automatic, keeps {} s", period.as_secs_f64()),
+    }
+}
+
+fn describe_tls(settings: &Settings, listen_urls: &[Url]) -> String {
+    if !listen_urls.iter().any(Url::is_secure) {
+        return "off".to_owned();
+    }
+    let scope = if listen_urls.iter().all(Url::is_secure) { "required" } else { "only on the secure URLs" };
+    let certificate = settings
+        .identity
+        .as_ref()
+        .map_or("a self-signed certificate".to_owned(), |paths| paths.certificate.display().to_string());
+    let clients = match &settings.ca_file {
+        Some(ca_file) => format!("client certificates are verified against {}", ca_file.display()),
+        None if settings.require_client_certificate => "client certificates are verified against the system's CAs".to_owned(),
+        None => "no client certificate is required".to_owned(),
+    };
+    format!("{scope}, with {certificate}; {clients}")
 }
 
 fn join_urls(urls: &[Url]) -> String {

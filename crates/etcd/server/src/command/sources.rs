@@ -100,6 +100,12 @@ impl FlagValues {
                 Some(value) => value,
                 // As in Go, only a boolean flag may omit its value, and setting it to false requires `=`.
                 None if flag.kind == FlagKind::Bool => "true",
+                // Go also refuses to start. Ignoring the file would bootstrap a default cluster.
+                None if flag.name == "config" && rest.peek().is_some_and(|next| !next.starts_with('-')) => {
+                    return Err(ConfigError::Invalid(
+                        "--config is obsolete and takes no file; did you mean --config-file?".to_owned(),
+                    ));
+                }
                 None if flag.kind == FlagKind::OptionalText => {
                     rest.next_if(|next| !next.starts_with('-')).map_or("true", String::as_str)
                 }

@@ -3,8 +3,9 @@
 use super::error::ConfigError;
 use super::process::env_var;
 use super::sources::ConfiguredValues;
-use super::{config, flags, kerberos_auth};
-use crate::Config;
+use super::system_properties::SystemProperties;
+use super::{config, flags, jaas, kerberos_auth};
+use crate::{Config, PeerTls};
 use cli::check::{CheckReport, StartupFailure, directories, ports};
 use consensus::NodeId;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -45,6 +46,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     for (id, server) in &config.ensemble.servers {
         facts.push(("ensemble", format!("server.{}={server}", id.0)));
     }
+    facts.extend(security_facts(&config));
     facts.extend(kerberos_auth::facts(&config));
     facts.push(("admin", format_address(config.admin_address)));
     if let Some(tls) = &config.admin_tls {
@@ -54,7 +56,46 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     facts.extend(config.audit.as_ref().map(|audit| ("audit log", audit.output.to_string())));
     let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
     facts.push(("sessions", format!("time out after {min} to {max} ms, as requested by the client")));
+    let purge = config.purge_interval.map_or("off".to_owned(), |interval| format!("every {} s", interval.as_secs()));
+    facts.extend([("autopurge", purge), ("quotas", if config.enforce_quota { "enforced" } else { "only logged" }.to_owned())]);
     Ok(CheckReport { facts, warnings })
+}
+
+/// Lists the sections of a JAAS file, without its passwords.
+pub fn check_jaas(path: &Path) -> Result<CheckReport, StartupFailure> {
+    // The leading `=` excludes the user's default file.
+    let read = jaas::read(Some(&format!("={}", path.display())), &SystemProperties::default());
+    let config = read.map_err(|error| StartupFailure { reason: error.to_string(), code: error.exit_code() })?;
+    let describe = |section: jaas::Section| {
+        let classes: Vec<&str> = section.modules.iter().map(|module| module.class.as_str()).collect();
+        ("JAAS section", format!("{}: {}", section.name, classes.join(", ")))
+    };
+    let mut facts: Vec<_> = config.into_iter().flat_map(|config| config.sections).map(describe).collect();
+    facts.push(("effect", format!("check zoo.cfg with JVMFLAGS=-D{}={}", jaas::PROPERTY, cli::text::shell_word(path.display()))));
+    Ok(CheckReport { facts, warnings: Vec::new() })
+}
+
+fn security_facts(config: &Config) -> Vec<(&'static str, String)> {
+    let logins = &config.logins;
+    let mechanism = match &logins.users {
+        _ if logins.use_kerberos => "Kerberos".to_owned(),
+        Some(users) => format!("DIGEST-MD5; users: {}", users.len()),
+        None => "off".to_owned(),
+    };
+    let required =
+        if logins.required.is_empty() { "not required".to_owned() } else { format!("requires {}", logins.required.join(" or ")) };
+    let mut facts = vec![("client SASL", mechanism), ("authentication", required)];
+    if !config.is_standalone() {
+        let tls = match config.peer_tls.as_ref().map(PeerTls::options) {
+            None => "off",
+            Some(options) if options.is_optional => "optional",
+            Some(options) if options.verify_hostnames => "required",
+            Some(_) => "required, without host name verification",
+        };
+        let sasl = config.peer_logins.as_ref().map_or("off", |auth| if auth.required { "required" } else { "optional" });
+        facts.extend([("peer TLS", tls.to_owned()), ("peer SASL", sasl.to_owned())]);
+    }
+    facts
 }
 
 /// Locked while a server is running.

@@ -62,6 +62,10 @@ pub struct AdminTls {
 }
 
 impl PeerTls {
+    pub(crate) fn options(&self) -> PeerTlsOptions {
+        self.options
+    }
+
     /// Loads the certificates.
     pub fn new(settings: Settings, options: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
         let thread = start_handshake_thread("tls-servers")?;

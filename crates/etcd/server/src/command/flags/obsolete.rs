@@ -36,7 +36,7 @@ pub(super) const FLAGS: &[Flag] = &[
     obsolete("cluster-active-size"),
     obsolete("cluster-remove-delay"),
     obsolete("cluster-sync-interval"),
-    obsolete("config"),
+    obsolete("config").ignored("etcd also ignores this flag; a configuration file needs --config-file"),
     obsolete("force"),
     obsolete("max-result-buffer"),
     obsolete("max-retry-attempts"),

@@ -1,0 +1,99 @@
+//! The spellings that users bring from etcdctl, from zkCli.sh, and from Quorate's client for the other product.
+
+use crate::support::certificates::{ECDSA, MEMBER, Pki};
+use crate::support::zookeeper::{self, Ensemble};
+use crate::support::{Cluster, Kind, free_ports, quorate_binary, stderr_text, wait};
+use serde_json::Value;
+use std::fs;
+use std::process::{Command, Output};
+
+const PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+
+fn quorate(line: &str, variables: &[(&str, &str)]) -> Output {
+    Command::new(quorate_binary()).args(line.split(' ')).envs(variables.iter().copied()).output().unwrap()
+}
+
+fn stdout(line: &str, variables: &[(&str, &str)]) -> String {
+    let output = quorate(line, variables);
+    assert!(output.status.success(), "{line}: {}", stderr_text(&output));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn json(line: &str) -> Value {
+    serde_json::from_str(&stdout(line, &[])).unwrap()
+}
+
+#[test]
+fn etcd_client_accepts_habits() {
+    let cluster = Cluster::start(&[Kind::Quorate; 2]);
+    let endpoints = cluster.endpoints().join(",");
+    let variables = [("ETCDCTL_ENDPOINTS", endpoints.as_str())];
+    assert_eq!(json(&format!("member list --json --servers {endpoints}"))["members"].as_array().unwrap().len(), 2);
+    assert!(!json(&format!("status --json --endpoints {endpoints}")).is_null());
+    for line in ["endpoint status", "endpoint status -w table", "defrag"] {
+        assert!(stdout(line, &variables).contains(cluster.members[1].client.trim_start_matches("http://")), "{line}");
+    }
+    let follower = &cluster.members[1 - cluster.leader()];
+    let id = follower.status().unwrap().id;
+    stdout(&format!("move-leader {id:x}"), &variables);
+    wait("the transfer", || follower.status().is_some_and(|status| status.leader == id));
+    let expected = format!("{} has been leader", follower.name);
+    wait("why to read the variable", || stdout("why", &variables).contains(&expected));
+    assert!(stdout(&format!("why --endpoints {}", endpoints.replace("http://", "")), &[]).contains(&expected));
+    assert!(stdout("version", &[]).contains("etcd API"));
+    assert!(stderr_text(&quorate("lock name", &[])).contains("`etcdctl lock`"));
+}
+
+#[test]
+fn zookeeper_client_accepts_habits() {
+    let ensemble = Ensemble::start(&[zookeeper::Kind::Quorate]);
+    let zk = format!("zk --endpoints {}", ensemble.hosts());
+    stdout(&format!("{zk} create /a data"), &[]);
+    assert_eq!(json(&format!("{zk} get /a -w json")), json(&format!("{zk} get /a --json")));
+    assert!(!json(&format!("{zk} -w json status")).is_null());
+    assert!(stdout(&format!("{zk} whoami --user alice:secret"), &[]).contains("alice"));
+    stdout(&format!("{zk} delete /a"), &[]);
+    assert!(!quorate(&format!("{zk} get /a"), &[]).status.success());
+}
+
+#[test]
+fn why_shows_the_tls_error() {
+    let pki = Pki::new("members", ECDSA);
+    pki.issue("member", "member", MEMBER, "90");
+    let ports = free_ports(2);
+    let addresses =
+        crate::support::Addresses::plain(format!("https://127.0.0.1:{}", ports[0]), format!("http://127.0.0.1:{}", ports[1]));
+    let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &[], &[]);
+    cluster.members[0].set_flag("--cert-file", Some(&pki.path("member.crt")));
+    cluster.members[0].set_flag("--key-file", Some(&pki.path("member.key")));
+    cluster.members[0].spawn();
+    let why = format!("why --endpoints {}", cluster.members[0].client);
+    wait("the member", || quorate(&format!("{why} --cacert {}", pki.path("ca.crt").display()), &[]).status.success());
+    let error = stderr_text(&quorate(&why, &[]));
+    assert!(error.contains("trusted CA"), "{error}");
+}
+
+#[test]
+fn check_shows_limits_and_security() {
+    let root = tempfile::tempdir().unwrap();
+    let path = |name: &str| root.path().join(name).display().to_string();
+    let words = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let flags = "--quota-backend-bytes=-1 --auto-compaction-mode=revision --auto-compaction-retention=50";
+    let etcd = words(stdout(&format!("check -- --data-dir={} {flags}", path("etcd")), &[]));
+    assert!(etcd.contains("quota none compaction automatic, keeps 50 revisions client TLS off peer TLS off"), "{etcd}");
+
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
+    fs::write(path("jaas.conf"), format!("\u{feff}Server {{\r\n  {module} required\r\n  user_bob=\"hunter2\";\r\n}};\r\n"))
+        .unwrap();
+    let jaas = words(stdout(&format!("check {}", path("jaas.conf")), &[]));
+    assert!(jaas.contains(&format!("Server: {module}")) && !jaas.contains("hunter2"), "{jaas}");
+
+    fs::write(
+        path("zoo.cfg"),
+        format!("dataDir={}\nclientPort=2181\nsessionRequireClientSASLAuth=true\nauthProvider.1={PROVIDER}\n", path("zk")),
+    )
+    .unwrap();
+    let flags = format!("-Djava.security.auth.login.config={}", path("jaas.conf"));
+    let zookeeper = words(stdout(&format!("check {}", path("zoo.cfg")), &[("JVMFLAGS", &flags)]));
+    assert!(zookeeper.contains("client SASL DIGEST-MD5; users: 1 authentication requires sasl"), "{zookeeper}");
+}
