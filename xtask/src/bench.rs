@@ -129,7 +129,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
         write(docs.join(format!("bench-{}.svg", page.name)), &page.chart(&compared))?;
         all_saved.push(saved);
     }
-    if selected.iter().all(|name| name == "cores") {
+    if selected == ["cores"] {
         let saved = open("cores")?;
         errors.extend(cores::measure(&program, &saved).err());
         all_saved.push(saved);

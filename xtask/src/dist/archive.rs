@@ -11,8 +11,8 @@ use std::process::Command;
 const LINKS: [&str; 8] =
     ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh", "zkCleanup.sh", "zkServer-initialize.sh"];
 
-/// The documentation, every file that it links to, and example configurations.
-const DOCUMENTS: [&str; 10] = [
+/// The documentation, every file that it links to, example configurations and the chart.
+const DOCUMENTS: [&str; 11] = [
     "LICENSE",
     "README.md",
     "ARCHITECTURE.md",
@@ -22,6 +22,7 @@ const DOCUMENTS: [&str; 10] = [
     "CONTRIBUTING.md",
     "STYLE.md",
     "docs",
+    "packaging/helm",
     "packaging/settings",
 ];
 

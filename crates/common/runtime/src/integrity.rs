@@ -172,7 +172,7 @@ impl Integrity {
                     record(event, format!("is repairing its {}", repair.damage));
                 }
                 if repair.state == State::Repaired {
-                    let text = format!("repaired its {} ({file}); check the disk", component.replace('_', " "));
+                    let text = format!("repaired its {}; check the disk", repair.damage.subject());
                     record(Event::RepairFinished { component, file }, text);
                 }
             }

@@ -48,11 +48,17 @@ impl Damage {
     pub fn new(component: Component, file: impl Into<String>, detail: impl Display) -> Damage {
         Damage { component, file: file.into(), detail: detail.to_string() }
     }
+
+    /// Names the damaged file for an operator. There is only one data file, and its path on the disk is not the real one.
+    pub fn subject(&self) -> String {
+        let component = self.component.name().replace('_', " ");
+        if self.component == Component::DataFile { component } else { format!("{component} ({})", self.file) }
+    }
 }
 
 impl Display for Damage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "corrupt {} ({}): {}", self.component.name().replace('_', " "), self.file, self.detail)
+        write!(f, "corrupt {}: {}", self.subject(), self.detail)
     }
 }
 

@@ -1,4 +1,4 @@
-//! After synchronization a learner's log is a prefix of its leader's, in memory and on disk. Servers apply only synced entries.
+//! After synchronization a learner's log is a prefix of its leader's, in memory and on disk.
 
 use crate::checker::Checker;
 use crate::history::prefix_hash;
