@@ -28,7 +28,8 @@ spec:
           {{- if .Values.auth.rbac.create }}
           export ETCDCTL_USER=root ETCDCTL_PASSWORD="$(</etc/quorate/auth/root-password)"
           {{- end }}
-          {{ include "quorate.etcd.client" . }} lease grant 5
+          # Checking a password has a low priority, and takes long on a busy node.
+          {{ include "quorate.etcd.client" . }} --dial-timeout 60s --command-timeout 60s lease grant 5
           {{- else }}
           {{- if include "quorate.hasJaas" . }}
           {{ include "quorate.zookeeper.writeJaas" . }}
