@@ -14,6 +14,8 @@ from harness.control_plane import PEERS
 from harness.network import host_port
 
 os.environ |= {"GRPC_ENABLE_FORK_SUPPORT": "0", "GRPC_VERBOSITY": "NONE"}
+# kazoo would parse the system's CAs for every connection.
+os.environ["SSL_CERT_FILE"] = os.devnull
 sys.path += [str(PEERS / name) for name in ["python-etcd3", "kazoo", "pure-sasl"]]
 logging.getLogger("kazoo").setLevel(logging.CRITICAL + 1)
 # kazoo's connection thread ends with an exception if the password is wrong.
@@ -111,7 +113,7 @@ class ZooKeeper:
         )
         self.interruptions = []
         self.client.add_listener(lambda state: None if state == "CONNECTED" else self.interruptions.append(state))
-        self.client.start(5)
+        self.client.start(10)
 
     def write(self, name):
         """Returns the zxid. Also fails if the connection was lost between requests."""

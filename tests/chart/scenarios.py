@@ -20,6 +20,8 @@ def install(release):
     release.install()
     assert len({namespace.pod(pod)["spec"]["nodeName"] for pod in release.pods()}) == len(ZONES), "the pods share a zone"
     release.test()
+    peer_ports = [2380] if release.product == "etcd" else [2888, 3888]
+    assert open_ports(release, [release.client_port, *peer_ports, 2390]) == [release.client_port], "the network policy is wrong"
     if release.is_secure:
         valid = release.credentials
         cert, key = release.new_authority().issue("client")
@@ -176,6 +178,19 @@ def accepts(release, credentials):
         release.namespace.event(f"rejected: {' '.join(repr(error).split())[:200]}")
         return False
     return True
+
+
+def open_ports(release, ports):
+    """Returns the ports of the leader to which a pod outside the release can connect."""
+    namespace, host = release.namespace, release.host(release.leader())
+    script = f"for port in {' '.join(map(str, ports))}; do nc -z -w 3 {host} $port 2>/dev/null && echo $port & done; wait"
+    security = {"runAsNonRoot": True, "runAsUser": 1000, "seccompProfile": {"type": "RuntimeDefault"}}
+    security |= {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+    container = {"name": "nc", "image": "quorate", "command": ["bash", "-c", script], "securityContext": security}
+    spec = {"restartPolicy": "Never", "containers": [container]}
+    namespace.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "outsider"}, "spec": spec})
+    namespace.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=2m", "pod/outsider")
+    return [int(port) for port in namespace.logs("outsider").split()]
 
 
 def presents(release, pod, port, certificate):

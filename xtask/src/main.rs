@@ -59,7 +59,7 @@ usage: cargo xtask <command>
            unless QUORATE_TEST_BINARY is set; needs root and iproute2
   prove backup
            restore random points of a continuous backup from a directory and from S3; needs micromamba
-  prove chart [--binary FILE] [--jobs 5] [--list] [GROUP | SCENARIO | GROUP/SCENARIO]…
+  prove chart [--binary FILE] [--jobs 6] [--list] [GROUP | SCENARIO | GROUP/SCENARIO]…
            install, scale, upgrade, damage and restore releases of the Helm chart on a real control plane; uses a
            release build of HEAD unless `--binary` is given; needs root, iproute2, openssl and micromamba
   prove diagnosis
