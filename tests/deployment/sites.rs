@@ -211,7 +211,7 @@ impl Cluster {
         println!("the tie-breaker {} {:.1?}", if has_moved() { "led for" } else { "still leads after" }, start.elapsed());
     }
 
-    /// A power failure: the peers get no notice.
+    /// The relay still captures the packets of a detached host, so the other sites see its connections close.
     fn lose(&mut self, site: usize) {
         self.layout.members(site).for_each(|member| network::set_attached(member, false));
         self.layout.members(site).for_each(|member| self.servers.kill(member));
