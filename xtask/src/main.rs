@@ -44,6 +44,8 @@ usage: cargo xtask <command>
            and three minutes of simulation
   prove    run `test --all` with an hour of simulation, plus the mutants, the release binary, the Rust client tests,
            per-sector corruption tests, Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
+  prove --resume
+           repeat `prove` without the stages that have passed on this commit
   prove [kubernetes | clickhouse | flink]…
            run only these applications on Quorate; needs root, and micromamba for Kubernetes
   prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--files all|data] [--binary FILE]

@@ -3,10 +3,11 @@
 use crate::fuzz::fuzz;
 use crate::incidents::incidents;
 use crate::search::Effort;
-use crate::shell::{cargo, run};
+use crate::shell::{cargo, read, root, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{all, cargo_test};
 use crate::{chart, corruption, faults, mutants, peers, release_tests, sites};
+use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Failover benchmarks for etcd, then ZooKeeper: the original, Quorate with a killed leader, and Quorate with a hung leader.
@@ -79,14 +80,16 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
         stages.run(name, stage);
         return stages.report();
     }
+    let resumes = arguments == ["--resume"];
+    let arguments = if resumes { &[] } else { arguments };
     let names = APPLICATIONS.map(|application| application.name);
     if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
         return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or one of backup, chart, corruption, diagnosis, elections, faults, mutants, release and sites, or no argument",
+            "unknown application {unknown:?}: expected any of {}, or one of backup, chart, corruption, diagnosis, elections, faults, mutants, release and sites, or --resume, or no argument",
             names.join(", ")
         ));
     }
-    let mut stages = if arguments.is_empty() { release_checks() } else { Stages::default() };
+    let mut stages = if arguments.is_empty() { release_checks(resumable_stages(resumes)?) } else { Stages::default() };
     for application in &APPLICATIONS {
         if arguments.is_empty() || arguments.iter().any(|argument| argument == application.name) {
             stages.run(application.name, || test_application(application));
@@ -95,12 +98,26 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     stages.report()
 }
 
+/// A result counts only for the commit that it was found on.
+fn resumable_stages(resumes: bool) -> Result<Stages, String> {
+    let git = |arguments: [&str; 2]| read(Command::new("git").args(arguments).current_dir(root()));
+    if !git(["status", "--porcelain"])?.is_empty() {
+        let error = "--resume needs a working tree without changes; commit them, or omit the option";
+        return if resumes { Err(error.to_owned()) } else { Ok(Stages::default()) };
+    }
+    let dir = root().join("target/prove").join(git(["rev-parse", "HEAD"])?.trim());
+    if !resumes && dir.exists() {
+        std::fs::remove_dir_all(&dir).map_err(|error| format!("cannot remove {}: {error}", dir.display()))?;
+    }
+    Ok(Stages::resumable(dir))
+}
+
 /// Runs the pre-merge checks at release effort, then the mutants, the release binary, the Rust client tests, incidents,
 /// per-sector corruption of large logs, libFuzzer, and the benchmarks that the README quotes.
-fn release_checks() -> Stages {
-    let mut stages = all(&Effort::RELEASE);
+fn release_checks(mut stages: Stages) -> Stages {
+    stages.run_group("pre-merge checks", || all(&Effort::RELEASE));
     stages.run("mutants", mutants::prove);
-    stages.append(release_tests::run(None));
+    stages.run_group("release binary", || release_tests::run(None));
     stages.run("build Rust clients", peers::client::build);
     let clients = ["--workspace", "--test", "processes"];
     stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));

@@ -1,5 +1,7 @@
 //! Runs stages and reports their durations and results.
 
+use std::fs;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// Test results parsed from libtest output.
@@ -45,36 +47,64 @@ impl From<()> for TestResults {
 
 /// The results of the stages run so far.
 #[derive(Default)]
-pub(crate) struct Stages(Vec<Stage>);
+pub(crate) struct Stages {
+    results: Vec<Stage>,
+    /// If set, a stage that passes leaves a file here, and a stage that has one is skipped.
+    passed_dir: Option<PathBuf>,
+}
 
 struct Stage {
     name: &'static str,
-    duration: Duration,
+    /// `None` if the stage passed in an earlier run.
+    duration: Option<Duration>,
     result: Result<TestResults, String>,
 }
 
 impl Stages {
+    pub(crate) fn resumable(passed_dir: PathBuf) -> Stages {
+        Stages { results: Vec::new(), passed_dir: Some(passed_dir) }
+    }
+
     /// Runs a stage and records its result. A failure does not prevent later stages.
     pub(crate) fn run<T: Into<TestResults>>(&mut self, name: &'static str, stage: impl FnOnce() -> Result<T, String>) {
-        let started = Instant::now();
-        let result = stage().map(Into::into);
-        self.0.push(Stage { name, duration: started.elapsed(), result });
+        self.run_group(name, || {
+            let started = Instant::now();
+            let result = stage().map(Into::into);
+            Stages { results: vec![Stage { name, duration: Some(started.elapsed()), result }], passed_dir: None }
+        });
+    }
+
+    /// Runs stages that depend on each other, and are therefore skipped or repeated together.
+    pub(crate) fn run_group(&mut self, name: &'static str, group: impl FnOnce() -> Stages) {
+        let marker = self.passed_dir.as_ref().map(|dir| dir.join(name));
+        if marker.as_ref().is_some_and(|marker| marker.exists()) {
+            return self.results.push(Stage { name, duration: None, result: Ok(TestResults::default()) });
+        }
+        let group = group();
+        let has_passed = group.results.iter().all(|stage| stage.result.as_ref().is_ok_and(|results| results.failed.is_empty()));
+        if let Some(marker) = marker.filter(|_| has_passed)
+            && let Err(error) = marker.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&marker, ""))
+        {
+            eprintln!("xtask: cannot write {}: {error}; the stage will run again", marker.display());
+        }
+        self.append(group);
     }
 
     /// Adds the results of stages that ran concurrently.
     pub(crate) fn append(&mut self, mut other: Stages) {
-        self.0.append(&mut other.0);
+        self.results.append(&mut other.results);
     }
 
     /// Prints each stage's result and failures, then the test totals.
     pub(crate) fn report(self) -> Result<(), String> {
         let (mut passed, mut failed, mut stages) = (0, 0, Vec::new());
         println!();
-        for Stage { name, duration, result } in self.0 {
+        for Stage { name, duration, result } in self.results {
             let (results, error) = result.map_or_else(|error| (TestResults::default(), Some(error)), |results| (results, None));
             let succeeded = error.is_none() && results.failed.is_empty();
-            let seconds = duration.as_secs();
-            println!("{name:<28} {:>3} min {:>2} s  {}", seconds / 60, seconds % 60, if succeeded { "ok" } else { "FAILED" });
+            let time = duration
+                .map_or("earlier run".to_owned(), |time| format!("{} min {:>2} s", time.as_secs() / 60, time.as_secs() % 60));
+            println!("{name:<28} {time:>12}  {}", if succeeded { "ok" } else { "FAILED" });
             results.failed.iter().chain(&results.panics).chain(&error).for_each(|line| println!("    {line}"));
             if !succeeded {
                 stages.push(name);
@@ -90,6 +120,26 @@ impl Stages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_stages_that_passed_are_skipped() {
+        let dir = std::env::temp_dir().join(format!("quorate-stages-{}", std::process::id()));
+        let mut ran = Vec::new();
+        for _ in 0..2 {
+            let mut stages = Stages::resumable(dir.clone());
+            let failed_test = TestResults { failed: vec!["a".to_owned()], ..TestResults::default() };
+            for (name, result) in
+                [("passes", Ok(TestResults::default())), ("error", Err(String::new())), ("test", Ok(failed_test))]
+            {
+                stages.run(name, || {
+                    ran.push(name);
+                    result
+                });
+            }
+        }
+        fs::remove_dir_all(dir).unwrap();
+        assert_eq!(ran, ["passes", "error", "test", "error", "test"]);
+    }
 
     #[test]
     fn libtest_output_is_parsed() {
