@@ -45,6 +45,7 @@ class Group:
     volume_delay: int = 5
 
 
+# The shortest groups start last.
 GROUPS = {
     "etcd": Group("etcd", [*COMMON, identity.reject]),
     "zookeeper": Group("zookeeper", COMMON, helm="3.19.0"),
@@ -52,10 +53,10 @@ GROUPS = {
     "zookeeper-secure": Group("zookeeper", [*COMMON, scenarios.rotate], is_secure=True),
     "etcd-slow": Group("etcd", SLOW, dns_delay=30, volume_delay=60),
     "zookeeper-slow": Group("zookeeper", SLOW, dns_delay=30, volume_delay=60),
-    "etcd-ipv6": Group("etcd", [scenarios.install], ipv6=True),
-    "zookeeper-ipv6": Group("zookeeper", [scenarios.install], ipv6=True),
     "etcd-bitnami": Group("etcd", [bitnami.adopt, bitnami.adopt_one], helm="3.19.0"),
     "zookeeper-bitnami": Group("zookeeper", [bitnami.adopt, bitnami.adopt_one]),
+    "etcd-ipv6": Group("etcd", [scenarios.install], ipv6=True),
+    "zookeeper-ipv6": Group("zookeeper", [scenarios.install], ipv6=True),
 }
 
 
