@@ -211,15 +211,15 @@ impl Cluster {
         println!("the tie-breaker {} {:.1?}", if has_moved() { "led for" } else { "still leads after" }, start.elapsed());
     }
 
-    /// The relay still captures the packets of a detached host, so the other sites see its connections close.
+    /// The other sites see no connection close.
     fn lose(&mut self, site: usize) {
-        self.layout.members(site).for_each(|member| network::set_attached(member, false));
+        self.layout.members(site).for_each(|member| layout::set_link(member, "down"));
         self.layout.members(site).for_each(|member| self.servers.kill(member));
     }
 
     fn power_on(&mut self, site: usize) {
         for member in self.layout.members(site) {
-            network::set_attached(member, true);
+            layout::set_link(member, "up");
             self.servers.spawn(member);
         }
     }

@@ -64,6 +64,12 @@ impl Layout {
     }
 }
 
+/// Sets a member's link `up` or `down`. Detaching it from the bridge would not stop the relay from capturing its packets.
+pub fn set_link(member: usize, state: &str) {
+    execute(std::process::Command::new("ip").args(["link", "set", &format!("veth{}", member + 1), state]), "")
+        .expect("set the link's state");
+}
+
 fn route(hosts: &[String], links: &[(usize, usize)], gateway: &str) {
     links.iter().for_each(|&(from, to)| ip(&hosts[from], &format!("route replace {} via {gateway}", address(to))));
 }
