@@ -157,6 +157,7 @@ impl Pod {
             (None, Ok(survivor)) => Wait::MajorityLost { survivor },
             (None, Err(_)) if is_empty && !has_data => Wait::Bootstrap { silent: self.poll.silent(self.sizes).collect() },
             (None, Err(RecoveryRejection::DeletedPod(ordinal))) => Wait::DeletedPod { ordinal },
+            (None, Err(RecoveryRejection::MixedHistories)) if !is_empty => Wait::ForeignData,
             (None, Err(RecoveryRejection::NoSurvivor)) => Wait::NoMemberLeft,
             (None, Err(_)) => Wait::NoLeader { silent: self.poll.silent(self.sizes).collect() },
         })

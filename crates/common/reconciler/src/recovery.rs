@@ -15,6 +15,8 @@ pub enum RecoveryRejection {
     NoSurvivor,
     /// A pod may have later data, or know a later membership.
     Silent(u8),
+    /// The running servers have different histories, whose positions cannot be compared.
+    MixedHistories,
     /// Too few pods report an empty volume to rule out a quorum.
     QuorumPossible,
     /// The same, and a member's pod does not exist.
@@ -48,6 +50,9 @@ pub(crate) fn best_survivor(names: &PodNames, sizes: Sizes, earlier: &Poll, poll
     let candidates = poll.servers().filter(|(_, _, server)| !server.members.is_empty());
     let best = candidates.max_by_key(|&(ordinal, _, server)| (server.position, Reverse(ordinal)));
     let (survivor, lineage, server) = best.ok_or(RecoveryRejection::NoSurvivor)?;
+    if poll.servers().any(|(_, other, _)| !other.is_compatible(lineage)) {
+        return Err(RecoveryRejection::MixedHistories);
+    }
     let is_lost = |ordinal| {
         let is_foreign = |(other, theirs, report): (u8, Lineage, &Report)| {
             other == ordinal && report.is_excluded && !theirs.is_compatible(lineage)
@@ -84,6 +89,11 @@ impl RecoveryRejection {
             RecoveryRejection::QuorumPossible => {
                 "too few pods report an empty volume, so the others may still form a quorum. Start \
                  them, or delete the volume claim and the pod of each lost member"
+                    .into()
+            }
+            RecoveryRejection::MixedHistories => {
+                "the pods have the data of different clusters. Decide which to keep, and delete the \
+                 volume claims and pods that have the other"
                     .into()
             }
             RecoveryRejection::DeletedPod(ordinal) => format!(

@@ -236,6 +236,7 @@ fn recovery_needs_proof_that_no_quorum_exists() {
     for (third, fourth, rejection) in [
         (survivor(2, 4), survivor(3, 4), QuorumPossible),
         (empty(2, 12), survivor(3, 6), BetterSurvivor(3)),
+        (empty(2, 12), running(OTHER, server(3, &[3], false)), MixedHistories),
         (empty(2, 12), Probe::Absent, Silent(3)),
         (empty(2, 12), with(survivor(3, 4), |report| report.server = None), Silent(3)),
         (empty(2, 12), running(OLD, server(3, &[], false)), Silent(3)),
