@@ -33,7 +33,7 @@ pub enum Start {
     Resume,
 }
 
-/// What a pod remembers about its volume's data. A change must be durable before the round's action.
+/// What a pod remembers about its volume's data. Store a change before the round's action.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Marks {
     /// The cluster is new, and has not reached its size yet.

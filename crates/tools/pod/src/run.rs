@@ -100,7 +100,7 @@ fn start_agent(args: &MemberArgs, agent: Agent) -> Result<(), String> {
         let _main_thread = agent.main_thread.clone();
         // After a panic, exit: a pod without its agent would report a stale state.
         if runtime.block_on(runtime.spawn(agent.run())).is_ok() {
-            // The server has no leader, so it loses nothing by an abrupt stop.
+            // An abrupt stop is safe, and the server has either no leader or a history that was replaced.
             cli::processes::restart();
         }
         std::process::exit(1);
