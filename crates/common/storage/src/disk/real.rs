@@ -246,10 +246,15 @@ impl DiskFile for File {
 
     #[cfg(target_os = "linux")]
     fn evict(&self, range: Range<u64>) {
-        if let Some(length) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start)) {
-            // The advice is optional, and a failed read reports any real problem.
-            let _ = rustix::fs::fadvise(self, range.start, Some(length), rustix::fs::Advice::DontNeed);
+        if range.is_empty() {
+            return;
         }
+        // The kernel keeps a page that the range covers only in part, and arm64 pages can be as large as 64 KiB.
+        let page_bytes = rustix::param::page_size() as u64;
+        let start = range.start - range.start % page_bytes;
+        let length = std::num::NonZeroU64::new(range.end.next_multiple_of(page_bytes) - start);
+        // The advice is optional, and a failed read reports any real problem.
+        let _ = rustix::fs::fadvise(self, start, length, rustix::fs::Advice::DontNeed);
     }
 
     #[cfg(target_os = "linux")]
