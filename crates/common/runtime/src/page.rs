@@ -5,6 +5,7 @@
 
 mod events;
 mod leader_history;
+mod manual;
 mod view;
 
 pub use events::{displayed_events, is_short_pause, push_event};
@@ -31,10 +32,11 @@ pub const HEADERS: [(&str, &str); 4] = [
 /// Interval at which the browser polls a member.
 const POLL_INTERVAL_MS: u32 = 250;
 
+const HTML: &str = "text/html; charset=utf-8";
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 /// Static assets: name, content type and content.
 const FILES: [(&str, &str, &str); 11] = [
-    ("", "text/html; charset=utf-8", include_str!("page/browser/index.html")),
+    ("", HTML, include_str!("page/browser/index.html")),
     ("page.css", "text/css; charset=utf-8", include_str!("page/browser/page.css")),
     ("main.js", JAVASCRIPT, include_str!("page/browser/main.js")),
     ("members.js", JAVASCRIPT, include_str!("page/browser/members.js")),
@@ -58,6 +60,9 @@ pub struct PageResource {
 
 /// Looks up a static asset. The empty name selects the index page.
 pub fn file(name: &str) -> Option<PageResource> {
+    if name == "problems.html" {
+        return Some(PageResource { content_type: HTML, text: manual::html().into() });
+    }
     let (_, content_type, text) = FILES.iter().find(|(known, ..)| *known == name)?;
     Some(PageResource { content_type, text: Cow::Borrowed(text) })
 }
@@ -78,6 +83,17 @@ pub async fn route(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn every_problem_links_to_its_section() {
+        assert!(file("verdict.js").expect("script exists").text.contains("`problems.html#${section}`"));
+        let page = route("/quorate/problems.html", async || ClusterView::default()).await.expect("manual exists").text;
+        for kind in health::Kind::ALL {
+            let reference = kind.manual();
+            let section = reference.strip_prefix("docs/problems.md#").expect("only this page is embedded");
+            assert!(page.contains(&format!("<h3 id=\"{section}\">")), "{reference}");
+        }
+    }
 
     #[tokio::test]
     async fn serves_only_page_assets_and_events() {

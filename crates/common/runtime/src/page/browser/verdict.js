@@ -20,8 +20,21 @@ export function showVerdict(view, members) {
   setItems(find("problems", HTMLElement), findings, (item, { severity, text, manual }) => {
     append(item, "span", `badge ${severity}`, severity);
     append(item, "span", "text", text);
-    append(item, "code", "", manual);
+    appendReference(append(item, "code"), manual);
   });
+}
+
+/**
+ * Links to the server's copy of the manual page, in a new tab. Any other reference stays text.
+ * @param {Element} parent
+ * @param {string} manual
+ */
+function appendReference(parent, manual) {
+  const section = /^docs\/problems\.md#(\w+)$/.exec(manual)?.[1];
+  if (!section) return setText(parent, manual);
+  const link = append(parent, "a", "", manual);
+  link.href = `problems.html#${section}`;
+  link.target = "_blank";
 }
 
 /**
