@@ -33,6 +33,11 @@ fn etcd_client_accepts_habits() {
     for line in ["endpoint status", "endpoint status -w table", "defrag"] {
         assert!(stdout(line, &variables).contains(cluster.members[1].client.trim_start_matches("http://")), "{line}");
     }
+    let first = &cluster.members[0].client;
+    assert_eq!(json(&format!("defrag --json --endpoints {first}"))["endpoint"].as_str(), Some(first.as_str()));
+    let dir = tempfile::tempdir().unwrap();
+    let snapshot = dir.path().join("snapshot").display().to_string();
+    assert_eq!(json(&format!("snapshot save {snapshot} -w json --endpoints {first}"))["path"].as_str(), Some(snapshot.as_str()));
     let follower = &cluster.members[1 - cluster.leader()];
     let id = follower.status().unwrap().id;
     stdout(&format!("move-leader {id:x}"), &variables);
@@ -40,6 +45,12 @@ fn etcd_client_accepts_habits() {
     let expected = format!("{} has been leader", follower.name);
     wait("why to read the variable", || stdout("why", &variables).contains(&expected));
     assert!(stdout(&format!("why --endpoints {}", endpoints.replace("http://", "")), &[]).contains(&expected));
+    for output in ["--json", "-w json"] {
+        let report = json(&format!("why {output} --timeout 10 --endpoints {endpoints}"));
+        assert_eq!(report[0]["elections"][0]["leader"].as_str(), Some(follower.name.as_str()), "{report}");
+        assert!(report[0]["elections"][0]["previous"]["loss"]["cause"].is_string(), "{report}");
+    }
+    assert!(json(&format!("bench etcd put --total 10 --clients 1 -w json --servers {endpoints}")).is_object());
     assert!(stdout("version", &[]).contains("etcd API"));
     assert!(stderr_text(&quorate("lock name", &[])).contains("`etcdctl lock`"));
 }
@@ -52,12 +63,14 @@ fn zookeeper_client_accepts_habits() {
     assert_eq!(json(&format!("{zk} get /a -w json")), json(&format!("{zk} get /a --json")));
     assert!(!json(&format!("{zk} -w json status")).is_null());
     assert!(stdout(&format!("{zk} whoami --user alice:secret"), &[]).contains("alice"));
+    let bench = format!("bench zookeeper set --total 10 --connections 1 -w json --endpoints {}", ensemble.hosts());
+    assert!(json(&bench).is_object());
     stdout(&format!("{zk} delete /a"), &[]);
     assert!(!quorate(&format!("{zk} get /a"), &[]).status.success());
 }
 
 #[test]
-fn why_shows_the_tls_error() {
+fn why_and_bench_take_the_tls_options() {
     let pki = Pki::new("members", ECDSA);
     pki.issue("member", "member", MEMBER, "90");
     let ports = free_ports(2);
@@ -71,6 +84,23 @@ fn why_shows_the_tls_error() {
     wait("the member", || quorate(&format!("{why} --cacert {}", pki.path("ca.crt").display()), &[]).status.success());
     let error = stderr_text(&quorate(&why, &[]));
     assert!(error.contains("trusted CA"), "{error}");
+    let bench = format!("bench etcd put --total 10 --clients 1 --endpoints {}", cluster.members[0].client);
+    wait("the benchmark", || quorate(&format!("{bench} --cacert {}", pki.path("ca.crt").display()), &[]).status.success());
+}
+
+#[test]
+fn inapplicable_options_are_rejected_with_a_reason() {
+    for (line, reason) in [
+        ("why --user alice:hunter2", "without password authentication"),
+        ("bench etcd put --user alice --password hunter2", "does not support password authentication"),
+        ("bench zookeeper get --user alice:hunter2", "does not support password authentication"),
+        ("bench etcd put --cacert ca.crt", "add --endpoints"),
+        ("bench zookeeper get --cacert ca.crt", "add --endpoints"),
+    ] {
+        let output = quorate(line, &[]);
+        let error = stderr_text(&output);
+        assert!(!output.status.success() && error.contains(reason) && !error.contains("hunter2"), "{line}: {error}");
+    }
 }
 
 #[test]

@@ -53,6 +53,11 @@ impl Context {
     fn is_etcdctl(&self) -> bool {
         self.policy.dialect == Dialect::Etcdctl
     }
+
+    /// Whether to print JSON in a command for which etcdctl ignores `-w json`.
+    fn is_quorate_json(&self) -> bool {
+        !self.is_etcdctl() && self.printer.format == Format::Json
+    }
 }
 
 pub(crate) fn run(ctx: &Context, command: SharedCommand) -> Result {

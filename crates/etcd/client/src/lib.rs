@@ -23,7 +23,7 @@ mod frontend;
 mod output;
 mod password;
 
-pub use args::options::TlsArgs;
+pub use args::options::{OutputArgs, TlsArgs, UnsupportedUserArgs};
 pub use blocking::{add_member, remove_member, write_key};
 pub use commands::status::{StatusFallback, StatusOptions};
 pub use connection::endpoint::{Endpoint, http_connector};

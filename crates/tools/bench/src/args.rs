@@ -4,6 +4,7 @@ pub mod etcd;
 pub(crate) mod hosts;
 
 use clap::{Args, Subcommand, ValueEnum};
+use etcd_client::{OutputArgs, UnsupportedUserArgs};
 use std::path::PathBuf;
 
 #[derive(Subcommand)]
@@ -48,7 +49,7 @@ pub struct ZooKeeperBenchArgs {
     /// Workload to run
     pub(crate) load: ZooKeeperWorkload,
     /// Comma-separated addresses of running servers [default: start three local servers]
-    #[arg(long, value_delimiter = ',', conflicts_with = "peer")]
+    #[arg(long, visible_alias = "endpoints", value_delimiter = ',', conflicts_with_all = ["peer", "members", "dir"])]
     pub(crate) servers: Vec<String>,
     /// Server implementation to start
     #[arg(long, default_value = "quorate")]
@@ -65,9 +66,18 @@ pub struct ZooKeeperBenchArgs {
     /// Parent directory for the servers' data [default: the system temporary directory]
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
-    /// Use TLS for all connections, with generated certificates
-    #[arg(long, conflicts_with = "servers")]
+    /// Use TLS for all connections, with generated certificates unless --servers is given
+    #[arg(long)]
     pub(crate) tls: bool,
+    /// CA bundle for verifying the certificates of --servers [default: the system trust store]
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub(crate) cacert: Option<String>,
+    /// Client certificate for --servers
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub(crate) cert: Option<String>,
+    /// Private key of the client certificate
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub(crate) key: Option<String>,
     /// Number of client connections, spread across the servers
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: u32,
@@ -89,9 +99,10 @@ pub struct ZooKeeperBenchArgs {
     /// Do not delete the znodes afterwards
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Print the results as JSON
-    #[arg(long)]
-    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) user: UnsupportedUserArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -126,9 +137,8 @@ pub struct FailoverArgs {
     /// ZooKeeper servers' syncLimit, in ticks
     #[arg(long, default_value_t = 5)]
     pub(crate) sync_limit: u64,
-    /// Print the results as JSON
-    #[arg(long)]
-    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
     #[command(flatten)]
     pub(crate) hosts: hosts::HostsArgs,
 }
@@ -159,6 +169,13 @@ impl FailoverServerKind {
 
 /// The error for `--threads` with Go etcd or Java ZooKeeper.
 pub(crate) const THREADS_NEED_QUORATE: &str = "--threads applies only to Quorate; omit it, or use --peer quorate";
+
+/// The reason for rejecting `--user`.
+pub(crate) const NO_AUTHENTICATION: &str = "the load generator does not support password authentication";
+
+/// The error for certificate options with a cluster that the benchmark starts.
+pub(crate) const TLS_NEEDS_ENDPOINTS: &str =
+    "certificate options apply only to a running cluster; add --endpoints, or use only --tls to generate certificates";
 
 /// The spelling of a value on the command line.
 pub(crate) fn value_name(value: &impl ValueEnum) -> String {

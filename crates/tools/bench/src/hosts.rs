@@ -56,7 +56,7 @@ pub(super) async fn measure(options: &FailoverArgs) -> Result<String, String> {
     } else {
         remove_dir(&dir).await;
     }
-    let output = if options.json { report?.json() } else { report?.markdown() };
+    let output = if options.output.is_json() { report?.json() } else { report?.markdown() };
     if failures.is_empty() {
         return Ok(output);
     }

@@ -35,7 +35,7 @@ pub fn failover(options: &args::FailoverArgs) -> ExitCode {
     }
     report(async {
         let results = failover::measure(options).await?;
-        Ok(if options.json { results.json() } else { results.text() })
+        Ok(if options.output.is_json() { results.json() } else { results.text() })
     })
 }
 

@@ -9,7 +9,9 @@ pub(crate) use ensemble::{Ensemble, program};
 use super::load_result::UsageMeter;
 use super::progress;
 use super::usage::processes;
-use crate::args::{THREADS_NEED_QUORATE, ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload};
+use crate::args::{
+    NO_AUTHENTICATION, THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload,
+};
 use crate::layout::ClusterLayout;
 use bytes::Bytes;
 use std::cell::Cell;
@@ -28,8 +30,15 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
     if options.warm_up > 0 && options.load == ZooKeeperWorkload::Create {
         return Err("--warm-up would change the number of nodes that `create` measures; increase --total instead".to_owned());
     }
+    options.user.reject(NO_AUTHENTICATION)?;
+    let files = [options.cacert.clone(), options.cert.clone(), options.key.clone()];
+    let has_files = files.iter().any(Option::is_some);
     if !options.servers.is_empty() {
-        return run_workload(options, &options.servers, &ZkTlsArgs::default()).await;
+        let tls = if options.tls || has_files { ZkTlsArgs::from_files(files) } else { ZkTlsArgs::default() };
+        return run_workload(options, &options.servers, &tls).await;
+    }
+    if has_files {
+        return Err(TLS_NEEDS_ENDPOINTS.to_owned());
     }
     let program = program(options.peer, options.binary.as_deref())?;
     let layout = ClusterLayout::loopback(options.members, options.dir.as_deref(), options.tls)?;
@@ -76,5 +85,5 @@ async fn run_workload(options: &ZooKeeperBenchArgs, servers: &[String], tls: &Zk
     for client in clients {
         client.close().await;
     }
-    Ok(if options.json { report::json(&result, writes, options) } else { report::text(&result, writes, options) })
+    Ok(if options.output.is_json() { report::json(&result, writes, options) } else { report::text(&result, writes, options) })
 }

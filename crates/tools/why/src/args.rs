@@ -1,17 +1,25 @@
 //! Command-line arguments.
 
 use clap::Args;
-use etcd_client::TlsArgs;
+use etcd_client::{OutputArgs, TlsArgs, UnsupportedUserArgs};
 use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Args, Clone, Debug)]
 pub struct WhyArgs {
     /// Member data directories, their parent directories, journal files, or URLs of running members [default: the endpoints, else
     /// the `quorate dev` directories]
     pub(crate) places: Vec<PathBuf>,
-    /// Comma-separated etcd client endpoints, or ZooKeeper admin server addresses. Used if no place is given
-    #[arg(long, alias = "servers", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
+    /// Comma-separated etcd client endpoints, or ZooKeeper admin server addresses. [default without places: ETCDCTL_ENDPOINTS]
+    #[arg(long, alias = "servers", value_delimiter = ',')]
     pub(crate) endpoints: Vec<String>,
+    /// Timeout for each request to a member
+    #[arg(long, value_name = "SECONDS", default_value = "3", value_parser = cli::units::seconds)]
+    pub(crate) timeout: Duration,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) user: UnsupportedUserArgs,
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
     /// Summarize every leader change instead of explaining only the last one

@@ -16,6 +16,7 @@ mod entry;
 mod faults;
 mod interruption;
 mod journals;
+mod json;
 mod leader_period;
 mod running;
 mod sources;
@@ -62,13 +63,11 @@ pub fn run(options: &args::WhyArgs) -> ExitCode {
 }
 
 fn build_report(options: &args::WhyArgs) -> Result<String, String> {
-    let endpoints: Vec<String> = options.endpoints.iter().filter(|endpoint| !endpoint.is_empty()).cloned().collect();
-    let paths = match (&options.places[..], &endpoints[..]) {
-        ([], []) => dev_dirs()?,
-        ([], _) => etcd_client::Endpoint::parse_all(&endpoints, &options.tls)?.into_iter().map(endpoint_url).collect(),
-        (places, _) => places.to_vec(),
-    };
-    let clusters = sources::read(&paths, &options.tls)?;
+    options.user.reject("members serve their journals without password authentication")?;
+    let clusters = sources::read(&locations(options)?, &options.tls, options.timeout)?;
+    if options.output.is_json() {
+        return json::report(&clusters, options.all);
+    }
     let several = clusters.len() > 1;
     let mut output = String::new();
     for (name, journals) in &clusters {
@@ -82,6 +81,18 @@ fn build_report(options: &args::WhyArgs) -> Result<String, String> {
         }
     }
     Ok(output)
+}
+
+/// Returns the places and endpoints on the command line, else those of the environment, else the `quorate dev` directories.
+fn locations(options: &args::WhyArgs) -> Result<Vec<PathBuf>, String> {
+    let mut endpoints = options.endpoints.clone();
+    if endpoints.is_empty() && options.places.is_empty() {
+        endpoints = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default().split(',').map(str::to_owned).collect();
+    }
+    endpoints.retain(|endpoint| !endpoint.is_empty());
+    let mut locations = options.places.clone();
+    locations.extend(etcd_client::Endpoint::parse_all(&endpoints, &options.tls)?.into_iter().map(endpoint_url));
+    if locations.is_empty() { dev_dirs() } else { Ok(locations) }
 }
 
 /// Builds the report for one cluster.

@@ -8,10 +8,8 @@ use journal::{Event, Source};
 use runtime::status_client::{MemberReport, StatusClient};
 use std::time::Duration;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// Returns the entries fetched from each URL.
-pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
+pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs, timeout: Duration) -> Result<Vec<(String, Vec<Entry>)>, String> {
     let client = StatusClient::new(http_connector(tls)?);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -20,12 +18,12 @@ pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(St
     let (mut journals, mut reports) = (Vec::new(), Vec::new());
     for &url in urls {
         let base = url.trim_end_matches('/');
-        let journal = runtime.block_on(client.journal(base, REQUEST_TIMEOUT)).map(|journal| parse(&journal));
+        let journal = runtime.block_on(client.journal(base, timeout)).map(|journal| parse(&journal));
         if let Some(journal) = journal.filter(|journal| !journal.is_empty()) {
             journals.push((url.to_owned(), journal));
             continue;
         }
-        let report = runtime.block_on(client.try_status(base, REQUEST_TIMEOUT)).map_err(|reason| {
+        let report = runtime.block_on(client.try_status(base, timeout)).map_err(|reason| {
             format!(
                 "cannot get the status of {url}: {reason}; use an etcd client URL or a ZooKeeper AdminServer URL, or the data \
                  directory if the member is down. For a port with TLS, use https:// and --cacert, and add --cert and --key if it \

@@ -8,6 +8,7 @@ use journal::Event;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Journal file names, with the rotated file first.
 const JOURNAL_FILES: [[&str; 2]; 3] =
@@ -30,11 +31,17 @@ enum ClusterIdentity {
 
 /// Loads journals from files, data directories, their parent directories and member URLs, and groups them by cluster. Each group
 /// has a title if there are several.
-pub(super) fn read(locations: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
+pub(super) fn read(
+    locations: &[PathBuf],
+    tls: &etcd_client::TlsArgs,
+    timeout: Duration,
+) -> Result<Vec<(Option<String>, Journals)>, String> {
     let urls: Vec<&str> = locations.iter().filter_map(|location| url(location)).collect();
     let mut sources: Vec<LoadedJournal> = Vec::new();
     if !urls.is_empty() {
-        sources.extend(running::fetch(&urls, tls)?.into_iter().map(|(url, entries)| LoadedJournal { location: url, entries }));
+        sources.extend(
+            running::fetch(&urls, tls, timeout)?.into_iter().map(|(url, entries)| LoadedJournal { location: url, entries }),
+        );
     }
     for location in locations.iter().filter(|location| url(location).is_none()) {
         let journals = if location.is_dir() { journals(location) } else { vec![vec![location.clone()]] };
@@ -198,7 +205,8 @@ mod tests {
         put("b/m1/journal", &format!("{at} m1 began in cluster bb, with an election timeout of 1000 ms\n"));
         put("c/z1/quorate.journal", &format!("{at} server 1 leads epoch 1: 2 of 3 have its history up to 0x0\n"));
         put("d/z1/quorate.journal", &format!("{at} server 1 left 2: its quorum link is gone\n"));
-        let read = |names: &[&str]| read(&names.iter().map(|name| root.path().join(name)).collect::<Vec<_>>(), &tls());
+        let read =
+            |names: &[&str]| read(&names.iter().map(|name| root.path().join(name)).collect::<Vec<_>>(), &tls(), Duration::ZERO);
         let names = |names: &[&str]| read(names).expect("read journals").into_iter().map(|(name, _)| name).collect::<Vec<_>>();
         assert_eq!(names(&["a"]), [None]);
         let expected = ["etcd cluster aa (m1, m2)", "etcd cluster bb (m1)", "ZooKeeper ensemble (server 1)"];

@@ -18,6 +18,18 @@ pub(super) fn tls() -> TlsArgs {
     TlsArgs::from_arg_matches(&command.get_matches_from(["why"])).expect("default TLS arguments")
 }
 
+fn arguments(directory: &Path, all: bool) -> args::WhyArgs {
+    args::WhyArgs {
+        places: vec![directory.to_owned()],
+        endpoints: Vec::new(),
+        timeout: std::time::Duration::ZERO,
+        output: Default::default(),
+        user: Default::default(),
+        tls: tls(),
+        all,
+    }
+}
+
 /// Garbles `text` so that no word, name or number can be parsed from it.
 pub(super) fn scramble(text: &str) -> String {
     text.bytes().map(|byte| char::from(b'A' + byte % 26)).collect()
@@ -35,8 +47,7 @@ fn analyze(format: &str, product: &str, edit: impl Fn(usize, &str) -> String) ->
             recorded(format, product, file).lines().enumerate().map(|(index, line)| edit(index, line) + "\n").collect();
         fs::write(directory.path().join(file), edited).unwrap();
     }
-    build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], endpoints: Vec::new(), tls: tls(), all: true })
-        .unwrap()
+    build_report(&arguments(directory.path(), true)).unwrap()
 }
 
 fn unchanged(_: usize, line: &str) -> String {
@@ -109,8 +120,6 @@ fn restarted_server_that_ends_an_old_election_round_shows_no_clock_skew() {
         };
         fs::write(directory.path().join(format!("m{server}.journal")), events.iter().map(line).collect::<String>()).unwrap();
     }
-    let report =
-        build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], endpoints: Vec::new(), tls: tls(), all: true })
-            .unwrap();
+    let report = build_report(&arguments(directory.path(), true)).unwrap();
     assert!(report.contains("server 3") && !report.contains("The clock of"), "{report}");
 }

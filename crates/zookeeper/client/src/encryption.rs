@@ -32,7 +32,7 @@ impl ZkTlsArgs {
     }
 
     /// Uses TLS, with an optional CA bundle, certificate and key.
-    pub(super) fn from_files(files: [Option<String>; 3]) -> ZkTlsArgs {
+    pub fn from_files(files: [Option<String>; 3]) -> ZkTlsArgs {
         let [cacert, cert, key] = files.map(|file| file.map(PathBuf::from));
         ZkTlsArgs { tls: true, cacert, cert, key }
     }

@@ -2,7 +2,7 @@
 
 use crate::output::Format;
 use clap::builder::{BoolishValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
-use clap::{ArgAction, Args};
+use clap::{ArgAction, Args, FromArgMatches};
 use cli::dev_endpoints::DevTlsFiles;
 use jiff::SignedDuration;
 use std::time::Duration;
@@ -51,6 +51,14 @@ pub struct TlsArgs {
     pub(crate) insecure_transport: bool,
 }
 
+impl TlsArgs {
+    /// Whether the command line changed a setting, as opposed to the `ETCDCTL_*` variables.
+    pub fn differs_from_environment(&self) -> bool {
+        let matches = TlsArgs::augment_args(clap::Command::new("tls")).try_get_matches_from(["tls"]);
+        matches.and_then(|matches| TlsArgs::from_arg_matches(&matches)).is_ok_and(|environment| environment != *self)
+    }
+}
+
 impl Default for TlsArgs {
     fn default() -> TlsArgs {
         TlsArgs { cacert: None, cert: None, key: None, insecure_skip_tls_verify: false, insecure_transport: true }
@@ -60,6 +68,42 @@ impl Default for TlsArgs {
 impl From<DevTlsFiles> for TlsArgs {
     fn from(DevTlsFiles { cacert, cert, key }: DevTlsFiles) -> TlsArgs {
         TlsArgs { cacert: Some(cacert), cert: Some(cert), key: Some(key), ..TlsArgs::default() }
+    }
+}
+
+/// The output options of a command that prints either one text report or JSON.
+#[derive(Args, Clone, Debug, Default)]
+pub struct OutputArgs {
+    /// Output format. simple and table both select the text report
+    #[arg(short, long, value_name = "FORMAT", value_parser = ["simple", "table", "json"])]
+    write_out: Option<String>,
+    /// Same as -w json
+    #[arg(long, conflicts_with = "write_out")]
+    json: bool,
+}
+
+impl OutputArgs {
+    pub fn is_json(&self) -> bool {
+        self.json || self.write_out.as_deref() == Some("json")
+    }
+}
+
+/// The user options of a command that does not authenticate. They are parsed so that the error can give the reason.
+#[derive(Args, Clone, Debug, Default)]
+pub struct UnsupportedUserArgs {
+    #[arg(long, hide = true)]
+    user: Option<String>,
+    #[arg(long, hide = true)]
+    password: Option<String>,
+}
+
+impl UnsupportedUserArgs {
+    /// Fails with `reason` if either option was given.
+    pub fn reject(&self, reason: &str) -> Result<(), String> {
+        if self.user.is_some() || self.password.is_some() {
+            return Err(format!("{reason}; omit --user and --password"));
+        }
+        Ok(())
     }
 }
 

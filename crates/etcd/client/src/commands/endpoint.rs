@@ -34,6 +34,9 @@ pub(crate) async fn defragment(ctx: &Context, scope: ScopeArgs) -> Result {
         let result = client.write(async |rpc| rpc.maintenance().defragment(DefragmentRequest {}).await).await;
         let took = go::duration(start.elapsed());
         match result.map_err(Error::report_cause) {
+            Ok(_) if ctx.is_quorate_json() => {
+                output::write(format!("{}\n", serde_json::json!({ "endpoint": endpoint, "took": took })))?;
+            }
             Ok(_) => output::write(format!("Finished defragmenting etcd member[{endpoint}]. took {took}\n"))?,
             Err(error) => {
                 eprintln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({error})");

@@ -1,6 +1,7 @@
 //! The arguments of `quorate bench etcd`.
 
 use clap::{Args, Subcommand, ValueEnum};
+use etcd_client::{OutputArgs, TlsArgs, UnsupportedUserArgs};
 use std::path::PathBuf;
 
 /// The etcd workloads.
@@ -56,7 +57,7 @@ pub enum WorkloadCommand {
 #[derive(Args, Clone, Debug)]
 pub struct ServerArgs {
     /// Comma-separated endpoints of a running cluster [default: start a local cluster]
-    #[arg(long, value_delimiter = ',', conflicts_with_all = ["peer", "members", "dir", "binary"])]
+    #[arg(long, alias = "servers", value_delimiter = ',', conflicts_with_all = ["peer", "members", "dir", "binary"])]
     pub(crate) endpoints: Vec<String>,
     /// Server implementation to start
     #[arg(long, default_value = "quorate")]
@@ -76,9 +77,12 @@ pub struct ServerArgs {
     /// Use TLS for all connections, with generated certificates
     #[arg(long, conflicts_with = "endpoints")]
     pub(crate) tls: bool,
-    /// Print the results as JSON
-    #[arg(long)]
-    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) user: UnsupportedUserArgs,
+    #[command(flatten)]
+    pub(crate) client_tls: TlsArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]

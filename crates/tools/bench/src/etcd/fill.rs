@@ -56,7 +56,11 @@ async fn run(options: &FillArgs, servers: &Servers) -> Result<String, String> {
     let names = servers.processes.iter().map(|(server, _)| server.clone());
     let members = names.zip(empty).zip(usage()).map(|((server, empty), filled)| MemberMemory { server, empty, filled });
     let members: Vec<MemberMemory> = members.collect();
-    Ok(if options.servers.json { format_json(options, elapsed, &members) } else { format_text(options, elapsed, &members) })
+    Ok(if options.servers.output.is_json() {
+        format_json(options, elapsed, &members)
+    } else {
+        format_text(options, elapsed, &members)
+    })
 }
 
 fn format_text(options: &FillArgs, elapsed: Duration, members: &[MemberMemory]) -> String {

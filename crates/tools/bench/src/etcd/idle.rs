@@ -27,7 +27,11 @@ pub(super) async fn measure(options: &IdleArgs) -> Result<String, String> {
     let result = run(options, &servers).await;
     servers.shutdown().await;
     let (baseline, watched) = result?;
-    Ok(if options.servers.json { format_json(options, &baseline, &watched) } else { format_text(options, &baseline, &watched) })
+    Ok(if options.servers.output.is_json() {
+        format_json(options, &baseline, &watched)
+    } else {
+        format_text(options, &baseline, &watched)
+    })
 }
 
 async fn run(options: &IdleArgs, servers: &Servers) -> Result<(Vec<IdleMemberUsage>, Vec<IdleMemberUsage>), String> {

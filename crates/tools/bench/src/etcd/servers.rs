@@ -1,7 +1,7 @@
 //! The cluster under test, either started locally or already running.
 
-use crate::args::THREADS_NEED_QUORATE;
 use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
+use crate::args::{NO_AUTHENTICATION, THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS};
 use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use crate::layout::ClusterLayout;
 use crate::load::etcd::Connection;
@@ -20,8 +20,14 @@ pub(super) struct Servers {
 
 impl Servers {
     /// Uses `--endpoints` if given. Otherwise starts a local cluster with `flags` and, by default, `count` members.
+    ///
+    /// `ETCDCTL_ENDPOINTS` is not read, so that a forgotten variable cannot put a production cluster under load.
     pub(super) async fn attach_or_start(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
+        options.user.reject(NO_AUTHENTICATION)?;
         let (members, cluster): (Vec<Endpoint>, _) = if options.endpoints.is_empty() {
+            if options.client_tls.differs_from_environment() {
+                return Err(TLS_NEEDS_ENDPOINTS.to_owned());
+            }
             let program = match options.peer {
                 EtcdServerKind::Quorate => EtcdServerProgram::quorate(options.binary.as_deref()),
                 EtcdServerKind::Go if options.threads.is_some() => return Err(THREADS_NEED_QUORATE.to_owned()),
@@ -37,8 +43,7 @@ impl Servers {
             endpoints.rotate_left(cluster.wait_healthy().await?);
             (endpoints, Some(cluster))
         } else {
-            let url = |endpoint: &String| format!("http://{}", endpoint.trim_start_matches("http://").trim_end_matches('/'));
-            (options.endpoints.iter().map(|endpoint| Endpoint::plain(&url(endpoint))).collect(), None)
+            (Endpoint::parse_all(&options.endpoints, &options.client_tls)?, None)
         };
         let urls: Vec<String> = members.iter().map(|member| member.url.clone()).collect();
         Ok(Servers { processes: processes(&urls), members, cluster })

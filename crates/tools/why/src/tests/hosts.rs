@@ -14,9 +14,7 @@ fn summary(scenario: &str, missing: Option<&str>) -> String {
             fs::write(directory.path().join(format!("{member}.journal")), journal).unwrap();
         }
     }
-    let report =
-        build_report(&args::WhyArgs { places: vec![directory.path().to_owned()], endpoints: Vec::new(), tls: tls(), all: false })
-            .unwrap();
+    let report = build_report(&arguments(directory.path(), false)).unwrap();
     report.split("What ").next().unwrap().to_owned()
 }
 
