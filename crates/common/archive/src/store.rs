@@ -3,6 +3,7 @@
 mod directory;
 mod http;
 mod s3;
+mod signing;
 
 use crate::Result;
 use bytes::Bytes;

@@ -17,6 +17,9 @@ use std::sync::Arc;
 const SECURITY_LEVEL: u32 = 2;
 /// Excludes finite field groups, which let an unauthenticated client trigger expensive computation.
 const GROUPS: &str = "*X25519MLKEM768:*X25519:P-256:P-384:P-521";
+/// A system's OpenSSL before 3.5 has neither ML-KEM nor the `*` that selects key shares.
+const CLASSIC_GROUPS: &str = "X25519:P-256:P-384:P-521";
+const OPENSSL_3_5: i64 = 0x3050_0000;
 
 /// Maximum size of the list of CA names that helps a client choose its certificate. A longer list is omitted, which lets it choose
 /// any: Java rejects a handshake message above 32 KiB.
@@ -87,7 +90,7 @@ impl TlsContext {
 fn builder(method: SslMethod, settings: &Settings, files: &LoadedTlsFiles) -> Result<SslContextBuilder, TlsSetupError> {
     let mut builder = SslContext::builder(method)?;
     builder.set_security_level(SECURITY_LEVEL);
-    builder.set_groups_list(GROUPS)?;
+    builder.set_groups_list(if openssl::version::number() < OPENSSL_3_5 { CLASSIC_GROUPS } else { GROUPS })?;
     builder.set_options(SslOptions::NO_RENEGOTIATION | SslOptions::NO_COMPRESSION);
     builder.set_mode(SslMode::AUTO_RETRY | SslMode::RELEASE_BUFFERS | SslMode::NO_AUTO_CHAIN);
     builder.set_session_cache_mode(SslSessionCacheMode::OFF);

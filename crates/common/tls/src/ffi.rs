@@ -4,6 +4,7 @@
 
 use super::certificate::is_issuer_candidate;
 use foreign_types::{ForeignType, ForeignTypeRef};
+use openssl::asn1::Asn1Object;
 use openssl::error::ErrorStack;
 use openssl::nid::Nid;
 use openssl::pkcs12::Pkcs12Ref;
@@ -15,10 +16,17 @@ use openssl::x509::{X509, X509Ref, X509StoreContextRef};
 use openssl_sys::{ASN1_OBJECT, OPENSSL_STACK, PKCS12, SSL, X509_STORE, X509_STORE_CTX, X509_VERIFY_PARAM, stack_st_X509};
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};
+use std::sync::LazyLock;
 
 const INIT_NO_LOAD_CONFIG: u64 = 0x80;
-const NID_ORACLE_JDK_TRUSTED_KEY_USAGE: c_int = 1283;
 const CONTENT_TYPE_HANDSHAKE: c_int = 22;
+
+/// keytool's trust attribute, which OpenSSL knows only since 3.2. If it cannot be registered, no certificate has it.
+static TRUSTED_KEY_USAGE: LazyLock<Nid> = LazyLock::new(|| {
+    const OID: &str = "2.16.840.1.113894.746875.1.1";
+    let known = Asn1Object::from_str(OID).map(|object| object.nid()).ok().filter(|nid| *nid != Nid::UNDEF);
+    known.or_else(|| Nid::create(OID, "jdkTrustedKeyUsage", "JDK trusted key usage").ok()).unwrap_or(Nid::UNDEF)
+});
 
 type MessageCallback = extern "C" fn(c_int, c_int, c_int, *const c_void, usize, *mut SSL, *mut c_void);
 type IssuerCallback = unsafe extern "C" fn(*mut X509_STORE_CTX, *mut openssl_sys::X509, *mut openssl_sys::X509) -> c_int;
@@ -42,7 +50,7 @@ unsafe extern "C" {
     fn X509_VERIFY_PARAM_add0_policy(parameters: *mut X509_VERIFY_PARAM, policy: *mut ASN1_OBJECT) -> c_int;
 }
 
-/// Makes the built-in OpenSSL ignore `OPENSSL_CONF`, which configures the system's OpenSSL. Call it before any use of TLS.
+/// Makes OpenSSL ignore `OPENSSL_CONF` and the system's openssl.cnf, as Go and Java do. Call it before any use of TLS.
 pub fn ignore_system_configuration() {
     // SAFETY: The settings may be null. If initialization fails, the next use of OpenSSL reports it.
     unsafe { OPENSSL_init_crypto(INIT_NO_LOAD_CONFIG | openssl_sys::OPENSSL_INIT_NO_ATEXIT, std::ptr::null()) };
@@ -108,7 +116,7 @@ pub(crate) fn trusted_by_java(store: &Pkcs12Ref, password: &CStr) -> Vec<X509> {
         for safe in take_elements(PKCS12_unpack_authsafes(store.as_ptr())) {
             let stacks = [PKCS12_unpack_p7data(safe), PKCS12_unpack_p7encdata(safe, password.as_ptr(), -1)];
             for bag in stacks.into_iter().flat_map(|stack| take_elements(stack)) {
-                if !PKCS12_SAFEBAG_get0_attr(bag, NID_ORACLE_JDK_TRUSTED_KEY_USAGE).is_null() {
+                if !PKCS12_SAFEBAG_get0_attr(bag, TRUSTED_KEY_USAGE.as_raw()).is_null() {
                     let certificate = PKCS12_SAFEBAG_get1_cert(bag);
                     trusted.extend((!certificate.is_null()).then(|| X509::from_ptr(certificate)));
                 }

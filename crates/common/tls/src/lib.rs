@@ -11,7 +11,7 @@
 //!   verifier ──▶ trust: OpenSSL validates the path ──▶ policy, hosts: the rules of Go or Java
 //! ```
 //!
-//! OpenSSL, built from source, provides TLS and path validation, and reads PKCS12 and encrypted keys. The alternatives do not
+//! OpenSSL provides TLS and path validation, and reads PKCS12 and encrypted keys. The alternatives do not
 //! fit: webpki lacks URI, email and directory name constraints, policies and version 1 certificates, and rustls rejects a server
 //! name with a port, which etcd's clients send. This crate implements the differences between Go and Java: the treatment of trust
 //! anchors (`trust`), additional checks (`policy`) and wildcards (`hosts`).
@@ -23,6 +23,7 @@ mod ciphers;
 mod client_trust;
 mod connector;
 mod context;
+pub mod crypto;
 mod encrypted_socket;
 mod error;
 mod expiry;
@@ -61,7 +62,6 @@ pub use explain::is_rejection;
 pub use ffi::ignore_system_configuration;
 pub use http::HttpConnector;
 pub use issue::{CertificateParams, IssuedCertificate, Issuer, ensure_self_signed};
-pub use pem::{private_key_as_pkcs8, public_key_bits};
 pub use policy::Policy;
 pub use settings::{AllowedNames, CertificateAndKeyPaths, Settings};
 pub use store::{KeyStoreContents, PasswordSource, StoreFormatAndPassword, StoreKind};

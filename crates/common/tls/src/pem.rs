@@ -3,10 +3,9 @@
 use super::certificate::Certificate;
 use super::pkcs12::load_legacy_ciphers;
 use openssl::error::ErrorStack;
-use openssl::pkey::{PKey, Private};
+use openssl::pkey::{PKey, Private, Public};
 use openssl::rsa::Rsa;
 use openssl::x509::{X509, X509Crl};
-use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
 
 /// Removes byte order marks, UTF-16 padding, indentation and blank lines. PEM itself is ASCII.
 fn normalize(file: &[u8]) -> String {
@@ -75,13 +74,8 @@ pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, 
     })
 }
 
-/// The unencrypted private key of a PEM file in any format, as PKCS #8.
-pub fn private_key_as_pkcs8(file: &[u8]) -> Option<Vec<u8>> {
-    private_key(file, "").ok()?.private_key_to_pkcs8().ok()
-}
-
-/// The subjectPublicKey (RFC 5280 §4.1) of the public key or certificate in a PEM file.
-pub fn public_key_bits(file: &[u8]) -> Option<Vec<u8>> {
+/// The public key in a PEM file, or that of its certificate.
+pub(crate) fn public_key(file: &[u8]) -> Option<PKey<Public>> {
     let text = normalize(file);
     let block = |label: &str| text.find(&format!("-----BEGIN {label}-----")).map(|start| &text.as_bytes()[start..]);
     let key = match (block("PUBLIC KEY"), block("RSA PUBLIC KEY")) {
@@ -89,8 +83,7 @@ pub fn public_key_bits(file: &[u8]) -> Option<Vec<u8>> {
         (None, Some(block)) => Rsa::public_key_from_pem_pkcs1(block).and_then(PKey::from_rsa),
         (None, None) => X509::from_pem(block("CERTIFICATE")?).and_then(|certificate| certificate.public_key()),
     };
-    let der = key.ok()?.public_key_to_der().ok()?;
-    Some(SubjectPublicKeyInfo::from_der(&der).ok()?.1.subject_public_key.data.to_vec())
+    key.ok()
 }
 
 #[cfg(test)]
@@ -103,8 +96,10 @@ mod tests {
     fn ignores_encoding_and_line_endings() {
         let issued = Issuer::new("ca", Duration::from_secs(60)).unwrap().issued;
         let text = issued.certificate + &issued.key;
-        let read =
-            |file: &[u8]| (certificates(file).unwrap(), private_key_as_pkcs8(file).unwrap(), public_key_bits(file).unwrap());
+        let read = |file: &[u8]| {
+            let private = private_key(file, "").unwrap().private_key_to_pkcs8().unwrap();
+            (certificates(file).unwrap(), private, public_key(file).unwrap().public_key_to_der().unwrap())
+        };
         let with_bom = format!("\u{feff}{text}");
         let utf16 = [u16::to_le_bytes, u16::to_be_bytes].map(|unit| with_bom.encode_utf16().flat_map(unit).collect());
         let endings = ["\r\n", "\r", " \n", "\n  ", "\n\n"].map(|ending| text.replace('\n', ending).into_bytes());

@@ -9,10 +9,10 @@ use crate::bolt::{BoltFile, BoltReadError, Bucket, ReadAt, Value};
 use bytes::Bytes;
 use etcd_wire::backend::{BackendStateWithoutKeys, KEY_BUCKET, UnknownRow, key_row};
 use keyspace::{KeyChange, KeyValue, Revision, SnapshotHead, row};
-use ring::digest::{Context, SHA256};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use tls::crypto::Sha256;
 
 const CHECKSUM_BYTES: u64 = 32;
 /// A file has a checksum if its size modulo this value is `CHECKSUM_BYTES` (etcdutl: hasChecksum).
@@ -189,7 +189,7 @@ pub(super) fn checksum(path: &Path, skip_hash_check: bool) -> Result<[u8; 32], G
         return Err(GoFileError::MissingChecksum(path.to_owned()));
     }
     let mut remaining = if has_checksum { length - CHECKSUM_BYTES } else { length };
-    let mut hash = Context::new(&SHA256);
+    let mut hash = Sha256::new();
     let mut buffer = vec![0; CHUNK_BYTES];
     while remaining > 0 {
         let part = &mut buffer[..usize::try_from(remaining).map_or(CHUNK_BYTES, |remaining| remaining.min(CHUNK_BYTES))];
@@ -197,8 +197,7 @@ pub(super) fn checksum(path: &Path, skip_hash_check: bool) -> Result<[u8; 32], G
         hash.update(part);
         remaining -= part.len() as u64;
     }
-    let mut actual = [0; CHECKSUM_BYTES as usize];
-    actual.copy_from_slice(hash.finish().as_ref());
+    let actual = hash.finish();
     let mut expected = actual;
     if !skip_hash_check {
         file.read_exact(&mut expected).map_err(io_error)?;

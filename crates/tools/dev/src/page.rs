@@ -52,7 +52,7 @@ pub(super) async fn open(
     let listen_error = |error: std::io::Error| format!("cannot start the web UI: {error}");
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(listen_error)?;
     let port = listener.local_addr().map_err(listen_error)?.port();
-    let guard = PageAccess::new(port)?;
+    let guard = PageAccess::new(port);
     let address = guard.address();
     tokio::spawn(web::accept(listener, Arc::new(PageHttpHandler { guard, view, commands })));
     Ok(address)

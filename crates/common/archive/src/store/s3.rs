@@ -2,6 +2,7 @@
 
 use super::Store;
 use super::http::Connector;
+use super::signing::OpenSsl;
 use crate::Result;
 use bytes::Bytes;
 use configparser::ini::Ini;
@@ -10,6 +11,7 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
@@ -37,6 +39,7 @@ impl Bucket {
         let builder = keys.into_iter().try_fold(builder, trim_value).map_err(|error| failed(&error))?;
         let retry = RetryConfig { max_retries: 2, retry_timeout: Duration::from_secs(30), ..RetryConfig::default() };
         let builder = builder.with_bucket_name(bucket).with_retry(retry).with_disable_bulk_delete(true);
+        let builder = builder.with_crypto_provider(Arc::new(OpenSsl));
         let client = builder.with_http_connector(Connector::new()?).build().map_err(|error| failed(&error))?;
         Ok(Bucket { client, prefix: prefix.to_owned(), url, runtime })
     }

@@ -11,13 +11,13 @@ use cli::progress::{Progress, with_progress};
 use etcd_migrate::snapshot_status::snapshot_status;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::{SnapshotRequest, SnapshotResponse};
-use ring::digest;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tls::crypto::Sha256;
 
 /// Timeout for the start of the transfer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -41,6 +41,9 @@ pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
     let saved = tokio::time::timeout(ctx.policy.transfer_timeout.unwrap_or(Duration::MAX), transfer(client, path)).await;
     let saved = saved.unwrap_or_else(|_| Err(Error::failed(DEADLINE_EXCEEDED)));
     let version = saved.map_err(|error| Error { kind: ErrorKind::Interrupted, ..error })?;
+    if ctx.is_quorate_json() {
+        return output::write(format!("{}\n", serde_json::json!({ "path": path.display().to_string(), "version": version })));
+    }
     let version = if ctx.is_etcdctl() && !version.is_empty() { format!("Server version {version}\n") } else { String::new() };
     output::write([b"Snapshot saved at ", path.as_os_str().as_encoded_bytes(), b"\n", version.as_bytes()].concat())
 }
@@ -86,14 +89,14 @@ impl Drop for PartialFile {
 async fn download(mut chunks: Streaming<SnapshotResponse>, mut file: File) -> io::Result<String> {
     let interrupted = |status| io::Error::other(format!("the snapshot transfer failed: {}", describe(&status)));
     let mut version = String::new();
-    let mut checksum = digest::Context::new(&digest::SHA256);
+    let mut checksum = Sha256::new();
     let mut last = Bytes::new();
     while let Some(chunk) = chunks.message().await.map_err(interrupted)? {
         checksum.update(&last);
         (last, version) = (chunk.blob, chunk.version);
         file.write_all(&last)?;
     }
-    if checksum.finish().as_ref() != &last[..] {
+    if checksum.finish()[..] != last[..] {
         return Err(io::Error::other("the snapshot does not match its checksum; try again"));
     }
     file.sync_all().map(|()| version)

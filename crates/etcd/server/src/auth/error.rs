@@ -16,8 +16,8 @@ pub enum TokenOptionError {
     Option(String),
     /// The signing method is not supported.
     #[error(
-        "unsupported sign-method {0:?}: expected one of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, HS256, \
-         HS384, HS512, EdDSA"
+        "unsupported sign-method {0:?}: expected one of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, \
+         HS256, HS384, HS512, EdDSA"
     )]
     Method(String),
     /// A required key option is missing.

@@ -10,12 +10,11 @@
 use crate::priority::lower_thread_priority;
 use bytes::Bytes;
 use keyspace::PasswordHash;
-use ring::digest::{Context, SHA256};
-use ring::rand::{SecureRandom, SystemRandom};
 use std::collections::HashMap;
 use std::num::NonZero;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, mpsc};
 use std::thread::available_parallelism;
+use tls::crypto::{Sha256, random_bytes};
 use tokio::sync::{Semaphore, oneshot};
 
 /// Maximum number of submitted jobs per thread: one running, and one ready to follow it.
@@ -69,9 +68,7 @@ impl PasswordWorkers {
         }
         let cost = self.cost;
         self.run(move || {
-            let mut salt = [0; 16];
-            SystemRandom::new().fill(&mut salt).expect("the system RNG is available");
-            let parts = bcrypt::hash_with_salt(password, cost, salt).expect("the cost was validated at startup");
+            let parts = bcrypt::hash_with_salt(password, cost, random_bytes()).expect("the cost was validated at startup");
             // Use Go's `$2a$` prefix; the hash itself is the same.
             PasswordHash(parts.format_for_version(bcrypt::Version::TwoA).into())
         })
@@ -81,10 +78,10 @@ impl PasswordWorkers {
     /// Verifies a password against a hash.
     pub(crate) async fn matches(&self, password: &str, PasswordHash(hash): PasswordHash) -> Result<bool, PasswordHashingError> {
         let password = password.as_bytes()[..password.len().min(PASSWORD_BYTES_MAX)].to_vec();
-        let mut digest = Context::new(&SHA256);
+        let mut digest = Sha256::new();
         digest.update(&hash);
         digest.update(&password);
-        let (digest, verified) = (digest.finish().as_ref().to_vec(), self.verified.clone());
+        let (digest, verified) = (digest.finish().to_vec(), self.verified.clone());
         // A remembered password also waits its turn. Otherwise a guess could be cancelled as soon as it is not answered at once.
         self.run(move || {
             let matches = verified.contains(&hash, &digest)

@@ -5,12 +5,12 @@
 use super::TokenKind;
 use bytes::Bytes;
 use keyspace::{AuthStore, LoginEvent};
-use ring::rand::{SecureRandom, SystemRandom};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+use tls::crypto::random_bytes;
 
 const PREFIX_LEN: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
@@ -146,8 +146,7 @@ impl Authenticator {
         }
         let mut prefix = Vec::with_capacity(PREFIX_LEN);
         while prefix.len() < PREFIX_LEN {
-            let mut random = [0; 2 * PREFIX_LEN];
-            SystemRandom::new().fill(&mut random).expect("the system RNG is available");
+            let random: [u8; 2 * PREFIX_LEN] = random_bytes();
             // Rejection sampling avoids modulo bias.
             let unbiased = random.into_iter().filter(|&byte| usize::from(byte) < 256 / ALPHABET.len() * ALPHABET.len());
             prefix.extend(unbiased.map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]).take(PREFIX_LEN - prefix.len()));

@@ -10,11 +10,11 @@ use etcd_migrate::bolt::{FileLayout, Writer};
 use etcd_migrate::export::{ExportError, cluster, write_database};
 use etcd_storage::{DataFile, DataFileExportReader};
 use etcd_wire::v2_store::Membership;
-use ring::digest::{Context, SHA256};
 use std::io::{self, Write};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
+use tls::crypto::Sha256;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// Timeout for the receiver to read the next chunk. While an export is open, the data file grows with every flush.
@@ -40,7 +40,7 @@ struct ChunkWriter {
     /// `None` once the reader has been dropped or has timed out.
     requests: Option<mpsc::Receiver<ChunkRequest>>,
     idle_timeout: Duration,
-    checksum: Context,
+    checksum: Sha256,
 }
 
 /// Starts an export. `permit` is held while the layout is computed.
@@ -62,7 +62,7 @@ pub(super) async fn export(
         let cluster = cluster(view.head());
         if result_tx.send(Ok(BoltSnapshotReader { cluster, remaining: layout.bytes(), buffered: Bytes::new(), requests })).is_ok()
         {
-            let mut writer = ChunkWriter { requests: Some(request_rx), idle_timeout, checksum: Context::new(&SHA256) };
+            let mut writer = ChunkWriter { requests: Some(request_rx), idle_timeout, checksum: Sha256::new() };
             let checksum = send(view, layout, &mut writer);
             let _ = writer.send_chunk(checksum);
         }
@@ -82,7 +82,7 @@ fn send(mut view: DataFileExportReader, layout: FileLayout, writer: &mut ChunkWr
     view.rewind()?;
     let (writer, written) = write_database(&mut view, Writer::with_layout(writer, layout)?)?.end()?;
     assert_eq!(written, layout, "two passes over the same view produced different layouts");
-    Ok(Bytes::copy_from_slice(writer.checksum.clone().finish().as_ref()))
+    Ok(Bytes::copy_from_slice(&writer.checksum.clone().finish()))
 }
 
 impl ChunkWriter {
@@ -156,10 +156,10 @@ mod tests {
     use etcd_storage::Machine;
     use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
     use keyspace::{Command, CompactRequest, PutRequest};
-    use ring::digest::digest;
     use std::path::Path;
     use std::sync::Arc;
     use storage::{Disk, Identity, LogOptions};
+    use tls::crypto::sha256;
     use tokio::sync::Semaphore;
     use tokio::time::{sleep, timeout};
 
@@ -209,7 +209,7 @@ mod tests {
             }
         }
         assert!(sent == expected);
-        assert_eq!(snapshot.checksum().await.unwrap(), digest(&SHA256, &expected).as_ref());
+        assert_eq!(snapshot.checksum().await.unwrap(), sha256(&expected)[..]);
     }
 
     #[tokio::test]

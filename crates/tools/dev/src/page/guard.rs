@@ -1,9 +1,8 @@
 //! Access control for viewing the page and for sending commands.
 
 use hyper::header::HeaderMap;
-use ring::digest::{SHA256, digest};
-use ring::rand::{SecureRandom, SystemRandom};
 use runtime::web;
+use tls::crypto::{random_bytes, secrets_match};
 
 /// The request header that carries the access key.
 const KEY_HEADER: &str = "x-quorate-key";
@@ -15,12 +14,8 @@ pub(super) struct PageAccess {
 }
 
 impl PageAccess {
-    pub(super) fn new(port: u16) -> Result<PageAccess, String> {
-        let mut bytes = [0; 16];
-        SystemRandom::new()
-            .fill(&mut bytes)
-            .map_err(|_| "cannot generate an access key: the system random number generator failed".to_owned())?;
-        Ok(PageAccess { port, key: bytes.iter().map(|byte| format!("{byte:02x}")).collect() })
+    pub(super) fn new(port: u16) -> PageAccess {
+        PageAccess { port, key: random_bytes::<16>().iter().map(|byte| format!("{byte:02x}")).collect() }
     }
 
     /// Returns the page URL, including the access key.
@@ -39,8 +34,7 @@ impl PageAccess {
             return Err("cross-origin commands are not allowed");
         }
         let presented = headers.get(KEY_HEADER).map_or(&[][..], |key| key.as_bytes());
-        // Compare digests so that timing does not reveal a correct prefix of the key.
-        if digest(&SHA256, presented).as_ref() == digest(&SHA256, self.key.as_bytes()).as_ref() {
+        if secrets_match(presented, self.key.as_bytes()) {
             Ok(())
         } else {
             Err("missing or invalid access key: open the full URL printed by `quorate dev`")
@@ -61,7 +55,7 @@ mod tests {
 
     #[test]
     fn commands_require_same_origin_and_access_key() {
-        let guard = PageAccess::new(2378).expect("generate access key");
+        let guard = PageAccess::new(2378);
         let key = guard.key.as_str();
         assert_eq!(key.len(), 32);
         assert!(guard.is_valid_host(&headers(&[("host", "localhost:2378")])));

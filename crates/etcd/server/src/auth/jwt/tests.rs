@@ -32,6 +32,39 @@ fn public_key_verifies_but_cannot_sign() {
     }
 }
 
+/// `keys/tokens.txt` has a line for each method, with a token that PyJWT signed.
+#[test]
+fn agrees_with_another_implementation_on_every_method() {
+    let lines: Vec<_> = include_str!("keys/tokens.txt").lines().filter_map(|line| line.split_once(' ')).collect();
+    assert_eq!(lines.len(), 13);
+    for (method, token) in lines {
+        let private: &[u8] = match method {
+            "ES256" => EC,
+            "ES384" => include_bytes!("keys/ec384.key"),
+            "ES512" => include_bytes!("keys/ec521.key"),
+            "EdDSA" => ED,
+            _ if method.starts_with("HS") => &[b's'; 64],
+            _ => RSA,
+        };
+        let keys = keys(method, None, Some(private)).unwrap();
+        assert_eq!(keys.user_of(token), Some(("alice".into(), 7)), "{method}");
+        let (message, signature) = token.rsplit_once('.').unwrap();
+        let (message, signature) = (message.as_bytes(), URL_SAFE_NO_PAD.decode(signature).unwrap());
+        // Half of the integers of P-521 have a leading zero.
+        for _ in 0..8 {
+            let ours = keys.keys.sign(message).unwrap();
+            assert!(keys.keys.verifies(message, &ours), "{method}");
+            assert_eq!(ours.len(), signature.len(), "{method}");
+            assert_eq!(ours == signature, !method.starts_with("PS") && !method.starts_with("ES"), "{method}");
+        }
+        let (zeros, longer) = (vec![0; signature.len()], [&signature[..], &[0]].concat());
+        for forged in [&[][..], &signature[1..], &zeros, &longer] {
+            assert!(!keys.keys.verifies(message, forged), "{method}");
+        }
+        assert!(!keys.keys.verifies(&message[1..], &signature), "{method}");
+    }
+}
+
 #[test]
 fn accepts_pkcs8_keys_and_certificates() {
     let token = keys("RS256", None, Some(include_bytes!("keys/rsa.pkcs8"))).unwrap().token("alice", 7).unwrap();
@@ -80,9 +113,11 @@ fn exp_and_nbf_bound_token_validity() {
 #[test]
 fn errors_identify_the_invalid_key() {
     let error = |method: &str, public: Option<&[u8]>, private: Option<&[u8]>| keys(method, public, private).unwrap_err();
-    assert!(error("ES512", None, Some(EC)).contains("unsupported sign-method \"ES512\""));
+    assert!(error("ES128", None, Some(EC)).contains("unsupported sign-method \"ES128\""));
+    assert!(error("ES512", None, Some(EC)).contains("the priv-key file contains no PEM key for ES512"));
     assert_eq!(error("RS256", None, None), "jwt requires priv-key or pub-key=FILE");
     assert_eq!(error("HS256", Some(RSA_PUBLIC), None), "jwt requires priv-key=FILE");
+    assert!(error("ES256", None, Some(include_bytes!("keys/ec-mismatched.key"))).contains("no PEM key for ES256"));
     assert!(error("ES256", None, Some(RSA)).contains("the priv-key file contains no PEM key for ES256"));
     assert!(error("RS256", Some(include_bytes!("keys/ec.pub")), None).contains("the pub-key file contains no PEM key for RS256"));
     assert!(error("ES256", Some(b"-----BEGIN PUBLIC KEY-----\nMAA=\n-----END PUBLIC KEY-----"), None).contains("pub-key"));
