@@ -73,7 +73,8 @@ pub(super) fn page() -> String {
          Java.\n\n{}\n`dump`, `wchc` and `wchp` are streamed, so that large responses do not delay other clients. Concurrent \
          changes may or may not be included, whereas Java returns a point-in-time view.\n\n## Admin commands\n\nSend `GET \
          /commands/NAME` to `admin.serverPort` (default 8080). Responses are JSON. On the same port, `/quorate/status` \
-         returns the server's role, epoch and latest decisions, `/quorate/journal` returns all decisions, and `/quorate/` is \
+         returns the server's role, epoch and latest decisions, `/quorate/journal` returns all decisions, \
+         `/quorate/facts` and `/quorate/top` return the data of `quorate zk status` and `quorate zk top`, and `/quorate/` is \
          a status page for the ensemble.\n\n**The admin server listens on 127.0.0.1 unless `admin.serverAddress` is set.** \
          Java listens on all addresses. Commands require no authentication unless noted.\n\n{}",
         table(["word", "response"], words),

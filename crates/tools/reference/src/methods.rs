@@ -64,7 +64,7 @@ const METHODS: [(&str, &str); 51] = [
 ];
 
 /// Paths, support level and notes.
-const PATHS: [[&str; 3]; 8] = [
+const PATHS: [[&str; 3]; 10] = [
     [
         "`/health`, `/livez`, `/readyz` and their individual checks, `/version`",
         "supported",
@@ -78,6 +78,8 @@ const PATHS: [[&str; 3]; 8] = [
     ["`/quorate/`", "Quorate only", "status page with this member's view of the cluster; served wherever `/metrics` is"],
     ["`/quorate/status`", "Quorate only", "a member's role, term, indices and latest decisions, as JSON"],
     ["`/quorate/journal`", "Quorate only", "the member's complete decision journal, used by `quorate why`"],
+    ["`/quorate/facts`", "Quorate only", "the measurements behind the verdict of `quorate status`"],
+    ["`/quorate/top`", "Quorate only", "the largest prefixes and busiest clients, used by `quorate top`"],
     [
         "`/v3/…`, the JSON gateway",
         "supported",

@@ -11,6 +11,7 @@ pub fn key_table() -> String {
         for key in keys {
             let default = if key.default.is_empty() { String::new() } else { format!("`{}`", key.default) };
             let support = match key.support {
+                KeySupport::Supported if key.name.starts_with("quorate.") => "Quorate only".to_owned(),
                 KeySupport::Supported => "supported".to_owned(),
                 KeySupport::Partial(description) => format!("partially supported: {description}"),
                 KeySupport::Extension(description) => format!("Quorate only: {description}"),
