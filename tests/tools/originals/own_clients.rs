@@ -331,14 +331,12 @@ fn run_zk_cli(mut command: Command, server: &str, arguments: &[&str], input: &st
     let masks = [(r"(?m)time = .*$", "time = T"), (r"0x[0-9a-f]+", "ID"), (r"127\.0\.0\.1:\d+", "SERVER")];
     let masked = |bytes: Vec<u8>| {
         let text = String::from_utf8(bytes).expect("UTF-8 output");
-        // The JVM echoes `JAVA_TOOL_OPTIONS`, and the client prints its connection event asynchronously, even in the middle of
-        // other output.
-        let is_noise = |line: &&str| {
-            line.is_empty()
-                || ["Picked up", "WATCHER::", "WatchedEvent state:SyncConnected type:None"]
-                    .iter()
-                    .any(|prefix| line.starts_with(prefix))
-        };
+        // The client prints its connection event from another thread, even in the middle of a line. Each part starts and ends
+        // with a line break.
+        let event = Regex::new(r"\n(WATCHER::|WatchedEvent state:SyncConnected type:None.*)\n").expect("valid regex");
+        let text = event.replace_all(&text, "");
+        // The JVM echoes `JAVA_TOOL_OPTIONS`.
+        let is_noise = |line: &&str| line.is_empty() || line.starts_with("Picked up");
         let text: String = text.lines().filter(|line| !is_noise(line)).map(|line| line.to_owned() + "\n").collect();
         masks
             .iter()
