@@ -2,10 +2,11 @@
 
 use crate::peers::python::Library;
 use crate::peers::{self, conda};
+use crate::release::Release;
 use crate::shell::{is_root, root, run};
 use crate::{dist, image};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 /// kazoo's optional dependency for SASL authentication.
@@ -25,7 +26,7 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     let fetchers: [peers::Fetcher; 5] =
         [peers::fetch, conda::fetch_kubernetes, conda::fetch_helm, conda::fetch_helm_3, || PURE_SASL.fetch()];
     fetchers.iter().try_for_each(|fetch| fetch())?;
-    let archive = build_image(&binary.map_or_else(dist::binary, Ok)?)?;
+    let archive = image::build(&Release::from_head()?, &binary.map_or_else(dist::binary, Ok)?)?;
     run(scenarios(&arguments).arg("--image").arg(archive))
 }
 
@@ -47,11 +48,4 @@ fn scenarios(arguments: &[&str]) -> Command {
     let mut python = Command::new("python3");
     python.arg("-B").arg(root().join("tests/chart/run.py")).args(arguments);
     python
-}
-
-fn build_image(binary: &Path) -> Result<PathBuf, String> {
-    let dir = root().join("target/chart");
-    fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
-    let archive = dir.join("image.tar");
-    image::build_for_release("HEAD", binary, &archive).map(|()| archive)
 }

@@ -39,7 +39,7 @@ fn variable(option: &str, value: &str) -> Result<(&'static str, String), String>
         "--files" => Err(invalid("expected all or data".to_owned())),
         "--binary" => {
             let path = std::fs::canonicalize(value).map_err(|error| invalid(error.to_string()))?;
-            Ok(("QUORATE_TEST_BINARY", path.display().to_string()))
+            Ok((crate::dist::BINARY_ENV, path.display().to_string()))
         }
         _ => Err(format!("unknown option {option:?}: expected --trials, --seed, --jobs, --servers, --files or --binary")),
     }

@@ -1,11 +1,12 @@
 //! `cargo xtask dist` builds the release artifacts in `target/dist`:
 //!
 //! ```text
-//!   quorate-v0.1.0-linux-amd64.tar.gz      the binary, its symlinks and documentation    archive
-//!   quorate_0.1.0_amd64.deb                the Debian package                            package
-//!   quorate-0.1.0-amd64.tar                the container image                           crate::image
-//!   quorate-v0.1.0-linux-amd64.profdata    the PGO profile used for the build            training
-//!   quorate-v0.1.0-linux-amd64.ld          the function order, part of the profile       layout
+//!   quorate-vVERSION-linux-ARCH.tar.gz      the binary, its symlinks and documentation       archive
+//!   quorate_VERSION_ARCH.deb                the Debian package                               package
+//!   quorate-VERSION-ARCH.tar                the container image                              crate::image
+//!   quorate-VERSION.tar                     both images under one name                       crate::image
+//!   quorate-vVERSION-linux-ARCH.profdata    the PGO profile of the host's architecture       training
+//!   quorate-vVERSION-linux-ARCH.ld          the function order, part of the profile          layout
 //!   SHA256SUMS
 //! ```
 //!
@@ -13,6 +14,7 @@
 //! between runs, so the profile is published too: `--profdata FILE` rebuilds a release from its commit and its profile.
 
 mod archive;
+mod binaries;
 mod docs;
 mod glibc;
 mod install_test;
@@ -22,33 +24,29 @@ mod product;
 mod tools;
 mod training;
 
-use crate::image;
-use crate::shell::{metadata, read, root, run, run_quiet};
+use crate::release::{Architecture, Release};
+use crate::shell::{root, run, run_quiet};
+use crate::{image, peers};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The source and metadata of a release.
-struct Release {
-    /// The source tree.
-    tree: PathBuf,
-    version: String,
-    commit: String,
-    /// The CPU architecture, as Debian and Go name it.
-    architecture: &'static str,
-    /// Commit time in Unix seconds, used as the mtime of every file.
-    time: String,
-}
+/// Selects the binary that the process tests and the stages of `prove` run.
+pub(crate) const BINARY_ENV: &str = "QUORATE_TEST_BINARY";
 
-/// Builds a release. `--check` tests replacing etcd and ZooKeeper with it on fresh Debian systems; `--quick` runs only
-/// [`check_package`].
+const USAGE: &str = "usage: cargo xtask dist [--native] [--profdata FILE], or dist --check, or dist --quick";
+
+/// Builds a release. `--check` tests its files for the host's architecture; `--quick` runs only [`check_package`].
 pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
-    match arguments {
-        [] => build_release(None),
-        [flag, file] if flag == "--profdata" => build_release(Some(Path::new(file))),
-        [flag] if flag == "--check" => install_test::release(&Release::from_head()?),
-        [flag] if flag == "--quick" => check_package(),
-        _ => Err("usage: cargo xtask dist [--profdata FILE | --check | --quick]".to_owned()),
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    match arguments[..] {
+        [] => build_release(true, None),
+        ["--native"] => build_release(false, None),
+        ["--profdata", file] => build_release(true, Some(Path::new(file))),
+        ["--native", "--profdata", file] | ["--profdata", file, "--native"] => build_release(false, Some(Path::new(file))),
+        ["--check"] => check_release(&Release::from_head()?),
+        ["--quick"] => check_package(),
+        _ => Err(USAGE.to_owned()),
     }
 }
 
@@ -57,74 +55,83 @@ pub(crate) fn check_package() -> Result<(), String> {
     install_test::check_test_package(&Release::from_head()?)
 }
 
-/// Builds the release binary from HEAD and returns its path.
+/// Returns the binary that [`BINARY_ENV`] selects, or else the release binary of HEAD.
 pub(crate) fn binary() -> Result<PathBuf, String> {
-    let release = Release { tree: export_head()?, ..Release::from_head()? };
-    product::build(&release, &training::profile(&release)?)
+    match std::env::var_os(BINARY_ENV) {
+        Some(path) => fs::canonicalize(&path).map_err(|error| format!("invalid {BINARY_ENV} {path:?}: {error}")),
+        None => binary_for(Architecture::host()?),
+    }
 }
 
-fn build_release(profile: Option<&Path>) -> Result<(), String> {
-    let release = Release { tree: export_head()?, ..Release::from_head()? };
-    let profile = profile.map_or_else(|| training::profile(&release), |file| training::import(&release, file))?;
-    let product = product::build(&release, &profile)?;
-    glibc::check(&product)?;
+/// Returns the release binary of HEAD, and builds it if necessary.
+pub(crate) fn binary_for(architecture: Architecture) -> Result<PathBuf, String> {
+    binaries::binary(&export_head()?.for_architecture(architecture), None)
+}
+
+/// Fails unless the files in `target/dist` are those that `dist` wrote.
+pub(crate) fn verify_checksums() -> Result<(), String> {
+    if !dist_dir().join("SHA256SUMS").is_file() {
+        return Err(format!("{} holds no release: run `cargo xtask dist` first", dist_dir().display()));
+    }
+    run(Command::new("sha256sum").args(["--check", "--strict", "--quiet", "SHA256SUMS"]).current_dir(dist_dir()))
+}
+
+fn check_release(release: &Release) -> Result<(), String> {
+    verify_checksums()?;
+    peers::fetch()?;
+    install_test::release(release)?;
+    image::check(&dist_dir().join(release.image()), &[])
+}
+
+fn build_release(includes_other: bool, profile: Option<&Path>) -> Result<(), String> {
+    let native = export_head()?;
+    let other = includes_other.then(|| native.for_architecture(native.architecture.other()));
+    // Both builds use it.
+    tools::zig()?;
+    // Link-time optimization uses one core for many minutes.
+    let (native_binary, other_binary) = std::thread::scope(|scope| {
+        let cross = scope.spawn(|| other.as_ref().map(|release| binaries::binary(release, None)).transpose());
+        (binaries::binary(&native, profile), cross.join().unwrap_or_else(|_| Err("thread panicked".to_owned())))
+    });
+    let (native_binary, other_binary) = (native_binary?, other_binary?);
     let dist = dist_dir();
     let _ = fs::remove_dir_all(&dist);
     create_dir(&dist)?;
-    let content = archive::stage(&release, &product)?;
-    docs::write_licenses_and_sbom(&release, &content)?;
-    archive::pack(&release, &content)?;
-    package::pack(&release, &content, "xz")?;
-    image::build_for_release(&release.commit, &product, &dist)?;
+    pack(&native, &native_binary)?;
+    if let Some((other, binary)) = other.zip(other_binary) {
+        pack(&other, &binary)?;
+        image::combine(&native, &dist)?;
+    }
+    let profile = native_binary.with_file_name(native.profile());
     copy(&profile, &dist)?;
     copy(&layout::script_path(&profile), &dist)?;
     let sums = "sha256sum -- *.tar.gz *.deb *.tar *.profdata *.ld >SHA256SUMS && cat SHA256SUMS";
     run(Command::new("sh").args(["-c", sums]).current_dir(&dist))
 }
 
-impl Release {
-    fn from_head() -> Result<Release, String> {
-        let metadata = metadata()?;
-        let packages = metadata["packages"].as_array().into_iter().flatten();
-        let version = packages.filter(|package| package["name"] == "quorate").find_map(|package| package["version"].as_str());
-        let architecture = match std::env::consts::ARCH {
-            "x86_64" => "amd64",
-            "aarch64" => "arm64",
-            other => return Err(format!("unsupported release architecture {other}")),
-        };
-        let last = read(Command::new("git").args(["log", "-1", "--format=%H %ct"]).current_dir(root()))?;
-        let (commit, time) = last.trim().split_once(' ').ok_or("cannot parse the last commit from git log")?;
-        Ok(Release {
-            tree: root(),
-            version: version.ok_or("package quorate not found in cargo metadata")?.to_owned(),
-            architecture,
-            commit: commit.to_owned(),
-            time: time.to_owned(),
-        })
-    }
-
-    fn archive(&self) -> String {
-        format!("quorate-v{}-linux-{}", self.version, self.architecture)
-    }
-
-    fn profile(&self) -> String {
-        format!("{}.profdata", self.archive())
-    }
-
-    fn package(&self) -> String {
-        format!("quorate_{}_{}.deb", self.version, self.architecture)
-    }
+/// Writes the archive, the package and the image of one architecture.
+fn pack(release: &Release, binary: &Path) -> Result<(), String> {
+    let content = archive::stage(release, binary)?;
+    docs::write_licenses_and_sbom(release, &content)?;
+    archive::pack(release, &content)?;
+    package::pack(release, &content, "xz", &dist_dir())?;
+    copy(&image::build(release, binary)?, &dist_dir())
 }
 
 /// Exports HEAD to a clean directory. The files get fresh mtimes, or cargo would reuse artifacts built from another commit.
-fn export_head() -> Result<PathBuf, String> {
-    let tree = empty_dir("source")?;
-    let unpack = "git archive HEAD | tar --extract --touch --directory \"$1\"";
-    run(Command::new("sh").args(["-c", unpack, "sh"]).arg(&tree).current_dir(root()))?;
-    Ok(tree)
+fn export_head() -> Result<Release, String> {
+    let release = Release { tree: empty_dir("source")?, ..Release::from_head()? };
+    let unpack = "git archive \"$1\" | tar --extract --touch --directory \"$2\"";
+    run(Command::new("sh").args(["-c", unpack, "sh", &release.commit]).arg(&release.tree).current_dir(root()))?;
+    let manifest =
+        fs::read_to_string(release.tree.join("Cargo.toml")).map_err(|error| format!("cannot read Cargo.toml: {error}"))?;
+    if !manifest.contains(&format!("\nversion = \"{}\"\n", release.version)) {
+        return Err(format!("version {} is not committed, and a release is built from HEAD; commit it", release.version));
+    }
+    Ok(release)
 }
 
-fn dist_dir() -> PathBuf {
+pub(crate) fn dist_dir() -> PathBuf {
     root().join("target/dist")
 }
 

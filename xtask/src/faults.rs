@@ -1,5 +1,6 @@
 //! Runs the comparison under faults of `tests/deployment/faults.rs`.
 
+use crate::dist::BINARY_ENV;
 use crate::stages::TestResults;
 use crate::test::cargo_test;
 use crate::{dist, peers};
@@ -7,7 +8,6 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 const PRODUCTS: [&str; 2] = ["etcd", "zookeeper"];
-const BINARY_ENV: &str = "QUORATE_TEST_BINARY";
 
 struct Options {
     /// One test filter per product.

@@ -16,8 +16,11 @@ mod incidents;
 mod lint;
 mod messages;
 mod mutants;
+mod other_builds;
 mod peers;
 mod prove;
+mod publish;
+mod release;
 mod release_config;
 mod release_tests;
 mod screenshots;
@@ -42,10 +45,18 @@ usage: cargo xtask <command>
   test --all
            run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
            and three minutes of simulation
-  prove    run `test --all` with an hour of simulation, plus the mutants, the release binary, the Rust client tests,
-           per-sector corruption tests, Kubernetes, ClickHouse, Flink, libFuzzer and the failover benchmarks
+  prove    run all stages of release qualification, which takes hours
   prove --resume
            repeat `prove` without the stages that have passed on this commit
+  prove STAGE…
+           run only these stages, of which the last may have options; QUORATE_TEST_BINARY selects the binary under test
+  prove [checks | clients | ipv6 | incidents | random-incidents | sectors | fuzz | failover | stability]…
+           `test --all` with an hour of simulation; the Rust clients; IPv6-only hosts; the incidents; per-sector
+           corruption; libFuzzer; the failover benchmarks; impairments that must cause no election
+  prove upgrades
+           build each earlier release, and upgrade its clusters
+  prove architectures [--binary FILE]
+           mix x86-64 and arm64 members under QEMU; FILE is the binary of the other architecture
   prove [kubernetes | clickhouse | flink]…
            run only these applications on Quorate; needs root, and micromamba for Kubernetes
   prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--files all|data] [--binary FILE]
@@ -84,9 +95,14 @@ usage: cargo xtask <command>
   lint-scripts
            lint JavaScript and Python files with ESLint, Ruff and mypy
   deny     check the dependencies' licenses, sources, duplicates and advisories with cargo-deny
-  dist     build the release artifacts in target/dist; `dist --check` then tests replacing etcd and ZooKeeper on
-           fresh Debian systems; `dist --quick` does so with the test binary, on an overlay of this host;
-           `dist --profdata FILE` rebuilds a release from its commit and its profile
+  dist [--native] [--profdata FILE]
+           build the release artifacts for amd64 and arm64 in target/dist; `--native` omits the other architecture;
+           `--profdata` rebuilds a release from its commit and its profile
+  dist --check | --quick
+           test the image, and replacing etcd and ZooKeeper on fresh Debian systems; `--quick` tests only a package
+           of the test binary, on an overlay of this host
+  publish TAG (--check | --registry HOST/PATH)
+           check that TAG, the chart and the changelog agree on the version; or also publish the output of `dist`
   image [BINARY]
            build only the container image in target/image, from BINARY or the output of `dist`;
            `image --check [FILE]…` runs it, including with the compose files in docs/deploy and each FILE
@@ -114,6 +130,7 @@ fn main() -> ExitCode {
         Some("tidy") => tidy::tidy(),
         Some("deny") => deny::check(true),
         Some("dist") => dist::dist(&arguments[1..]),
+        Some("publish") => publish::publish(&arguments[1..]),
         Some("image") => image::image(&arguments[1..]),
         Some("peers") => peers::fetch(),
         Some("screenshots") => screenshots::take(),

@@ -33,9 +33,11 @@ pub(crate) mod node;
 mod patroni;
 mod prometheus;
 pub(crate) mod python;
+pub(crate) mod qemu;
 mod sources;
 mod zookeeper;
 
+use crate::release::Architecture;
 use crate::shell::root;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -64,9 +66,9 @@ pub(crate) fn fetch() -> Result<(), String> {
 }
 
 /// Downloads packages from a Debian release without unpacking them.
-pub(crate) fn download(suite: &'static str, packages: &[&str], into: &Path) -> Result<(), String> {
+pub(crate) fn download(suite: &'static str, architecture: Architecture, packages: &[&str], into: &Path) -> Result<(), String> {
     let packages: Vec<String> = packages.iter().map(|package| (*package).to_owned()).collect();
-    apt::Apt::open(suite)?.download(&packages, into).map(|_| ())
+    apt::Apt::open_for(suite, (!architecture.is_host()).then_some(architecture))?.download(&packages, into).map(|_| ())
 }
 
 /// Returns the URI of the host's Debian mirror.

@@ -3,10 +3,10 @@
 use crate::fuzz::fuzz;
 use crate::incidents::incidents;
 use crate::search::Effort;
-use crate::shell::{cargo, read, root, run};
+use crate::shell::{read, root, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{all, cargo_test};
-use crate::{chart, corruption, faults, mutants, peers, release_tests, sites};
+use crate::{chart, corruption, dist, faults, mutants, other_builds, peers, release_tests, sites};
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -29,73 +29,78 @@ const IMPAIRMENTS: [&str; 2] = ["--scenario=loss,delay,snapshot", "--scenario=cp
 /// The tests with a network namespace per member that do not depend on an installer's IPv4 addresses.
 const ON_IPV6: [&str; 4] = ["etcd::hosts::", "deployment::dead_host::", "zookeeper::reconfig::", "tools::full_disks::"];
 
-const APPLICATIONS: [Application; 3] = [
-    Application { name: "kubernetes", fetch: peers::conda::fetch_kubernetes, tests: "originals::kubernetes::" },
-    Application { name: "clickhouse", fetch: peers::clickhouse::fetch, tests: "originals::applications::clickhouse_" },
-    Application { name: "flink", fetch: peers::flink::fetch, tests: "originals::applications::flink_" },
-];
+const PROCESSES: [&str; 3] = ["--workspace", "--test", "processes"];
 
-/// A third-party application that runs on Quorate.
-struct Application {
-    /// The name of the stage, and the argument that selects it.
-    name: &'static str,
-    fetch: peers::Fetcher,
-    /// Filter for the ignored process tests.
-    tests: &'static str,
+enum Stage {
+    Single(fn() -> Result<TestResults, String>),
+    /// Takes the remaining arguments as its options.
+    WithOptions(fn(&[String]) -> Result<TestResults, String>),
+    /// Several stages that are skipped or repeated together.
+    Group(fn(&[String]) -> Stages),
 }
 
-type Stage = fn() -> Result<TestResults, String>;
-
-/// The stages that take no options.
-const SINGLE_STAGES: [(&str, Stage); 5] = [
-    ("backup", backup),
-    ("diagnosis", diagnosis),
-    ("elections", elections),
-    ("mutants", mutants::prove),
-    ("sites", sites::prove),
+/// The stages in their order, by the argument that selects them.
+const STAGES: [(&str, Stage); 23] = [
+    ("checks", Stage::Group(pre_merge_checks)),
+    ("mutants", Stage::Single(mutants::prove)),
+    ("release", Stage::Group(release_tests::run)),
+    ("upgrades", Stage::Group(other_builds::upgrades)),
+    ("architectures", Stage::WithOptions(other_builds::architectures)),
+    ("clients", Stage::Single(additional_clients)),
+    ("elections", Stage::Single(elections)),
+    ("backup", Stage::Single(backup)),
+    ("chart", Stage::WithOptions(|options| chart::prove(options).map(Into::into))),
+    ("ipv6", Stage::Single(|| cargo_test(&PROCESSES, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")]))),
+    ("incidents", Stage::Single(|| incidents(None))),
+    ("random-incidents", Stage::Single(random_incidents)),
+    ("diagnosis", Stage::Single(diagnosis)),
+    ("sectors", Stage::Single(|| cargo_test(&["--workspace", "--test", "storage"], &["--ignored", "--nocapture"], &[]))),
+    ("corruption", Stage::WithOptions(corruption::trials)),
+    ("faults", Stage::WithOptions(faults::compare)),
+    ("fuzz", Stage::Single(|| fuzz().map(Into::into))),
+    ("failover", Stage::Single(failovers)),
+    ("sites", Stage::Single(sites::prove)),
+    ("stability", Stage::Single(no_needless_elections)),
+    ("kubernetes", Stage::Single(|| application(peers::conda::fetch_kubernetes, "originals::kubernetes::"))),
+    ("clickhouse", Stage::Single(|| application(peers::clickhouse::fetch, "originals::applications::clickhouse_"))),
+    ("flink", Stage::Single(|| application(peers::flink::fetch, "originals::applications::flink_"))),
 ];
 
-/// Runs all release checks, or only the check or the applications that `arguments` names.
+/// A stage with its name and options.
+type Selection<'a> = (&'static str, &'static Stage, &'a [String]);
+
+/// Runs all stages, or those that `arguments` names.
 pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
-    if arguments.first().is_some_and(|argument| argument == "faults") {
-        let mut stages = Stages::default();
-        stages.run("faults", || faults::compare(&arguments[1..]));
-        return stages.report();
-    }
-    if arguments.first().is_some_and(|argument| argument == "chart") {
-        let mut stages = Stages::default();
-        stages.run("Helm chart", || chart::prove(&arguments[1..]));
-        return stages.report();
-    }
-    if arguments.first().is_some_and(|argument| argument == "corruption") {
-        let mut stages = Stages::default();
-        stages.run("corruption trials", || corruption::trials(&arguments[1..]));
-        return stages.report();
-    }
-    if arguments.first().is_some_and(|argument| argument == "release") {
-        return release_tests::run(release_tests::binary_option(&arguments[1..])?).report();
-    }
-    if let Some((name, stage)) = SINGLE_STAGES.iter().find(|(name, _)| arguments == [*name]) {
-        let mut stages = Stages::default();
-        stages.run(name, stage);
-        return stages.report();
-    }
-    let resumes = arguments == ["--resume"];
-    let arguments = if resumes { &[] } else { arguments };
-    let names = APPLICATIONS.map(|application| application.name);
-    if let Some(unknown) = arguments.iter().find(|argument| !names.contains(&argument.as_str())) {
-        return Err(format!(
-            "unknown application {unknown:?}: expected any of {}, or one of backup, chart, corruption, diagnosis, elections, faults, mutants, release and sites, or --resume, or no argument",
-            names.join(", ")
-        ));
-    }
-    let mut stages = if arguments.is_empty() { release_checks(resumable_stages(resumes)?) } else { Stages::default() };
-    for application in &APPLICATIONS {
-        if arguments.is_empty() || arguments.iter().any(|argument| argument == application.name) {
-            stages.run(application.name, || test_application(application));
+    let (mut stages, selected) = if arguments.is_empty() || arguments == ["--resume"] {
+        (resumable_stages(!arguments.is_empty())?, STAGES.iter().map(|(name, stage)| (*name, stage, &[][..])).collect())
+    } else {
+        (Stages::default(), select(arguments)?)
+    };
+    for (name, stage, options) in selected {
+        match stage {
+            Stage::Single(stage) => stages.run(name, stage),
+            Stage::WithOptions(stage) => stages.run(name, || stage(options)),
+            Stage::Group(group) => stages.run_group(name, || group(options)),
         }
     }
     stages.report()
+}
+
+fn select(mut arguments: &[String]) -> Result<Vec<Selection<'_>>, String> {
+    let find = |argument: &String| STAGES.iter().find(|(name, _)| name == argument);
+    let mut selected = Vec::new();
+    while let [argument, rest @ ..] = arguments {
+        let (name, stage) = find(argument).ok_or_else(|| {
+            let names: Vec<&str> = STAGES.iter().map(|(name, _)| *name).collect();
+            format!("unknown stage {argument:?}: expected any of {}, or --resume alone, or no argument", names.join(", "))
+        })?;
+        // The chart's scenarios may have the names of stages.
+        let takes_rest = !matches!(stage, Stage::Single(_)) && (*name == "chart" || rest.first().and_then(find).is_none());
+        let (options, others) = rest.split_at(if takes_rest { rest.len() } else { 0 });
+        selected.push((*name, stage, options));
+        arguments = others;
+    }
+    Ok(selected)
 }
 
 /// A result counts only for the commit that it was found on.
@@ -112,64 +117,73 @@ fn resumable_stages(resumes: bool) -> Result<Stages, String> {
     Ok(Stages::resumable(dir))
 }
 
-/// Runs the pre-merge checks at release effort, then the mutants, the release binary, the Rust client tests, incidents,
-/// per-sector corruption of large logs, libFuzzer, and the benchmarks that the README quotes.
-fn release_checks(mut stages: Stages) -> Stages {
-    stages.run_group("pre-merge checks", || all(&Effort::RELEASE));
-    stages.run("mutants", mutants::prove);
-    stages.run_group("release binary", || release_tests::run(None));
-    stages.run("build Rust clients", peers::client::build);
-    let clients = ["--workspace", "--test", "processes"];
-    stages.run("additional clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
-    stages.run("clients through elections", elections);
-    stages.run("backup to S3", backup);
-    stages.run("Helm chart", || chart::prove(&[]));
-    stages.run("IPv6-only hosts", || cargo_test(&clients, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")]));
-    stages.run("incidents", || incidents(None));
-    let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
-    stages.run("randomized incidents", || incidents(Some(&seed)));
-    stages.run("diagnosis", diagnosis);
-    let storage = ["--workspace", "--test", "storage"];
-    stages.run("per-sector corruption", || cargo_test(&storage, &["--ignored", "--nocapture"], &[]));
-    stages.run("corruption trials", || corruption::trials(&[]));
-    stages.run("faults", || faults::compare(&[]));
-    stages.run("libFuzzer", fuzz);
-    stages.run("failover benchmarks", || FAILOVERS.iter().try_for_each(|args| bench_failover(args)));
-    let on_hosts = |args: &[&str]| bench_failover(&[&ON_HOSTS, args].concat());
-    stages.run("host failures", || on_hosts(&[]));
-    stages.run("two sites", sites::prove);
-    stages.run("no needless elections", || {
-        IMPAIRMENTS.iter().try_for_each(|scenarios| on_hosts(&[scenarios, "--duration=600", "--peer-tls=off"]))
-    });
-    stages
+fn pre_merge_checks(options: &[String]) -> Stages {
+    if options.is_empty() { all(&Effort::RELEASE) } else { Stages::failed("checks", format!("unexpected options {options:?}")) }
+}
+
+fn additional_clients() -> Result<TestResults, String> {
+    peers::fetch().and_then(|()| peers::client::build())?;
+    cargo_test(&PROCESSES, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[])
+}
+
+fn random_incidents() -> Result<TestResults, String> {
+    incidents(Some(&SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string()))
 }
 
 fn backup() -> Result<TestResults, String> {
     peers::fetch().and_then(|()| peers::conda::fetch_seaweedfs())?;
-    cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "deployment::backup::"], &[("CI", "true")])
+    cargo_test(&PROCESSES, &["--include-ignored", "deployment::backup::"], &[("CI", "true")])
 }
 
 /// Fails leaders under real clients. The timeouts are real, so the tests run one at a time.
 fn elections() -> Result<TestResults, String> {
     peers::fetch()?;
     let filter = ["--ignored", "--test-threads=1", "zookeeper::originals::elections::", "deployment::elections::"];
-    cargo_test(&["--workspace", "--test", "processes"], &filter, &[("CI", "true")])
+    cargo_test(&PROCESSES, &filter, &[("CI", "true")])
 }
 
 /// Stages incidents that the status commands and the status page must name. Only two run at once: on an overloaded machine,
 /// members report real problems.
 fn diagnosis() -> Result<TestResults, String> {
     let filter = ["--ignored", "--test-threads=2", "--show-output", "deployment::diagnosis::"];
-    cargo_test(&["--workspace", "--test", "processes"], &filter, &[("CI", "true")])
+    cargo_test(&PROCESSES, &filter, &[("CI", "true")])
 }
 
-fn test_application(application: &Application) -> Result<TestResults, String> {
-    (application.fetch)()?;
-    let filter = ["--ignored", "--test-threads=1", application.tests];
+/// Runs a third-party application on Quorate.
+fn application(fetch: peers::Fetcher, tests: &str) -> Result<TestResults, String> {
+    fetch()?;
+    let filter = ["--ignored", "--test-threads=1", tests];
     // Without `CI`, the tests would be skipped where network namespaces are unavailable.
-    cargo_test(&["--workspace", "--test", "processes"], &filter, &[("CI", "true")])
+    cargo_test(&PROCESSES, &filter, &[("CI", "true")])
+}
+
+fn failovers() -> Result<TestResults, String> {
+    FAILOVERS.iter().try_for_each(|args| bench_failover(args))?;
+    bench_failover(&ON_HOSTS).map(Into::into)
+}
+
+fn no_needless_elections() -> Result<TestResults, String> {
+    let impair = |scenarios| bench_failover(&[&ON_HOSTS[..], &[scenarios, "--duration=600", "--peer-tls=off"]].concat());
+    IMPAIRMENTS.into_iter().try_for_each(impair).map(Into::into)
 }
 
 fn bench_failover(args: &[&str]) -> Result<(), String> {
-    run(cargo("run").args(["--release", "--package", "quorate", "--quiet", "--", "bench", "failover"]).args(args))
+    run(Command::new(dist::binary()?).args(["bench", "failover"]).args(args).current_dir(root()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_belong_to_the_last_stage() {
+        let parse = |line: &str| {
+            let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            let show = |(name, _, options): &Selection<'_>| format!("{name}({})", options.join(" "));
+            select(&arguments).map(|selected| selected.iter().map(show).collect::<Vec<_>>().join(" "))
+        };
+        assert_eq!(parse("flink release faults --seed 2").unwrap(), "flink() release() faults(--seed 2)");
+        assert_eq!(parse("chart backup").unwrap(), "chart(backup)");
+        assert!(parse("flink --seed 2").unwrap_err().starts_with("unknown stage \"--seed\""));
+    }
 }

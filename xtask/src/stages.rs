@@ -65,6 +65,11 @@ impl Stages {
         Stages { results: Vec::new(), passed_dir: Some(passed_dir) }
     }
 
+    /// A group that could not start.
+    pub(crate) fn failed(name: &'static str, error: String) -> Stages {
+        Stages { results: vec![Stage { name, duration: Some(Duration::ZERO), result: Err(error) }], passed_dir: None }
+    }
+
     /// Runs a stage and records its result. A failure does not prevent later stages.
     pub(crate) fn run<T: Into<TestResults>>(&mut self, name: &'static str, stage: impl FnOnce() -> Result<T, String>) {
         self.run_group(name, || {

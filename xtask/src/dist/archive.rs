@@ -28,13 +28,13 @@ const DOCUMENTS: [&str; 11] = [
 
 /// Stages the archive's contents, except for third-party licenses and the SBOM.
 pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf, String> {
-    let content = empty_dir("archive")?.join(release.archive());
+    let content = empty_dir("archive")?.join(release.directory());
     super::create_dir(&content)?;
     copy(binary, &content.join("quorate"))?;
     for name in LINKS {
         symlink("quorate", content.join(name)).map_err(|error| format!("cannot link {name}: {error}"))?;
     }
-    docs::write_man_and_completions(&content)?;
+    docs::write_man_and_completions(release, &content)?;
     // The links in docs/prometheus point into the Helm chart.
     run(Command::new("cp").args(["-a", "--dereference"]).args(DOCUMENTS).arg(&content).current_dir(&release.tree))?;
     write_units(release, &content, "/usr/local/bin")?;
@@ -55,9 +55,9 @@ pub(super) fn write_units(release: &Release, content: &Path, bin_dir: &str) -> R
 /// Writes a reproducible archive: sorted by name, owned by root, with the commit's timestamp.
 pub(super) fn pack(release: &Release, content: &Path) -> Result<(), String> {
     let parent = content.parent().ok_or("cannot archive the root directory")?;
-    let archive = dist_dir().join(format!("{}.tar.gz", release.archive()));
+    let archive = dist_dir().join(release.archive());
     let mut tar = Command::new("tar");
     tar.args(["--create", "--sort=name", "--format=ustar", "--owner=root:0", "--group=root:0", "--mode=u+rw,go=rX"]);
     tar.args([&format!("--mtime=@{}", release.time), "--use-compress-program=gzip --best --no-name", "--file"]);
-    run(tar.arg(archive).arg("--directory").arg(parent).arg(release.archive()).env("LC_ALL", "C"))
+    run(tar.arg(archive).arg("--directory").arg(parent).arg(release.directory()).env("LC_ALL", "C"))
 }

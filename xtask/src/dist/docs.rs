@@ -1,6 +1,7 @@
 //! Files shipped with the binary: man pages, shell completions, third-party licenses and the SBOM.
 
 use super::{Release, create_dir, tools};
+use crate::peers::qemu;
 use crate::shell::{cargo, read, run, run_quiet};
 use std::fs;
 use std::path::Path;
@@ -10,14 +11,14 @@ use std::process::Command;
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "quorate"), ("zsh", "_quorate"), ("fish", "quorate.fish")];
 
 /// Runs the binary to generate man pages and shell completions.
-pub(super) fn write_man_and_completions(content: &Path) -> Result<(), String> {
-    let quorate = content.join("quorate");
+pub(super) fn write_man_and_completions(release: &Release, content: &Path) -> Result<(), String> {
+    let quorate = || qemu::command(release.architecture, &content.join("quorate"));
     create_dir(&content.join("man"))?;
-    run_quiet(Command::new(&quorate).arg("manual").arg(content.join("man")))?;
+    run_quiet(quorate()?.arg("manual").arg(content.join("man")))?;
     for (shell, name) in COMPLETIONS {
         let dir = content.join("completions").join(shell);
         create_dir(&dir)?;
-        let script = read(Command::new(&quorate).args(["completion", shell]))?;
+        let script = read(quorate()?.args(["completion", shell]))?;
         let path = dir.join(name);
         fs::write(&path, script).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }
@@ -32,13 +33,13 @@ pub(super) fn write_licenses_and_sbom(release: &Release, content: &Path) -> Resu
     // Offline, only the crates' own files are read, so the output is reproducible.
     about.args(["generate", "--fail", "--frozen", "--manifest-path", "crates/quorate/Cargo.toml"]);
     about
-        .args(["--target", &super::product::target(), "--config", "packaging/licenses.toml", "--output-file"])
+        .args(["--target", &release.architecture.target(), "--config", "packaging/licenses.toml", "--output-file"])
         .arg(content.join("THIRD-PARTY.txt"));
     run(about.arg("packaging/licenses.hbs").current_dir(&release.tree))?;
 
     let mut cyclonedx = Command::new(tools::CYCLONEDX.path()?);
     cyclonedx.args(["cyclonedx", "--manifest-path", "crates/quorate/Cargo.toml", "--format", "json", "--no-build-deps"]);
-    cyclonedx.args(["--spec-version", "1.5", "--target", &super::product::target(), "--override-filename", "list"]);
+    cyclonedx.args(["--spec-version", "1.5", "--target", &release.architecture.target(), "--override-filename", "list"]);
     run(cyclonedx.env("SOURCE_DATE_EPOCH", &release.time).current_dir(&release.tree))?;
     // cargo-cyclonedx writes next to each manifest and embeds the source path.
     let generated = release.tree.join("crates/quorate/list.json");

@@ -6,6 +6,7 @@
 
 use super::{Release, archive, copy, dist_dir, empty_dir, package};
 use crate::peers;
+use crate::release::Architecture;
 use crate::shell::{built, exists, is_ci, is_root, root, run};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -50,7 +51,7 @@ pub(super) fn check_test_package(release: &Release) -> Result<(), String> {
         return Ok(());
     }
     let content = archive::stage(release, &built("quorate")?)?;
-    let package = package::pack(release, &content, "none")?;
+    let package = package::pack(release, &content, "none", &empty_dir("test-package")?)?;
     let test_dir = prepare(&package)?;
     run_in_sandbox(Path::new("/"), &test_dir, "dpkg")
 }
@@ -75,7 +76,7 @@ fn prepare(package: &Path) -> Result<PathBuf, String> {
     copy(&root().join("packaging/trial.sh"), &test_dir)?;
     super::create_dir(&test_dir.join("peers"))?;
     super::create_dir(&test_dir.join("originals"))?;
-    peers::download("trixie", &REPLACED, &test_dir.join("originals"))?;
+    peers::download("trixie", Architecture::host()?, &REPLACED, &test_dir.join("originals"))?;
     Ok(test_dir)
 }
 

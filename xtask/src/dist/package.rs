@@ -1,13 +1,13 @@
 //! Builds the Debian package with debhelper, which also generates the scripts that start and stop the systemd units.
 
-use super::{Release, archive, copy, dist_dir, empty_dir, glibc};
+use super::{Release, archive, copy, empty_dir, glibc};
 use crate::shell::{exists, is_ci, is_root, read, root, run};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Packages the staged archive contents and places the result next to the archive.
-pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Result<PathBuf, String> {
+/// Packages the staged archive contents and places the result in `dir`.
+pub(super) fn pack(release: &Release, content: &Path, compression: &str, dir: &Path) -> Result<PathBuf, String> {
     install_tools()?;
     let source = empty_dir("package")?.join("quorate");
     copy(content, &source)?;
@@ -16,7 +16,7 @@ pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Resu
     for name in ["etcd", "zookeeper"] {
         copy(&source.join(format!("systemd/{name}.service")), &source.join(format!("debian/quorate.{name}.service")))?;
     }
-    let date = read(Command::new("date").args(["--utc", "--rfc-email", &format!("--date=@{}", release.time)]))?;
+    let date = release.date("--rfc-email")?;
     // Use the committer of the release commit as the maintainer.
     let committer = read(Command::new("git").args(["log", "-1", "--format=%cn <%ce>", &release.commit]).current_dir(root()))?;
     let maintainer = committer.trim();
@@ -25,17 +25,14 @@ pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Resu
     let depends = format!("\nDepends: libc6 (>= {}), ", glibc::required_version(&source.join("quorate"))?);
     let control = control.replacen("\nDepends: ", &depends, 1);
     fs::write(source.join("debian/control"), control).map_err(|error| format!("cannot write control: {error}"))?;
-    let changes = format!(
-        "quorate ({}) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- {maintainer}  {}\n",
-        release.version,
-        date.trim()
-    );
+    let changes =
+        format!("quorate ({}) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- {maintainer}  {date}\n", release.version);
     fs::write(source.join("debian/changelog"), changes).map_err(|error| format!("cannot write changelog: {error}"))?;
     let mut build = Command::new("dpkg-buildpackage");
     build.args(["--build=binary", "--no-sign", "--no-pre-clean", "--no-check-builddeps"]).env("COMPRESSION", compression);
+    build.args(["--host-arch", release.architecture.name()]);
     run(build.env("SOURCE_DATE_EPOCH", &release.time).env("LC_ALL", "C").current_dir(&source))?;
-    super::create_dir(&dist_dir())?;
-    let package = dist_dir().join(release.package());
+    let package = dir.join(release.package());
     let built = source.with_file_name(release.package());
     fs::rename(&built, &package).map_err(|error| format!("cannot move {}: {error}", built.display()))?;
     Ok(package)

@@ -6,26 +6,28 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Returns the target triple.
-pub(super) fn target() -> String {
-    format!("{}-unknown-linux-gnu", env::consts::ARCH)
-}
-
 /// Value profiling (indirect call targets) does not work with the file-backed counters that `training` uses. Both builds must
 /// disable it.
 const NO_VALUE_PROFILE: &str = "-Cllvm-args=-disable-vp";
 
-/// Builds the binary with a `profile` of the same source and returns its path.
-pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String> {
-    let mut path = vec![tools::zig()?];
+/// Builds the binary, with a `profile` of the same source if there is one, and returns its path.
+pub(super) fn build(release: &Release, profile: Option<&Path>) -> Result<PathBuf, String> {
+    let target = release.architecture.target();
+    let toolchain = tools::cross_toolchain(release.architecture)?;
+    let mut path: Vec<PathBuf> = toolchain.iter().cloned().chain([tools::zig()?]).collect();
     path.extend(env::var_os("PATH").iter().flat_map(env::split_paths));
     let mut build = cargo("zigbuild");
-    build.args(["--target", &format!("{}.{}", target(), glibc::GLIBC_MIN)]);
+    if let Some(bin) = toolchain {
+        build = Command::new(bin.join("cargo"));
+        build.arg("zigbuild").env("CARGO", bin.join("cargo")).env("RUSTC", bin.join("rustc"));
+    }
+    build.args(["--target", &format!("{target}.{}", glibc::GLIBC_MIN)]);
     // Restore cargo's default. cargo-zigbuild disables it, which would make symbol names differ from the instrumented build's.
     build.args(["--config", "target-applies-to-host=true"]);
     build.env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
     // Zig turns this off, but OpenSSL needs it for the AVX-512 functions that it selects at run time.
     build.env("CFLAGS_x86_64_unknown_linux_gnu", "-mevex512");
+    let Some(profile) = profile else { return compile(build, release, &[], "cross") };
     let profile_use = format!("-Cprofile-use={}", profile.display());
     // PGO places code in `.text.hot.*` and `.text.unlikely.*`. Sorting sections by name groups the hot code.
     let sorted = "-Clink-arg=-Wl,--sort-section=name";
@@ -50,7 +52,7 @@ fn check_profile_matches(profile: &Path, libraries: &Path) -> Result<(), String>
 /// Builds the instrumented binary. Zig cannot link it, which is fine because it runs only on the build host.
 pub(super) fn instrumented(release: &Release) -> Result<PathBuf, String> {
     let mut build = cargo("build");
-    build.args(["--target", &target()]);
+    build.args(["--target", &release.architecture.target()]);
     // Relocation lets the counters live in a mapped file.
     compile(build, release, &["-Cprofile-generate", "-Cllvm-args=-runtime-counter-relocation", NO_VALUE_PROFILE], "instrumented")
 }
@@ -66,6 +68,8 @@ fn compile(mut build: Command, release: &Release, flags: &[&str], dir: &str) -> 
     build.current_dir(&release.tree).args(["--release", "--locked", "--package", "quorate"]);
     // Remove the Clippy wrapper that test builds set.
     build.env_remove("RUSTC_WORKSPACE_WRAPPER");
+    // A release always contains its own OpenSSL. This variable overrides the one without a prefix.
+    build.env(format!("{}_OPENSSL_NO_VENDOR", release.architecture.target().to_uppercase().replace('-', "_")), "0");
     build.env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1").env("CARGO_PROFILE_RELEASE_LTO", "fat");
     // The allocator embeds its build time.
     build.env("SOURCE_DATE_EPOCH", &release.time);
@@ -73,7 +77,7 @@ fn compile(mut build: Command, release: &Release, flags: &[&str], dir: &str) -> 
     build.env("CARGO_PROFILE_RELEASE_STRIP", "symbols").env("QUORATE_COMMIT", &release.commit);
     let dir = super::work_dir().join(dir);
     run(build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")).env("CARGO_TARGET_DIR", &dir))?;
-    Ok(dir.join(target()).join("release/quorate"))
+    Ok(dir.join(release.architecture.target()).join("release/quorate"))
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! Third-party release tools, installed in `target/tools`. Versions are pinned because their output is released. `llvm-profdata`
 //! is not installed here, since it must match rustc's LLVM.
 
+use crate::peers::conda;
+use crate::release::Architecture;
 use crate::shell::{read, root, run, run_quiet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -43,6 +45,18 @@ pub(super) fn zig() -> Result<PathBuf, String> {
         run(Command::new(venv.join("bin/pip")).args(["install", "--quiet"]).args(ZIG))?;
     }
     Ok(venv.join("bin"))
+}
+
+/// Returns the `bin` directory of a Rust toolchain for `architecture`, or `None` if the current one has its standard library.
+pub(super) fn cross_toolchain(architecture: Architecture) -> Result<Option<PathBuf>, String> {
+    let target = architecture.target();
+    let libraries = read(Command::new("rustc").args(["--print", "target-libdir", "--target", &target]).current_dir(root()))?;
+    if Path::new(libraries.trim()).is_dir() {
+        return Ok(None);
+    }
+    conda::fetch_rust(&target)
+        .map(Some)
+        .map_err(|error| format!("{error}\nAlternatively, run `rustup target add {target}`, or `cargo xtask dist --native`."))
 }
 
 /// Finds `llvm-profdata` in the rustup toolchain or on `PATH`. The profile format changes between LLVM versions, so it must match

@@ -4,6 +4,8 @@
 //!   index.json ──▶ manifest ──▶ configuration, layers       blobs named by their SHA-256
 //!   manifest.json                                           legacy manifest for pre-OCI engines
 //! ```
+//!
+//! In the multi-architecture image, `index.json` refers to a second index, which lists a manifest for each architecture.
 
 use super::{Release, empty_dir, write as write_file};
 use crate::shell::{read, run};
@@ -33,7 +35,7 @@ pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archi
     super::create_dir(&dir.join("blobs/sha256"))?;
     let diff_ids: Vec<String> = layers.iter().map(|layer| sha256(layer)).collect::<Result<_, _>>()?;
     let layers: Vec<Blob> = layers.iter().map(|layer| add_layer(&dir, layer)).collect::<Result<_, _>>()?;
-    let config = add_json(&dir, &configuration(release, &diff_ids, packages))?;
+    let config = add_json(&dir, &configuration(release, &diff_ids, packages)?)?;
     let layer_descriptors: Vec<Value> = layers.iter().map(|layer| layer.descriptor("layer.v1.tar+gzip")).collect();
     let manifest = add_json(
         &dir,
@@ -44,37 +46,73 @@ pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archi
             "layers": layer_descriptors,
         }),
     )?;
-    let name = format!("quorate:{}", release.version);
     let mut descriptor = manifest.descriptor("manifest.v1+json");
-    descriptor["platform"] = json!({ "architecture": release.architecture, "os": "linux" });
+    descriptor["platform"] = json!({ "architecture": release.architecture.name(), "os": "linux" });
+    let paths: Vec<String> = layers.iter().map(Blob::path).collect();
+    let legacy_manifest = json!([{ "Config": config.path(), "RepoTags": [name(release)], "Layers": paths }]);
+    write_file(&dir.join("manifest.json"), legacy_manifest.to_string())?;
+    pack(release, &dir, descriptor, archive)
+}
+
+/// Writes one image with the manifests of all `images`.
+pub(super) fn combine(release: &Release, images: &[PathBuf], archive: &Path) -> Result<(), String> {
+    let dir = empty_dir("layout")?;
+    let mut manifests = Vec::new();
+    for image in images {
+        let mut descriptor = unpack(image, &dir)?;
+        descriptor.as_object_mut().and_then(|fields| fields.remove("annotations"));
+        manifests.push(descriptor);
+    }
+    // The legacy format has one image per name.
+    fs::remove_file(dir.join("manifest.json")).map_err(|error| format!("cannot remove manifest.json: {error}"))?;
+    pack(release, &dir, add_json(&dir, &index(&manifests))?.descriptor("index.v1+json"), archive)
+}
+
+/// Extracts an image into `dir`, and returns the descriptor of its manifest.
+pub(super) fn unpack(image: &Path, dir: &Path) -> Result<Value, String> {
+    extract(image, dir)?;
+    let index = fs::read_to_string(dir.join("index.json")).map_err(|error| format!("cannot read index.json: {error}"))?;
+    let index: Value = serde_json::from_str(&index).map_err(|error| format!("index.json: {error}"))?;
+    Ok(index["manifests"][0].clone())
+}
+
+pub(super) fn extract(archive: &Path, dir: &Path) -> Result<(), String> {
+    run(Command::new("tar").arg("--extract").arg("--file").arg(archive).arg("--directory").arg(dir))
+}
+
+/// Archives the layout in `dir`, with the release's name on `descriptor`.
+fn pack(release: &Release, dir: &Path, mut descriptor: Value, archive: &Path) -> Result<(), String> {
     descriptor["annotations"] = json!({
-        "io.containerd.image.name": format!("docker.io/library/{name}"),
+        "io.containerd.image.name": format!("docker.io/library/{}", name(release)),
         "org.opencontainers.image.ref.name": release.version,
     });
-    let index = json!({ "schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": [descriptor] });
-    let paths: Vec<String> = layers.iter().map(Blob::path).collect();
-    let legacy_manifest = json!([{ "Config": config.path(), "RepoTags": [name], "Layers": paths }]);
-    for (name, text) in
-        [("oci-layout", json!({ "imageLayoutVersion": "1.0.0" })), ("index.json", index), ("manifest.json", legacy_manifest)]
-    {
-        write_file(&dir.join(name), text.to_string())?;
-    }
+    write_file(&dir.join("index.json"), index(&[descriptor]).to_string())?;
+    write_file(&dir.join("oci-layout"), json!({ "imageLayoutVersion": "1.0.0" }).to_string())?;
     let mut tar = Command::new("tar");
     tar.args(["--create", "--sort=name", "--format=ustar", "--owner=root:0", "--group=root:0", "--mode=u+rw,go=rX"]);
-    tar.arg(format!("--mtime=@{}", release.seconds)).arg("--file").arg(archive).arg("--directory").arg(&dir);
-    run(tar.args(["blobs", "index.json", "manifest.json", "oci-layout"]).env("LC_ALL", "C"))
+    tar.arg(format!("--mtime=@{}", release.time)).arg("--file").arg(archive).arg("--directory").arg(dir);
+    run(tar.args(super::root::names(dir)?).env("LC_ALL", "C"))
+}
+
+fn name(release: &Release) -> String {
+    format!("quorate:{}", release.version)
+}
+
+fn index(manifests: &[Value]) -> Value {
+    json!({ "schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": manifests })
 }
 
 /// Returns the image configuration. It matches the official images, so deployments only need to change the image name.
-fn configuration(release: &Release, diff_ids: &[String], packages: &str) -> Value {
+fn configuration(release: &Release, diff_ids: &[String], packages: &str) -> Result<Value, String> {
+    let date = release.date("+%Y-%m-%dT%H:%M:%SZ")?;
     let diff_ids: Vec<String> = diff_ids.iter().map(|digest| format!("sha256:{digest}")).collect();
     let ports = [2379, 2380, 2181, 2888, 3888, 8080].map(|port| (format!("{port}/tcp"), json!({})));
     let volumes = ["/data", "/datalog", "/logs"].map(|dir| (dir.to_owned(), json!({})));
-    let history = |created_by: &str| json!({ "created": release.date, "created_by": created_by });
-    json!({
-        "architecture": release.architecture,
+    let history = |created_by: &str| json!({ "created": date, "created_by": created_by });
+    Ok(json!({
+        "architecture": release.architecture.name(),
         "os": "linux",
-        "created": release.date,
+        "created": date,
         "config": {
             "Entrypoint": ["/docker-entrypoint.sh"],
             "Env": [
@@ -107,7 +145,7 @@ fn configuration(release: &Release, diff_ids: &[String], packages: &str) -> Valu
         },
         "rootfs": { "type": "layers", "diff_ids": diff_ids },
         "history": [history("Debian packages"), history("quorate")],
-    })
+    }))
 }
 
 /// Compresses a layer and adds it as a blob.

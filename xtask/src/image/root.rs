@@ -1,7 +1,8 @@
 //! The image's root file system.
 
 use super::{Release, create_dir, empty_dir, write};
-use crate::peers;
+use crate::peers::{self, qemu};
+use crate::release::Architecture;
 use crate::shell::{read, root, run, run_quiet};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -42,7 +43,7 @@ const LINKS: [&str; 5] = ["zookeeper", "zkCli.sh", "zkServer.sh", "zkCleanup.sh"
 pub(super) const ZOOKEEPER_DIRS: [&str; 4] = ["conf", "data", "datalog", "logs"];
 
 /// Stages a minimal Debian system in `dir` and returns its package versions.
-pub(super) fn stage_debian(dir: &Path) -> Result<String, String> {
+pub(super) fn stage_debian(architecture: Architecture, dir: &Path) -> Result<String, String> {
     for path in
         ["usr/bin", "usr/sbin", "usr/lib", "usr/lib64", "etc", "root", "run", "proc", "sys", "dev", "var", "tmp", "usr/share/doc"]
     {
@@ -54,7 +55,7 @@ pub(super) fn stage_debian(dir: &Path) -> Result<String, String> {
     fs::set_permissions(dir.join("tmp"), fs::Permissions::from_mode(0o1777)).map_err(|error| error.to_string())?;
     let names: Vec<&str> = PACKAGES.iter().map(|(name, _)| *name).collect();
     let downloads = empty_dir("downloads")?;
-    peers::download(SUITE, &names, &downloads)?;
+    peers::download(SUITE, architecture, &names, &downloads)?;
     let mut versions = Vec::new();
     for (package, wanted) in PACKAGES {
         let file = find(&downloads, |name| name.starts_with(&format!("{package}_")))?;
@@ -77,7 +78,7 @@ pub(super) fn stage_debian(dir: &Path) -> Result<String, String> {
     // BusyBox's shell would use its built-in nc, which lacks -z, -q and -N.
     let overrides = [("bash", "bash-static"), ("sh", "bash-static"), ("nc", "nc.openbsd")];
     overrides.iter().try_for_each(|(name, target)| link(target, &bin.join(name)))?;
-    let names = read(Command::new(bin.join("busybox")).arg("--list"))?;
+    let names = read(qemu::command(architecture, &bin.join("busybox"))?.arg("--list"))?;
     for name in names.lines().filter(|name| *name != "busybox" && overrides.iter().all(|(other, _)| name != other)) {
         link("busybox", &bin.join(name))?;
     }
@@ -151,7 +152,7 @@ pub(super) fn layer(release: &Release, part: &str, zookeeper_dirs: &[&str]) -> R
     let dir = parts.join(part);
     let pack = |mode: &str, owner: u32| {
         let mut tar = Command::new("tar");
-        tar.args([mode, "--sort=name", "--format=gnu", "--numeric-owner", &format!("--mtime=@{}", release.seconds)]);
+        tar.args([mode, "--sort=name", "--format=gnu", "--numeric-owner", &format!("--mtime=@{}", release.time)]);
         tar.args([format!("--owner={owner}"), format!("--group={owner}")]);
         tar.arg("--file").arg(&archive).arg("--directory").arg(&dir).env("LC_ALL", "C");
         tar
@@ -164,7 +165,7 @@ pub(super) fn layer(release: &Release, part: &str, zookeeper_dirs: &[&str]) -> R
     Ok(archive)
 }
 
-fn names(dir: &Path) -> Result<Vec<String>, String> {
+pub(super) fn names(dir: &Path) -> Result<Vec<String>, String> {
     let entries = fs::read_dir(dir).map_err(|error| format!("cannot read {}: {error}", dir.display()))?;
     let mut names: Vec<String> = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     names.sort();

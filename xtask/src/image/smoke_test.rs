@@ -1,9 +1,10 @@
 //! Smoke-tests the image without a container engine, using Debian's umoci and runc. Each container gets a separate network
 //! namespace.
 
-use super::{compose, empty_dir};
+use super::{compose, empty_dir, oci};
 use crate::peers;
-use crate::shell::{is_root, read, run, run_quiet};
+use crate::release::Architecture;
+use crate::shell::{is_root, read, run_quiet};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -135,7 +136,7 @@ pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<(), String> {
 impl Engine {
     fn of(archive: &Path) -> Result<Engine, String> {
         let (downloads, dir) = (empty_dir("trial-downloads")?, empty_dir("trial-tools")?);
-        peers::download(SUITE, &["umoci", "runc"], &downloads)?;
+        peers::download(SUITE, Architecture::host()?, &["umoci", "runc"], &downloads)?;
         for file in fs::read_dir(&downloads).map_err(|error| error.to_string())?.flatten() {
             run_quiet(Command::new("dpkg").arg("-x").arg(file.path()).arg(&dir))?;
         }
@@ -147,10 +148,8 @@ impl Engine {
                 .ok_or_else(|| format!("{name} not found in the downloaded Debian packages"))
         };
         let layout = empty_dir("trial-layout")?;
-        run(Command::new("tar").arg("--extract").arg("--file").arg(archive).arg("--directory").arg(&layout))?;
-        let index = fs::read_to_string(layout.join("index.json")).map_err(|error| format!("cannot read index.json: {error}"))?;
-        let index: Value = serde_json::from_str(&index).map_err(|error| format!("index.json: {error}"))?;
-        let name = &index["manifests"][0]["annotations"]["org.opencontainers.image.ref.name"];
+        let descriptor = oci::unpack(archive, &layout)?;
+        let name = &descriptor["annotations"]["org.opencontainers.image.ref.name"];
         let image = format!("{}:{}", layout.display(), name.as_str().ok_or("the image has no name")?);
         Ok(Engine { umoci: find("umoci")?, runc: find("runc")?, state: empty_dir("trial-state")?, image })
     }

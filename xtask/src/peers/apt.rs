@@ -1,23 +1,30 @@
 //! Debian packages, downloaded with Debian's tools and unpacked without being installed.
 
 use super::{create_dir, sources};
+use crate::release::Architecture;
 use crate::shell::{exists, read, root, run_quiet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-/// Suites whose package lists this process has already updated.
-static UPDATED_SUITES: Mutex<Vec<&str>> = Mutex::new(Vec::new());
+/// The directories whose package lists this process has already updated.
+static UPDATED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
 /// An apt instance restricted to one suite and isolated from the system's state.
 pub(super) struct Apt {
     suite: &'static str,
+    /// `None` for the host's.
+    architecture: Option<Architecture>,
     dir: PathBuf,
 }
 
 impl Apt {
     pub(super) fn open(suite: &'static str) -> Result<Apt, String> {
+        Apt::open_for(suite, None)
+    }
+
+    pub(super) fn open_for(suite: &'static str, architecture: Option<Architecture>) -> Result<Apt, String> {
         for program in ["apt-get", "dpkg"] {
             if !exists(program) {
                 return Err(format!(
@@ -26,19 +33,20 @@ impl Apt {
             }
         }
         let mirror = sources::debian_mirror()?;
-        let dir = root().join("target/peers/.apt").join(suite);
+        let name = architecture.map_or_else(|| suite.to_owned(), |architecture| format!("{suite}-{}", architecture.name()));
+        let dir = root().join("target/peers/.apt").join(name);
         for sub in ["state/lists/partial", "cache/archives/partial", "etc"] {
             create_dir(&dir.join(sub))?;
         }
         let line = format!("deb [signed-by={}] {} {suite} main\n", mirror.keyring.display(), mirror.uri);
         let list = dir.join("etc/sources.list");
         fs::write(&list, line).map_err(|error| format!("cannot write {}: {error}", list.display()))?;
-        let apt = Apt { suite, dir };
-        let mut updated = UPDATED_SUITES.lock().unwrap_or_else(PoisonError::into_inner);
-        if !updated.contains(&suite) {
+        let apt = Apt { suite, architecture, dir };
+        let mut updated = UPDATED.lock().unwrap_or_else(PoisonError::into_inner);
+        if !updated.contains(&apt.dir) {
             println!("peers: updating the package list for Debian {suite}");
             run_quiet(apt.command("apt-get").args(["-qq", "update"]))?;
-            updated.push(suite);
+            updated.push(apt.dir.clone());
         }
         Ok(apt)
     }
@@ -91,7 +99,10 @@ impl Apt {
         ];
         let _ = fs::OpenOptions::new().create(true).append(true).open(self.dir.join("state/status"));
         let mut command = Command::new(program);
-        for option in options {
+        let foreign = self
+            .architecture
+            .map(|architecture| ["Architecture", "Architectures"].map(|key| format!("APT::{key}={}", architecture.name())));
+        for option in options.into_iter().chain(foreign.into_iter().flatten()) {
             command.arg("-o").arg(option);
         }
         command

@@ -1,29 +1,40 @@
-//! Fetches the programs for `prove` that Debian does not package. They come from conda-forge.
+//! Fetches the programs for `prove` and `dist` that Debian does not package. They come from conda-forge.
 
 use super::{commit_staging, peer_dir, staging_dir};
 use crate::shell::{exists, run_quiet};
+use std::path::PathBuf;
 use std::process::Command;
 
 pub(crate) fn fetch_kubernetes() -> Result<(), String> {
     let programs = "kubeadm, kubectl, kube-apiserver and kube-controller-manager";
-    fetch("kubernetes", "1.34.3", &["kubernetes-server", "kubernetes-client"], programs)
+    fetch("kubernetes", "1.34.3", &["kubernetes-server", "kubernetes-client"], programs).map(drop)
 }
 
 pub(crate) fn fetch_helm() -> Result<(), String> {
-    fetch("helm", "4.2.0", &["kubernetes-helm"], "helm")
+    helm().map(drop)
+}
+
+/// Returns the path of Helm 4.
+pub(crate) fn helm() -> Result<PathBuf, String> {
+    Ok(fetch("helm", "4.2.0", &["kubernetes-helm"], "helm")?.join("helm"))
 }
 
 pub(crate) fn fetch_helm_3() -> Result<(), String> {
-    fetch("helm", "3.19.0", &["kubernetes-helm"], "helm")
+    fetch("helm", "3.19.0", &["kubernetes-helm"], "helm").map(drop)
 }
 
 /// An S3 server.
 pub(crate) fn fetch_seaweedfs() -> Result<(), String> {
-    fetch("seaweedfs", "4.18", &["seaweedfs"], "weed")
+    fetch("seaweedfs", "4.18", &["seaweedfs"], "weed").map(drop)
 }
 
-/// Installs `packages` into `target/peers/<product>-<version>/env`.
-fn fetch(product: &str, version: &str, packages: &[&str], programs: &str) -> Result<(), String> {
+/// Returns the `bin` directory of a toolchain that compiles for `target`.
+pub(crate) fn fetch_rust(target: &str) -> Result<PathBuf, String> {
+    fetch("rust", "1.94.0", &["rust", &format!("rust-std-{target}")], "cargo and rustc")
+}
+
+/// Installs `packages` into `target/peers/<product>-<version>/env`, and returns its `bin` directory.
+fn fetch(product: &str, version: &str, packages: &[&str], programs: &str) -> Result<PathBuf, String> {
     let name = format!("{product}-{version}");
     let bin_dir = peer_dir(&name).join("env/bin");
     if !bin_dir.is_dir() {
@@ -43,5 +54,5 @@ fn fetch(product: &str, version: &str, packages: &[&str], programs: &str) -> Res
         commit_staging(&name)?;
     }
     println!("peers: {name} is ready at {}", bin_dir.display());
-    Ok(())
+    Ok(bin_dir)
 }

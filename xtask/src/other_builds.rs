@@ -1,0 +1,73 @@
+//! Runs `tests/deployment/other_builds.rs`: clusters that mix this build with an earlier release or with another architecture.
+
+use crate::dist;
+use crate::peers::{self, qemu};
+use crate::release::Architecture;
+use crate::release_tests::binary_option;
+use crate::shell::{cargo, root, run};
+use crate::stages::{Stages, TestResults};
+use crate::test::cargo_test;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The released commits, and whether each opens the data directories of this one without a conversion.
+const RELEASES: [(&str, bool); 3] = [("25df464", false), ("4d11ca59", false), ("b7e96573", true)];
+
+/// Upgrades clusters of each earlier release.
+pub(crate) fn upgrades(options: &[String]) -> Stages {
+    if !options.is_empty() {
+        return Stages::failed("upgrades", format!("unexpected options {options:?}"));
+    }
+    let mut stages = Stages::default();
+    for (commit, opens_our_data) in RELEASES {
+        stages.run(commit, || test_with(&build_commit(commit)?, opens_our_data));
+    }
+    stages
+}
+
+/// Mixes this architecture with the other, which QEMU emulates. `--binary FILE` selects the other's binary.
+pub(crate) fn architectures(options: &[String]) -> Result<TestResults, String> {
+    let other = Architecture::host()?.other();
+    let binary = binary_option(options)?.map_or_else(|| dist::binary_for(other), Ok)?;
+    let emulator = qemu::command(other, &binary)?;
+    let quote = |word: &std::ffi::OsStr| format!("'{}'", word.to_string_lossy().replace('\'', r"'\''"));
+    let words: Vec<String> = std::iter::once(emulator.get_program()).chain(emulator.get_args()).map(quote).collect();
+    let script = work_dir()?.join(other.name());
+    fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" ")))
+        .and_then(|()| fs::set_permissions(&script, fs::Permissions::from_mode(0o755)))
+        .map_err(|error| format!("cannot write {}: {error}", script.display()))?;
+    test_with(&script, true)
+}
+
+fn test_with(other: &Path, opens_our_data: bool) -> Result<TestResults, String> {
+    peers::fetch()?;
+    let mut filter = vec!["--ignored", "--test-threads=2", "deployment::other_builds::"];
+    if !opens_our_data {
+        filter.extend(["--skip", "::to_the_other_build::"]);
+    }
+    cargo_test(&["--workspace", "--test", "processes"], &filter, &[("QUORATE_OTHER_BINARY", &other.display().to_string())])
+}
+
+/// Returns an unoptimized binary of `commit`, and builds it if necessary.
+fn build_commit(commit: &str) -> Result<PathBuf, String> {
+    let dir = work_dir()?;
+    let binary = dir.join(commit);
+    if !binary.is_file() {
+        let unpack = r#"rm -rf source && mkdir source && git -C "$1" archive "$2" | tar --extract --touch --directory source"#;
+        run(Command::new("sh").args(["-c", unpack, "sh"]).arg(root()).arg(commit).current_dir(&dir))
+            .map_err(|error| format!("{error}; a shallow clone needs `git fetch --unshallow`"))?;
+        let mut build = cargo("build");
+        build.args(["--locked", "--package", "quorate", "--config", "profile.dev.debug=false", "--target-dir", "../build"]);
+        run(build.env("CARGO_INCREMENTAL", "0").current_dir(dir.join("source")))?;
+        fs::rename(dir.join("build/debug/quorate"), &binary).map_err(|error| format!("cannot move {commit}: {error}"))?;
+    }
+    Ok(binary)
+}
+
+fn work_dir() -> Result<PathBuf, String> {
+    let dir = root().join("target/other-builds");
+    fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    Ok(dir)
+}
