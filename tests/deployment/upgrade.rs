@@ -4,6 +4,7 @@
 
 use crate::support::zookeeper::{Ensemble, Kind as Server, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, quorate_binary, signal, stderr_text, wait};
+use crate::zookeeper::elections::LONG_HOLD;
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use rustix::process::Signal;
@@ -71,12 +72,12 @@ impl<C: Connection> Client<C> {
         connection
     }
 
-    /// Stops the client and asserts that it made progress with at most `failures_max` failures.
-    fn finish(self, failures_max: usize) {
+    /// Stops the client and asserts that it made progress without a failure.
+    fn finish(self) {
         self.stop.store(true, Ordering::Relaxed);
-        let failures = self.failures();
         let written = self.thread.join().expect("join client thread");
-        assert!(failures.len() <= failures_max, "{written} writes succeeded; failures: {failures:#?}");
+        let failures = self.failures.lock().expect("lock is not poisoned");
+        assert!(failures.is_empty(), "{written} writes succeeded; failures: {failures:#?}");
         assert!(written > 10, "only {written} writes succeeded");
     }
 }
@@ -158,17 +159,17 @@ fn restart_etcd_members(threads: &str) {
         drop(paused);
     }
     assert!(cluster.members[leader].log_contains(&["transferred leadership"]));
-    clients.into_iter().for_each(|client| client.finish(0));
+    clients.into_iter().for_each(Client::finish);
 }
 
-/// A ZooKeeper server disconnects its clients when it loses its leader. They reconnect immediately.
 #[test]
-fn zookeeper_rolling_restart_disconnects_clients_at_most_once() {
+fn zookeeper_rolling_restart_disconnects_no_client_of_another_server() {
     ["threads=4", "threads=1"].into_iter().for_each(restart_zookeeper_servers);
 }
 
 fn restart_zookeeper_servers(threads: &str) {
-    let mut ensemble = Ensemble::start_with(&[Server::Quorate; 3], &Setup { settings: &[threads], ..Setup::default() });
+    let mut ensemble =
+        Ensemble::start_with(&[Server::Quorate; 3], &Setup { settings: &[threads, LONG_HOLD], ..Setup::default() });
     let addresses = ensemble.servers.iter().map(|server| server.address());
     let clients: Vec<Client<ZookeeperClient>> = addresses.map(Client::start).collect();
     let leader = ensemble.leader();
@@ -181,7 +182,7 @@ fn restart_zookeeper_servers(threads: &str) {
         drop(paused);
     }
     assert!(ensemble.servers[leader].log().contains("leadership transfer finished"));
-    clients.into_iter().for_each(|client| client.finish(1));
+    clients.into_iter().for_each(Client::finish);
 }
 
 /// Extracts a data directory written by commit 25df464, captured after the server was killed.
