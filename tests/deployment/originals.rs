@@ -3,6 +3,7 @@
 pub mod certificate_chains;
 pub mod chart;
 pub mod dashboards;
+pub mod etcd_runbooks;
 pub mod kubernetes;
 pub mod manifests;
 pub mod manual;

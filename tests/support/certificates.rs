@@ -83,6 +83,26 @@ impl Pki {
     }
 }
 
+/// Writes the certificates of a cluster with separate CAs to `dir`. `peer-ca.crt` signs `peer.crt`. `ca.crt` signs `server.crt` and
+/// a certificate for each of `clients`. A certificate's file name is its common name.
+pub fn write_with_separate_cas(dir: &Path, clients: &[&str]) {
+    let (client_ca, peer_ca) = (Pki::new("clients", ECDSA), Pki::new("peers", ECDSA));
+    let copy = |ca: &Pki, from: &str, to: &str| {
+        fs::copy(ca.path(from), dir.join(to)).expect("copy PEM file");
+    };
+    let issue = |ca: &Pki, name: &str, extensions: &str| {
+        ca.issue(name, name, extensions, "30");
+        for file in [format!("{name}.crt"), format!("{name}.key")] {
+            copy(ca, &file, &file);
+        }
+    };
+    copy(&client_ca, "ca.crt", "ca.crt");
+    copy(&peer_ca, "ca.crt", "peer-ca.crt");
+    issue(&peer_ca, "peer", MEMBER);
+    issue(&client_ca, "server", MEMBER);
+    clients.iter().for_each(|name| issue(&client_ca, name, CLIENT));
+}
+
 /// Returns a CA with a `client.crt` for alice, and the zoo.cfg settings that enable TLS on `port`.
 pub fn secure_client_port(port: u16) -> (Pki, String) {
     let pki = Pki::new("authority", ECDSA);

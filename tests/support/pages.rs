@@ -4,7 +4,7 @@
 //! runs a page from top to bottom in one directory and one shell, as a reader would. It substitutes ports and `<placeholders>`,
 //! and must list each skipped command with a reason.
 
-use super::{free_base_port, quorate_binary, tail, wait};
+use super::{free_base_port, quorate_binary, stderr_text, tail, wait};
 use regex::Regex;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,9 +14,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 /// Programs that can start a command, after any variable assignments.
-const PROGRAMS: [&str; 20] = [
+const PROGRAMS: [&str; 21] = [
     "cargo",
     "quorate",
+    "target/debug/quorate",
     "target/release/quorate",
     "etcd",
     "etcdctl",
@@ -52,14 +53,28 @@ pub fn pages() -> Vec<(String, String)> {
     pages
 }
 
-/// A product's operations guide as one text, in the order of its table of contents, which must list every page.
+/// The pages of each operations guide that are run on a hardened cluster.
+const RUNBOOKS: [&str; 3] = ["backup.md", "membership.md", "disaster-recovery.md"];
+
+/// A product's runbooks as one text.
+pub fn runbooks(product: &str) -> String {
+    RUNBOOKS.map(|name| page(&format!("{product}/{name}"))).concat()
+}
+
+/// The rest of a product's operations guide as one text, in the order of its table of contents, which must list every page.
 pub fn guide(product: &str) -> String {
     let prefix = format!("{product}/");
     let mut remaining: BTreeMap<String, String> =
         pages().into_iter().filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?.to_owned(), text))).collect();
     let index = remaining.remove("README.md").expect("guide has a README.md");
     let row = Regex::new(r"(?m)^\| \[[^\]]+\]\(([\w-]+\.md)\)").expect("valid regex");
-    let text: String = row.captures_iter(&index).map(|row| remaining.remove(&row[1]).expect("listed page exists")).collect();
+    let mut text = String::new();
+    for row in row.captures_iter(&index) {
+        let listed = remaining.remove(&row[1]).expect("listed page exists");
+        if !RUNBOOKS.contains(&&row[1]) {
+            text += &listed;
+        }
+    }
     assert!(remaining.is_empty(), "docs/{product}/README.md does not list {:?}", remaining.keys());
     index + &text
 }
@@ -151,6 +166,15 @@ impl Shell {
         self.dir.path().join(name)
     }
 
+    pub fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).expect("write file");
+    }
+
+    /// Returns the port that replaces one of the page's.
+    pub fn port(&self, page_port: u16) -> u16 {
+        page_port + self.port_offset
+    }
+
     /// Path of a background command's output file.
     fn log(&self, name: &str) -> PathBuf {
         self.path(&format!("{name}.out"))
@@ -211,6 +235,12 @@ impl Shell {
         stdout
     }
 
+    /// Runs a command that may fail. Returns its stdout if it succeeds, and otherwise its stderr.
+    pub fn try_run(&self, line: &str) -> Result<String, String> {
+        let output = self.command(line).output().expect("run bash");
+        if output.status.success() { Ok(String::from_utf8_lossy(&output.stdout).into_owned()) } else { Err(stderr_text(&output)) }
+    }
+
     /// Runs a command in the background until [`Shell::stop`] or the end of the test.
     pub fn spawn(&mut self, name: &str, line: &str) {
         let log = fs::File::create(self.log(name)).expect("create output file");
@@ -236,8 +266,16 @@ impl Shell {
 
     /// Stops a background command with SIGTERM.
     pub fn stop(&mut self, name: &str) {
+        self.end(name, Signal::TERM);
+    }
+
+    pub fn kill(&mut self, name: &str) {
+        self.end(name, Signal::KILL);
+    }
+
+    fn end(&mut self, name: &str, signal: Signal) {
         let mut child = self.background.remove(name).expect("background command exists");
-        signal_group(&child, Signal::TERM);
+        signal_group(&child, signal);
         child.wait().expect("wait for command");
     }
 }

@@ -1,12 +1,14 @@
 //! Runs the commands in docs/etcd and docs/zookeeper on unusual keys and values, and README.md's etcdctl and zkCli commands.
+//!
+//! The runbooks are in `etcd_runbooks` and `zookeeper_runbooks`.
 
 use crate::deployment::manual::is_skipped;
+use crate::deployment::zookeeper_runbooks::config;
 use crate::support::pages::{Shell, commands, file, guide, page};
 use crate::support::zookeeper::{Ensemble, Kind as Server, java, peers, succeeded};
 use crate::support::{Cluster, Kind, Member, http_get, peer, quorate_binary, wait};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
-use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd_wire::pb::etcdserverpb::{HashKvRequest, PutRequest, RangeRequest};
+use etcd_wire::pb::etcdserverpb::{PutRequest, RangeRequest};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
@@ -15,12 +17,12 @@ use std::process::Command;
 const SKIPPED: [(&str, &str); 1] = [("cargo build --release", "would rebuild the binary under test")];
 
 /// Key-value pairs, sorted by key.
-type Store = Vec<(Vec<u8>, Vec<u8>)>;
+pub type Store = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Allowance for the encoding overhead of a put, which etcd counts toward the request size limit.
 const PUT_OVERHEAD_BYTES: usize = 40;
 
-fn edge_case_data() -> Store {
+pub fn edge_case_data() -> Store {
     let large = |byte: u8| {
         (0..1_572_864 - PUT_OVERHEAD_BYTES).map(|offset| if offset % 997 == 0 { 0 } else { byte }).collect::<Vec<u8>>()
     };
@@ -64,52 +66,38 @@ fn fill(url: &str, data: &Store) {
     });
 }
 
-/// Returns a member's key-value pairs and revision.
-fn read_store(url: &str) -> (Store, i64) {
+fn read_store(url: &str) -> Store {
     block_on(async {
         let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
         let response = kv(url).await.range(all).await.expect("range succeeds").into_inner();
-        (
-            response.kvs.into_iter().map(|kv| (kv.key.to_vec(), kv.value.to_vec())).collect(),
-            response.header.expect("response has a header").revision,
-        )
+        response.kvs.into_iter().map(|kv| (kv.key.to_vec(), kv.value.to_vec())).collect()
     })
 }
 
-/// Returns whether a member serves linearizable reads, which a learner does not.
-fn is_voter(url: &str) -> bool {
-    block_on(async {
-        let Ok(channel) = tonic::transport::Endpoint::from_shared(url.to_owned()).expect("valid URL").connect().await else {
-            return false;
-        };
-        let request = RangeRequest { key: b"x"[..].into(), ..RangeRequest::default() };
-        KvClient::new(channel).range(request).await.is_ok()
-    })
-}
-
-fn assert_store_eq(url: &str, expected: &Store, after: &str) {
-    let (actual, _) = read_store(url);
+pub fn assert_store_eq(actual: &Store, expected: &Store, after: &str) {
     let summarize = |data: &Store| {
         data.iter().map(|(key, value)| (String::from_utf8_lossy(key).into_owned(), value.len())).collect::<Vec<_>>()
     };
-    assert!(actual == *expected, "after {after}: got {:?}\nexpected {:?}", summarize(&actual), summarize(expected));
-}
-
-fn hash(member: &str) -> u32 {
-    block_on(async {
-        let channel = tonic::transport::Endpoint::from_shared(member.to_owned())
-            .expect("valid URL")
-            .connect()
-            .await
-            .expect("connect to member");
-        MaintenanceClient::new(channel).hash_kv(HashKvRequest { revision: 0 }).await.expect("HashKV succeeds").into_inner().hash
-    })
+    assert!(actual == expected, "after {after}: got {:?}\nexpected {:?}", summarize(actual), summarize(expected));
 }
 
 fn wait_healthy(url: &str) {
     wait(&format!("{url} to be healthy"), || {
         http_get(url, "/health").is_some_and(|response| response.contains(r#""health":"true""#))
     });
+}
+
+/// Returns the guide's `m1.yml` with this member's name, data directory and ports.
+pub fn etcd_config(member: u16) -> String {
+    let (name, port) = (format!("m{member}"), |first: u16| format!(":{}", first + 100 * (member - 1)));
+    let adapt = |line: &str| {
+        if line.starts_with("initial-cluster:") {
+            line.to_owned()
+        } else {
+            line.replace("m1", &name).replace(":2379", &port(2379)).replace(":2380", &port(2380))
+        }
+    };
+    file(&page("etcd/setup.md"), "m1.yml").lines().map(|line| adapt(line) + "\n").collect()
 }
 
 /// Runs the commands in docs/etcd.
@@ -135,53 +123,30 @@ impl EtcdOperator {
 
     /// Starts all three members, deriving their commands from `line`, the command for m1.
     fn start_members(&mut self, line: &str) {
-        for (name, ports) in [("m1", None), ("m2", Some(("2479", "2480"))), ("m3", Some(("2579", "2580")))] {
-            let template = file(&self.page, "m1.yml");
-            // The files differ only in the name, the data directory and the ports.
-            let config = template.lines().map(|text| match (ports, text.starts_with("initial-cluster:")) {
-                (Some((client, peer)), false) => {
-                    text.replace("m1", name).replace(":2379", &format!(":{client}")).replace(":2380", &format!(":{peer}"))
-                }
-                _ => text.to_owned(),
-            });
-            let config = self.shell.substituted(&config.collect::<Vec<_>>().join("\n"));
-            std::fs::write(self.shell.path(&format!("{name}.yml")), config).expect("write config file");
-            self.shell.spawn(name, &line.replace("m1", name));
+        for member in 1..=3 {
+            let name = format!("m{member}");
+            self.shell.write(&format!("{name}.yml"), &self.shell.substituted(&etcd_config(member)));
+            self.shell.spawn(&name, &line.replace("m1", &name));
         }
         self.members.iter().for_each(|member| wait_healthy(member));
-    }
-
-    fn stop_members(&mut self) {
-        ["m1", "m2", "m3"].into_iter().for_each(|name| self.shell.stop(name));
     }
 
     /// Runs a mirror until `target` matches `source`.
     fn mirror(&mut self, line: &str, source: &str, target: &str) {
         self.shell.spawn("mirror", line);
-        let expected = read_store(source).0;
-        wait("the mirror to catch up", || read_store(target).0.len() == expected.len());
-        assert_store_eq(target, &expected, line);
+        let expected = read_store(source);
+        wait("the mirror to catch up", || read_store(target).len() == expected.len());
+        assert_store_eq(&read_store(target), &expected, line);
         self.shell.stop("mirror");
     }
 
     fn run_all(&mut self) {
         let lines = commands(&self.page);
-        let (mut restored, mut before_recovery) = (0, None);
         for line in &lines {
             if is_skipped("docs/etcd", line, &SKIPPED) {
                 continue;
             }
             match line.as_str() {
-                "quorate recover m1" => {
-                    before_recovery = Some(read_store(&self.members[0]));
-                    self.stop_members();
-                    self.shell.run(line);
-                }
-                line if line.starts_with("quorate etcd --config-file") && before_recovery.is_some() => {
-                    self.shell.spawn("m1", line);
-                    wait_healthy(&self.members[0]);
-                    assert!(Some(read_store(&self.members[0])) == before_recovery, "recovery changed the data or the revision");
-                }
                 line if line.starts_with("quorate etcd --config-file") => {
                     self.start_members(line);
                     let data = self.data.clone();
@@ -195,80 +160,10 @@ impl EtcdOperator {
                     self.shell.replace("<a member of the new one>", new);
                     self.mirror(line, old, new);
                 }
-                line if line.contains("http://backup.example:2379") => {
-                    let backup = Cluster::start(&[Kind::Quorate]);
-                    let url = backup.members[0].client.clone();
-                    self.shell.replace("http://backup.example:2379", &url);
-                    let source = self.members[0].clone();
-                    self.mirror(line, &source, &url);
-                }
-                line if line.starts_with("cp -a m1 ") => {
-                    self.stop_members();
-                    for name in ["m1", "m2", "m3"] {
-                        self.shell.run(&line.replace("m1", name));
-                    }
-                    self.start_members("quorate etcd --config-file m1.yml");
-                }
-                line if line.starts_with("quorate member add m4") => {
-                    let output = self.shell.run(line);
-                    let (_, command) = output.split_once("\n\n").expect("output includes a start command");
-                    // The printed ports are already remapped, so run the command from a script.
-                    std::fs::write(self.shell.path("m4.sh"), format!("exec {}", command.trim())).expect("write script");
-                    self.shell.spawn("m4", "bash m4.sh");
-                    let client = self.shell.substituted("http://127.0.0.1:2679");
-                    wait("the new member to become a voter", || is_voter(&client));
-                }
-                "quorate member remove m3" => {
-                    self.shell.stop("m3");
-                    std::fs::remove_dir_all(self.shell.path("m3")).expect("remove data directory");
-                    self.shell.run(line);
-                }
-                line if line.starts_with("quorate member update m3") => {
-                    self.shell.run(line);
-                    // Revert the peer URL, because the member does not actually move.
-                    self.shell.run(&line.replace("2680", "2580"));
-                }
-                line if line.starts_with("quorate etcd --name m3 --data-dir m3") => {
-                    self.shell.spawn("m3", line);
-                    wait("the new member to become a voter", || is_voter(&self.members[2]));
-                    wait("the new member to catch up", || read_store(&self.members[0]).0 == read_store(&self.members[2]).0);
-                }
-                line if line.starts_with("quorate etcd --name m") => {
-                    restored += 1;
-                    self.shell.spawn(&format!("restored-{restored}"), line);
-                    if restored == 3 {
-                        self.check_restored();
-                    }
-                }
-                line if line.starts_with("python3 restore.py") => self.restore_json_backup(line),
                 line => drop(self.shell.run(line)),
             }
         }
-        assert!(lines.len() > 25 && restored == 3 && before_recovery.is_some(), "{lines:#?}");
-    }
-
-    /// Checks that the restored cluster has the source cluster's data and is independent of it.
-    fn check_restored(&mut self) {
-        let new = ["3379", "3479", "3579"].map(|port| self.shell.substituted(&format!("http://127.0.0.1:{port}")));
-        new.iter().for_each(|member| wait_healthy(member));
-        let (expected, revision) = read_store(&self.members[0]);
-        assert_store_eq(&new[0], &expected, "quorate restore");
-        assert_eq!(read_store(&new[1]).1, revision);
-        let hashes: Vec<u32> = new.iter().chain(&self.members).map(|member| hash(member)).collect();
-        assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
-        fill(&new[2], &vec![(b"only here".to_vec(), b"x".to_vec())]);
-        assert_store_eq(&self.members[0], &expected, "a write to the new cluster");
-    }
-
-    /// Restores the JSON backup into an empty cluster.
-    fn restore_json_backup(&mut self, line: &str) {
-        let script = file(&self.page, "restore.py");
-        std::fs::write(self.shell.path("restore.py"), script).expect("write script");
-        let empty = Cluster::start(&[Kind::Quorate]);
-        let url = &empty.members[0].client;
-        self.shell.replace("<the empty cluster>", url);
-        self.shell.run(&format!("ETCDCTL_ENDPOINTS=<the empty cluster> {line}"));
-        assert_store_eq(url, &read_store(&self.members[0]).0, line);
+        assert!(lines.len() > 25, "{lines:#?}");
     }
 }
 
@@ -276,20 +171,6 @@ impl EtcdOperator {
 fn etcd_guide_commands_work() {
     let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
     EtcdOperator::new(&etcdctl).run_all();
-}
-
-#[test]
-fn empty_store_can_be_backed_up_and_restored() {
-    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
-    let mut operator = EtcdOperator::new(&etcdctl);
-    let lines = commands(&operator.page);
-    let backup = lines.iter().find(|line| line.ends_with("> backup.json")).expect("guide has a backup command");
-    let restore = lines.iter().find(|line| line.starts_with("python3 restore.py")).expect("guide has a restore command");
-    let empty = Cluster::start(&[Kind::Quorate]);
-    operator.members[0].clone_from(&empty.members[0].client);
-    operator.shell.replace("<the first cluster>", &empty.members[0].client);
-    operator.shell.run(&format!("ETCDCTL_ENDPOINTS=<the first cluster> {backup}"));
-    operator.restore_json_backup(restore);
 }
 
 #[test]
@@ -351,26 +232,6 @@ impl ZookeeperOperator {
         ZookeeperOperator { page, shell }
     }
 
-    /// Writes the guide's `z1.cfg` with this server's `dataDir` and first three ports.
-    fn write_config(&self, server: u16) {
-        let port_offset = self
-            .shell
-            .substituted("127.0.0.1:2181")
-            .rsplit(':')
-            .next()
-            .and_then(|port| port.parse::<u16>().ok())
-            .expect("numeric port")
-            - 2181;
-        let port = regex::Regex::new(r"(Port=|:)(\d{4})").expect("valid regex");
-        let template = file(&self.page, "z1.cfg");
-        let text = port.replace_all(&template, |captures: &regex::Captures<'_>| {
-            let server_offset = if &captures[1] == "Port=" { 100 * (server - 1) } else { 0 };
-            format!("{}{}", &captures[1], captures[2].parse::<u16>().expect("numeric port") + server_offset + port_offset)
-        });
-        let text = text.replace("dataDir=z1", &format!("dataDir=z{server}"));
-        std::fs::write(self.shell.path(&format!("z{server}.cfg")), text).expect("write config file");
-    }
-
     fn start(&mut self, server: u16) {
         self.shell.spawn(&format!("z{server}"), &format!("quorate zookeeper z{server}.cfg"));
     }
@@ -383,7 +244,6 @@ impl ZookeeperOperator {
         let lines = commands(&self.page);
         let old = Ensemble::start(&[Server::Quorate]);
         self.shell.replace("old1:2181,old2:2181", &old.hosts());
-        let mut restored = false;
         for line in &lines {
             if is_skipped("docs/zookeeper", line, &SKIPPED) {
                 continue;
@@ -392,21 +252,9 @@ impl ZookeeperOperator {
                 // Covered by `documented_migration_replaces_java_servers`.
                 line if line.starts_with("quorate zookeeper /etc/") => {}
                 line if line.starts_with("quorate zookeeper z1.cfg") => {
-                    (1..=3).for_each(|server| self.write_config(server));
+                    (1..=3).for_each(|server| self.shell.write(&format!("z{server}.cfg"), &config(&self.shell, server)));
                     (1..=3).for_each(|server| self.start(server));
                     self.wait_serving();
-                }
-                line if line.starts_with("cp -a z1 backup") => {
-                    self.shell.stop("z1");
-                    self.shell.run(line);
-                    self.start(1);
-                    self.wait_serving();
-                    self.shell.run("quorate zk set /greeting later --servers $servers");
-                }
-                "mkdir old" => {
-                    ["z1", "z2", "z3"].into_iter().for_each(|name| self.shell.stop(name));
-                    self.shell.run(line);
-                    restored = true;
                 }
                 line => {
                     let output = self.shell.run(line);
@@ -414,11 +262,7 @@ impl ZookeeperOperator {
                 }
             }
         }
-        assert!(lines.len() > 25 && restored, "{lines:#?}");
-        (1..=3).for_each(|server| self.start(server));
-        self.wait_serving();
-        let output = self.shell.run("quorate zk get /greeting --servers $servers");
-        assert!(output.contains("hello"), "expected the value from the backup: {output}");
+        assert!(lines.len() > 25, "{lines:#?}");
     }
 }
 
