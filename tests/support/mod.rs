@@ -71,6 +71,8 @@ pub struct Member {
     pub name: String,
     pub client: String,
     pub peer: String,
+    /// Another build of Quorate for the next start.
+    pub build: Option<PathBuf>,
     flags: Vec<String>,
     environment: Vec<(String, String)>,
     process: MemberProcess,
@@ -138,6 +140,7 @@ impl Cluster {
                 client: urls.listen_client.replace("0.0.0.0", network::host(&name)),
                 peer: urls.listen_peer.replace("0.0.0.0", network::host(&name)),
                 name,
+                build: None,
                 flags,
                 environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
             });
@@ -153,7 +156,7 @@ impl Cluster {
         let mut flags = etcd_flags(self._root.path(), &name, [&client, &client], [&peer, &peer]);
         flags.push("--initial-cluster-state=existing".into());
         let process = MemberProcess::new(self._root.path(), &name);
-        self.members.push(Member { kind, name, client, peer, flags, environment: Vec::new(), process });
+        self.members.push(Member { kind, name, client, peer, build: None, flags, environment: Vec::new(), process });
         self.members.len() - 1
     }
 
@@ -240,7 +243,7 @@ impl Member {
 
     pub fn spawn(&mut self) {
         let program = match self.kind {
-            Kind::Quorate => server_binary(&self.environment),
+            Kind::Quorate => self.build.clone().unwrap_or_else(|| server_binary(&self.environment)),
             Kind::Go => std::env::var_os("QUORATE_GO_ETCD")
                 .map(PathBuf::from)
                 .or_else(|| peer("etcd-3.5.16/etcd"))
@@ -250,7 +253,8 @@ impl Member {
         let mut command = network::command(&self.name, program);
         if self.kind == Kind::Quorate {
             command.arg("etcd").envs(self.environment.iter().map(|(key, value)| (key, value)));
-            if !self.flags.iter().any(|flag| flag.starts_with("--threads=")) {
+            // Not every release has the flag.
+            if self.build.is_none() && !self.flags.iter().any(|flag| flag.starts_with("--threads=")) {
                 command.arg(format!("--threads={THREADS}"));
             }
         }

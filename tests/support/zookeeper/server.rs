@@ -44,6 +44,8 @@ pub struct Server {
     template: String,
     /// Environment variables for the next start.
     pub environment: Vec<(String, String)>,
+    /// Another build of Quorate for the next start.
+    pub build: Option<PathBuf>,
     pub(super) process: MemberProcess,
     /// Number of times the server has been started.
     pub starts: u32,
@@ -84,6 +86,7 @@ impl Server {
             template,
             process: MemberProcess::new(root, &name),
             environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
+            build: None,
             starts: 0,
             name,
         }
@@ -94,7 +97,7 @@ impl Server {
         self.starts += 1;
         let command = match self.kind {
             Kind::Quorate => {
-                let mut command = Command::new(support::server_binary(&self.environment));
+                let mut command = Command::new(self.build.clone().unwrap_or_else(|| support::server_binary(&self.environment)));
                 command.arg("zookeeper");
                 command
             }
