@@ -33,17 +33,17 @@ fn wait_for_watch_event(shell: &mut Shell, change: &str) {
 fn readme_commands_work() {
     let text = page("README.md");
     let mut shell = Shell::open(&text);
-    shell.replace("target/release/quorate", "quorate");
+    shell.replace("target/debug/quorate", "quorate");
     // The binary is already built.
     let port = |shell: &Shell, address: &str| shell.substituted(address).replace("127.0.0.1:", "");
     let (etcd, zookeeper) = (port(&shell, "127.0.0.1:2379"), port(&shell, "127.0.0.1:2181"));
-    shell.replace("cargo run --release -- dev --zookeeper", &format!("quorate dev --json --zookeeper --base-port {zookeeper}"));
-    shell.replace("cargo run --release -- dev", &format!("quorate dev --json --base-port {etcd}"));
+    shell.replace("cargo run -- dev --zookeeper", &format!("quorate dev --json --zookeeper --base-port {zookeeper}"));
+    shell.replace("cargo run -- dev", &format!("quorate dev --json --base-port {etcd}"));
     let (mut ran, mut watched) = (0, false);
     for line in commands(&text).iter().filter(|line| !is_skipped("README.md", line, &SKIPPED)) {
         ran += 1;
         match line.as_str() {
-            "cargo run --release -- dev" => {
+            "cargo run -- dev" => {
                 shell.spawn("dev", line);
                 let output = shell.wait_for("dev", "\n");
                 let ready: Value = serde_json::from_str(output.lines().next().expect("first output line")).expect("valid JSON");
@@ -52,7 +52,7 @@ fn readme_commands_work() {
                 // The README uses a placeholder for the PID.
                 shell.replace("PID_OF_THE_LEADER", &leader["pid"].to_string());
             }
-            "cargo run --release -- dev --zookeeper" => {
+            "cargo run -- dev --zookeeper" => {
                 shell.stop("dev");
                 shell.spawn("zookeeper", line);
                 shell.wait_for("zookeeper", "\"ready\":true");
