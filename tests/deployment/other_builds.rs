@@ -25,6 +25,8 @@ trait Members {
     fn write(&self, index: usize, round: usize);
     /// Returns all state that one member serves.
     fn dump(&self, index: usize) -> String;
+    /// Makes the running members drop the start of their logs.
+    fn trim_logs(&mut self) {}
     fn has_installed_snapshot(&self, index: usize) -> bool;
 }
 
@@ -86,6 +88,7 @@ fn a_late_member_installs_a_snapshot<M: Members>(from: &Build, to: &Build) {
     (0..2).for_each(|index| members.start(index, from));
     members.wait_serving();
     members.write(0, 0);
+    members.trim_logs();
     let written = members.dump(0);
     members.start(2, to);
     members.wait_serving();

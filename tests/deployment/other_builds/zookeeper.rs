@@ -1,7 +1,8 @@
 //! A ZooKeeper ensemble with data, sequence numbers, ACLs, a container and a quota.
 
 use super::{Build, Members, run_as};
-use crate::support::zookeeper::{Ensemble, Kind, Setup};
+use crate::support::wait;
+use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
 
 pub(super) struct ZooKeeper(Ensemble);
 
@@ -16,7 +17,10 @@ impl ZooKeeper {
 
 impl Members for ZooKeeper {
     fn new() -> ZooKeeper {
-        ZooKeeper(Ensemble::prepare(&[Kind::Quorate; 3], &Setup { settings: &["snapCount=100"], ..Setup::default() }))
+        ZooKeeper(Ensemble::prepare(
+            &[Kind::Quorate; 3],
+            &Setup { settings: &["snapCount=100", "autopurge.purgeInterval=1"], ..Setup::default() },
+        ))
     }
 
     fn start(&mut self, index: usize, build: &Build) {
@@ -51,6 +55,18 @@ impl Members for ZooKeeper {
         let state = self.zk_cli(index, &paths.map(|path| format!("get -s {path}\ngetAcl {path}\n")).collect::<String>());
         assert!(["secret", "dataVersion = 600", "count=500", "'digest,'u:"].iter().all(|text| state.contains(text)), "{state}");
         listing + &state
+    }
+
+    fn trim_logs(&mut self) {
+        // The first restart purges old files, and the second drops the transactions cached from them.
+        for _ in 0..2 {
+            for server in self.0.servers.iter_mut().filter(|server| server.is_running()) {
+                server.kill();
+                server.spawn();
+            }
+            self.0.wait_serving();
+            wait("old files to be purged", || !self.0.servers.iter().any(Server::has_first_log));
+        }
     }
 
     fn has_installed_snapshot(&self, index: usize) -> bool {
