@@ -85,7 +85,7 @@ fn old_data_dirs_are_migrated_and_can_be_rolled_back() {
         assert_eq!(["key", "key --rev 2", "leased", "unflushed"].map(read), ["second", "first", "x", "y"]);
         assert!(shell(member, "quorate lease list").contains("found 1 leases"));
     };
-    for release in ["25df464", "4d11ca59", "4d11ca59-wal-dir"] {
+    for release in ["25df464", "4d11ca59", "4d11ca59-wal-dir", "b7e96573"] {
         let unpack = format!("rm -rf m1 wal old; tar --no-same-owner -xf \"$RELEASES/etcd-{release}.tar.gz\"");
         let wal_dir = release.ends_with("wal-dir").then(|| member.data_dir().with_file_name("wal"));
         let copies = if wal_dir.is_some() { "old wal" } else { "old" };
