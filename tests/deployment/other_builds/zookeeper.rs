@@ -3,6 +3,7 @@
 use super::{Build, Members, run_as};
 use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
+use std::fs;
 
 pub(super) struct ZooKeeper(Ensemble);
 
@@ -17,10 +18,14 @@ impl ZooKeeper {
 
 impl Members for ZooKeeper {
     fn new() -> ZooKeeper {
-        ZooKeeper(Ensemble::prepare(
-            &[Kind::Quorate; 3],
-            &Setup { settings: &["snapCount=100", "autopurge.purgeInterval=1"], ..Setup::default() },
-        ))
+        let setup = Setup { settings: &["snapCount=100", "autopurge.purgeInterval=1"], ..Setup::default() };
+        let ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &setup);
+        for server in &ensemble.servers {
+            // 25df464 rejects this key.
+            let config = fs::read_to_string(&server.config).expect("read zoo.cfg");
+            fs::write(&server.config, config.replace("\nthreads=", "\n#threads=")).expect("write zoo.cfg");
+        }
+        ZooKeeper(ensemble)
     }
 
     fn start(&mut self, index: usize, build: &Build) {
