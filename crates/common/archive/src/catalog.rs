@@ -72,7 +72,11 @@ impl Catalog {
             run.bases = self.parts.keys().copied().filter(|base| fits(base) && self.parts_of(base).is_some()).collect();
             run.bases.sort_by_key(|base| base.position);
         }
-        runs
+        // A segment that lost a race can outlast the deletion of its neighbors, or arrive after it. Nothing is missing between it
+        // and a run that still continues the oldest base snapshot.
+        let oldest = self.parts.keys().filter(|base| self.parts_of(base).is_some()).map(|base| base.position).min();
+        let first_needed = runs.iter().rposition(|run| run.bases.first().is_some_and(|base| Some(base.position) == oldest));
+        runs.split_off(first_needed.unwrap_or(0))
     }
 
     /// Returns `None` if a part is missing.

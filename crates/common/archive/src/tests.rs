@@ -1,6 +1,6 @@
 //! Members with real threads and a real directory, on a log in memory. Entry `n` has revision `n`.
 
-use crate::name::{BASE_DIR, LOG_DIR};
+use crate::name::{BASE_DIR, LOG_DIR, SegmentName};
 use crate::*;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
@@ -367,6 +367,31 @@ fn retention_keeps_what_each_retained_point_needs() {
         }
     }
     assert_eq!(copy.catalog().unwrap().ranges().iter().map(|range| range.base_snapshots).collect::<Vec<_>>(), [1]);
+}
+
+#[test]
+fn segment_that_arrives_after_retention_is_no_gap() {
+    // Without writes, the late segment fits the remaining base snapshot too.
+    for writes in [0, 5] {
+        let mut cluster = Cluster::start(1, Duration::from_secs(8));
+        let early = cluster.catalog().unwrap().runs[0].last();
+        cluster.write(writes);
+        wait("a later base snapshot", || {
+            let catalog = cluster.catalog().unwrap();
+            catalog.expired(u64::MAX).iter().filter_map(|name| SegmentName::parse(name)).any(|it| it.sequence > early.sequence)
+        });
+        cluster.wait_archived();
+        cluster.members.clear();
+        cluster.catalog().unwrap().expired(u64::MAX).iter().for_each(|name| cluster.store().delete(name).unwrap());
+
+        let late = SegmentName { id: early.id + 1, ..early }.to_string();
+        cluster.store().put(&late, Bytes::new()).unwrap();
+        let catalog = cluster.catalog().unwrap();
+        assert_eq!(catalog.missing_objects(), [""; 0]);
+        assert_eq!(catalog.ranges().iter().map(|range| range.follows_missing_object).collect::<Vec<_>>(), [false]);
+        assert!(catalog.expired(0).contains(&late));
+        assert_eq!(cluster.restore(Target::Latest), Ok(cluster.revision()));
+    }
 }
 
 #[test]
