@@ -1,6 +1,6 @@
 //! Renders `docs/problems.md`, to which the findings link. It is embedded because members often have no internet access.
-//!
-//! Only the Markdown of that page is supported: headings, paragraphs, code and links. Tables stay preformatted.
+
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, TextMergeStream};
 
 const SOURCE: &str = include_str!("../../../../../docs/problems.md");
 
@@ -17,48 +17,31 @@ const HEAD: &str = r#"<!doctype html>
 "#;
 
 pub(super) fn html() -> String {
-    let blocks: String = SOURCE.split("\n\n").map(block).collect();
-    format!("{HEAD}{blocks}</body>\n</html>\n")
+    format!("{HEAD}{}</body>\n</html>\n", render(SOURCE))
 }
 
-fn block(markdown: &str) -> String {
-    let text = markdown.trim_matches('\n').replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;");
-    match text.split_once(' ') {
-        Some((marks @ ("#" | "##" | "###"), title)) => {
-            let (level, id) = (marks.len(), title.to_lowercase().replace(' ', "-"));
-            format!("<h{level} id=\"{id}\">{title}</h{level}>\n")
+fn render(markdown: &str) -> String {
+    let mut parser = TextMergeStream::new(Parser::new_ext(markdown, Options::ENABLE_TABLES)).peekable();
+    let (mut events, mut other_page) = (Vec::new(), None);
+    while let Some(mut event) = parser.next() {
+        if let (Event::Start(Tag::Heading { id, .. }), Some(Event::Text(title))) = (&mut event, parser.peek()) {
+            *id = Some(title.to_lowercase().replace(' ', "-").into());
         }
-        Some(("" | "|", _)) => format!("<pre>{text}</pre>\n"),
-        _ => text.replace("\n- ", "\n\n- ").split("\n\n").map(paragraph).collect(),
+        match event {
+            // The other pages of the manual are not embedded, so a link to one becomes its path.
+            Event::Start(Tag::Link { dest_url, .. }) if !dest_url.starts_with('#') => {
+                other_page = Some(format!("docs/{dest_url}"))
+            }
+            Event::End(TagEnd::Link) => match other_page.take() {
+                Some(path) => events.extend([Event::Text(" (".into()), Event::Code(path.into()), Event::Text(")".into())]),
+                None => events.push(event),
+            },
+            _ => events.push(event),
+        }
     }
-}
-
-fn paragraph(text: &str) -> String {
-    let spans: Vec<String> = text
-        .split('`')
-        .enumerate()
-        .map(|(index, span)| if index & 1 == 1 { format!("<code>{span}</code>") } else { links(span) })
-        .collect();
-    format!("<p>{}</p>\n", spans.concat())
-}
-
-/// The other pages of the manual are not embedded, so a link to one becomes its path.
-fn links(text: &str) -> String {
-    let Some((before, label, target, after)) = split_link(text) else { return text.to_owned() };
-    let after = links(after);
-    if target.starts_with('#') {
-        format!("{before}<a href=\"{target}\">{label}</a>{after}")
-    } else {
-        format!("{before}{label} (<code>docs/{target}</code>){after}")
-    }
-}
-
-/// Splits `before[label](target)after`.
-fn split_link(text: &str) -> Option<(&str, &str, &str, &str)> {
-    let (left, right) = text.split_once("](")?;
-    let (before, label) = left.rsplit_once('[')?;
-    let (target, after) = right.split_once(')')?;
-    Some((before, label, target, after))
+    let mut html = String::new();
+    pulldown_cmark::html::push_html(&mut html, events.into_iter());
+    html
 }
 
 #[cfg(test)]
@@ -68,8 +51,8 @@ mod tests {
     #[test]
     fn text_is_escaped_and_only_local_targets_are_links() {
         assert_eq!(
-            block("See `<b>`, [a](#a) & [b](b.md#c)."),
-            "<p>See <code>&lt;b></code>, <a href=\"#a\">a</a> &amp; b (<code>docs/b.md#c</code>).</p>\n"
+            render("See `<b>`, [a](#a) & [b](b.md#c)."),
+            "<p>See <code>&lt;b&gt;</code>, <a href=\"#a\">a</a> &amp; b (<code>docs/b.md#c</code>).</p>\n"
         );
     }
 }
