@@ -278,6 +278,11 @@ async fn reconfig(connection: &mut Connection, connection_args: &ConnectionArgs,
         ClientError::Rejected(code) if code == ErrorCode::Unimplemented.number() => {
             Failure::Message("reconfig is not supported by a standalone server".to_owned())
         }
+        ClientError::Rejected(code) if code == ErrorCode::BadArguments.number() => Failure::Message(
+            "the new membership is invalid: --add takes server.ID=HOST:PORT:PORT;CLIENT_PORT (use --members for a server without a \
+             client port), a server's ports must differ, and enough participants must remain"
+                .to_owned(),
+        ),
         error => failure_at("reconfig")(error),
     })?;
     print(&show::config(&String::from_utf8_lossy(&list), options.stat.then_some(&stat), connection_args.json))
