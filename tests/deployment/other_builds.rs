@@ -4,11 +4,7 @@
 mod etcd;
 mod zookeeper;
 
-use crate::support::{quorate_binary, stderr_text};
-use std::io::Write;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 
 /// `None` is the binary under test.
 type Build = Option<PathBuf>;
@@ -32,17 +28,6 @@ trait Members {
 
 fn other_build() -> Build {
     Some(std::env::var_os("QUORATE_OTHER_BINARY").expect("QUORATE_OTHER_BINARY names another build").into())
-}
-
-/// Runs the binary under test with `name` as `argv[0]`, and returns its stdout.
-fn run_as(name: &str, args: &[&str], input: &str) -> String {
-    let mut command = Command::new(quorate_binary());
-    command.arg0(name).args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().expect("run quorate");
-    child.stdin.take().expect("stdin is piped").write_all(input.as_bytes()).expect("write to stdin");
-    let output = child.wait_with_output().expect("wait for quorate");
-    assert!(output.status.success(), "{name} {args:?}: {}", stderr_text(&output));
-    String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
 fn start_all(members: &mut impl Members, build: &Build) {

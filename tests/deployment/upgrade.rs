@@ -3,14 +3,13 @@
 //! The test clients never retry, so every avoidable failure is counted.
 
 use crate::support::zookeeper::{Ensemble, Kind as Server, Setup};
-use crate::support::{Addresses, Cluster, Kind, free_ports, quorate_binary, signal, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, run_as, signal, wait};
 use crate::zookeeper::elections::LONG_HOLD;
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -194,13 +193,6 @@ fn unpack(archive_name: &str, dir: &Path) {
     assert!(status.success(), "{archive_name}: {status}");
 }
 
-/// Runs the binary with `name` as `argv[0]` and returns its stdout.
-fn run_as(name: &str, args: &[&str]) -> String {
-    let output = Command::new(quorate_binary()).arg0(name).args(args).output().expect("run quorate");
-    assert!(output.status.success(), "{args:?}: {}", stderr_text(&output));
-    String::from_utf8(output.stdout).expect("UTF-8 output")
-}
-
 #[test]
 fn etcd_data_survives_upgrade() {
     let ports = free_ports(2);
@@ -210,12 +202,15 @@ fn etcd_data_survives_upgrade() {
     cluster.members[0].spawn();
     cluster.wait_healthy();
     // The hash that the old release computed over all revisions since the compaction.
-    assert!(run_as("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"]).contains(", 2614499211, "));
-    assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "greeting", "--rev=3"]), "greeting\nhello again\n");
-    assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "last"]), "last\nbefore the power went\n");
-    let leases = run_as("etcdctl", &["--endpoints", &client, "lease", "list"]);
+    assert!(run_as("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"], "").contains(", 2614499211, "));
+    assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "greeting", "--rev=3"], ""), "greeting\nhello again\n");
+    assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "last"], ""), "last\nbefore the power went\n");
+    let leases = run_as("etcdctl", &["--endpoints", &client, "lease", "list"], "");
     let lease = leases.lines().last().expect("a lease is listed");
-    assert!(run_as("etcdctl", &["--endpoints", &client, "lease", "timetolive", lease, "--keys"]).contains("leased"), "{leases}");
+    assert!(
+        run_as("etcdctl", &["--endpoints", &client, "lease", "timetolive", lease, "--keys"], "").contains("leased"),
+        "{leases}"
+    );
 }
 
 #[test]
@@ -225,7 +220,7 @@ fn zookeeper_data_survives_upgrade() {
     ensemble.servers[0].spawn();
     ensemble.wait_serving();
     let servers = ensemble.hosts();
-    let zk = |args: &[&str]| run_as("quorate", &[&["zk", "--servers", &servers], args].concat());
+    let zk = |args: &[&str]| run_as("quorate", &[&["zk", "--servers", &servers], args].concat(), "");
     assert_eq!(zk(&["ls", "/"]), "closed\ngreeting\nlast\nqueue\nzookeeper\n");
     assert_eq!(zk(&["get", "/greeting"]), "hello again\n");
     assert_eq!(zk(&["get", "/last"]), "before the power went\n");

@@ -23,8 +23,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 pub use originals::peer;
@@ -73,8 +74,8 @@ pub struct Member {
     pub peer: String,
     /// Another build of Quorate for the next start.
     pub build: Option<PathBuf>,
+    pub environment: Vec<(String, String)>,
     flags: Vec<String>,
-    environment: Vec<(String, String)>,
     process: MemberProcess,
 }
 
@@ -342,4 +343,15 @@ pub fn http_get(url: &str, path: &str) -> Option<String> {
 fn tail(path: &Path, bytes: usize) -> String {
     let text = fs::read(path).unwrap_or_default();
     String::from_utf8_lossy(&text[text.len().saturating_sub(bytes)..]).into_owned()
+}
+
+/// Runs the binary under test with `name` as `argv[0]`, and returns its stdout.
+pub fn run_as(name: &str, args: &[&str], input: &str) -> String {
+    let mut command = Command::new(quorate_binary());
+    command.arg0(name).args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("run quorate");
+    child.stdin.take().expect("stdin is piped").write_all(input.as_bytes()).expect("write to stdin");
+    let output = child.wait_with_output().expect("wait for quorate");
+    assert!(output.status.success(), "{name} {args:?}: {}", stderr_text(&output));
+    String::from_utf8(output.stdout).expect("UTF-8 output")
 }

@@ -1,7 +1,7 @@
 //! An etcd cluster with keys, history, a compaction and leases.
 
-use super::{Build, Members, run_as};
-use crate::support::{Addresses, Cluster, Kind, free_ports, signal, wait};
+use super::{Build, Members};
+use crate::support::{Addresses, Cluster, Kind, free_ports, run_as, signal, wait};
 use rustix::process::Signal;
 use serde_json::Value;
 

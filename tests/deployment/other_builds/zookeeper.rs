@@ -1,8 +1,8 @@
 //! A ZooKeeper ensemble with data, sequence numbers, ACLs, a container and a quota.
 
-use super::{Build, Members, run_as};
-use crate::support::wait;
+use super::{Build, Members};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
+use crate::support::{run_as, wait};
 use std::fs;
 
 pub(super) struct ZooKeeper(Ensemble);
