@@ -29,7 +29,7 @@ COMMON = [
     scenarios.backup,
 ]
 # These also run with the delays of CoreDNS's cache and of a real kubelet.
-SLOW = [scenarios.scale, scenarios.upgrade, scenarios.lose_one]
+SLOW = [scenarios.scale, scenarios.upgrade, scenarios.restart_two, scenarios.lose_one]
 
 
 @dataclasses.dataclass

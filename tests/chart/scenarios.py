@@ -84,6 +84,22 @@ def evict(release):
     assert_no_failure(release, started)
 
 
+def restart_two(release):
+    """Two pods are replaced at once. Measures how long the stale DNS records keep them from forming a quorum."""
+    namespace = release.namespace
+    release.install()
+    survivor, *replaced = release.pods()
+    old = release.uids(replaced)
+    release.crash(*replaced)
+    crashed = time.monotonic()
+    namespace.kubectl("delete", "pods", *replaced, "--wait=false")
+    namespace.wait("new pods", lambda: all(new not in [None, *old] for new in release.uids(replaced)))
+    started = time.monotonic()
+    namespace.wait("a write", lambda: any(write.target == survivor for write in release.writers.since(started)))
+    release.note = f"no writes for {time.monotonic() - crashed:.0f} s"
+    release.verify()
+
+
 def lose_one(release):
     """A follower, pod 0 and the leader lose their volumes, one after the other."""
     release.install()

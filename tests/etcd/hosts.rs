@@ -1,6 +1,7 @@
 //! An etcd cluster as it is deployed: one host per member, default ports, and host names in all advertised URLs.
 
-use crate::support::{Addresses, Cluster, Kind, Member, network, quorate_binary, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, Member, http_get, network, peer, quorate_binary, stderr_text, wait};
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -68,4 +69,64 @@ fn leader_with_blocked_peer_port_is_replaced() {
         client(HOSTS[one], "put key value");
         assert_eq!(client(HOSTS[other], "get key"), "key\nvalue\n");
     });
+}
+
+#[test]
+fn new_pod_restores_the_quorum_before_its_address_works() {
+    network::run(&HOSTS[..3], || replace_pod(Kind::Quorate, Kind::Quorate));
+}
+
+mod originals {
+    use super::*;
+
+    #[test]
+    fn new_pod_restores_the_quorum_of_go_members() {
+        if peer("etcd-3.5.16/etcd").is_some() {
+            network::run(&HOSTS[..3], || replace_pod(Kind::Go, Kind::Go));
+        }
+    }
+
+    #[test]
+    fn new_pod_restores_the_quorum_of_a_mixed_cluster() {
+        if peer("etcd-3.5.16/etcd").is_some() {
+            network::run(&HOSTS[..3], || replace_pod(Kind::Go, Kind::Quorate));
+        }
+    }
+}
+
+/// m3 is down, and m2 restarts. m1 cannot connect to it, as with a stale DNS record.
+fn replace_pod(survivor: Kind, replaced: Kind) {
+    let original = fs::read_to_string("/etc/hosts").unwrap();
+    let aliases: String = original.lines().zip(&HOSTS[..3]).map(|(line, host)| [line, " ", host, ".etcd\n"].concat()).collect();
+    // The members share the file, but read their own name only at startup.
+    let start = |member: &mut Member, host: &str, pod: &str, namespace: &str| {
+        member.environment = vec![("POD_NAME".to_owned(), pod.to_owned())];
+        let own = format!("127.0.0.2\t{host}.etcd.{namespace}.svc.cluster.local");
+        fs::write("/etc/hosts", format!("# Kubernetes-managed hosts file.\n{own}\n{aliases}")).unwrap();
+        member.spawn();
+        let url = format!("http://{host}:2379");
+        wait("the member to start", || {
+            member.kind == Kind::Go || http_get(&url, "/quorate/status").is_some_and(|it| it.contains("term"))
+        });
+    };
+    let addresses = HOSTS.map(|host| Addresses { peer: format!("http://{host}.etcd:2380"), ..Addresses::of_host(host) });
+    let mut cluster = Cluster::assemble(&[survivor, replaced, survivor], &addresses[..3], &[], &[]);
+    fs::write("/etc/hosts", &aliases).unwrap();
+    cluster.members.iter_mut().for_each(Member::spawn);
+    cluster.wait_healthy();
+    cluster.members[0].kill();
+    start(&mut cluster.members[0], "m1", "m1", "prod");
+    client("m1", "put key1 before");
+
+    cluster.members[1..].iter_mut().for_each(Member::kill);
+    network::block_port("m2", 2380);
+    if survivor == Kind::Quorate {
+        wait("the loss of the quorum", || cluster.members[0].status().is_some_and(|status| status.leader == 0));
+        start(&mut cluster.members[1], "m2", "copy", "prod");
+        wait("the copy's rejection", || cluster.members[0].log_contains(&["another process claims to be m2"]));
+        cluster.members[1].kill();
+    }
+    start(&mut cluster.members[1], "m2", "m2", "prod");
+    client("m1", "put key2 after");
+    assert_eq!(client("m2", "get key --prefix"), "key1\nbefore\nkey2\nafter\n");
 }

@@ -21,11 +21,35 @@ impl AddressProbeResult {
     pub fn is(self, caller: u64) -> bool {
         self == AddressProbeResult::Process(caller)
     }
+
+    /// Corrects the result for a stale DNS record. `pod` is a process in the Kubernetes pod that the member's address names, so
+    /// the record will soon lead to it. A copy that runs elsewhere has another pod name.
+    ///
+    /// This applies only while the prober `lacks_leader`. Otherwise waiting costs no availability, and keeps a rolling update from
+    /// replacing a quorum with pods that cannot find each other.
+    #[must_use]
+    pub fn or_pod(self, pod: Option<u64>, lacks_leader: bool) -> AddressProbeResult {
+        match (self, pod) {
+            (AddressProbeResult::Nobody | AddressProbeResult::Unknown, Some(pod)) if lacks_leader => {
+                AddressProbeResult::Process(pod)
+            }
+            _ => self,
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pod_replaces_a_silent_address_only_without_a_leader() {
+        for silent in [AddressProbeResult::Nobody, AddressProbeResult::Unknown] {
+            assert!(silent.or_pod(Some(2), true).is(2));
+            assert!(!silent.or_pod(Some(2), false).is(2) && !silent.or_pod(None, true).is(2));
+        }
+        assert!(!AddressProbeResult::Process(1).or_pod(Some(2), true).is(2), "the previous pod still runs");
+    }
 
     #[test]
     fn only_process_at_member_address_is_trusted() {

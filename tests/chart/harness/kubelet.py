@@ -96,7 +96,7 @@ class Pod:
         if "subdomain" in self.spec:
             names = f"{self.hostname}.{self.spec['subdomain']}.{self.namespace}.svc.{self.cluster.domain}\t{names}"
         hosts = f"127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n{self.address}\t{names}\n"
-        (self.directory / "hosts").write_text(hosts)
+        (self.directory / "hosts").write_text(f"# Kubernetes-managed hosts file.\n{hosts}")
         (self.directory / "hostname").write_text(f"{self.hostname}\n")
         (self.directory / "resolv.conf").write_text(self.cluster.network.resolv_conf(self.namespace, self.cluster.domain))
         self.event(f"has address {self.address} on {self.spec['nodeName']}")

@@ -32,6 +32,7 @@ pub(crate) mod member_list;
 mod members;
 mod mismatch;
 mod outbox;
+mod pod_name;
 mod post;
 mod priority;
 mod probe;

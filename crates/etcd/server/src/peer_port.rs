@@ -207,7 +207,8 @@ async fn handle_request(
     let shared = &ctx.transport.shared;
     shared.log_request_mismatch(request.headers(), from);
     let stream = StreamType::parse(request.uri().path());
-    let mut response = match caller::admit(&ctx.transport, request.headers(), from).await {
+    let leaderless_for = || ctx.status.leadership().borrow().leaderless_since.map(|since| since.elapsed()).unwrap_or_default();
+    let mut response = match caller::admit(&ctx.transport, request.headers(), from, leaderless_for).await {
         Ok(()) => reply(request, ctx, timed_out).await,
         Err(error) => {
             let mut response = text(error.status(), format!("{error}\n"));

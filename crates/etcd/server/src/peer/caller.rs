@@ -4,7 +4,8 @@
 //!   request from a member ──▶ same cluster history? ──▶ known incarnation? ──▶ accepted
 //!                                  │ no                    │ no: probe the member's advertised address
 //!                                  ▼                       ├─ the caller responds (a restart) ──▶ accepted
-//!                               rejected                   └─ another process or none (a duplicate) ──▶ rejected
+//!                               rejected                   ├─ none, no leader, and the caller is the member's pod ──▶ accepted
+//!                                                          └─ another process or none (a duplicate) ──▶ rejected
 //! ```
 
 use super::identity::{LISTEN_URLS, incarnation};
@@ -15,11 +16,17 @@ use consensus::AddressProbeResult;
 use etcd_wire::peer::http::{CLUSTER_ID, SERVER_FROM, parse_id};
 use hyper::header::HeaderMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 use tracing::{debug, warn};
 
 /// Rejects a caller from this cluster that is not the member it claims to be. A missing or unknown member id is checked
 /// elsewhere. Go members are accepted unverified.
-pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), PeerIdentityError> {
+pub(crate) async fn admit(
+    transport: &Transport,
+    headers: &HeaderMap,
+    from: SocketAddr,
+    leaderless_for: impl FnOnce() -> Duration,
+) -> Result<(), PeerIdentityError> {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     if header(CLUSTER_ID) != Some(format!("{:x}", transport.shared.identity.cluster).as_str()) {
         return Ok(());
@@ -36,7 +43,10 @@ pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: Sock
     let fallback_ip = || (!peer.link.is_up()).then(|| from.ip());
     let probe =
         peer.address_check.probe(&transport.shared.client, &peer.urls.all(), fallback_ip, transport.shared.identity.me).await;
-    if probe.is(caller) {
+    let pod = transport.shared.identity.is_from_pod(headers, &peer.urls.all()).then_some(caller);
+    // An ordinary election ends sooner.
+    let lacks_leader = leaderless_for() >= transport.shared.election_timeout;
+    if probe.or_pod(pod, lacks_leader).is(caller) {
         return Ok(());
     }
     Err(reject(transport, &peer, probe, caller, header(LISTEN_URLS), from))

@@ -1,8 +1,9 @@
 //! The HTTP headers in which members identify themselves to each other.
 
+use super::pod_name::PodName;
 use consensus::NodeId;
 use etcd_wire::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Rejection, SERVER_FROM, SERVER_VERSION, check};
-use etcd_wire::url::Url;
+use etcd_wire::url::{Address, Url};
 use etcd_wire::version::{MIN_CLUSTER, SERVER};
 use hyper::header::{HeaderMap, HeaderValue};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
@@ -18,6 +19,9 @@ pub(crate) const LISTEN_URLS: &str = "x-quorate-listens";
 
 /// Quorate extension: the log index as of which `X-PeerURLs` is valid. The URLs with the higher index win.
 const URLS_AS_OF: &str = "x-quorate-urls-as-of";
+
+/// Quorate extension: the sender's [`PodName`].
+const POD: &str = "x-quorate-pod";
 
 /// The peer URLs of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,6 +39,7 @@ pub(crate) struct Identity {
     pub(crate) incarnation: u64,
     peer_urls: Arc<RwLock<PeerUrlsAtIndex>>,
     listen_urls: String,
+    pod: Option<PodName>,
 }
 
 impl Identity {
@@ -47,7 +52,7 @@ impl Identity {
         listen_urls: &[Url],
     ) -> Identity {
         let peer_urls = Arc::new(RwLock::new(PeerUrlsAtIndex { urls: peer_urls.to_vec(), as_of }));
-        Identity { me, cluster, incarnation, peer_urls, listen_urls: join_urls(listen_urls) }
+        Identity { me, cluster, incarnation, peer_urls, listen_urls: join_urls(listen_urls), pod: PodName::of_this_process() }
     }
 
     /// Updates the advertised URLs as of log index `as_of`.
@@ -79,6 +84,17 @@ impl Identity {
         headers.insert(PEER_URLS, header_value(&join_urls(urls)));
         headers.insert(URLS_AS_OF, header_value(as_of));
         headers.insert(LISTEN_URLS, header_value(&self.listen_urls));
+        if let Some(pod) = &self.pod {
+            headers.insert(POD, header_value(&pod.as_str()));
+        }
+    }
+
+    /// Whether a request comes from the pod that one of `urls` names.
+    pub(super) fn is_from_pod(&self, headers: &HeaderMap, urls: &[Url]) -> bool {
+        let Some((own, sender)) = self.pod.as_ref().zip(headers.get(POD).and_then(|value| value.to_str().ok())) else {
+            return false;
+        };
+        urls.iter().any(|url| matches!(url.address(), Address::Tcp { host, .. } if own.resolves(host, sender)))
     }
 
     /// Adds the headers of a `/raft*` response. Stream responses also carry the version and the incarnation.
