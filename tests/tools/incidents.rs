@@ -58,21 +58,15 @@ impl Cause {
     fn may_appear_as(self, other: Cause) -> bool {
         match other {
             Cause::LeadershipTransferred => {
-                matches!(self, Cause::Stopped | Cause::ManualTransfer | Cause::HungDisk | Cause::Removed)
+                matches!(self, Cause::Stopped | Cause::ManualTransfer | Cause::HungDisk | Cause::FullDisk | Cause::Removed)
             }
             // A one-way partition is still a partition.
             Cause::Partitioned => matches!(self, Cause::OutboundBlocked | Cause::InboundBlocked | Cause::Flapping),
-            Cause::Killed => matches!(self, Cause::AllStopped | Cause::FullDisk),
+            Cause::Killed => self == Cause::AllStopped,
             // A ZooKeeper leader also closes its connections when it steps down.
             Cause::Disconnected => matches!(
                 self,
-                Cause::Killed
-                    | Cause::Stopped
-                    | Cause::AllStopped
-                    | Cause::FullDisk
-                    | Cause::HungDisk
-                    | Cause::InboundBlocked
-                    | Cause::Removed
+                Cause::Killed | Cause::Stopped | Cause::AllStopped | Cause::HungDisk | Cause::InboundBlocked | Cause::Removed
             ),
             _ => false,
         }
@@ -99,7 +93,7 @@ const CAUSE_PHRASES: [(Cause, &str); 20] = [
     (Cause::LostQuorum, "quorum was lost"),
     (Cause::Corrupt, "has been failing to start"),
     (Cause::SlowNetwork, "too short for this network"),
-    (Cause::FullDisk, "No space left"),
+    (Cause::FullDisk, "disk was full"),
     (Cause::Removed, "was removed from the cluster"),
     (Cause::AllStopped, "all members stopped"),
 ];

@@ -221,11 +221,15 @@ fn leader_disk_full() {
         // The injector intercepts libc's `pwrite64`. Entries of 4 KiB or more bypass it through a raw `pwritev`.
         let (other, value) = (cluster.members[(leader + 1) % 3].client.clone(), "x".repeat(4_000));
         wait("the leader to run out of disk space", || {
-            // A put that is in flight when the leader exits may fail.
-            let put = Command::new(quorate_binary()).args(["put", "key", &value, "--endpoints", &other]).output();
-            put.expect("run quorate");
-            cluster.members[leader].has_exited()
+            quorate(&["put", "key", &value, "--endpoints", &other]);
+            cluster.members[leader].log_contains(&["has a full disk"])
         });
+        wait("the suspension", || cluster.members[leader].log_contains(&["taking no entries"]));
+        // As under a quota, the file system still reports free space.
+        assert!(!cluster.members[leader].log_contains(&["has disk space again"]));
+        // The injector denies even the reserve, so the journal is written only now.
+        injector.release_disks();
+        wait("the end of the suspension", || cluster.members[leader].log_contains(&["taking entries again"]));
     });
 }
 

@@ -47,9 +47,10 @@ impl FaultInjector {
         self.write_slot(4, i64::from(pid));
     }
 
-    /// Stops blocking and delaying fsyncs.
+    /// Stops blocking and delaying fsyncs, and frees a full disk.
     pub fn release_disks(&self) {
         self.write_slot(0, 0);
+        self.write_slot(3, 0);
         self.write_slot(4, 0);
     }
 

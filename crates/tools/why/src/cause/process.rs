@@ -2,7 +2,7 @@
 
 use super::super::entry::duration;
 use super::super::interruption::{PROBE_DURATION, TOLERANCE};
-use super::super::{format_duration, format_time};
+use super::super::{disks, format_duration, format_time};
 use super::LeadershipLossCause;
 use super::evidence::LeadershipEndEvidence;
 use jiff::{SignedDuration, Timestamp};
@@ -49,7 +49,14 @@ impl LeadershipEndEvidence<'_> {
             self.ended.leader
         );
         let advice = "check for a backup, a noisy neighbor or a failing device, and consider a dedicated disk for the log";
-        Some(self.cause(description, Some(advice.to_owned())))
+        self.disk_was_full().or_else(|| Some(self.cause(description, Some(advice.to_owned()))))
+    }
+
+    /// Explains a stalled write, or a transfer that was not requested.
+    fn disk_was_full(&self) -> Option<LeadershipLossCause> {
+        let leader = self.leader_name();
+        let advice = disks::advice(disks::full_at(self.journals, self.until).get(leader)?);
+        Some(self.cause(format!("{leader}'s disk was full, so it gave up leadership"), Some(advice.to_owned())))
     }
 
     pub(super) fn was_paused(&self) -> Option<LeadershipLossCause> {
@@ -176,6 +183,9 @@ impl LeadershipEndEvidence<'_> {
             Event::TransferRequested { to } => Some(to),
             _ => None,
         });
+        if let (None, Some(cause)) = (target, self.disk_was_full()) {
+            return Some(cause);
+        }
         let description = match target {
             Some(to) => format!("leadership was transferred from {leader} to {to} on request, such as by `etcdctl move-leader`"),
             None if self.journals.has(leader) => {
@@ -184,7 +194,7 @@ impl LeadershipEndEvidence<'_> {
             None => {
                 format!(
                     "{leader} transferred leadership: the journals cannot tell whether it was shut down, a transfer was \
-                     requested, another member had a higher priority, or its disk was too slow"
+                     requested, another member had a higher priority, or its disk was too slow or full"
                 )
             }
         };
