@@ -6,18 +6,15 @@ use journal::Event;
 use replica::{SpaceLevel, SpaceLimits};
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, Thread};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use storage::{Disk, Reserve};
 use tokio::sync::watch;
 
 /// Interval between checks if no file system reports its size.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after a failed write in which no reserve is refilled. Under a quota, the file system reports free space, so a refill would
-/// take back the slice that was released for the write, and report that the shortage has ended.
-const REFILL_PAUSE: Duration = Duration::from_secs(1);
 
 /// A handle that all threads of a member share. The default one has no directories, and always enough space.
 #[derive(Clone, Default)]
@@ -59,17 +56,11 @@ impl SpaceMonitor {
     /// Ends startup, and starts the thread. `record` writes to the journal.
     pub fn start(&self, integrity: Integrity, record: impl Fn(Event, String) + Send + 'static) -> io::Result<SpaceMonitorGuard> {
         let monitor = self.clone();
-        let shortage_at = Arc::<Mutex<Option<Instant>>>::default();
-        let last_shortage = shortage_at.clone();
-        let run = move || monitor.run(&integrity, &record, &last_shortage);
-        let thread = thread::Builder::new().name("disk-space".to_owned()).spawn(run)?;
+        let thread = thread::Builder::new().name("disk-space".to_owned()).spawn(move || monitor.run(&integrity, &record))?;
         let thread = thread.thread().clone();
         for (_, reserve) in &self.0.dirs {
-            let (thread, shortage_at) = (thread.clone(), shortage_at.clone());
-            reserve.start(move || {
-                *shortage_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
-                thread.unpark();
-            });
+            let thread = thread.clone();
+            reserve.start(move || thread.unpark());
         }
         Ok(SpaceMonitorGuard { monitor: self.clone(), thread })
     }
@@ -98,16 +89,14 @@ impl SpaceMonitor {
         self.0.is_stopped.load(Ordering::Relaxed)
     }
 
-    fn run(&self, integrity: &Integrity, record: &dyn Fn(Event, String), shortage_at: &Mutex<Option<Instant>>) {
+    fn run(&self, integrity: &Integrity, record: &dyn Fn(Event, String)) {
         let mut levels = vec![SpaceLevel::Enough; self.0.dirs.len()];
         while !self.is_stopped() {
             let (mut interval, mut fullest) = (IDLE_INTERVAL, None);
             for (number, ((dir, reserve), level)) in self.0.dirs.iter().zip(&mut levels).enumerate() {
                 let Some(before) = reserve.measure() else { continue };
                 let limits = SpaceLimits::new(before.total_bytes);
-                if shortage_at.lock().unwrap_or_else(PoisonError::into_inner).is_none_or(|at| at.elapsed() >= REFILL_PAUSE) {
-                    reserve.refill(limits.reserve_bytes);
-                }
+                reserve.refill(limits.reserve_bytes);
                 let mut available = reserve.measure().unwrap_or(before).available_bytes;
                 if number == 0 {
                     available = available.saturating_sub(self.0.backlog_bytes.load(Ordering::Relaxed));

@@ -51,6 +51,8 @@ struct ReserveState {
     /// Whether an operation ran out of space, and the reserve is not whole again. The reported free space is then unusable, for
     /// example because of a quota.
     is_depleted: bool,
+    /// Number of operations that ran out of space and are being repeated.
+    blocked_operations: usize,
     phase: Phase,
 }
 
@@ -65,7 +67,12 @@ impl Reserve {
     /// Finds the slices in `root`, which need not exist yet.
     pub fn open(root: &Path) -> Reserve {
         let size = |number| fs::metadata(slice_path(root, number)).ok().map(|file| file.blocks() * 512).filter(|&size| size > 0);
-        let state = ReserveState { slices: (0..SLICES).map_while(size).collect(), is_depleted: false, phase: Phase::Starting };
+        let state = ReserveState {
+            slices: (0..SLICES).map_while(size).collect(),
+            is_depleted: false,
+            blocked_operations: 0,
+            phase: Phase::Starting,
+        };
         Reserve { root: root.into(), state: Arc::new(Mutex::new(state)) }
     }
 
@@ -103,7 +110,8 @@ impl Reserve {
         loop {
             let mut state = self.state();
             let number = state.slices.len();
-            if self.free_and_total().is_none_or(|(free_bytes, _)| free_bytes < 2 * slice_bytes) {
+            // Under a quota, the file system reports free space. A refill would take back the slice that an operation needs.
+            if state.blocked_operations > 0 || self.free_and_total().is_none_or(|(free_bytes, _)| free_bytes < 2 * slice_bytes) {
                 return;
             }
             if number < SLICES {
@@ -129,12 +137,15 @@ impl Reserve {
 
     /// `operation` must be safe to repeat.
     fn retry<T>(&self, operation: impl Fn() -> io::Result<T>) -> io::Result<T> {
-        loop {
-            match operation() {
-                Err(error) if is_out_of_space(&error) && self.make_room() => {}
-                result => return result,
+        let mut result = operation();
+        if result.as_ref().is_err_and(is_out_of_space) {
+            self.state().blocked_operations += 1;
+            while result.as_ref().is_err_and(is_out_of_space) && self.make_room() {
+                result = operation();
             }
+            self.state().blocked_operations -= 1;
         }
+        result
     }
 
     /// Releases a slice, or waits. Returns false if the operation must fail.
@@ -362,8 +373,11 @@ mod tests {
             let writer = scope.spawn(|| reserve.retry(always_full));
             shortages.iter().nth(SLICES - STARTUP_SLICES + 1).unwrap();
             assert!(!writer.is_finished());
+            reserve.refill(1 << 20);
+            let available_bytes = reserve.measure().unwrap().available_bytes;
             reserve.stop();
             assert!(writer.join().unwrap().is_err());
+            assert_eq!(available_bytes, 4 << 16, "the disk stays full while an operation waits");
         });
         let restarted = Reserve::open(dir.path());
         assert_eq!(restarted.state().slices.len(), STARTUP_SLICES);
