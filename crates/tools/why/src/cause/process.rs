@@ -49,11 +49,14 @@ impl LeadershipEndEvidence<'_> {
             self.ended.leader
         );
         let advice = "check for a backup, a noisy neighbor or a failing device, and consider a dedicated disk for the log";
-        self.disk_was_full().or_else(|| Some(self.cause(description, Some(advice.to_owned()))))
+        Some(self.cause(description, Some(advice.to_owned())))
     }
 
-    /// Explains a stalled write, or a transfer that was not requested.
+    /// Explains a transfer that was not requested.
     fn disk_was_full(&self) -> Option<LeadershipLossCause> {
+        if self.leader_entries_until_successor().any(|entry| matches!(entry.event, Event::StopRequested)) {
+            return None;
+        }
         let leader = self.leader_name();
         let advice = disks::advice(disks::full_at(self.journals, self.until).get(leader)?);
         Some(self.cause(format!("{leader}'s disk was full, so it gave up leadership"), Some(advice.to_owned())))
