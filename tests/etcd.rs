@@ -11,6 +11,7 @@ pub mod priority;
 pub mod recovery;
 pub mod request_logs;
 pub mod restore;
+pub mod slow_connections;
 pub mod tcp_gateway;
 pub mod threads;
 pub mod under_load;

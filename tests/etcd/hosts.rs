@@ -73,7 +73,24 @@ fn leader_with_blocked_peer_port_is_replaced() {
 
 #[test]
 fn new_pod_restores_the_quorum_before_its_address_works() {
-    network::run(&HOSTS[..3], || replace_pod(Kind::Quorate, Kind::Quorate));
+    network::run(&HOSTS[..3], || replace_pod(Kind::Quorate, Kind::Quorate, "m2"));
+}
+
+#[test]
+fn new_pod_restores_the_quorum_while_another_member_has_its_address() {
+    network::run(&HOSTS[..3], || replace_pod(Kind::Quorate, Kind::Quorate, "m1"));
+}
+
+#[test]
+fn new_pod_restores_the_quorum_while_another_cluster_has_its_address() {
+    network::run(&HOSTS, || {
+        let mut other = Cluster::assemble(&[Kind::Quorate; 4], &HOSTS.map(Addresses::of_host), &[], &[]);
+        other.members[3].set_flag("--initial-cluster", Some(Path::new("m4=http://m4:2380")));
+        other.members[3].spawn();
+        client("m4", "put key other");
+        replace_pod(Kind::Quorate, Kind::Quorate, "m4");
+        assert_eq!(client("m4", "get key --prefix"), "key\nother\n");
+    });
 }
 
 mod originals {
@@ -82,26 +99,30 @@ mod originals {
     #[test]
     fn new_pod_restores_the_quorum_of_go_members() {
         if peer("etcd-3.5.16/etcd").is_some() {
-            network::run(&HOSTS[..3], || replace_pod(Kind::Go, Kind::Go));
+            network::run(&HOSTS[..3], || replace_pod(Kind::Go, Kind::Go, "m2"));
         }
     }
 
     #[test]
     fn new_pod_restores_the_quorum_of_a_mixed_cluster() {
         if peer("etcd-3.5.16/etcd").is_some() {
-            network::run(&HOSTS[..3], || replace_pod(Kind::Go, Kind::Quorate));
+            network::run(&HOSTS[..3], || replace_pod(Kind::Go, Kind::Quorate, "m2"));
         }
     }
 }
 
-/// m3 is down, and m2 restarts. m1 cannot connect to it, as with a stale DNS record.
-fn replace_pod(survivor: Kind, replaced: Kind) {
+/// m3 is down, and m2 restarts. m1 cannot connect to it, and its DNS record leads to `stale_host`.
+fn replace_pod(survivor: Kind, replaced: Kind, stale_host: &str) {
     let original = fs::read_to_string("/etc/hosts").unwrap();
-    let aliases: String = original.lines().zip(&HOSTS[..3]).map(|(line, host)| [line, " ", host, ".etcd\n"].concat()).collect();
+    let aliases = |host_of_m2: &str| {
+        let line = |host: &str| original.lines().zip(HOSTS).find(|(_, name)| *name == host).unwrap().0;
+        format!("{} m1.etcd\n{} m2.etcd\n{} m3.etcd\n{original}", line("m1"), line(host_of_m2), line("m3"))
+    };
     // The members share the file, but read their own name only at startup.
     let start = |member: &mut Member, host: &str, pod: &str, namespace: &str| {
         member.environment = vec![("POD_NAME".to_owned(), pod.to_owned())];
         let own = format!("127.0.0.2\t{host}.etcd.{namespace}.svc.cluster.local");
+        let aliases = aliases(if host == "m2" { stale_host } else { "m2" });
         fs::write("/etc/hosts", format!("# Kubernetes-managed hosts file.\n{own}\n{aliases}")).unwrap();
         member.spawn();
         let url = format!("http://{host}:2379");
@@ -111,7 +132,7 @@ fn replace_pod(survivor: Kind, replaced: Kind) {
     };
     let addresses = HOSTS.map(|host| Addresses { peer: format!("http://{host}.etcd:2380"), ..Addresses::of_host(host) });
     let mut cluster = Cluster::assemble(&[survivor, replaced, survivor], &addresses[..3], &[], &[]);
-    fs::write("/etc/hosts", &aliases).unwrap();
+    fs::write("/etc/hosts", aliases("m2")).unwrap();
     cluster.members.iter_mut().for_each(Member::spawn);
     cluster.wait_healthy();
     cluster.members[0].kill();

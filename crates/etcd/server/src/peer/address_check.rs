@@ -1,7 +1,7 @@
 //! Determines which process is serving at a member's advertised address ([`consensus::AddressProbeResult`]).
 
 use super::http::HttpClient;
-use super::identity::incarnation;
+use super::identity::{Identity, incarnation};
 use crate::net::address::{Endpoint, resolve};
 use bytes::Bytes;
 use consensus::{AddressProbeResult, NodeId};
@@ -18,10 +18,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Mutex;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-/// Timeout for a probe. The incoming request is blocked meanwhile.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long an incoming request waits for a probe. A slower probe continues, and admits one of the caller's retries.
+const CALLER_WAIT: Duration = Duration::from_secs(1);
+/// Time from the start of a probe after which its result is discarded. It exceeds what Go etcd allows by default for a dial, a TLS
+/// handshake and a response.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Limit for concurrent probes of one member. Only callers that disconnect before [`CALLER_WAIT`] can reach it.
+const PROBES_MAX: usize = 32;
 /// Lifetime of a cached result. A process opens its streams together, and a duplicate retries continually.
 const CACHE_TTL: Duration = Duration::from_millis(100);
 /// Not a valid etcd stream path. Every Quorate release rejects it and identifies its process in the response headers.
@@ -31,30 +37,66 @@ const PROBE_PATH: &str = "/raft/stream/who";
 /// connecting.
 const PERSISTENT_CALLER_THRESHOLD: Duration = Duration::from_secs(2);
 
-/// Probes one member's address, one probe at a time.
+/// The parameters of a probe.
+pub(crate) struct Probe {
+    pub(crate) client: HttpClient,
+    pub(crate) prober: Identity,
+    pub(crate) peer: NodeId,
+    pub(crate) urls: Vec<Url>,
+}
+
+#[derive(Debug, Default)]
+struct Probes {
+    last: Option<(Instant, AddressProbeResult)>,
+    /// Each returns its start time and its result.
+    running: JoinSet<(Instant, AddressProbeResult)>,
+}
+
+impl Probes {
+    /// Waits for the probe that started at `newest`, or for an earlier one that finds `caller`.
+    async fn result(&mut self, newest: Instant, caller: u64) -> AddressProbeResult {
+        while let Some(Ok((started, result))) = self.running.join_next().await {
+            if started == newest && result != AddressProbeResult::Unknown {
+                // The earlier probes are outdated.
+                self.running = JoinSet::new();
+            }
+            if started == newest || (result.is(caller) && started.elapsed() < PROBE_TIMEOUT) {
+                return result;
+            }
+        }
+        AddressProbeResult::Unknown
+    }
+}
+
+/// Probes one member's address, for one request at a time.
 #[derive(Debug, Default)]
 pub(crate) struct AddressCheck {
-    last: tokio::sync::Mutex<Option<(Instant, AddressProbeResult)>>,
+    probes: tokio::sync::Mutex<Probes>,
     /// The last incarnation rejected while the member's address was unresponsive, and the time of its first rejection.
     unverified_caller: Mutex<Option<(u64, Instant)>>,
 }
 
 impl AddressCheck {
-    /// Probes `urls` over new connections, since a pooled one may lead to a dead process. If a host name does not resolve, probes
+    /// Probes the URLs over new connections, since a pooled one may lead to a dead process. If a host name does not resolve, probes
     /// the address from `fallback_ip`, if any.
     pub(crate) async fn probe(
         &self,
-        client: &HttpClient,
-        urls: &[Url],
+        probe: Probe,
         fallback_ip: impl FnOnce() -> Option<IpAddr>,
-        me: NodeId,
+        caller: u64,
     ) -> AddressProbeResult {
-        let mut last = self.last.lock().await;
-        if let Some((_, result)) = last.filter(|(probed_at, _)| probed_at.elapsed() < CACHE_TTL) {
+        let mut probes = self.probes.lock().await;
+        if let Some((_, result)) = probes.last.filter(|(probed_at, _)| probed_at.elapsed() < CACHE_TTL) {
             return result;
         }
-        let result = timeout(PROBE_TIMEOUT, probe(client, urls, fallback_ip(), me)).await.unwrap_or(AddressProbeResult::Unknown);
-        *last = Some((Instant::now(), result));
+        let (started, fallback_ip) = (Instant::now(), fallback_ip());
+        if probes.running.len() < PROBES_MAX {
+            probes.running.spawn(async move {
+                (started, timeout(PROBE_TIMEOUT, probe_urls(&probe, fallback_ip)).await.unwrap_or(AddressProbeResult::Unknown))
+            });
+        }
+        let result = timeout(CALLER_WAIT, probes.result(started, caller)).await.unwrap_or(AddressProbeResult::Unknown);
+        probes.last = Some((Instant::now(), result));
         result
     }
 
@@ -71,15 +113,15 @@ impl AddressCheck {
 }
 
 /// Probes all URLs concurrently, so that an unreachable network does not hide a response on another.
-async fn probe(client: &HttpClient, urls: &[Url], fallback_ip: Option<IpAddr>, me: NodeId) -> AddressProbeResult {
+async fn probe_urls(probe: &Probe, fallback_ip: Option<IpAddr>) -> AddressProbeResult {
     let probes = FuturesUnordered::new();
-    for url in urls {
-        probes.push(probe_url(client, url, fallback_ip, me));
+    for url in &probe.urls {
+        probes.push(probe_url(probe, url, fallback_ip));
     }
     first_process(probes).await
 }
 
-async fn probe_url(client: &HttpClient, url: &Url, fallback_ip: Option<IpAddr>, me: NodeId) -> AddressProbeResult {
+async fn probe_url(probe: &Probe, url: &Url, fallback_ip: Option<IpAddr>) -> AddressProbeResult {
     // Kubernetes may publish a pod's DNS name only once it is ready, and a member is not ready until its peers accept it. In that
     // case, probe the advertised port at the caller's IP address.
     let endpoints = match (resolve(url).await, url.address(), fallback_ip) {
@@ -89,7 +131,7 @@ async fn probe_url(client: &HttpClient, url: &Url, fallback_ip: Option<IpAddr>, 
     };
     let probes = FuturesUnordered::new();
     for endpoint in endpoints {
-        probes.push(probe_endpoint(client, url, endpoint, me));
+        probes.push(probe_endpoint(probe, url, endpoint));
     }
     first_process(probes).await
 }
@@ -107,15 +149,16 @@ async fn first_process(mut probes: FuturesUnordered<impl Future<Output = Address
     combined
 }
 
-async fn probe_endpoint(client: &HttpClient, url: &Url, endpoint: Endpoint, me: NodeId) -> AddressProbeResult {
+async fn probe_endpoint(probe: &Probe, url: &Url, endpoint: Endpoint) -> AddressProbeResult {
     let socket = match endpoint.connect().await {
         Ok(socket) => socket,
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => return AddressProbeResult::Nobody,
         Err(_) => return AddressProbeResult::Unknown,
     };
-    let Ok(stream) = client.wrap_socket(url, socket).await else { return AddressProbeResult::Unknown };
+    let Ok(stream) = probe.client.wrap_socket(url, socket).await else { return AddressProbeResult::Unknown };
     let Ok((mut sender, connection)) = http1::handshake(TokioIo::new(stream)).await else { return AddressProbeResult::Unknown };
-    let request = Request::get(format!("{PROBE_PATH}/{me}")).header(HOST, authority(url)).body(Empty::<Bytes>::new());
+    let request =
+        Request::get(format!("{PROBE_PATH}/{}", probe.prober.me)).header(HOST, authority(url)).body(Empty::<Bytes>::new());
     let Ok(request) = request else { return AddressProbeResult::Unknown };
     let mut response = pin!(sender.send_request(request));
     // The response may still be buffered when the connection closes.
@@ -123,9 +166,11 @@ async fn probe_endpoint(client: &HttpClient, url: &Url, endpoint: Endpoint, me: 
         response = &mut response => response,
         _ = connection => response.await,
     };
+    // A stale DNS record can lead to an unrelated pod, which says nothing about the member.
+    let response = response.ok().filter(|response| !probe.prober.is_other_responder(response.headers(), probe.peer));
     match response.map(|response| incarnation(response.headers())) {
-        Ok(0) | Err(_) => AddressProbeResult::Unknown,
-        Ok(incarnation) => AddressProbeResult::Process(incarnation),
+        Some(0) | None => AddressProbeResult::Unknown,
+        Some(incarnation) => AddressProbeResult::Process(incarnation),
     }
 }
 
@@ -140,7 +185,13 @@ mod tests {
 
     async fn probe_host(host: &str, port: u16) -> AddressProbeResult {
         let url = Url::parse(&format!("http://{host}:{port}")).unwrap();
-        AddressCheck::default().probe(&client(), &[url], || Some(LOCALHOST), NodeId(1)).await
+        check(&[url], Some(LOCALHOST)).await
+    }
+
+    async fn check(urls: &[Url], fallback_ip: Option<IpAddr>) -> AddressProbeResult {
+        let prober = Identity::new(NodeId(1), 0xc1, 7, (&[], 0), &[]);
+        let probe = Probe { client: client(), prober, peer: NodeId(0xb), urls: urls.to_vec() };
+        AddressCheck::default().probe(probe, || fallback_ip, 42).await
     }
 
     fn client() -> HttpClient {
@@ -181,12 +232,23 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn process_of_another_member_or_cluster_does_not_count() {
+        for (headers, is_member) in [
+            ("x-quorate-incarnation: 2a\r\nx-etcd-cluster-id: c1\r\nx-quorate-member: b\r\n", true),
+            ("x-quorate-incarnation: 2a\r\nx-etcd-cluster-id: c1\r\nx-quorate-member: c\r\n", false),
+            ("x-quorate-incarnation: 2a\r\nx-etcd-cluster-id: c2\r\nx-quorate-member: b\r\n", false),
+        ] {
+            assert_eq!(probe_host("127.0.0.1", serve_once(headers).await).await.is(42), is_member, "{headers}");
+        }
+    }
+
+    #[tokio::test]
     async fn unresolvable_name_falls_back_to_caller_ip() {
         // Too long for a DNS label, so no name server is queried.
         let unresolvable = "m".repeat(64);
         let port = serve_once("x-quorate-incarnation: 2a\r\n").await;
         let url = Url::parse(&format!("http://{unresolvable}:{port}")).unwrap();
-        let without_fallback = AddressCheck::default().probe(&client(), &[url], || None, NodeId(1)).await;
+        let without_fallback = check(&[url], None).await;
         assert_eq!(without_fallback, AddressProbeResult::Unknown);
         assert_eq!(probe_host(&unresolvable, port).await, AddressProbeResult::Process(42));
     }
@@ -196,6 +258,6 @@ mod tests {
         let silent = TcpListener::bind((LOCALHOST, 0)).await.unwrap();
         let ports = [silent.local_addr().unwrap().port(), serve_once("x-quorate-incarnation: 2a\r\n").await];
         let urls = ports.map(|port| Url::parse(&format!("http://127.0.0.1:{port}")).unwrap());
-        assert_eq!(AddressCheck::default().probe(&client(), &urls, || None, NodeId(1)).await, AddressProbeResult::Process(42));
+        assert_eq!(check(&urls, None).await, AddressProbeResult::Process(42));
     }
 }

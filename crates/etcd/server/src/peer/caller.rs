@@ -8,6 +8,7 @@
 //!                                                          └─ another process or none (a duplicate) ──▶ rejected
 //! ```
 
+use super::address_check::Probe;
 use super::identity::{LISTEN_URLS, incarnation};
 use super::known_members::PeerIdentityError;
 use super::rejected::RejectionKind;
@@ -41,8 +42,9 @@ pub(crate) async fn admit(
     }
     // Fall back to the caller's IP address only while the link is down. If it is up, the real member is elsewhere.
     let fallback_ip = || (!peer.link.is_up()).then(|| from.ip());
-    let probe =
-        peer.address_check.probe(&transport.shared.client, &peer.urls.all(), fallback_ip, transport.shared.identity.me).await;
+    let (client, prober) = (transport.shared.client.clone(), transport.shared.identity.clone());
+    let probe = Probe { client, prober, peer: peer.id, urls: peer.urls.all() };
+    let probe = peer.address_check.probe(probe, fallback_ip, caller).await;
     let pod = transport.shared.identity.is_from_pod(headers, &peer.urls.all()).then_some(caller);
     // An ordinary election ends sooner.
     let lacks_leader = leaderless_for() >= transport.shared.election_timeout;
@@ -64,7 +66,7 @@ fn reject(
     let probe_text = match probe {
         AddressProbeResult::Process(process) => format!("process {process:x} responds there"),
         AddressProbeResult::Nobody => "nothing is listening there".to_owned(),
-        AddressProbeResult::Unknown => "nothing responds there".to_owned(),
+        AddressProbeResult::Unknown => "the member does not respond there".to_owned(),
     };
     let listen_urls = listen_urls.map_or(String::new(), |urls| format!(", listening on {urls}"));
     let reason = format!(

@@ -23,6 +23,9 @@ const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 /// Quorate extension: the sender's [`PodName`].
 const POD: &str = "x-quorate-pod";
 
+/// Quorate extension: the id of the member that responds.
+const RESPONDER: &str = "x-quorate-member";
+
 /// The peer URLs of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct PeerUrlsAtIndex {
@@ -97,13 +100,20 @@ impl Identity {
         urls.iter().any(|url| matches!(url.address(), Address::Tcp { host, .. } if own.resolves(host, sender)))
     }
 
-    /// Adds the headers of a `/raft*` response. Stream responses also carry the version and the incarnation.
+    /// Adds the headers of a `/raft*` response. Stream responses also carry the version, the member id and the incarnation.
     pub(crate) fn add_response_headers(&self, headers: &mut HeaderMap, stream: bool) {
         self.add_cluster_id(headers);
         if stream {
             headers.insert(SERVER_VERSION, HeaderValue::from_static(SERVER));
+            headers.insert(RESPONDER, header_value(&self.me));
             self.add_process(headers);
         }
+    }
+
+    /// Whether a response names a cluster or a member other than `peer`'s. Version 0.1.0 names no member.
+    pub(super) fn is_other_responder(&self, headers: &HeaderMap, peer: NodeId) -> bool {
+        let differs = |(name, id): (&str, u64)| headers.get(name).is_some_and(|value| *value != format!("{id:x}"));
+        [(CLUSTER_ID, self.cluster), (RESPONDER, peer.0)].into_iter().any(differs)
     }
 
     fn add_process(&self, headers: &mut HeaderMap) {
