@@ -212,6 +212,8 @@ async fn removed_member_shuts_down() {
     cluster.members[leader] = None;
     until("no new leader was elected", async || client.put("after", "1").await.is_ok()).await;
     assert_eq!(list(&client).await.len(), 2);
+    let membership = std::fs::read_to_string(cluster.configs[leader].data_dir.join("member/membership")).unwrap();
+    assert!(!membership.contains("removed"), "replacing the file races with an installer that empties the directory");
     // The request goes through the log, so it can also fail if a busy machine causes another election.
     let is_unknown = async || remove(&client, id).await.unwrap_err().message() == "etcdserver: member not found";
     until("the removed member is still known", is_unknown).await;

@@ -24,8 +24,7 @@ fn cluster_survives_its_lifecycle() {
             nodes.output(3, &format!("go-etcdctl member remove {id}")).status.success()
                 || !nodes.ok(1, "etcdctl member list").contains(&id)
         });
-        // The member may be replacing a file at this moment.
-        nodes.retry(3, "rm -rf $DATA/*");
+        nodes.ok(3, "rm -r $DATA/*");
         nodes.stop(3);
         assert_eq!(nodes.ok(3, "ls -A $DATA"), "", "Talos joins only with an empty directory");
         join(nodes, 3, "");

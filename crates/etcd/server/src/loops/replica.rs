@@ -488,8 +488,11 @@ impl ReplicaLoop {
         let me = self.outputs.me;
         self.outputs.status.set_voters(members.iter().filter(|member| !member.is_learner).map(|member| NodeId(member.id)));
         self.outputs.metrics.set_known_peers(me, &members, &removed);
-        let copy = MembershipFile { position: machine.applied(), members: members.clone(), removed: removed.clone() };
-        let _ = self.outputs.data.send(DataCommand::Membership(self.outputs.root.clone(), copy));
+        // Talos empties the directory as soon as the member confirms its own removal, and rejoins only if no file reappears.
+        if !removed.contains(&me.0) {
+            let copy = MembershipFile { position: machine.applied(), members: members.clone(), removed: removed.clone() };
+            let _ = self.outputs.data.send(DataCommand::Membership(self.outputs.root.clone(), copy));
+        }
         let others: Vec<NodeId> = members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
         let removed: Vec<NodeId> = removed.into_iter().map(NodeId).collect();
         self.send_to_protocol(MessageFromReplica::Members {
