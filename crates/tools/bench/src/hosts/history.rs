@@ -51,10 +51,11 @@ impl History {
         epochs(after).difference(&epochs(before)).count()
     }
 
-    /// Counts the failed writes that were sent in `period` to a member other than `leader`.
-    pub(super) fn failed_writes(&mut self, period: &Range<Instant>, leader: usize) -> usize {
+    /// The errors of the writes that were sent in `period` to a member other than `victim`.
+    pub(super) fn write_errors(&mut self, period: &Range<Instant>, victim: usize) -> Vec<String> {
         self.receive();
-        self.failures.iter().filter(|write| write.member != leader && period.contains(&write.sent)).count()
+        let failures = self.failures.iter().filter(|write| write.member != victim && period.contains(&write.sent));
+        failures.filter_map(|write| write.result.clone().err()).collect()
     }
 
     pub(super) fn median_write_ms(&mut self, start: Instant) -> u64 {
@@ -103,8 +104,8 @@ mod tests {
         assert_eq!((history.longest_gap(at(100), at(500)), history.longest_gap(at(100), at(920))), (ms(300), ms(500)));
         assert_eq!((history.leader_changes(at(100)), history.leader_changes(at(395))), (1, 0));
         assert_eq!(
-            [(100, 0), (100, 1), (111, 0)].map(|(start, leader)| history.failed_writes(&(at(start)..at(500)), leader)),
-            [1, 0, 0]
+            [(100, 0), (100, 1), (111, 0)].map(|(start, leader)| history.write_errors(&(at(start)..at(500)), leader).concat()),
+            ["leader changed", "", ""]
         );
         let stored = ["acd", "ad"].map(|keys| keys.chars().map(String::from).collect());
         assert_eq!(history.acknowledged_and_lost(at(410), &stored), (3, 1));

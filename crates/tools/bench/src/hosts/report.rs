@@ -62,7 +62,9 @@ impl Report {
 pub(super) fn summary(run: Run, result: &RunResult) -> String {
     result.as_ref().map_or_else(String::clone, |measurements| {
         let (cell, recovery) = (cell(run.scenario, measurements), recovery(measurements).unwrap_or_else(|| "none".to_owned()));
-        format!("{cell}; recovery {recovery}; median write {} ms", measurements.median_write_ms)
+        let errors: Vec<String> =
+            measurements.write_errors.iter().map(|(error, count)| format!("; {count} x {error:?}")).collect();
+        format!("{cell}; recovery {recovery}; median write {} ms{}", measurements.median_write_ms, errors.concat())
     })
 }
 

@@ -4,6 +4,7 @@ use crate::args::hosts::{PeerTls, Scenario};
 use crate::args::{FailoverArgs, FailoverServerKind, value_name};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Run {
@@ -20,6 +21,8 @@ pub(super) struct Measurements {
     pub(super) acknowledged_writes: usize,
     /// Number of acknowledged writes that a member lacks at the end.
     pub(super) lost_writes: usize,
+    /// Number of failed writes by error message.
+    pub(super) write_errors: BTreeMap<String, usize>,
     pub(super) median_write_ms: u64,
     /// The leader's own count, in the snapshot scenario.
     pub(super) snapshots_sent: Option<u64>,
@@ -30,7 +33,7 @@ pub(super) struct Measurements {
 pub(super) struct Round {
     /// The longest time in which no member acknowledged a write.
     pub(super) gap_ms: u64,
-    /// Number of writes that failed at the members other than the round's first leader.
+    /// Number of writes that failed at the members other than the one that the round disrupts.
     pub(super) failed_writes: usize,
     /// Number of new terms or epochs in which a write was acknowledged.
     pub(super) leader_changes: usize,

@@ -80,8 +80,7 @@ impl Testbed {
         let first_leader = self.cluster.wait_healthy().await?;
         let snapshots_before = self.snapshots_sent(first_leader).await?;
         let started = Instant::now();
-        let mut measurements =
-            Measurements { rounds: self.rounds(started + duration, failures_max).await?, ..Default::default() };
+        let mut measurements = self.rounds(started + duration, failures_max).await?;
         measurements.median_write_ms = self.history.median_write_ms(started);
         if measurements.leader_changes() == 0
             && let Some((after, before)) = self.snapshots_sent(first_leader).await?.zip(snapshots_before)
@@ -96,7 +95,7 @@ impl Testbed {
         Ok(measurements)
     }
 
-    async fn rounds(&mut self, end: Instant, failures_max: u32) -> Result<Vec<Round>, String> {
+    async fn rounds(&mut self, end: Instant, failures_max: u32) -> RunResult {
         let (mut rounds, mut periods) = (Vec::new(), Vec::new());
         // Each round starts where the previous one ended, so that no election is missed.
         let mut start = Instant::now();
@@ -107,7 +106,8 @@ impl Testbed {
             let recovery = self.wait_for_recovery().await;
             settle().await;
             let now = Instant::now();
-            periods.push((start..now, leader));
+            let victim = if self.scenario == Scenario::Snapshot { self.followers(leader, rounds.len())[0] } else { leader };
+            periods.push((start..now, victim));
             rounds.push(Round {
                 failed_writes: 0,
                 gap_ms: milliseconds(self.history.longest_gap(start, now)),
@@ -122,11 +122,15 @@ impl Testbed {
                 now + (now - start) / 2 >= end || rounds.len() >= failures_max as usize
             };
             if is_last || recovery.is_none() {
+                let mut measurements = Measurements { rounds, ..Default::default() };
                 // A write can time out several rounds later.
-                for (round, (period, leader)) in rounds.iter_mut().zip(periods) {
-                    round.failed_writes = self.history.failed_writes(&period, leader);
+                for (round, (period, victim)) in measurements.rounds.iter_mut().zip(periods) {
+                    for error in self.history.write_errors(&period, victim) {
+                        round.failed_writes += 1;
+                        *measurements.write_errors.entry(error).or_default() += 1;
+                    }
                 }
-                return Ok(rounds);
+                return Ok(measurements);
             }
             start = now;
         }
@@ -151,11 +155,16 @@ impl Testbed {
         self.network.block(|_| true).await
     }
 
-    /// Returns `false` if writes should have resumed before the repair, but did not.
-    async fn fail_and_repair(&mut self, leader: usize, round: usize, end: Instant) -> Result<bool, String> {
+    fn followers(&self, leader: usize, round: usize) -> Vec<usize> {
         let mut followers: Vec<usize> = (0..self.member_count).filter(|member| *member != leader).collect();
         // Elections break ties by id, so vary the followers' parts.
         followers.rotate_left(round % (self.member_count - 1));
+        followers
+    }
+
+    /// Returns `false` if writes should have resumed before the repair, but did not.
+    async fn fail_and_repair(&mut self, leader: usize, round: usize, end: Instant) -> Result<bool, String> {
+        let followers = self.followers(leader, round);
         let touches = |member: usize| move |(from, to): Link| from == member || to == member;
         match self.scenario {
             Scenario::Silent => return self.partition(touches(leader)).await,
