@@ -67,6 +67,25 @@ fn zookeeper_client_accepts_habits() {
     assert!(json(&bench).is_object());
     stdout(&format!("{zk} delete /a"), &[]);
     assert!(!quorate(&format!("{zk} get /a"), &[]).status.success());
+
+    stdout(&format!("{zk} acl set / auth::cdrwa --user alice:secret"), &[]);
+    assert!(!quorate(&format!("{bench} --user alice:wrong"), &[]).status.success());
+    assert!(json(&format!("{bench} --user alice --password secret")).is_object());
+}
+
+#[test]
+fn why_and_bench_take_the_user_options() {
+    let cluster = Cluster::start(&[Kind::Quorate]);
+    let with_endpoint = |line: &str| format!("{line} --endpoints {}", cluster.members[0].client);
+    for line in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        stdout(&with_endpoint(line), &[]);
+    }
+    let bench = with_endpoint("bench etcd put --total 10 --clients 1");
+    assert!(!quorate(&bench, &[]).status.success());
+    assert!(stderr_text(&quorate(&format!("{bench} --user root:wrong"), &[])).contains("authentication failed"));
+    stdout(&format!("{bench} --user root:secret"), &[]);
+    stdout(&bench, &[("ETCDCTL_USER", "root"), ("ETCDCTL_PASSWORD", "secret")]);
+    wait("the journal", || quorate(&with_endpoint("why --user root:secret"), &[]).status.success());
 }
 
 #[test]
@@ -91,9 +110,8 @@ fn why_and_bench_take_the_tls_options() {
 #[test]
 fn inapplicable_options_are_rejected_with_a_reason() {
     for (line, reason) in [
-        ("why --user alice:hunter2", "without password authentication"),
-        ("bench etcd put --user alice --password hunter2", "does not support password authentication"),
-        ("bench zookeeper get --user alice:hunter2", "does not support password authentication"),
+        ("bench etcd put --user alice --password hunter2", "add --endpoints"),
+        ("bench zookeeper get --user alice:hunter2", "add --endpoints"),
         ("bench etcd put --cacert ca.crt", "add --endpoints"),
         ("bench zookeeper get --cacert ca.crt", "add --endpoints"),
     ] {

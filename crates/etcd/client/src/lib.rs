@@ -22,8 +22,9 @@ mod error;
 mod frontend;
 mod output;
 mod password;
+mod user;
 
-pub use args::options::{OutputArgs, TlsArgs, UnsupportedUserArgs};
+pub use args::options::{OutputArgs, TlsArgs};
 pub use blocking::{add_member, remove_member, write_key};
 pub use commands::status::{StatusFallback, StatusOptions};
 pub use connection::endpoint::{Endpoint, http_connector};
@@ -31,3 +32,4 @@ pub use frontend::etcdctl::etcdctl;
 pub use frontend::etcdutl::etcdutl;
 pub use frontend::quorate::Command;
 pub use frontend::tool_definitions;
+pub use user::UserArgs;

@@ -4,7 +4,7 @@ pub mod etcd;
 pub(crate) mod hosts;
 
 use clap::{Args, Subcommand, ValueEnum};
-use etcd_client::{OutputArgs, UnsupportedUserArgs};
+use etcd_client::{OutputArgs, UserArgs};
 use std::path::PathBuf;
 
 #[derive(Subcommand)]
@@ -102,7 +102,7 @@ pub struct ZooKeeperBenchArgs {
     #[command(flatten)]
     pub(crate) output: OutputArgs,
     #[command(flatten)]
-    pub(crate) user: UnsupportedUserArgs,
+    pub(crate) user: UserArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -170,8 +170,8 @@ impl FailoverServerKind {
 /// The error for `--threads` with Go etcd or Java ZooKeeper.
 pub(crate) const THREADS_NEED_QUORATE: &str = "--threads applies only to Quorate; omit it, or use --peer quorate";
 
-/// The reason for rejecting `--user`.
-pub(crate) const NO_AUTHENTICATION: &str = "the load generator does not support password authentication";
+/// The error for user options with a cluster that the benchmark starts.
+pub(crate) const USER_NEEDS_ENDPOINTS: &str = "--user and --password apply only to a running cluster; add --endpoints";
 
 /// The error for certificate options with a cluster that the benchmark starts.
 pub(crate) const TLS_NEEDS_ENDPOINTS: &str =

@@ -10,7 +10,7 @@ use super::load_result::UsageMeter;
 use super::progress;
 use super::usage::processes;
 use crate::args::{
-    NO_AUTHENTICATION, THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload,
+    THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS, ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload,
 };
 use crate::layout::ClusterLayout;
 use bytes::Bytes;
@@ -30,7 +30,6 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
     if options.warm_up > 0 && options.load == ZooKeeperWorkload::Create {
         return Err("--warm-up would change the number of nodes that `create` measures; increase --total instead".to_owned());
     }
-    options.user.reject(NO_AUTHENTICATION)?;
     let files = [options.cacert.clone(), options.cert.clone(), options.key.clone()];
     let has_files = files.iter().any(Option::is_some);
     if !options.servers.is_empty() {
@@ -39,6 +38,9 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
     }
     if has_files {
         return Err(TLS_NEEDS_ENDPOINTS.to_owned());
+    }
+    if options.user.is_given() {
+        return Err(USER_NEEDS_ENDPOINTS.to_owned());
     }
     let program = program(options.peer, options.binary.as_deref())?;
     let layout = ClusterLayout::loopback(options.members, options.dir.as_deref(), options.tls)?;
@@ -52,14 +54,15 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
 
 async fn run_workload(options: &ZooKeeperBenchArgs, servers: &[String], tls: &ZkTlsArgs) -> Result<String, String> {
     let value = Bytes::from(vec![b'x'; options.value_size]);
-    let mut clients = clients::connect(servers, tls, options.connections).await?;
+    let digest = options.user.digest()?.map(Bytes::from);
+    let mut clients = clients::connect(servers, tls, digest.as_ref(), options.connections).await?;
     clients::prepare(&mut clients, &value).await?;
     if options.warm_up > 0 {
         let window = options.window.max(WARM_UP_IN_FLIGHT / options.connections);
         let warm_up = ZooKeeperBenchArgs { total: options.warm_up, window, ..options.clone() };
         (clients, _) = clients::run(clients, &warm_up, &value, &progress(warm_up.total)).await?;
     }
-    let writer = clients::connect(servers, tls, options.writer.into()).await?.pop();
+    let writer = clients::connect(servers, tls, digest.as_ref(), options.writer.into()).await?.pop();
     let processes = processes(servers);
     let bar = progress(options.total);
     let meter = UsageMeter::start(&processes);

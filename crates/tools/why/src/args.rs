@@ -1,11 +1,12 @@
 //! Command-line arguments.
 
 use clap::Args;
-use etcd_client::{OutputArgs, TlsArgs, UnsupportedUserArgs};
+use etcd_client::{OutputArgs, TlsArgs, UserArgs};
 use std::path::PathBuf;
 use std::time::Duration;
 
 #[derive(Args, Clone, Debug)]
+#[command(mut_arg("user", |arg| arg.hide(true)), mut_arg("password", |arg| arg.hide(true)))]
 pub struct WhyArgs {
     /// Member data directories, their parent directories, journal files, or URLs of running members [default: the endpoints, else
     /// the `quorate dev` directories]
@@ -19,7 +20,7 @@ pub struct WhyArgs {
     #[command(flatten)]
     pub(crate) output: OutputArgs,
     #[command(flatten)]
-    pub(crate) user: UnsupportedUserArgs,
+    pub(crate) user: UserArgs,
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
     /// Summarize every leader change instead of explaining only the last one

@@ -63,7 +63,9 @@ pub fn run(options: &args::WhyArgs) -> ExitCode {
 }
 
 fn build_report(options: &args::WhyArgs) -> Result<String, String> {
-    options.user.reject("members serve their journals without password authentication")?;
+    if options.user.is_given() {
+        eprintln!("quorate why: --user and --password are not needed: members serve their journals without a login");
+    }
     let clusters = sources::read(&locations(options)?, &options.tls, options.timeout)?;
     if options.output.is_json() {
         return json::report(&clusters, options.all);

@@ -86,7 +86,8 @@ impl Connection {
         }
     }
 
-    pub(super) async fn authenticate(&mut self, scheme: &str, credentials: Option<Bytes>) -> Result<(), ClientError> {
+    /// Adds an identity to the connection, like `addauth`.
+    pub async fn authenticate(&mut self, scheme: &str, credentials: Option<Bytes>) -> Result<(), ClientError> {
         let request = RequestBody::Auth { scheme: scheme.to_owned(), auth: credentials };
         self.request(opcode::AUTH, request).await.map(|_| ())
     }

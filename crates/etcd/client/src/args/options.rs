@@ -88,25 +88,6 @@ impl OutputArgs {
     }
 }
 
-/// The user options of a command that does not authenticate. They are parsed so that the error can give the reason.
-#[derive(Args, Clone, Debug, Default)]
-pub struct UnsupportedUserArgs {
-    #[arg(long, hide = true)]
-    user: Option<String>,
-    #[arg(long, hide = true)]
-    password: Option<String>,
-}
-
-impl UnsupportedUserArgs {
-    /// Fails with `reason` if either option was given.
-    pub fn reject(&self, reason: &str) -> Result<(), String> {
-        if self.user.is_some() || self.password.is_some() {
-            return Err(format!("{reason}; omit --user and --password"));
-        }
-        Ok(())
-    }
-}
-
 #[derive(Args, Default)]
 pub(crate) struct QuorateOptions {
     /// Output format

@@ -81,8 +81,8 @@ impl Session {
         Session { transport, response_bytes_max: policy.response_bytes_max.unwrap_or(usize::MAX) }
     }
 
-    pub(super) fn has_token(&self) -> bool {
-        self.transport.token.is_some()
+    pub(crate) fn token(&self) -> Option<&http::HeaderValue> {
+        self.transport.token.as_ref()
     }
 
     /// Obtains a token. The session stays anonymous if the cluster has authentication disabled.

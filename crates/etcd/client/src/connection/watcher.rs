@@ -126,7 +126,7 @@ impl Stream {
         let outgoing = UnboundedReceiverStream::new(receiver).map(|request| WatchRequest { request_union: Some(request) });
         let mut responses = rpc.watch().watch(require_leader(outgoing)).await?.into_inner();
         let created = responses.message().await?.ok_or_else(|| Status::unavailable("the stream ended without a response"))?;
-        match STALE_TOKEN.into_iter().find(|message| rpc.has_token() && created.cancel_reason.ends_with(message)) {
+        match STALE_TOKEN.into_iter().find(|message| rpc.token().is_some() && created.cancel_reason.ends_with(message)) {
             Some(message) => Err(Status::unauthenticated(message)),
             None => Ok(Response::new(Stream { created, responses, requests, _session: rpc })),
         }

@@ -1,7 +1,7 @@
 //! The arguments of `quorate bench etcd`.
 
 use clap::{Args, Subcommand, ValueEnum};
-use etcd_client::{OutputArgs, TlsArgs, UnsupportedUserArgs};
+use etcd_client::{OutputArgs, TlsArgs, UserArgs};
 use std::path::PathBuf;
 
 /// The etcd workloads.
@@ -80,7 +80,7 @@ pub struct ServerArgs {
     #[command(flatten)]
     pub(crate) output: OutputArgs,
     #[command(flatten)]
-    pub(crate) user: UnsupportedUserArgs,
+    pub(crate) user: UserArgs,
     #[command(flatten)]
     pub(crate) client_tls: TlsArgs,
 }

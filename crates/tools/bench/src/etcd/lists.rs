@@ -83,7 +83,7 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
     let range =
         RangeRequest { key: key(0, clients.key_size), range_end: key(listed_keys, clients.key_size), ..Default::default() };
     let members = servers.members.iter().cycle().take(options.lists.into());
-    let listers = BackgroundListLoad::start(members.map(|member| (member.url.clone(), member.tls.clone())).collect(), range);
+    let listers = BackgroundListLoad::start(members.cloned().collect(), range);
     let concurrent = put(CONCURRENT_DURATION_MIN).await;
     let listed = listers.stop()?;
     bar.finish_and_clear();

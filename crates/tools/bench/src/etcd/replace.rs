@@ -4,8 +4,8 @@ use super::fill::{keyspace_bytes, start_cluster, write};
 use super::servers::{Servers, implementation_name};
 use super::startup::wait_readable;
 use crate::args::etcd::FillArgs;
-use crate::load::etcd::Connection;
 use crate::load::etcd::keys::{self, key};
+use crate::load::etcd::{Connection, Target};
 use crate::load_result::line;
 use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
 use etcd_wire::pb::etcdserverpb::{MemberAddRequest, MemberListRequest, MemberRemoveRequest, PutRequest};
@@ -42,7 +42,7 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Duration, Stri
     let cluster = servers.cluster.as_mut().expect("cluster is local");
     let (endpoints, leader) = (cluster.endpoints(), cluster.wait_healthy().await?);
     let replaced = (leader + 1) % endpoints.len();
-    let connection = Connection::open(&endpoints[leader].url, endpoints[leader].tls.as_ref()).await?;
+    let connection = Connection::open(&Target::anonymous(&endpoints[leader])).await?;
     let mut client = ClusterClient::with_origin(connection.clone(), connection.origin());
     let failed = |status: tonic::Status| format!("cannot replace a member: {}", status.message());
 

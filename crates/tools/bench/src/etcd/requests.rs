@@ -3,13 +3,12 @@
 use super::fill::fill;
 use super::servers::{Servers, connect_all, implementation_name};
 use crate::args::etcd::{ClientArgs, KeyWorkloadArgs};
-use crate::load::etcd::Connection;
 use crate::load::etcd::Kind;
 use crate::load::etcd::keys::{self, clean};
+use crate::load::etcd::{Connection, Target};
 use crate::load_result::{LoadResult, UsageMeter};
 use crate::{progress, progress_callback};
 use bytes::Bytes;
-use etcd_client::Endpoint;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use serde_json::{Value, json};
 
@@ -61,7 +60,7 @@ async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result
 }
 
 /// Opens `connections` connections, by default one per client, and warms each up with a request.
-pub(super) async fn connect(members: &[Endpoint], clients: u32, connections: Option<u32>) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect(members: &[Target], clients: u32, connections: Option<u32>) -> Result<Vec<Connection>, String> {
     let count = connections.unwrap_or(clients.min(CONNECTIONS_MAX)).min(clients);
     let connections = connect_all(members, count as usize).await?;
     for connection in &connections {

@@ -1,17 +1,17 @@
 //! The cluster under test, either started locally or already running.
 
 use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
-use crate::args::{NO_AUTHENTICATION, THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS};
+use crate::args::{THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS};
 use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use crate::layout::ClusterLayout;
-use crate::load::etcd::Connection;
+use crate::load::etcd::{Connection, Target};
 use crate::usage::processes;
 use etcd_client::Endpoint;
 
 /// The members under test.
 pub(super) struct Servers {
     /// The client endpoints. In a cluster that the benchmark started, the leader is first.
-    pub(super) members: Vec<Endpoint>,
+    pub(super) members: Vec<Target>,
     /// The names and pids of the members that run on this machine.
     pub(super) processes: Vec<(String, u32)>,
     /// Set if the benchmark started the cluster.
@@ -23,10 +23,12 @@ impl Servers {
     ///
     /// `ETCDCTL_ENDPOINTS` is not read, so that a forgotten variable cannot put a production cluster under load.
     pub(super) async fn attach_or_start(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
-        options.user.reject(NO_AUTHENTICATION)?;
-        let (members, cluster): (Vec<Endpoint>, _) = if options.endpoints.is_empty() {
+        let (members, cluster): (Vec<Target>, _) = if options.endpoints.is_empty() {
             if options.client_tls.differs_from_environment() {
                 return Err(TLS_NEEDS_ENDPOINTS.to_owned());
+            }
+            if options.user.is_given() {
+                return Err(USER_NEEDS_ENDPOINTS.to_owned());
             }
             let program = match options.peer {
                 EtcdServerKind::Quorate => EtcdServerProgram::quorate(options.binary.as_deref()),
@@ -41,11 +43,13 @@ impl Servers {
             // The results of a single client must not depend on which member won the election.
             let mut endpoints = cluster.endpoints();
             endpoints.rotate_left(cluster.wait_healthy().await?);
-            (endpoints, Some(cluster))
+            (endpoints.iter().map(Target::anonymous).collect(), Some(cluster))
         } else {
-            (Endpoint::parse_all(&options.endpoints, &options.client_tls)?, None)
+            let endpoints = Endpoint::parse_all(&options.endpoints, &options.client_tls)?;
+            let token = options.user.etcd_token(&options.endpoints, &options.client_tls).await?;
+            (endpoints.into_iter().map(|endpoint| Target { endpoint, token: token.clone() }).collect(), None)
         };
-        let urls: Vec<String> = members.iter().map(|member| member.url.clone()).collect();
+        let urls: Vec<String> = members.iter().map(|member| member.endpoint.url.clone()).collect();
         Ok(Servers { processes: processes(&urls), members, cluster })
     }
 
@@ -67,10 +71,10 @@ pub(super) fn implementation_name(options: &Options) -> &'static str {
 }
 
 /// Opens `count` connections, spread across the members.
-pub(super) async fn connect_all(members: &[Endpoint], count: usize) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect_all(members: &[Target], count: usize) -> Result<Vec<Connection>, String> {
     let mut connections = Vec::new();
     for member in members.iter().cycle().take(count) {
-        connections.push(Connection::open(&member.url, member.tls.as_ref()).await?);
+        connections.push(Connection::open(member).await?);
     }
     Ok(connections)
 }

@@ -62,8 +62,7 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2], 
         if round % 2 == 1 {
             for member in &servers.members {
                 let all_keys = vec![(PREFIX.into(), RANGE_END.into())];
-                streams
-                    .push(ClientWatchStream::open(&Connection::open(&member.url, member.tls.as_ref()).await?, all_keys).await?);
+                streams.push(ClientWatchStream::open(&Connection::open(member).await?, all_keys).await?);
             }
         }
         let writer = |index: usize| Writer {

@@ -3,8 +3,8 @@
 use super::fill::{keyspace_bytes, start_cluster, write};
 use super::servers::{Servers, implementation_name};
 use crate::args::etcd::FillArgs;
-use crate::load::etcd::Connection;
 use crate::load::etcd::keys::{self, key};
+use crate::load::etcd::{Connection, Target};
 use crate::load_result::line;
 use crate::usage::{Usage, processes};
 use etcd_client::Endpoint;
@@ -71,7 +71,7 @@ pub(super) async fn wait_readable(
 ) -> Result<Duration, String> {
     while spawned_at.elapsed() < STARTUP_TIMEOUT {
         let read = RangeRequest { key: last.clone(), serializable, ..Default::default() };
-        if let Ok(connection) = Connection::open(&member.url, member.tls.as_ref()).await
+        if let Ok(connection) = Connection::open(&Target::anonymous(member)).await
             && let Ok(response) = keys::client(&connection).range(read).await
             && response.get_ref().count == 1
         {

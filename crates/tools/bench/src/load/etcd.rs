@@ -7,7 +7,7 @@ pub(crate) mod keys;
 mod lists;
 mod requests;
 
-pub(crate) use connection::Connection;
+pub(crate) use connection::{Connection, Target};
 pub(crate) use drive::{LoadClient, Scheduled, drive};
 pub(crate) use lists::BackgroundListLoad;
 pub(crate) use requests::{Kind, RequestWorkload};

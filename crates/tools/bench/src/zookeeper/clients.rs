@@ -23,11 +23,20 @@ pub(super) fn root() -> String {
 }
 
 /// Connects `count` clients, round-robin across `servers`.
-pub(super) async fn connect(servers: &[String], tls: &ZkTlsArgs, count: u32) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect(
+    servers: &[String],
+    tls: &ZkTlsArgs,
+    digest: Option<&Bytes>,
+    count: u32,
+) -> Result<Vec<Connection>, String> {
     let mut clients = Vec::new();
     for index in 0..count as usize {
         let client = Connection::handshake(&servers[index % servers.len()], tls, &Default::default(), SESSION_TIMEOUT, 0).await;
-        clients.push(client.map_err(|error| error_message(&error))?);
+        let mut client = client.map_err(|error| error_message(&error))?;
+        if digest.is_some() {
+            client.authenticate("digest", digest.cloned()).await.map_err(|error| error_message(&error))?;
+        }
+        clients.push(client);
     }
     Ok(clients)
 }

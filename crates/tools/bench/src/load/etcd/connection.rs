@@ -5,14 +5,15 @@
 
 use super::bodies::{self, ResponseBody};
 use bytes::Bytes;
+use etcd_client::Endpoint;
 use h2::client::{Builder, SendRequest};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tls::{Connector, Stream};
+use tls::Stream;
 use tokio::net::TcpStream;
 use tonic::body::Body;
 use tonic::codegen::Service;
-use tonic::codegen::http::{Request, Response, Uri};
+use tonic::codegen::http::{HeaderValue, Request, Response, Uri};
 
 /// Stream flow-control window: the HTTP/2 default, which the Go client also uses.
 const STREAM_WINDOW: u32 = 65_535;
@@ -20,20 +21,35 @@ const STREAM_WINDOW: u32 = 65_535;
 const CONNECTION_WINDOW: u32 = 5 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A member, and the auth token for requests to it.
+#[derive(Clone)]
+pub(crate) struct Target {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) token: Option<HeaderValue>,
+}
+
+impl Target {
+    pub(crate) fn anonymous(endpoint: &Endpoint) -> Target {
+        Target { endpoint: endpoint.clone(), token: None }
+    }
+}
+
 /// A connection to one member.
 #[derive(Clone)]
 pub(crate) struct Connection {
     sender: SendRequest<Bytes>,
     origin: Uri,
+    token: Option<HeaderValue>,
 }
 
 impl Connection {
-    pub(crate) async fn open(url: &str, tls: Option<&Connector>) -> Result<Connection, String> {
-        Connection::connect(url, tls, None).await
+    pub(crate) async fn open(target: &Target) -> Result<Connection, String> {
+        Connection::connect(target, None).await
     }
 
     /// `window` overrides both the connection window and the stream window.
-    pub(super) async fn connect(url: &str, tls: Option<&Connector>, window: Option<u32>) -> Result<Connection, String> {
+    pub(super) async fn connect(target: &Target, window: Option<u32>) -> Result<Connection, String> {
+        let Endpoint { url, tls } = &target.endpoint;
         let with_url = |reason: String| format!("{url}: {reason}");
         let origin: Uri = url.parse().map_err(|_| with_url("invalid URL: expected http://host:port".to_owned()))?;
         let authority = origin.authority().ok_or_else(|| with_url("URL has no host".to_owned()))?.clone();
@@ -56,7 +72,7 @@ impl Connection {
         let (sender, driver) = opened.map_err(|_| with_url("connection timed out".to_owned()))??;
         // The driver's result is ignored: when the connection ends, pending requests fail and their callers see the error.
         tokio::spawn(async move { drop(driver.await) });
-        Ok(Connection { sender, origin })
+        Ok(Connection { sender, origin, token: target.token.clone() })
     }
 
     /// The member's address, for display.
@@ -80,7 +96,10 @@ impl Service<Request<Body>> for Connection {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        if let Some(token) = &self.token {
+            head.headers.insert("token", token.clone());
+        }
         let sent = self.sender.send_request(Request::from_parts(head, ()), false);
         let response = sent.and_then(|(response, stream)| bodies::send(body, stream).map(|()| response));
         Box::pin(async move { Ok(response?.await?.map(ResponseBody)) })

@@ -1,6 +1,6 @@
 //! Clients that repeatedly list a range on a dedicated thread and discard the responses without decoding them.
 
-use super::Connection;
+use super::{Connection, Target};
 use bytes::Bytes;
 use etcd_wire::grpc::outgoing;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
@@ -9,7 +9,6 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use tls::Connector;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::Request;
@@ -25,13 +24,13 @@ pub(crate) struct BackgroundListLoad {
 
 impl BackgroundListLoad {
     /// Starts one client per member.
-    pub(crate) fn start(members: Vec<(String, Option<Connector>)>, range: RangeRequest) -> BackgroundListLoad {
+    pub(crate) fn start(members: Vec<Target>, range: RangeRequest) -> BackgroundListLoad {
         let (stop, message) = (Arc::<AtomicBool>::default(), Bytes::from(outgoing(range).framed()));
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
             let runtime =
                 tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
-            let clients = members.iter().map(|(url, tls)| list(url, tls.as_ref(), &message, &stopped));
+            let clients = members.iter().map(|member| list(member, &message, &stopped));
             runtime.block_on(futures_util::future::join_all(clients)).into_iter().sum()
         });
         BackgroundListLoad { stop, thread }
@@ -44,8 +43,9 @@ impl BackgroundListLoad {
     }
 }
 
-async fn list(url: &str, tls: Option<&Connector>, message: &Bytes, stopped: &AtomicBool) -> Result<u64, String> {
-    let mut connection = Connection::connect(url, tls, Some(WINDOW)).await?;
+async fn list(member: &Target, message: &Bytes, stopped: &AtomicBool) -> Result<u64, String> {
+    let mut connection = Connection::connect(member, Some(WINDOW)).await?;
+    let url = &member.endpoint.url;
     let failed = |error: &dyn std::fmt::Display| format!("list request to {url} failed: {error}");
     let mut bytes = 0;
     loop {
