@@ -2,7 +2,7 @@
 //! history that survives the next restart.
 
 use crate::corruption::corrupt_files;
-use crate::ledger::{entry, log_txns, open, persist, stream, write_chunks};
+use crate::ledger::{TxnId, entry, log_txns, open, persist, stream, write_chunks};
 use crate::memory::MemoryDisk;
 use consensus::{Append, HardState, Position};
 use std::sync::LazyLock;
@@ -10,8 +10,8 @@ use zookeeper_storage::{OpenedStoreParts, Options};
 
 const OPTIONS: Options = Options { preallocate_bytes: 2 << 10, zero_fill_bytes: 512, batch_bytes: 512, ..crate::ledger::SMALL };
 
-/// A data directory with several log files, epoch changes and snapshots.
-static SERVER: LazyLock<MemoryDisk> = LazyLock::new(|| {
+/// A data directory with several log files, epoch changes and snapshots, and its transactions.
+static SERVER: LazyLock<(MemoryDisk, Vec<TxnId>)> = LazyLock::new(|| {
     let disk = MemoryDisk::new();
     let mut lines = Vec::new();
     for start in 0..3 {
@@ -31,10 +31,10 @@ static SERVER: LazyLock<MemoryDisk> = LazyLock::new(|| {
         }
         store.log.close().expect("close log");
     }
-    disk
+    (disk, lines)
 });
 
-fn write(store: &mut OpenedStoreParts, position: Position, number: u64) -> crate::ledger::TxnId {
+fn write(store: &mut OpenedStoreParts, position: Position, number: u64) -> TxnId {
     let hard_state = HardState { epoch: position.epoch, current: position.epoch, ..HardState::default() };
     let append = Append { after: store.log.last(), entries: vec![entry(position, number, 30)] };
     store.log.write(&[persist(number, Some(hard_state), Some(append))]).expect("write log");
@@ -43,7 +43,7 @@ fn write(store: &mut OpenedStoreParts, position: Position, number: u64) -> crate
 }
 
 pub(crate) fn run(data: &[u8]) {
-    let disk = SERVER.copy();
+    let (disk, written) = (SERVER.0.copy(), &SERVER.1);
     corrupt_files(&disk, "version-2", data);
     let Ok(mut store) = open(&disk.disk(), OPTIONS) else { return };
     let mut recovered = log_txns(&store, 1_000);
@@ -56,5 +56,8 @@ pub(crate) fn run(data: &[u8]) {
     store.log.close().expect("close log");
     drop((store.lock, store.journal));
     let reopened = log_txns(&open(&disk.disk(), OPTIONS).expect("reopen repaired store"), 1_000);
-    assert!(recovered.ends_with(&reopened) && reopened.last() == recovered.last());
+    // A skipped file becomes usable again if the next one proves that it lacks nothing.
+    let history: Vec<TxnId> = written.iter().filter(|txn| txn.0 <= last).chain(recovered.last()).copied().collect();
+    assert!(recovered.ends_with(&reopened) || (reopened.ends_with(&recovered) && history.ends_with(&reopened)));
+    assert_eq!(reopened.last(), recovered.last());
 }

@@ -51,6 +51,12 @@ fn fuzz_briefly(name: &str) {
     let _ = writeln!(std::io::stderr(), "{name}: {inputs} inputs");
 }
 
+#[test]
+fn zookeeper_log_survives_garbage_after_a_covered_record() {
+    let target = TARGETS.iter().find(|target| target.name == "zookeeper_log").expect("known target");
+    run_input(target, b"@\xde\xdd\xd8s\xf0\xc2\xb0\xb7q|\xb6H@\xc3|\xb6H@\xc3\x9e\xf1\xb19\xe2\xf6");
+}
+
 macro_rules! targets {
     ($($name:ident)*) => {
         $(#[test] fn $name() { fuzz_briefly(stringify!($name)); })*
