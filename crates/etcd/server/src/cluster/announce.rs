@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::peer::TransportState;
-use crate::peer::version::member_versions;
+use crate::peer::version::{NEGOTIATION_TIMEOUT, member_versions};
 use crate::shared::handle::{Operation, ReplicaHandle};
 use etcd_wire::url::Url;
 use etcd_wire::version::{MIN_CLUSTER, Version};
@@ -48,7 +48,10 @@ pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, 
 /// The version of each other member; `None` for one that does not respond.
 async fn peer_versions(shared: &TransportState, members: &[Member]) -> Vec<Option<Version>> {
     let peers = members.iter().filter(|member| member.id != shared.identity.me.0);
-    join_all(peers.map(|member| async { Version::parse(&member_versions(&shared.client, member).await?.server) })).await
+    join_all(
+        peers.map(|member| async { Version::parse(&member_versions(&shared.client, member, NEGOTIATION_TIMEOUT).await?.server) }),
+    )
+    .await
 }
 
 /// Whether a peer needs v2 requests. One that does not respond may be as old as the cluster version, unless that is the initial placeholder.

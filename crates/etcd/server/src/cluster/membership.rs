@@ -5,7 +5,7 @@
 
 use crate::peer::Transport;
 use crate::peer::http::{empty, read_response, request};
-use crate::peer::version::member_versions;
+use crate::peer::version::{SHORT_TIMEOUT, member_versions};
 use crate::request_log::audit::Origin;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::status::SharedStatus;
@@ -137,7 +137,7 @@ impl MembershipChangeHandle {
         let mut all_report_release = LearnerLimit::depends_on_peers(self.learners_max, has_go_peer);
         for member in members.iter().filter(|member| member.id != self.local_id().0 && !member.name.is_empty()) {
             all_report_release = all_report_release
-                && member_versions(&self.transport.shared.client, member)
+                && member_versions(&self.transport.shared.client, member, SHORT_TIMEOUT)
                     .await
                     .is_some_and(|versions| versions.quorate.is_some());
         }

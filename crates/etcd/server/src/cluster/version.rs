@@ -8,7 +8,7 @@ pub(crate) use policy::VersionPolicy;
 
 use super::announce::has_legacy_peer;
 use crate::peer::TransportState;
-use crate::peer::version::member_versions;
+use crate::peer::version::{NEGOTIATION_TIMEOUT, member_versions};
 use crate::request_log::audit::Origin;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
 use crate::shared::status::SharedStatus;
@@ -252,7 +252,8 @@ impl ClusterVersionHandle {
 
     async fn local_survey(&self) -> Result<Survey, NoResponse> {
         let (state, members) = (self.state().await?, self.other_members().await?);
-        let responses = join_all(members.iter().map(|member| member_versions(&self.shared.client, member))).await;
+        let responses =
+            join_all(members.iter().map(|member| member_versions(&self.shared.client, member, NEGOTIATION_TIMEOUT))).await;
         Ok(Survey { state, members, peers: responses.into_iter().map(|response| PeerVersion::parse(response?)).collect() })
     }
 

@@ -43,10 +43,14 @@ pub(crate) struct Probe {
     pub(crate) prober: Identity,
     pub(crate) peer: NodeId,
     pub(crate) urls: Vec<Url>,
+    /// The incarnation that the link to the peer has.
+    pub(crate) linked: u64,
 }
 
 #[derive(Debug, Default)]
 struct Probes {
+    /// The results are outdated once the link has another incarnation than this.
+    linked: u64,
     last: Option<(Instant, AddressProbeResult)>,
     /// Each returns its start time and its result.
     running: JoinSet<(Instant, AddressProbeResult)>,
@@ -86,6 +90,9 @@ impl AddressCheck {
         caller: u64,
     ) -> AddressProbeResult {
         let mut probes = self.probes.lock().await;
+        if probes.linked != probe.linked {
+            (probes.linked, probes.running) = (probe.linked, JoinSet::new());
+        }
         if let Some((_, result)) = probes.last.filter(|(probed_at, _)| probed_at.elapsed() < CACHE_TTL) {
             return result;
         }
@@ -190,7 +197,7 @@ mod tests {
 
     async fn check(urls: &[Url], fallback_ip: Option<IpAddr>) -> AddressProbeResult {
         let prober = Identity::new(NodeId(1), 0xc1, 7, (&[], 0), &[]);
-        let probe = Probe { client: client(), prober, peer: NodeId(0xb), urls: urls.to_vec() };
+        let probe = Probe { client: client(), prober, peer: NodeId(0xb), urls: urls.to_vec(), linked: 0 };
         AddressCheck::default().probe(probe, || fallback_ip, 42).await
     }
 
@@ -239,6 +246,17 @@ mod tests {
             ("x-quorate-incarnation: 2a\r\nx-etcd-cluster-id: c2\r\nx-quorate-member: b\r\n", false),
         ] {
             assert_eq!(probe_host("127.0.0.1", serve_once(headers).await).await.is(42), is_member, "{headers}");
+        }
+    }
+
+    #[tokio::test]
+    async fn late_result_admits_the_caller_unless_another_process_has_connected() {
+        for (linked, is_admitted) in [(0, true), (43, false)] {
+            let (check, started) = (AddressCheck::default(), Instant::now());
+            check.probes.lock().await.running.spawn(async move { (started, AddressProbeResult::Process(42)) });
+            let prober = Identity::new(NodeId(1), 0xc1, 7, (&[], 0), &[]);
+            let probe = Probe { client: client(), prober, peer: NodeId(0xb), urls: Vec::new(), linked };
+            assert_eq!(check.probe(probe, || None, 42).await.is(42), is_admitted);
         }
     }
 

@@ -43,7 +43,7 @@ pub(crate) async fn admit(
     // Fall back to the caller's IP address only while the link is down. If it is up, the real member is elsewhere.
     let fallback_ip = || (!peer.link.is_up()).then(|| from.ip());
     let (client, prober) = (transport.shared.client.clone(), transport.shared.identity.clone());
-    let probe = Probe { client, prober, peer: peer.id, urls: peer.urls.all() };
+    let probe = Probe { client, prober, peer: peer.id, urls: peer.urls.all(), linked: peer.link.incarnation() };
     let probe = peer.address_check.probe(probe, fallback_ip, caller).await;
     let pod = transport.shared.identity.is_from_pod(headers, &peer.urls.all()).then_some(caller);
     // An ordinary election ends sooner.

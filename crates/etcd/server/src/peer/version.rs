@@ -9,13 +9,15 @@ use futures_util::future::join_all;
 use keyspace::Member;
 use std::time::Duration;
 
-/// Timeout for a request to `/version`.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a request to `/version` that delays a start or a client, and whose response is optional.
+pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a request that decides a version. It matches the timeout for opening a Raft stream.
+pub(crate) const NEGOTIATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Fails if any peer reports a server or cluster version that is too new.
 pub(crate) async fn check_peers(client: &HttpClient, urls: impl IntoIterator<Item = &Url>) -> Result<(), UnsupportedVersion> {
     let check = async |url| {
-        let Some(Versions { server, cluster, .. }) = request(client, url).await else { return Ok(()) };
+        let Some(Versions { server, cluster, .. }) = request(client, url, SHORT_TIMEOUT).await else { return Ok(()) };
         check_supported(format_args!("the cluster at {url}"), &cluster)?;
         check_supported(format_args!("the member at {url}"), &server)
     };
@@ -23,16 +25,16 @@ pub(crate) async fn check_peers(client: &HttpClient, urls: impl IntoIterator<Ite
 }
 
 /// The versions that a member reports; `None` if it does not respond.
-pub(crate) async fn member_versions(client: &HttpClient, member: &Member) -> Option<Versions> {
+pub(crate) async fn member_versions(client: &HttpClient, member: &Member, timeout: Duration) -> Option<Versions> {
     for url in member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()) {
-        if let Some(versions) = request(client, &url).await {
+        if let Some(versions) = request(client, &url, timeout).await {
             return Some(versions);
         }
     }
     None
 }
 
-async fn request(client: &HttpClient, url: &Url) -> Option<Versions> {
-    let (_, body) = client.get(url, VERSION, TIMEOUT).await.ok()?;
+async fn request(client: &HttpClient, url: &Url, timeout: Duration) -> Option<Versions> {
+    let (_, body) = client.get(url, VERSION, timeout).await.ok()?;
     json::from_slice("a version", &body).ok()
 }

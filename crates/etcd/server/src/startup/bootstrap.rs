@@ -20,12 +20,14 @@ use etcd_wire::json::{self, Member};
 use etcd_wire::peer::http::{CLUSTER_ID, HAS_DATA, MEMBERS, STARTING};
 use etcd_wire::url::Url;
 use hyper::header::HeaderMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use storage::Identity;
 use tracing::{info, warn};
 
-/// Timeout for querying whether a peer knows this member. The peer may spend 400 ms of it waiting for a quorum.
+/// Initial timeout for querying whether a peer knows this member. The peer may spend 400 ms of it waiting for a quorum.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout doubles up to this while it prevents a quorum of responses.
+const QUERY_TIMEOUT_MAX: Duration = Duration::from_secs(8);
 /// Delay before querying unresponsive peers again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Minimum time to wait for a connection from an unlisted peer. Peers dial a missing member every 100 ms.
@@ -87,13 +89,15 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
     let responses_needed = config.initial_cluster.len() / 2;
     let mut responses = 0;
     let mut last_logged = None;
+    let mut timeout = QUERY_TIMEOUT;
     loop {
+        let started = Instant::now();
         let queries: Vec<_> = pending
             .drain(..)
             .map(|member| {
                 let (client, urls) = (client.clone(), member.peer_urls.clone());
                 let own_urls = config.initial_advertise_peer_urls.clone();
-                (member, tokio::spawn(async move { query_peer(&client, &urls, me, &own_urls).await }))
+                (member, tokio::spawn(async move { query_peer(&client, &urls, me, &own_urls, timeout).await }))
             })
             .collect();
         let mut with_data = Vec::new();
@@ -138,6 +142,9 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
                 );
             }
             return Ok(());
+        }
+        if started.elapsed() >= timeout {
+            timeout = (2 * timeout).min(QUERY_TIMEOUT_MAX);
         }
         let waiting: Vec<&str> = pending.iter().map(|member| member.name.as_str()).collect();
         let state = Some((waiting.join(", "), with_data.join(", ")));
@@ -207,10 +214,10 @@ enum PeerVerdict {
 }
 
 /// Queries one peer, trying each of its URLs.
-async fn query_peer(client: &HttpClient, urls: &[Url], me: Identity, own_urls: &[Url]) -> PeerVerdict {
+async fn query_peer(client: &HttpClient, urls: &[Url], me: Identity, own_urls: &[Url], timeout: Duration) -> PeerVerdict {
     let mut fallback = PeerVerdict::Inconclusive;
     for url in urls {
-        let Ok((head, body)) = client.get(url, MEMBERS, QUERY_TIMEOUT).await else { continue };
+        let Ok((head, body)) = client.get(url, MEMBERS, timeout).await else { continue };
         match interpret_response(url, head.headers(), &body, me, own_urls) {
             PeerVerdict::Inconclusive => {}
             PeerVerdict::Starting => fallback = PeerVerdict::Starting,
