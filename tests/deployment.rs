@@ -17,6 +17,7 @@ pub mod other_builds;
 pub mod peer_certificates;
 pub mod pods;
 pub mod sites;
+pub mod slow_connections;
 pub mod systemd;
 pub mod upgrade;
 pub mod zookeeper_runbooks;

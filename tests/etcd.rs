@@ -11,7 +11,6 @@ pub mod priority;
 pub mod recovery;
 pub mod request_logs;
 pub mod restore;
-pub mod slow_connections;
 pub mod tcp_gateway;
 pub mod threads;
 pub mod under_load;

@@ -9,13 +9,10 @@
 //!
 //! Only the newest vote is queued for each peer. If none is queued when a connection is established, the last one is resent,
 //! because it may have been lost with the previous connection. A poll is queued separately, so that it never replaces a vote.
-//!
-//! A request to connect back makes the peer drop its connection as stale (`QuorumCnxManager.handleConnection`). The server with
-//! the lower id therefore waits for the peer before it repeats a request, or each request would undo the previous one. The wait
-//! only delays notifications, which the election tolerates.
 
 mod connection;
 mod dial;
+mod dial_back;
 mod keep_alive;
 mod listen;
 mod priority;
@@ -35,6 +32,7 @@ use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use crate::peer_auth::PeerAuth;
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
+use dial_back::DialBackWait;
 use replica::PriorityAnnouncement;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn_local;
@@ -53,13 +51,6 @@ use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 
 /// Maximum number of concurrent peers that are not in the configuration.
 const UNCONFIGURED_PEERS_MAX: usize = 32;
-/// A connection that closes before this age is redialed with backoff instead of immediately. Exceeds a round trip, so that
-/// a connection that the peer replaces at this server's request does not cause another request.
-const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(1);
-/// Time allowed for a peer to connect back, in multiples of this server's own dial time. The peer needs about two.
-const DIAL_BACK_WAIT_FACTOR: u32 = 4;
-/// Maximum time allowed for a peer to connect back. Retransmissions can inflate the dial time.
-const DIAL_BACK_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Initial redial delay, doubled on each attempt. It is short so that a starting peer is found quickly.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(25);
 /// Maximum number of redials per notification.
@@ -106,8 +97,7 @@ struct Peer {
     dialing: bool,
     /// The dial task, until its TCP connection is established.
     connecting: Option<AbortHandle>,
-    /// End of the wait for the peer to connect back.
-    dial_back_deadline: Option<Instant>,
+    dial_back: DialBackWait,
     /// Number of redials since the last stable connection, or the last notification that found no connection.
     redials: u32,
     redial_scheduled: bool,
@@ -229,7 +219,7 @@ impl ElectionTransport {
     fn dial(self: &Rc<ElectionTransport>, to: i64) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.endpoints.is_empty()) else { return };
-        if peer.dial_back_deadline.is_some_and(|deadline| Instant::now() < deadline) {
+        if !peer.dial_back.remaining(Instant::now()).is_zero() {
             return self.schedule_redial(to, peer);
         }
         peer.dialing = true;
@@ -253,6 +243,7 @@ impl ElectionTransport {
         }
         self.inbox.put(PeerEvent::Unreachable { peer: node(sid), link: LinkKind::Election, loss });
         if loss == LinkLoss::Refused {
+            peer.dial_back = DialBackWait::default();
             self.schedule_redial(sid, peer);
         }
     }
@@ -262,8 +253,7 @@ impl ElectionTransport {
         if peer.pending.is_none() || peer.redials >= REDIALS_MAX || peer.redial_scheduled {
             return;
         }
-        let wait = peer.dial_back_deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_duration_since(Instant::now()));
-        let delay = wait + REDIAL_DELAY_MIN * 2_u32.pow(peer.redials);
+        let delay = peer.dial_back.remaining(Instant::now()) + REDIAL_DELAY_MIN * 2_u32.pow(peer.redials);
         peer.redials += 1;
         peer.redial_scheduled = true;
         let election = self.clone();
@@ -287,7 +277,7 @@ impl ElectionTransport {
     /// connection.
     fn on_dial_back_requested(self: &Rc<ElectionTransport>, sid: i64, dial_time: Duration) {
         if let Some(peer) = self.peers.borrow_mut().get_mut(&sid) {
-            peer.dial_back_deadline = Some(Instant::now() + (dial_time * DIAL_BACK_WAIT_FACTOR).min(DIAL_BACK_WAIT_MAX));
+            peer.dial_back.on_request(Instant::now(), dial_time);
             peer.dialing = false;
             if peer.connection.is_none() && peer.configured {
                 self.schedule_redial(sid, peer);
@@ -384,7 +374,7 @@ impl ElectionTransport {
             });
             // The last notification may have been lost.
             peer.pending = peer.pending.take().or_else(|| peer.last_sent.clone());
-            if ended.since.elapsed() >= STABLE_CONNECTION_AGE {
+            if peer.dial_back.on_close(Instant::now(), ended.since.elapsed()) {
                 peer.redials = 0;
                 drop(peers);
                 self.dial(sid);

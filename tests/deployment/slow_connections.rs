@@ -1,30 +1,44 @@
 //! Peer connections that are slow to open, as with a failed name server, a busy sidecar or TLS over a satellite link.
 
+use crate::support::zookeeper::{self, Ensemble, Server, Setup};
 use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::time::Duration;
 use std::{io, thread};
 
-const SETUP_DELAY: Duration = Duration::from_millis(1500);
+const SETUP_DELAY: Duration = Duration::from_millis(2500);
 
 #[test]
-fn quorum_forms_and_survives_a_restart() {
-    start_and_restart([Kind::Quorate; 2]);
+fn etcd_quorum_forms_and_survives_a_restart() {
+    start_and_restart_etcd([Kind::Quorate; 2]);
+}
+
+#[test]
+fn zookeeper_quorum_forms_and_survives_a_restart() {
+    start_and_restart_zookeeper([zookeeper::Kind::Quorate; 2]);
 }
 
 mod originals {
     use super::*;
 
     #[test]
+    fn quorum_forms_with_a_java_server() {
+        if zookeeper::peers() {
+            // The lower id asks for the connection.
+            start_and_restart_zookeeper([zookeeper::Kind::Quorate, zookeeper::Kind::Java393]);
+        }
+    }
+
+    #[test]
     fn quorum_forms_with_go_members() {
         if peer("etcd-3.5.16/etcd").is_some() {
-            start_and_restart([Kind::Go; 2]);
-            start_and_restart([Kind::Go, Kind::Quorate]);
+            start_and_restart_etcd([Kind::Go; 2]);
+            start_and_restart_etcd([Kind::Go, Kind::Quorate]);
         }
     }
 }
 
-fn start_and_restart(kinds: [Kind; 2]) {
+fn start_and_restart_etcd(kinds: [Kind; 2]) {
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let addresses = kinds.map(|_| {
         let ports = free_ports(2);
@@ -36,6 +50,20 @@ fn start_and_restart(kinds: [Kind; 2]) {
     cluster.members[1].kill();
     cluster.members[1].spawn();
     cluster.wait_healthy();
+}
+
+fn start_and_restart_zookeeper(kinds: [zookeeper::Kind; 2]) {
+    let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: &["tickTime=2000", "syncLimit=5"], ..Setup::default() });
+    for (own, other) in [(0, 1), (1, 0)] {
+        let proxied = |part: &str| part.parse().map_or(part.to_owned(), |port| start_proxy(port).to_string());
+        let line: Vec<String> = ensemble.servers[other].line.split(':').map(proxied).collect();
+        ensemble.servers[own].set_membership(&[ensemble.servers[own].line.clone(), line.join(":")]);
+    }
+    ensemble.servers.iter_mut().for_each(Server::spawn);
+    ensemble.wait_serving();
+    ensemble.servers[0].kill();
+    ensemble.servers[0].spawn();
+    ensemble.wait_serving();
 }
 
 /// Forwards each connection to `target` after [`SETUP_DELAY`]. Returns the proxy's port.
