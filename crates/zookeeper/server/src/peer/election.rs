@@ -253,7 +253,7 @@ impl ElectionTransport {
         if peer.pending.is_none() || peer.redials >= REDIALS_MAX || peer.redial_scheduled {
             return;
         }
-        let delay = peer.dial_back.remaining(Instant::now()) + REDIAL_DELAY_MIN * 2_u32.pow(peer.redials);
+        let delay = peer.dial_back.remaining(Instant::now()).max(REDIAL_DELAY_MIN * 2_u32.pow(peer.redials));
         peer.redials += 1;
         peer.redial_scheduled = true;
         let election = self.clone();
@@ -307,6 +307,7 @@ impl ElectionTransport {
         let task = spawn_local(self.panic_watch.task(future)).abort_handle();
         if let Some(previous) = peer.connection.replace(Connection { id, since: Instant::now(), task }) {
             previous.task.abort();
+            peer.dial_back.on_close(Instant::now(), previous.since.elapsed());
         }
     }
 

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_end_however_long_a_connection_takes_to_open() {
+    fn requests_end_if_connections_open_within_five_seconds() {
         for delay_ms in (10..5000).step_by(70) {
             assert!(last_request_ms(delay_ms) <= 4 * delay_ms, "{delay_ms} ms");
         }
