@@ -4,6 +4,7 @@ use crate::support::certificates::{ECDSA, Pki};
 use crate::support::{network, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::fs;
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output};
 use tempfile::TempDir;
@@ -89,7 +90,10 @@ impl StatefulSet {
         let mut process = self.processes[ordinal].take().unwrap();
         signal(process.id(), Signal::TERM);
         wait("the pod to exit", || process.try_wait().unwrap().is_some());
-        assert!(process.wait().unwrap().success());
+        let status = process.wait().unwrap();
+        // A removed member restarts in place, and then briefly has neither a server nor a signal handler.
+        let has_restarted = fs::read_to_string(self.path(&format!("{ordinal}.log"))).unwrap().contains("no longer a member");
+        assert!(status.success() || (has_restarted && status.signal() == Some(Signal::TERM.as_raw())), "{status}");
     }
 
     pub fn lose_volume(&mut self, ordinal: usize) {
