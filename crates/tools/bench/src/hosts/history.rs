@@ -51,10 +51,12 @@ impl History {
         epochs(after).difference(&epochs(before)).count()
     }
 
-    /// The errors of the writes that were sent in `period` to a member other than `victim`.
-    pub(super) fn write_errors(&mut self, period: &Range<Instant>, victim: usize) -> Vec<String> {
+    /// The errors of the writes that were sent in `period` to a member other than `victim`. It omits those that were still
+    /// pending at `next_victim` when the next round disrupted it.
+    pub(super) fn write_errors(&mut self, period: &Range<Instant>, victim: usize, next_victim: Option<usize>) -> Vec<String> {
         self.receive();
         let failures = self.failures.iter().filter(|write| write.member != victim && period.contains(&write.sent));
+        let failures = failures.filter(|write| Some(write.member) != next_victim || write.completed < period.end);
         failures.filter_map(|write| write.result.clone().err()).collect()
     }
 
@@ -104,9 +106,11 @@ mod tests {
         assert_eq!((history.longest_gap(at(100), at(500)), history.longest_gap(at(100), at(920))), (ms(300), ms(500)));
         assert_eq!((history.leader_changes(at(100)), history.leader_changes(at(395))), (1, 0));
         assert_eq!(
-            [(100, 0), (100, 1), (111, 0)].map(|(start, leader)| history.write_errors(&(at(start)..at(500)), leader).concat()),
+            [(100, 0), (100, 1), (111, 0)]
+                .map(|(start, leader)| history.write_errors(&(at(start)..at(500)), leader, Some(1)).concat()),
             ["leader changed", "", ""]
         );
+        assert_eq!([1, 2].map(|next| history.write_errors(&(at(100)..at(150)), 0, Some(next)).len()), [0, 1]);
         let stored = ["acd", "ad"].map(|keys| keys.chars().map(String::from).collect());
         assert_eq!(history.acknowledged_and_lost(at(410), &stored), (3, 1));
     }

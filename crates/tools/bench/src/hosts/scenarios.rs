@@ -124,9 +124,10 @@ impl Testbed {
             if is_last || recovery.is_none() {
                 let mut measurements = Measurements { rounds, ..Default::default() };
                 // A write can time out several rounds later.
-                for (round, (period, victim)) in measurements.rounds.iter_mut().zip(periods) {
-                    for error in self.history.write_errors(&period, victim) {
-                        round.failed_writes += 1;
+                for (index, (period, victim)) in periods.iter().enumerate() {
+                    let next_victim = periods.get(index + 1).map(|(_, victim)| *victim);
+                    for error in self.history.write_errors(period, *victim, next_victim) {
+                        measurements.rounds[index].failed_writes += 1;
                         *measurements.write_errors.entry(error).or_default() += 1;
                     }
                 }
