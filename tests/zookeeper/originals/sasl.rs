@@ -59,7 +59,8 @@ fn client_sasl_matches_java() {
         let mut client = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
         client.env("JAVA_TOOL_OPTIONS", flag).args(["-server", address, "whoami"]).stdin(Stdio::null());
         let stdout = succeeded("zkCli", &client.output().expect("run zkCli"));
-        let sasl_lines: Vec<&str> = stdout.lines().filter(|line| line.starts_with("sasl") || line.contains("Sasl")).collect();
+        // Another thread prints the SaslAuthenticated event, at any point or not at all.
+        let sasl_lines: Vec<&str> = stdout.lines().filter(|line| line.starts_with("sasl")).collect();
         assert!(sasl_lines.contains(&"sasl: bob"), "{stdout}");
         format!("{raw}\n{}", sasl_lines.join("\n"))
     });
