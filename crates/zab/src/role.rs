@@ -198,7 +198,7 @@ impl Zab {
         self.ensemble.abandon_buffered_reconfigs(following, &self.log);
         following.disconnect_observers(&mut self.out);
         self.masters.end_master_attempt(following, self.now);
-        self.ballot.reachability.on_left_leader(reason);
+        self.ballot.reachability.on_left_leader(following, reason);
         self.ballot.rejoin_backoff = self.ballot.next_backoff(following, &self.ensemble.config, self.now);
         let leader = following.leader;
         for id in following.take_reads() {

@@ -100,3 +100,73 @@ fn winner_that_refuses_connections_is_not_polled() {
     assert_eq!(server.zab.state(), State::Following);
     assert_eq!(server.notifications(3), []);
 }
+
+/// Lets server 1 report for `polls` intervals that it follows `vote`, without connecting.
+fn follow_without_connecting(server: &mut TestServer, vote: Vote, round: i64, polls: u32) {
+    for _ in 0..polls {
+        server.notify(1, State::Following, vote, round);
+        server.wait(millis(250));
+        assert_eq!(server.zab.state(), State::Leading);
+    }
+}
+
+fn server_with_detector(me: u64) -> TestServer {
+    let mut server = TestServer::new(me, 3, 0, &Durable::default(), 0);
+    server.zab.enable_failure_detector();
+    server
+}
+
+#[test]
+fn leader_withdraws_if_its_voters_give_up_just_before_it_does() {
+    for (polls, voter, withdraws) in [(2, 1, false), (7, 1, true), (7, 2, false)] {
+        let mut server = server_with_detector(3);
+        let vote = |leader| Vote { epoch: 0, zxid: 0, leader };
+        [1, 2].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote(3), 1));
+        follow_without_connecting(&mut server, vote(3), 1, polls);
+        server.out.clear();
+        server.notify(voter, State::Looking, vote(1), 2);
+        for _ in 0..2 {
+            server.wait(millis(250));
+        }
+        assert_eq!(server.zab.state(), State::Looking);
+        let campaigns = server.decided(|it| matches!(it, Decision::Looks { vote, .. } if vote.leader == 3));
+        assert_eq!(campaigns, !withdraws, "server {voter}, after {polls} polls");
+    }
+}
+
+#[test]
+fn second_leader_waits_if_only_a_proxy_accepted_its_connection_to_the_first() {
+    let mut server = server_with_detector(2);
+    let vote = |leader| Vote { epoch: 0, zxid: 0, leader };
+    [1, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote(3), 1));
+    server.connect(3);
+    server.notify(3, State::Looking, vote(2), 2);
+    server.wait(millis(2_000));
+    assert_eq!(server.zab.state(), State::Looking);
+    server.wait(millis(200));
+    [1, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote(2), 2));
+    follow_without_connecting(&mut server, vote(2), 2, 40);
+}
+
+#[test]
+fn withdrawn_leader_campaigns_for_a_voter_that_has_not_tried_to_connect() {
+    for has_tried in [false, true] {
+        let mut server = server_with_detector(3);
+        let vote = Vote { epoch: 0, zxid: 0, leader: 3 };
+        [1, 2].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote, 1));
+        follow_without_connecting(&mut server, vote, 1, 7);
+        if has_tried {
+            server.notify(2, State::Following, vote, 1);
+        }
+        server.wait(millis(250));
+        assert_eq!(server.zab.state(), State::Looking);
+        server.out.clear();
+        for _ in 0..10 {
+            // A Java server keeps connecting until initLimit.
+            server.notify(1, State::Following, vote, 1);
+            server.notify(2, State::Looking, Vote { leader: 2, ..vote }, 1);
+            server.wait(millis(250));
+        }
+        assert_eq!(server.notifications(2).iter().any(|it| it.vote == vote), !has_tried);
+    }
+}

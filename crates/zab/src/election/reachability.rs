@@ -10,10 +10,11 @@
 //! service has a short timeout. A server that has since seen a connection fail waits for initLimit, as Java does.
 
 use crate::ensemble::Ensemble;
+use crate::follow::{Following, Stage};
 use crate::lead::Leading;
 use crate::poll::Polls;
 use crate::{EpochPhase, LeaveReason, State, StepDownReason};
-use consensus::{Instant, NodeId};
+use consensus::{Instant, NodeId, SmallSet};
 
 /// Number of polls for which the first leader waits for connections from voters that report following it.
 pub(crate) const CONNECT_POLLS: u32 = 8;
@@ -21,12 +22,14 @@ pub(crate) const CONNECT_POLLS: u32 = 8;
 const WITHDRAWN_POLLS: u32 = 8;
 
 /// The failures of quorum connections since this server last served clients.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Reachability {
     /// Whether this server has failed to connect to a leader.
     has_failed_to_connect: bool,
     /// Whether a leadership of this server has ended before a quorum connected.
     was_unreached: bool,
+    /// The voters that followed this server without connecting, in the second half of its first attempt to lead.
+    stalled_voters: SmallSet<NodeId>,
     /// Number of polls until this server campaigns again.
     withdrawn_polls: u32,
     /// When the voters that still try to connect must have given up.
@@ -38,8 +41,13 @@ impl Reachability {
         self.withdrawn_polls > 0
     }
 
-    pub(crate) fn on_left_leader(&mut self, reason: LeaveReason) {
-        self.has_failed_to_connect |= matches!(reason, LeaveReason::Unreachable { .. });
+    pub(crate) fn on_left_leader(&mut self, following: &Following, reason: LeaveReason) {
+        self.has_failed_to_connect |= match reason {
+            LeaveReason::Unreachable { .. } => true,
+            // Only a proxy had accepted the connection when the leader gave up.
+            LeaveReason::Silence { .. } => following.stage == Stage::Discovery && following.leader_seems_gone,
+            _ => false,
+        };
     }
 
     /// Whether a voter stops connecting to a winner that replies to its polls.
@@ -53,17 +61,23 @@ impl Reachability {
 
     /// Steps down if a quorum follows this new leader, but does not connect.
     pub(crate) fn check_connections(
-        &self,
+        &mut self,
         leading: &Leading,
         ensemble: &Ensemble,
         polls: &Polls,
         now: Instant,
     ) -> Result<(), StepDownReason> {
-        if !self.is_first_attempt() || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS {
+        if !self.is_first_attempt() || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS / 2 {
             return Ok(());
         }
         let me = ensemble.id();
         if !ensemble.lists.is_quorum(|id| id == me || follows(polls, id, me)) {
+            return Ok(());
+        }
+        for voter in ensemble.lists.voters().filter(|&id| follows(polls, id, me) && !leading.learners.contains_key(&id)) {
+            self.stalled_voters.insert(voter);
+        }
+        if polls.count < CONNECT_POLLS {
             return Ok(());
         }
         let came = ensemble.count_voters(|id, is_me| is_me || leading.learners.contains_key(&id));
@@ -72,13 +86,17 @@ impl Reachability {
     }
 
     pub(crate) fn on_step_down(&mut self, leading: &Leading, ensemble: &Ensemble, reason: &StepDownReason, now: Instant) {
+        let stalled_voters = core::mem::take(&mut self.stalled_voters);
         let withdraws = match reason {
             _ if leading.phase != Some(EpochPhase::Epoch) => return,
             StepDownReason::NotEnoughCame { .. } => true,
-            // The first time, the voters may just have preferred another candidate.
-            StepDownReason::VoterLooksElsewhere { .. } => self.was_unreached,
+            // The first time, a voter may just have preferred another candidate, or have timed out before this leader.
+            StepDownReason::VoterLooksElsewhere { voter, .. } => self.was_unreached || stalled_voters.contains(voter),
             _ => return,
         };
+        if !self.was_unreached {
+            self.stalled_voters = stalled_voters;
+        }
         self.was_unreached = true;
         if withdraws {
             (self.withdrawn_polls, self.connects_end_at) = (WITHDRAWN_POLLS, now + ensemble.config.init_timeout());
@@ -89,8 +107,16 @@ impl Reachability {
     pub(crate) fn on_poll(&mut self, ensemble: &Ensemble, polls: &Polls, now: Instant) {
         if self.is_unreachable() {
             let is_followed = now < self.connects_end_at && ensemble.lists.voters().any(|id| follows(polls, id, ensemble.id()));
-            self.withdrawn_polls = if is_followed { WITHDRAWN_POLLS } else { self.withdrawn_polls - 1 };
+            let waits = is_followed && !self.has_untried_quorum(ensemble, polls);
+            self.withdrawn_polls = if waits { WITHDRAWN_POLLS } else { self.withdrawn_polls - 1 };
         }
+    }
+
+    /// Whether LOOKING voters that did not fail in the first attempt could elect this server. Only the others' paths may be blocked.
+    fn has_untried_quorum(&self, ensemble: &Ensemble, polls: &Polls) -> bool {
+        let is_looking = |id| polls.latest(id).is_some_and(|reply| reply.state == State::Looking);
+        !self.stalled_voters.is_empty()
+            && ensemble.lists.is_quorum(|id| id == ensemble.id() || is_looking(id) && !self.stalled_voters.contains(&id))
     }
 }
 
