@@ -44,7 +44,8 @@ impl DialBackWait {
         if is_stable {
             self.backoff = Duration::ZERO;
         }
-        self.deadline = self.deadline.max(Some(now + self.backoff));
+        // Replacements arrive at the intervals of the requests, so an equal wait would race with the next one.
+        self.deadline = self.deadline.max(Some(now + self.backoff * 3 / 2));
         is_stable
     }
 }
@@ -53,11 +54,15 @@ impl DialBackWait {
 mod tests {
     use super::*;
 
-    /// Asks whenever that is allowed and no connection is open. Returns the time of the last request in a minute.
+    /// Asks whenever that is allowed and no connection is open. Returns the time of the last request in three minutes.
     fn last_request_ms(delay_ms: u64) -> u64 {
         let (start, ms) = (Instant::now(), Duration::from_millis);
         let (mut wait, mut requests, mut open_since) = (DialBackWait::default(), Vec::new(), None);
-        for now in (0..60_000).step_by(10) {
+        for now in (0..180_000).step_by(10) {
+            if open_since.is_none() && wait.remaining(start + ms(now)).is_zero() {
+                wait.on_request(start + ms(now), Duration::ZERO);
+                requests.push(now);
+            }
             // A request reaches the peer after one delay, and the peer's connection arrives after another.
             let arrival = requests.iter().position(|request| request + 2 * delay_ms == now);
             let was_dropped = arrival.and_then(|index| requests.get(index + 1)).is_some_and(|next| next + delay_ms < now);
@@ -67,17 +72,13 @@ mod tests {
             {
                 wait.on_close(start + ms(now), ms(now - since));
             }
-            if open_since.is_none() && wait.remaining(start + ms(now)).is_zero() {
-                wait.on_request(start + ms(now), Duration::ZERO);
-                requests.push(now);
-            }
         }
         requests.pop().unwrap()
     }
 
     #[test]
-    fn requests_end_if_connections_open_within_five_seconds() {
-        for delay_ms in (10..5000).step_by(70) {
+    fn requests_end_if_connections_open_within_the_default_init_limit() {
+        for delay_ms in (10..20_000).step_by(70) {
             assert!(last_request_ms(delay_ms) <= 4 * delay_ms, "{delay_ms} ms");
         }
     }
