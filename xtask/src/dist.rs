@@ -86,6 +86,10 @@ fn check_release(release: &Release) -> Result<(), String> {
 fn build_release(includes_other: bool, profile: Option<&Path>) -> Result<(), String> {
     let native = export_head()?;
     let other = includes_other.then(|| native.for_architecture(native.architecture.other()));
+    if profile.is_none() {
+        // An error in one build is reported only after the other has finished.
+        tools::llvm_profdata()?;
+    }
     // Both builds use it.
     tools::zig()?;
     // Link-time optimization uses one core for many minutes.
