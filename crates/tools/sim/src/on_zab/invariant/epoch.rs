@@ -3,7 +3,7 @@
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::on_zab::{Stack, Zab};
-use consensus::{HardState, NodeId, Persist};
+use consensus::{HardState, NodeId, Persist, Role};
 
 impl<S: Stack> Checker<Zab<S>> {
     /// Checks a newly established epoch: a quorum must have acknowledged its initial history.
@@ -105,6 +105,11 @@ impl<S: Stack> Checker<Zab<S>> {
             self.record_initial_history(member, hard_state.current);
         }
         let Some(leader) = self.members[member].role.leader(self.members[member].id) else { return };
+        let leader = match (&self.members[member].role, self.leaders.get(&hard_state.current)) {
+            // An observer's master may itself have failed to establish this epoch, with another history.
+            (Role::Learner { .. }, Some(&(established, _))) => established,
+            _ => leader,
+        };
         let upto = self.members[member].log.len() as u64;
         if self.has_initial_history(member, hard_state.current, leader, upto) == Some(false) {
             let detail = format!(
