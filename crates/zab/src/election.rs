@@ -85,9 +85,11 @@ struct ElectionVotes {
 }
 
 impl Ballot {
-    /// Once an epoch is established, all servers must report it in their notifications (ZOOKEEPER-1732).
+    /// Once an epoch is established, all servers must report it in their notifications (ZOOKEEPER-1732). They start the next
+    /// election in the same round.
     pub(crate) fn on_established(&mut self, epoch: u64) {
         self.vote.epoch = epoch as i64;
+        self.round = self.vote_round;
     }
 }
 
@@ -318,7 +320,7 @@ impl Election<'_> {
         let round = notification.round;
         if round < self.ballot.round {
             // Java ignores a vote without a candidate, so only a vote for a peer brings it into this round.
-            if self.log.is_repairing()
+            if (self.log.is_repairing() || election.is_withdrawn && !self.polls.sends_polls(from))
                 && proposal == Vote::NONE
                 && notification.vote.leader == from.0 as i64
                 && self.ensemble.may_lead(from)

@@ -133,7 +133,8 @@ impl Zab {
         self.ballot.vote = vote;
         self.ballot.vote_round = round;
         self.handover.on_elected();
-        self.ballot.round = round;
+        // Java rewinds its round here. If the join fails, it votes in a round again, and ignores a leader that its first vote elected.
+        self.ballot.round = self.ballot.round.max(round);
         self.polls.reset(self.now + self.ensemble.config.poll_interval());
         match u64::try_from(vote.leader).map(NodeId) {
             Ok(leader) if leader == self.id() && self.log.is_repairing() => {
@@ -262,7 +263,7 @@ impl Zab {
             return self.become_looking(self.now);
         }
         let vote = Vote { epoch: self.log.current() as i64, zxid: self.log.committed().zxid() as i64, leader: leader.0 as i64 };
-        self.become_elected(vote, self.ballot.round);
+        self.become_elected(vote, self.ballot.vote_round);
     }
 
     /// Reports the role and epoch to the driver if they changed.

@@ -409,3 +409,16 @@ fn leadership_transfer_is_immediate() {
     sim.node(id(3)).zab.step(now, Input::TransferLeadership { to: Some(id(9)) }, &mut out);
     assert!(out.iter().any(is_dropped));
 }
+
+#[test]
+fn withdrawn_voter_brings_a_java_candidate_into_its_round() {
+    let mut server = TestServer::new(1, 5, 0, &Durable::default(), 0);
+    let vote = Vote { epoch: 0, zxid: 0, leader: 2 };
+    (0..4).for_each(|_| server.wait(millis(250)));
+    server.notify(3, State::Looking, Vote::NONE, 4);
+    server.wait(millis(250));
+    assert!(server.notifications(2).iter().any(|it| it.vote == Vote::NONE && it.round == 5));
+    (0..4).for_each(|_| server.wait(millis(250)));
+    server.notify(2, State::Looking, vote, 1);
+    assert!(server.notifications(2).iter().any(|it| it.vote == vote && it.round == 5));
+}

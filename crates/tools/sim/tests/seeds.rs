@@ -159,6 +159,15 @@ fn final_repair_includes_late_members() {
     }
 }
 
+/// Voters rejoin a leader whose quorum port drops (947, 949) or refuses (1254) connections.
+#[test]
+fn stale_join_does_not_delay_failover() {
+    for seed in [947, 949, 1254] {
+        let options = SimOptions { protocol: SimTarget::Zab, members: 3, observers: 2, ..SimOptions::new(seed) };
+        assert_eq!(run(&options).violation, None);
+    }
+}
+
 #[test]
 fn leader_replaces_a_snapshot_taken_in_read_only_mode() {
     let options = SimOptions { protocol: SimTarget::ZooKeeper, members: 3, observers: 2, ..SimOptions::new(55) };
