@@ -113,8 +113,12 @@ impl Applier {
         out.push(Output::Fetch(Fetch { reader: FetchRecipient::Machine, first, last, budget }));
     }
 
-    pub(crate) fn on_fetched(&mut self, out: &mut Outputs, mut entries: Vec<Entry>) {
+    pub(crate) fn on_fetched(&mut self, log: &Log, out: &mut Outputs, mut entries: Vec<Entry>) {
         let Some(PendingReadForApply { last, budget, stale: false }) = self.apply_fetch.take() else { return };
+        // The entries could reach the state machine after the snapshot has replaced it.
+        if log.installing().is_some() {
+            return;
+        }
         let applied = self.applied;
         let overlaps = entries.first().is_some_and(|entry| entry.position <= applied);
         entries.retain(|entry| entry.position > applied && entry.position <= last);

@@ -35,7 +35,9 @@ impl Zab {
             Input::Read { id } => read::on_read(&mut self.role, &self.log, &mut self.out, self.applier.applied(), id),
             Input::Persisted { ticket } => self.on_persisted(ticket),
             Input::Applied { position } => self.applier.on_applied(position),
-            Input::Fetched { reader: FetchRecipient::Machine, entries } => self.applier.on_fetched(&mut self.out, entries),
+            Input::Fetched { reader: FetchRecipient::Machine, entries } => {
+                self.applier.on_fetched(&self.log, &mut self.out, entries)
+            }
             Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => self.host(|host| host.on_fetched(peer, entries)),
             Input::SnapshotTaken { snapshot, .. } => self.on_snapshot_taken(&snapshot),
             Input::SnapshotSent { to, delivered } => self.host(|host| host.on_snapshot_sent(to, delivered)),

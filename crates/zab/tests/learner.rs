@@ -408,3 +408,29 @@ fn rejoin_backoff_does_not_delay_elections() {
     server.notify(2, State::Looking, vote, round);
     assert_eq!(server.zab.leader(), Some(crate::support::id(2)), "{:?}", server.decisions());
 }
+
+#[test]
+fn log_read_that_completes_during_a_snapshot_install_is_not_applied() {
+    let mut server = TestServer::new(1, 3, 0, &disk(), 0);
+    server.follow_in_epoch(3, 5);
+    server.receive(3, Packet::Diff { upto: at(4, 2) });
+    server.receive(3, Packet::NewLeader { epoch: 5 });
+    server.sync();
+    server.receive(3, Packet::UpToDate);
+    let [fetch] = server.fetches()[..] else { panic!("expected one read") };
+    let leader = crate::support::id(3);
+    server.step(Input::Disconnected { peer: leader, link: LinkKind::Quorum, how: LinkLoss::Lost });
+    server.wait(millis(200));
+    server.follow_in_epoch(3, 6);
+    server.step(Input::SnapshotArrived { from: leader, message: Message::Packet(Packet::Snapshot { position: at(5, 7) }) });
+    server.receive(3, Packet::NewLeader { epoch: 6 });
+    server.step(Input::Fetched { reader: fetch.reader, entries: disk().log });
+    assert_eq!(server.apply(), []);
+    server.install(at(5, 7));
+    server.sync();
+    server.receive(3, Packet::UpToDate);
+    server.receive(3, Packet::Proposal { entry: entry(6, 1, "d") });
+    server.sync();
+    server.receive(3, Packet::Commit { position: at(6, 1) });
+    assert_eq!(server.apply(), [at(6, 1)]);
+}
