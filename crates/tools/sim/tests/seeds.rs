@@ -169,6 +169,12 @@ fn stale_join_does_not_delay_failover() {
 }
 
 #[test]
+fn leader_may_transfer_leadership_in_the_step_that_establishes_it() {
+    let options = SimOptions { protocol: SimTarget::Zab, members: 5, ..SimOptions::new(893) };
+    assert_eq!(run(&options).violation, None);
+}
+
+#[test]
 fn leader_replaces_a_snapshot_taken_in_read_only_mode() {
     let options = SimOptions { protocol: SimTarget::ZooKeeper, members: 3, observers: 2, ..SimOptions::new(55) };
     assert_eq!(run(&options).violation, None);

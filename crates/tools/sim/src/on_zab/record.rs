@@ -37,7 +37,7 @@ pub(crate) struct ZabMemberCheckerState {
     /// Whether the member was leader at the start of the step. It may still send leader messages in the step in which it steps
     /// down.
     pub(super) was_leader: bool,
-    /// Whether its epoch was established at the start of the step. A step's packets follow its role change.
+    /// Whether its epoch was established at any point in the step. A step's packets follow its role change.
     pub(crate) was_established: bool,
     /// Whether the member is an observer master now, and whether it was at the start of the step.
     pub(super) is_master: bool,

@@ -10,6 +10,8 @@ impl<S: Stack> Checker<Zab<S>> {
     pub(crate) fn on_leader_elected(&mut self, member: usize, epoch: u64) {
         let record = &mut self.members[member];
         record.protocol.established_epoch = epoch;
+        // The leader may step down in this step, before its packets are checked.
+        record.protocol.was_established = true;
         // The leader may have started from an uncommitted snapshot. That is now committed, although the leader's commit position
         // does not advance.
         record.commit = record.commit.min(self.committed.len() as u64);
