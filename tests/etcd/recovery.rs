@@ -1,6 +1,6 @@
 //! Recovery from quorum loss with one surviving member: `quorate recover` and `--force-new-cluster`.
 
-use crate::support::{Cluster, Kind, Member, quorate_binary, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, Member, free_ports, quorate_binary, stderr_text, wait};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -97,6 +97,29 @@ fn single_survivor_recovers_from_quorum_loss() {
     wait("the new member to become a voter", || {
         quorate(&["get", "after", "--endpoints", &joined.client]).stdout.starts_with(b"after")
     });
+}
+
+/// The cluster was rebuilt under the same names. A host of the old cluster returns at another address, and dials its former peer.
+#[test]
+fn host_of_an_abandoned_cluster_does_not_disconnect_its_successor() {
+    let mut old = Cluster::start(&[Kind::Quorate; 2]);
+    old.kill_all();
+    let addresses: Vec<_> = old.members.iter().map(|it| Addresses::plain(it.client.clone(), it.peer.clone())).collect();
+    let mut new = Cluster::assemble(&[Kind::Quorate; 2], &addresses, &[], &[]);
+    new.members.iter_mut().for_each(Member::spawn);
+    new.wait_healthy();
+    let disconnections = || new.members[0].log_text().matches("peer became inactive").count();
+    let before = disconnections();
+
+    for (flag, port) in ["--listen-client-urls", "--listen-peer-urls"].into_iter().zip(free_ports(2)) {
+        old.members[1].set_flag(flag, Some(Path::new(&format!("http://127.0.0.1:{port}"))));
+    }
+    old.members[1].spawn();
+    for member in [&new.members[0], &old.members[1]] {
+        wait("the history mismatch", || member.log_contains(&["has a different history of this cluster"]));
+    }
+    client(&new.members[1], "put key value");
+    assert_eq!(disconnections(), before, "{}", new.members[0].log_text());
 }
 
 #[test]

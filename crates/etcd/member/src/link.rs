@@ -54,6 +54,12 @@ impl SinglePeerLinkTracker {
         self.incarnation
     }
 
+    /// Whether the link may lead to process `incarnation`, which is 0 if unknown. Only then does a rejection of that process close
+    /// the link. Otherwise, a forgotten host that claims the peer's id could keep disconnecting the real peer.
+    pub fn may_lead_to(&self, incarnation: u64) -> bool {
+        incarnation == 0 || incarnation == self.incarnation
+    }
+
     /// Incremented on every connection loss.
     pub fn generation(&self) -> u64 {
         self.generation

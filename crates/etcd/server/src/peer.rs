@@ -116,12 +116,12 @@ impl TransportState {
         self.add_condition_header(headers);
     }
 
-    /// Checks that the peer shares this member's cluster history. If it does not, also closes `link`, which may have been
-    /// established before the mismatch was known.
+    /// Checks that the peer shares this member's cluster history. If it does not, also closes its streams, which may have been
+    /// opened before the mismatch was known.
     async fn verify_link(&self, link: &Link, headers: &HeaderMap) -> Result<(), PeerIdentityError> {
         let result = self.verify_history(link.peer(), headers).await;
         if matches!(result, Err(PeerIdentityError::OtherHistory(_))) {
-            link.disconnect();
+            link.disconnect_process(identity::incarnation(headers));
         }
         result
     }

@@ -176,10 +176,15 @@ impl Link {
         state.up_since.filter(|_| state.link.is_up()).map(|up_since| up_since.elapsed())
     }
 
-    /// Takes the link down and invalidates its streams, for example because the peer has a different cluster history.
+    /// Takes the link down and invalidates its streams.
     pub(crate) fn disconnect(&self) {
+        self.disconnect_process(0);
+    }
+
+    /// Disconnects, unless the link leads to another process than `incarnation`, which is 0 if unknown.
+    pub(crate) fn disconnect_process(&self, incarnation: u64) {
         let mut state = self.state();
-        if state.link.is_up() {
+        if state.link.is_up() && state.link.may_lead_to(incarnation) {
             self.report_down(&mut state, LinkLoss::Lost);
         }
     }
@@ -434,6 +439,17 @@ mod tests {
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
         link.disconnect();
         assert!(events.try_recv().is_err());
+    }
+
+    #[tokio::test]
+    async fn rejection_disconnects_only_the_rejected_process() {
+        let (_listener, port) = listener().await;
+        let (link, _events) = link_to(port).await;
+        for (linked, rejected, is_closed) in [(1, 1, true), (1, 0, true), (1, 2, false), (0, 2, false)] {
+            let stream = link.open(linked, true);
+            link.disconnect_process(rejected);
+            assert_eq!(stream.is_stale(), is_closed, "linked to {linked}, rejected {rejected}");
+        }
     }
 
     #[tokio::test]
