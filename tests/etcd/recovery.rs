@@ -103,6 +103,14 @@ fn single_survivor_recovers_from_quorum_loss() {
 #[test]
 fn host_of_an_abandoned_cluster_does_not_disconnect_its_successor() {
     let mut old = Cluster::start(&[Kind::Quorate; 2]);
+    let urls: Vec<String> = free_ports(2).iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+    // Give the move a higher log index than the new cluster reaches.
+    for _ in 0..10 {
+        client(&old.members[1], "put key old");
+    }
+    let id = old.members[1].status().expect("member reports status").id;
+    client(&old.members[1], &format!("member update {id:x} --peer-urls {}", urls[1]));
+    client(&old.members[1], "put key moved");
     old.kill_all();
     let addresses: Vec<_> = old.members.iter().map(|it| Addresses::plain(it.client.clone(), it.peer.clone())).collect();
     let mut new = Cluster::assemble(&[Kind::Quorate; 2], &addresses, &[], &[]);
@@ -111,15 +119,20 @@ fn host_of_an_abandoned_cluster_does_not_disconnect_its_successor() {
     let disconnections = || new.members[0].log_text().matches("peer became inactive").count();
     let before = disconnections();
 
-    for (flag, port) in ["--listen-client-urls", "--listen-peer-urls"].into_iter().zip(free_ports(2)) {
-        old.members[1].set_flag(flag, Some(Path::new(&format!("http://127.0.0.1:{port}"))));
-    }
+    old.members[1].set_flag("--listen-client-urls", Some(Path::new(&urls[0])));
+    old.members[1].set_flag("--listen-peer-urls", Some(Path::new(&urls[1])));
     old.members[1].spawn();
     for member in [&new.members[0], &old.members[1]] {
         wait("the history mismatch", || member.log_contains(&["has a different history of this cluster"]));
     }
     client(&new.members[1], "put key value");
     assert_eq!(disconnections(), before, "{}", new.members[0].log_text());
+
+    // m1 must still have the successor's address.
+    new.members[1].kill();
+    new.members[1].spawn();
+    new.wait_healthy();
+    assert!(!new.members[0].log_contains(&[&urls[1]]), "{}", new.members[0].log_text());
 }
 
 #[test]

@@ -239,7 +239,9 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
         (SNAPSHOT_REQUEST, &Method::POST) => with_identity(ctx, false, send_snapshot(request.headers(), ctx).await),
         (PROBING, _) => {
             ctx.transport.receive_announcements(request.headers());
-            json_response(json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n")
+            let body = json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n";
+            // The prober must know which process it rejects if the histories differ.
+            with_identity(ctx, true, json_response(body))
         }
         (LEASES | LEASES_BATCH | LEASES_INTERNAL, &Method::POST) => lease_query(request, ctx).await,
         (MEMBERS, &Method::GET) => with_identity(ctx, false, members(ctx).await),

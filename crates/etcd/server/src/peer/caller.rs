@@ -13,7 +13,7 @@ use super::identity::{LISTEN_URLS, incarnation};
 use super::known_members::PeerIdentityError;
 use super::rejected::RejectionKind;
 use super::{Peer, Transport};
-use consensus::AddressProbeResult;
+use consensus::{AddressProbeResult, NodeId};
 use etcd_wire::peer::http::{CLUSTER_ID, SERVER_FROM, parse_id};
 use hyper::header::HeaderMap;
 use std::net::SocketAddr;
@@ -32,10 +32,14 @@ pub(crate) async fn admit(
     if header(CLUSTER_ID) != Some(format!("{:x}", transport.shared.identity.cluster).as_str()) {
         return Ok(());
     }
-    let Some(peer) = header(SERVER_FROM).and_then(parse_id).and_then(|id| transport.resolve_peer(id, headers)) else {
-        return Ok(());
-    };
-    transport.shared.verify_link(&peer.link, headers).await?;
+    let is_possible_peer = |id: &NodeId| *id != transport.shared.identity.me && !transport.is_removed(*id);
+    let Some(id) = header(SERVER_FROM).and_then(parse_id).filter(is_possible_peer) else { return Ok(()) };
+    // Check the history before adopting the caller's URLs, whose log index means nothing in another history.
+    match transport.peer(id) {
+        Some(peer) => transport.shared.verify_link(&peer.link, headers).await?,
+        None => transport.shared.verify_history(id, headers).await?,
+    }
+    let Some(peer) = transport.resolve_peer(id, headers) else { return Ok(()) };
     let caller = incarnation(headers);
     if caller == 0 || peer.link.incarnation() == caller {
         return Ok(());

@@ -100,7 +100,7 @@ impl Identity {
         urls.iter().any(|url| matches!(url.address(), Address::Tcp { host, .. } if own.resolves(host, sender)))
     }
 
-    /// Adds the headers of a `/raft*` response. Stream responses also carry the version, the member id and the incarnation.
+    /// Adds the headers of a `/raft*` response. Those to streams and probes also carry the version, member id and incarnation.
     pub(crate) fn add_response_headers(&self, headers: &mut HeaderMap, stream: bool) {
         self.add_cluster_id(headers);
         if stream {
