@@ -187,8 +187,8 @@ impl DirIdRegistry {
              {local} according to this member and {remote} according to the peer. The two members reject each other's \
              messages, and local data is unchanged. Decide which history to keep. To rejoin a member from the other one, \
              move its data directory aside and start it with an empty one; `quorate restore` creates a separate cluster from \
-             a data directory. If that member is healthy in `quorate status`, leave it alone: a host of the old cluster is \
-             using its id, and must be stopped"
+             a data directory. If this member has a leader and `quorate status` shows {name} as healthy, stop only the host \
+             of the other history that uses {name}'s id"
         );
         if self.rejected_peers.record(peer, RejectionKind::OtherHistory, &reason) {
             warn!(peer = %peer, "{reason}");
