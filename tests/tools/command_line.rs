@@ -26,6 +26,9 @@ fn invalid_flags_report_cause_and_use_etcd_exit_codes() {
         (&["gateway", "start", "--listen-addr=23790"], 1, "cannot listen on --listen-addr=23790"),
         (&["grpc-proxy", "start"], 2, "grpc-proxy is not supported"),
         (&["--config", "m1.yml"], 1, "did you mean --config-file?"),
+        (&["--config=m1.yml"], 1, "did you mean --config-file?"),
+        (&["--snapshot", "backup.db"], 1, "snapshot restore"),
+        (&["--force", "new-cluster"], 1, "would ignore"),
         (&["--config-file", "/nowhere.yml"], 1, "cannot use the configuration file /nowhere.yml"),
     ] {
         let output = quorate(&[&["etcd"], arguments].concat());

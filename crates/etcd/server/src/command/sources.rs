@@ -52,7 +52,14 @@ pub(super) fn read(
         path => path.to_owned(),
     };
     if path.is_empty() {
+        let file = flag_values.text("config").to_owned();
         flag_values.read_environment(environment)?;
+        // Go ignores `--config=FILE`, so reject it only if the file was evidently meant to describe the member.
+        let is_described =
+            ["name", "data-dir", "initial-cluster", "listen-client-urls"].iter().any(|name| flag_values.is_set(name));
+        if !is_described {
+            check_obsolete_value("config", &file)?;
+        }
     } else {
         // This Quorate-only flag is passed deliberately for a single start, so it applies even with a configuration file.
         let rebootstrap = flag_values.values.remove_entry("found-anew");
@@ -68,6 +75,18 @@ pub(super) fn read(
     }
     flag_values.check_support()?;
     Ok(CommandLine::Member(flag_values))
+}
+
+/// Rejects an obsolete flag whose value shows that a current one was meant. Ignoring it could bootstrap a default cluster.
+fn check_obsolete_value(name: &str, value: &str) -> Result<(), ConfigError> {
+    let advice = match name {
+        _ if ["", "true", "false", "0", "1"].iter().any(|plain| value.eq_ignore_ascii_case(plain)) => return Ok(()),
+        "config" => "did you mean --config-file?",
+        "force" => "did you mean --force-new-cluster?",
+        "snapshot" => "did you mean --snapshot-count, or `quorate snapshot restore`?",
+        _ => return Ok(()),
+    };
+    Err(ConfigError::Invalid(format!("--{name} is obsolete, and would ignore {value:?}; {advice}")))
 }
 
 impl FlagValues {
@@ -100,14 +119,11 @@ impl FlagValues {
                 Some(value) => value,
                 // As in Go, only a boolean flag may omit its value, and setting it to false requires `=`.
                 None if flag.kind == FlagKind::Bool => "true",
-                // Go also refuses to start. Ignoring the file would bootstrap a default cluster.
-                None if flag.name == "config" && rest.peek().is_some_and(|next| !next.starts_with('-')) => {
-                    return Err(ConfigError::Invalid(
-                        "--config is obsolete and takes no file; did you mean --config-file?".to_owned(),
-                    ));
-                }
                 None if flag.kind == FlagKind::OptionalText => {
-                    rest.next_if(|next| !next.starts_with('-')).map_or("true", String::as_str)
+                    // Go refuses to start with any such word.
+                    let word = rest.next_if(|next| !next.starts_with('-')).map_or("true", String::as_str);
+                    check_obsolete_value(flag.name, word)?;
+                    word
                 }
                 None => rest.next().ok_or(ConfigError::MissingValue { flag: flag.name })?,
             };
