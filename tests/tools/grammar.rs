@@ -5,6 +5,7 @@ use crate::support::zookeeper::{self, Ensemble};
 use crate::support::{Cluster, Kind, free_ports, quorate_binary, stderr_text, wait};
 use serde_json::Value;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};
 
 const PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
@@ -53,6 +54,81 @@ fn etcd_client_accepts_habits() {
     assert!(json(&format!("bench etcd put --total 10 --clients 1 -w json --servers {endpoints}")).is_object());
     assert!(stdout("version", &[]).contains("etcd API"));
     assert!(stderr_text(&quorate("lock name", &[])).contains("`etcdctl lock`"));
+}
+
+#[test]
+fn etcd_client_takes_options_from_any_position_and_from_variables() {
+    let cluster = Cluster::start(&[Kind::Quorate; 2]);
+    let endpoints = cluster.endpoints().join(",");
+    stdout(&format!("--endpoints {endpoints} --command-timeout=5s --dial-timeout 2000ms put key value"), &[]);
+    assert_eq!(json(&format!("-w json member --endpoints={endpoints} list"))["members"].as_array().unwrap().len(), 2);
+    let variables = [("ETCDCTL_ENDPOINTS", endpoints.as_str()), ("ETCDCTL_WRITE_OUT", "json")];
+    for line in ["get key", "status", "why"] {
+        assert!(serde_json::from_str::<Value>(&stdout(line, &variables)).is_ok(), "{line}");
+    }
+    assert_eq!(stdout("get key -w table --count-only", &variables), "1\n");
+    assert_eq!(stdout("get key --print-value-only", &variables), "value\n");
+    for (options, warning) in
+        [("--password secret", "without --user"), ("--cacert ca.crt", "https://"), ("--print-value-only --json", "-w simple")]
+    {
+        let error = stderr_text(&quorate(&format!("get key {options}"), &variables));
+        assert!(error.contains(warning), "{options}: {error}");
+    }
+    let follower = &cluster.members[1 - cluster.leader()];
+    stdout(&format!("move-leader {}", follower.name), &variables);
+    wait("the transfer", || follower.status().is_some_and(|status| status.leader == status.id));
+}
+
+#[test]
+fn endpoint_commands_query_the_default_endpoints() {
+    let mut cluster = Cluster::start(&[Kind::Quorate]);
+    let (dir, endpoint) = (tempfile::tempdir().unwrap(), cluster.members[0].client.clone());
+    let file = dir.path().join("quorate-dev.json");
+    fs::write(&file, serde_json::json!({"pid": std::process::id(), "endpoints": [endpoint]}).to_string()).unwrap();
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+    let variables = [("XDG_RUNTIME_DIR", dir.path().to_str().unwrap()), ("ETCDCTL_ENDPOINTS", "")];
+    let lines = ["endpoint health", "endpoint status", "endpoint hashkv", "defrag"];
+    for line in lines {
+        assert!(stdout(line, &variables).contains(&endpoint), "{line}");
+    }
+    cluster.members[0].kill();
+    for line in lines {
+        assert!(!quorate(&format!("{line} --timeout 0.2"), &variables).status.success(), "{line}");
+    }
+}
+
+#[test]
+fn unsupported_habits_name_the_right_command() {
+    for (line, advice) in [
+        ("--endpoints 127.0.0.1:1 elect name", "`etcdctl elect`"),
+        ("check perf", "`etcdctl check perf`"),
+        ("defrag --data-dir dir", "`etcdutl defrag"),
+        ("zk deleteall /a", "`quorate zk rm -r`"),
+        ("zk -server 127.0.0.1:1 ls /", "--servers"),
+        ("zk get -w /a", "`quorate zk watch`"),
+        ("zk ls / --servers 127.0.0.1:1/kafka", "chroot"),
+    ] {
+        let output = quorate(line, &[]);
+        assert!(output.status.code() == Some(2) && stderr_text(&output).contains(advice), "{line}: {}", stderr_text(&output));
+    }
+}
+
+#[test]
+fn zookeeper_client_reads_variables() {
+    let ensemble = Ensemble::start(&[zookeeper::Kind::Quorate]);
+    let hosts = ensemble.hosts();
+    let variables = [("QUORATE_ZK_ENDPOINTS", hosts.as_str()), ("QUORATE_ZK_USER", "alice"), ("QUORATE_ZK_PASSWORD", "secret")];
+    stdout("zk create /a --acl auth::cdrwa", &variables);
+    assert!(!quorate(&format!("zk get /a --servers {hosts}"), &[]).status.success());
+    assert!(!quorate("zk get /a --auth digest:bob:secret", &variables).status.success());
+    assert!(stderr_text(&quorate("zk set /a", &variables[..2])).contains("no password for alice"));
+    assert!(!quorate("zk get /a --password wrong", &variables).status.success());
+    stdout(&format!("--endpoints {hosts} zk set /a data -v 0 --user alice --password secret"), &[]);
+    assert_eq!(
+        stdout("zk delete /a -v 1", &[&variables[..], &[("QUORATE_ZK_WRITE_OUT", "json")]].concat()),
+        "{\"path\":\"/a\"}\n"
+    );
+    assert!(stderr_text(&quorate("zk snapshot restore file", &variables)).contains("name the ensemble with --servers"));
 }
 
 #[test]
@@ -143,5 +219,5 @@ fn check_shows_limits_and_security() {
     .unwrap();
     let flags = format!("-Djava.security.auth.login.config={}", path("jaas.conf"));
     let zookeeper = words(stdout(&format!("check {}", path("zoo.cfg")), &[("JVMFLAGS", &flags)]));
-    assert!(zookeeper.contains("client SASL DIGEST-MD5; users: 1 authentication requires sasl"), "{zookeeper}");
+    assert!(zookeeper.contains("client TLS off client SASL DIGEST-MD5; users: 1 authentication requires sasl"), "{zookeeper}");
 }

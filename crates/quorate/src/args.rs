@@ -1,9 +1,12 @@
 //! Command-line arguments. `quorate etcd` and `quorate zookeeper` parse theirs separately.
 
+use crate::habits::Words;
 use bench::args::BenchCommand;
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use dev::args::DevArgs;
 use lab::args::{LabArgs, SimArgs};
+use std::ffi::OsString;
 use std::path::PathBuf;
 use why::args::WhyArgs;
 use zookeeper_client::ConnectionArgs;
@@ -105,13 +108,29 @@ impl Cli {
     }
 
     /// Exits if the command line is invalid, or requests help.
-    pub(crate) fn from_command_line() -> Cli {
-        let matches = Cli::definition().get_matches();
+    pub(crate) fn from_command_line(arguments: &[OsString]) -> Cli {
+        let matches = Cli::definition().try_get_matches_from(arguments).unwrap_or_else(|error| Cli::try_habits(arguments, error));
         let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut Cli::definition()).exit());
         if let (Command::Zk { reach, .. }, Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
             reach.apply_output_option(matches);
         }
         cli
+    }
+
+    /// Parses an invalid command line again in etcdctl's order, or exits with the best advice.
+    fn try_habits(arguments: &[OsString], mut error: clap::Error) -> ArgMatches {
+        let Some((program, arguments)) = arguments.split_first().filter(|_| error.use_stderr()) else { error.exit() };
+        let words = Words::split(&Cli::definition(), arguments);
+        if let Some(reordered) = words.reordered().filter(|_| error.kind() == ErrorKind::UnknownArgument) {
+            match Cli::definition().try_get_matches_from(std::iter::once(program).chain(&reordered)) {
+                Ok(matches) => return matches,
+                Err(reordered_error) => error = reordered_error,
+            }
+        }
+        let Some(hint) = words.hint() else { error.exit() };
+        // Omit clap's own suggestions, which compare spellings.
+        eprintln!("{}\n\n  tip: {hint}", error.to_string().lines().next().unwrap_or_default());
+        std::process::exit(error.exit_code())
     }
 
     /// Generates a shell completion script that omits hidden commands.

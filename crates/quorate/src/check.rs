@@ -1,6 +1,6 @@
 //! `quorate check`: validates a configuration and prints its effect, without starting a server.
 
-use crate::args;
+use crate::{args, habits};
 use cli::check::{CheckReport, StartupFailure};
 use cli::text;
 use std::path::Path;
@@ -20,6 +20,11 @@ enum ConfigFormat {
 }
 
 pub(crate) fn run(options: &args::CheckArgs) -> ExitCode {
+    let missing_file = options.file.as_deref().filter(|path| !path.exists()).and_then(Path::to_str);
+    if let Some(name @ ("perf" | "datascale")) = missing_file {
+        eprintln!("quorate: {}", habits::etcdctl_hint(&format!("check {name}")));
+        return ExitCode::from(2);
+    }
     match dry_run(options) {
         Ok(CheckReport { facts, warnings }) => {
             let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
@@ -104,12 +109,14 @@ fn detect_format(path: &Path, content: &str) -> ConfigFormat {
     }
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
     // YAML has `name: m1`, whereas ZooKeeper keys are usually followed by `=`.
-    let is_property = |line: &str| line.find('=').is_some_and(|at| !line[..at].contains([':', '"', '\'', '-']));
+    let is_property = |line: &str| line.find('=').is_some_and(|at| !line[..at].contains([':', '"', '\'', '-', '{']));
+    let starts_with_property = content_lines(content).next().is_some_and(is_property);
+    let is_jaas = content.contains('{') && content_lines(content).any(|line| line.contains("LoginModule"));
     match extension {
-        "cfg" | "properties" => ConfigFormat::ZooCfg,
+        "cfg" | "properties" if starts_with_property || !is_jaas => ConfigFormat::ZooCfg,
         "yml" | "yaml" => ConfigFormat::Yaml,
-        _ if content.contains('{') && content_lines(content).any(|line| line.contains("LoginModule")) => ConfigFormat::Jaas,
-        _ if content_lines(content).next().is_some_and(is_property) => ConfigFormat::ZooCfg,
+        _ if is_jaas => ConfigFormat::Jaas,
+        _ if starts_with_property => ConfigFormat::ZooCfg,
         _ => ConfigFormat::Yaml,
     }
 }
@@ -138,6 +145,8 @@ mod tests {
             ("env", "export ETCD_NAME=m1\n", ConfigFormat::Variables),
             ("etcd", "# ETCD_NAME=\"m1\"\n\n# DAEMON_ARGS=\"\"\n", ConfigFormat::Variables),
             ("pod.yaml", "kind: Pod\nspec:\n  command: [etcd, --name=m1]\n", ConfigFormat::Yaml),
+            ("jaas.cfg", "Server\n{\n a.DigestLoginModule required;\n};\n", ConfigFormat::Jaas),
+            ("zoo.cfg", "dataDir=${base}\nsasl.jaas.config=a.PlainLoginModule required;\n", ConfigFormat::ZooCfg),
             ("zoo.cfg", "dataDir /data\n", ConfigFormat::ZooCfg),
             ("zookeeper", "tickTime = 2000\nserver.1=a:2888:3888\n", ConfigFormat::ZooCfg),
         ] {

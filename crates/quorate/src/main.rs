@@ -29,6 +29,7 @@ extern crate cli;
 mod args;
 mod check;
 mod container;
+mod habits;
 mod help;
 mod manual;
 mod version;
@@ -68,14 +69,8 @@ fn main() -> ExitCode {
         }
         (_, Some("zookeeper")) => serve(|| zookeeper_server::command::run(&arguments[2..])),
         (_, Some(processes::SUPERVISED_SUBCOMMAND)) => processes::exec_supervised(&arguments[2..]),
-        (_, Some(name @ ("lock" | "elect" | "make-mirror" | "downgrade"))) => {
-            eprintln!(
-                "quorate: {name} is a command of etcdctl; run `etcdctl {name}`, where etcdctl may be a link to this program"
-            );
-            ExitCode::from(2)
-        }
         _ if version::is_requested(&arguments[1..]) => version::print_verbose(),
-        _ => command(Cli::from_command_line().command),
+        _ => command(Cli::from_command_line(&raw_arguments).command),
     }
 }
 

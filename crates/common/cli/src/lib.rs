@@ -28,6 +28,7 @@ pub mod dev_endpoints;
 pub mod exit_code;
 pub mod logging;
 pub mod nearest;
+pub mod password;
 pub mod paths;
 pub mod processes;
 pub mod progress;

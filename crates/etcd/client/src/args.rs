@@ -79,9 +79,8 @@ pub(crate) enum QuorateCommand {
     },
     /// Transfer leadership; the endpoints must include the current leader
     MoveLeader {
-        /// Hexadecimal ID of the new leader
-        #[arg(value_name = "MEMBER", value_parser = cluster::member_id)]
-        id: u64,
+        /// ID or name of the new leader
+        member: String,
     },
     /// Show which prefixes take the space, and which clients and prefixes make the load
     Top(usage::TopArgs),

@@ -15,7 +15,7 @@ pub(crate) use policy::{DEADLINE_EXCEEDED, KeepAlive, Policy};
 pub(crate) use session::{Session, describe};
 pub(crate) use transport::API_VERSION;
 
-use crate::args::options::ConnectionArgs;
+use crate::args::options::{ConnectionArgs, TlsArgs};
 use crate::dialect::Dialect;
 use crate::error::{Error, ErrorKind, Result};
 use endpoint::Endpoint;
@@ -101,6 +101,10 @@ impl Client {
             Dialect::Etcdctl => Endpoint::parse_leniently(args),
         };
         let (endpoints, credentials) = (endpoints.map_err(Error::usage)?, session::credentials(args)?);
+        let is_plaintext = policy.dialect == Dialect::Quorate && endpoints.iter().all(|endpoint| endpoint.tls.is_none());
+        if is_plaintext && args.tls != TlsArgs::default() && args.tls.differs_from_environment() {
+            eprintln!("quorate: warning: the TLS options have no effect, because no endpoint starts with https://");
+        }
         Ok(Client { endpoints, policy, credentials, current: Rc::default() })
     }
 

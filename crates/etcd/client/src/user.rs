@@ -2,7 +2,6 @@
 
 use crate::args::options::{ConnectionArgs, TlsArgs};
 use crate::connection::{Client, Policy};
-use crate::password;
 use clap::Args;
 use std::{env, fmt};
 use tonic::Response;
@@ -11,15 +10,15 @@ use tonic::codegen::http::HeaderValue;
 /// `--user` and `--password`.
 #[derive(Args, Clone, Default)]
 pub struct UserArgs {
-    /// Authenticate as this user [default for etcd: ETCDCTL_USER]
+    /// Authenticate as this user [default: ETCDCTL_USER, or QUORATE_ZK_USER for ZooKeeper]
     #[arg(long, value_name = "NAME[:PASSWORD]")]
-    user: Option<String>,
-    /// Password for --user; prompted for if omitted [default for etcd: ETCDCTL_PASSWORD]
+    pub user: Option<String>,
+    /// Password for --user; prompted for if omitted [default: ETCDCTL_PASSWORD, or QUORATE_ZK_PASSWORD for ZooKeeper]
     #[arg(long)]
-    password: Option<String>,
+    pub password: Option<String>,
 }
 
-const MISSING_USER: &str = "--password has no effect without --user";
+pub(crate) const MISSING_USER: &str = "--password has no effect without --user";
 
 impl UserArgs {
     /// Whether the command line has either option.
@@ -37,17 +36,6 @@ impl UserArgs {
         let args = ConnectionArgs { endpoints: endpoints.to_vec(), tls: tls.clone(), user, password, ..Default::default() };
         let client = Client::new(&args, Policy::QUORATE).map_err(|error| error.message)?;
         client.read(async |session| Ok(Response::new(session.token().cloned()))).await.map_err(|error| error.message)
-    }
-
-    /// Returns `NAME:PASSWORD` for ZooKeeper's digest scheme.
-    pub fn digest(&self) -> Result<Option<String>, String> {
-        Ok(match (&self.user, &self.password) {
-            (None, None) => None,
-            (None, Some(_)) => return Err(MISSING_USER.to_owned()),
-            (Some(user), Some(password)) => Some(format!("{user}:{password}")),
-            (Some(user), None) if user.contains(':') => Some(user.clone()),
-            (Some(user), None) => Some(format!("{user}:{}", password::read("Password: ").map_err(|error| error.message)?)),
-        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use archive::{Product, Result, Target};
 use clap::{Args, Subcommand};
+use etcd_client::OutputArgs;
 use jiff::Timestamp;
 use std::path::PathBuf;
 
@@ -20,9 +21,8 @@ pub enum BackupCommand {
 pub struct ArchiveArgs {
     /// The archive: a directory or s3://BUCKET/PREFIX. S3 is configured by the AWS_* environment variables
     pub(crate) url: String,
-    /// Print JSON
-    #[arg(long)]
-    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) format: OutputArgs,
 }
 
 #[derive(Args, Clone, Debug)]

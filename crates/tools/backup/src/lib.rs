@@ -15,6 +15,7 @@ use archive::{Catalog, Loader, Location, Moment, Product, Restored, Result, Stor
 use cli::progress::{Progress, with_progress};
 use cli::scratch::ScratchDir;
 use etcd::EtcdLoader;
+use etcd_client::OutputArgs;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -48,7 +49,7 @@ pub fn run(command: &BackupCommand) -> ExitCode {
 /// Writes the snapshot of `url` at `time`, or at its end, to `output`. Fails if the archive is another product's.
 pub fn restore_file(url: &str, product: Product, time: Option<&str>, output: &Path) -> Result<()> {
     let target = time.map_or(Ok(Target::Latest), |time| args::time_ms(time, jiff::Timestamp::now()).map(Target::Time))?;
-    let (store, catalog) = open(&ArchiveArgs { url: url.to_owned(), json: false })?;
+    let (store, catalog) = open(&ArchiveArgs { url: url.to_owned(), format: OutputArgs::default() })?;
     if catalog.product() != product {
         return Err(format!("the archive is a backup of {}, not of {}", catalog.product().name(), product.name()));
     }
@@ -191,7 +192,7 @@ fn moment_json(product: Product, moment: Moment) -> Value {
 }
 
 fn print(args: &ArchiveArgs, lines: &[String], json: &Value) {
-    if args.json {
+    if args.format.is_json() {
         println!("{json}");
     } else {
         lines.iter().for_each(|line| println!("{}", storage::escape_controls(line, &[])));

@@ -15,7 +15,7 @@ use crate::args::{
 use crate::layout::ClusterLayout;
 use bytes::Bytes;
 use std::cell::Cell;
-use zookeeper_client::ZkTlsArgs;
+use zookeeper_client::{ZkTlsArgs, ZkUserArgs};
 
 /// `tickTime` and `syncLimit` for locally started servers, from ZooKeeper's sample configuration.
 const TICK_TIME_MS: u64 = 2000;
@@ -34,7 +34,9 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
     let has_files = files.iter().any(Option::is_some);
     if !options.servers.is_empty() {
         let tls = if options.tls || has_files { ZkTlsArgs::from_files(files) } else { ZkTlsArgs::default() };
-        return run_workload(options, &options.servers, &tls).await;
+        let digest =
+            ZkUserArgs { user: options.user.user.clone(), password: options.user.password.clone() }.or_variables().digest()?;
+        return run_workload(options, &options.servers, &tls.or_variables(), digest.map(Bytes::from)).await;
     }
     if has_files {
         return Err(TLS_NEEDS_ENDPOINTS.to_owned());
@@ -47,14 +49,18 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
     let threads = options.threads.map(|threads| format!("threads={threads}"));
     let ensemble = Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, threads.as_deref().as_slice()).await?;
     let (servers, tls) = ensemble.bench_endpoints();
-    let result = run_workload(options, &servers, &tls).await;
+    let result = run_workload(options, &servers, &tls, None).await;
     ensemble.shutdown().await;
     result
 }
 
-async fn run_workload(options: &ZooKeeperBenchArgs, servers: &[String], tls: &ZkTlsArgs) -> Result<String, String> {
+async fn run_workload(
+    options: &ZooKeeperBenchArgs,
+    servers: &[String],
+    tls: &ZkTlsArgs,
+    digest: Option<Bytes>,
+) -> Result<String, String> {
     let value = Bytes::from(vec![b'x'; options.value_size]);
-    let digest = options.user.digest()?.map(Bytes::from);
     let mut clients = clients::connect(servers, tls, digest.as_ref(), options.connections).await?;
     clients::prepare(&mut clients, &value).await?;
     if options.warm_up > 0 {

@@ -1,6 +1,7 @@
 //! Command-line arguments.
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+use etcd_client::OutputArgs;
 use std::path::PathBuf;
 
 /// The arguments of `quorate verify`.
@@ -11,9 +12,8 @@ pub struct VerifyArgs {
     /// The member's --wal-dir or dataLogDir, if it has one. If that directory is lost, pass an empty one
     #[arg(long, visible_alias = "data-log-dir", value_name = "DIR")]
     pub(crate) wal_dir: Option<PathBuf>,
-    /// Output format
-    #[arg(short, long, value_enum, default_value = "simple", value_name = "FORMAT")]
-    pub(crate) write_out: Format,
+    #[command(flatten)]
+    pub(crate) format: OutputArgs,
 }
 
 /// The arguments of `quorate salvage`.
@@ -33,12 +33,6 @@ pub struct SalvageArgs {
     /// ZooKeeper: use a corrupt snapshot if no other file has its nodes. Their data and ACLs may be wrong
     #[arg(long, requires = "allow_auth_loss")]
     pub(crate) include_unverified: bool,
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum Format {
-    Simple,
-    Json,
 }
 
 impl VerifyArgs {

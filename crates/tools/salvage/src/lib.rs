@@ -20,7 +20,6 @@ mod zookeeper;
 
 pub use args::{SalvageArgs, VerifyArgs};
 
-use args::Format;
 use cli::progress::with_progress;
 use output::OutputDir;
 use report::Report;
@@ -35,12 +34,12 @@ const EXIT_ERROR: u8 = 2;
 /// Runs `quorate verify`.
 pub fn verify(args: &VerifyArgs) -> ExitCode {
     let report = with_progress("verifying", || if is_zookeeper(args)? { zookeeper::verify(args) } else { etcd::verify(args) });
-    finish(report, args.write_out)
+    finish(report, args.format.is_json())
 }
 
 /// Runs `quorate salvage`.
 pub fn salvage(args: &SalvageArgs) -> ExitCode {
-    finish(with_progress("salvaging", || write_member(args)), args.source.write_out)
+    finish(with_progress("salvaging", || write_member(args)), args.source.format.is_json())
 }
 
 fn write_member(args: &SalvageArgs) -> Result<Report> {
@@ -63,10 +62,10 @@ fn is_zookeeper(args: &VerifyArgs) -> Result<bool> {
     Ok(args.dirs().any(|dir| dir.join(zookeeper::VERSION_DIR).is_dir()))
 }
 
-fn finish(report: Result<Report>, format: Format) -> ExitCode {
-    match (&report, format) {
-        (Ok(report), Format::Simple) => print!("{report}"),
-        (Ok(report), Format::Json) => println!("{}", report.json()),
+fn finish(report: Result<Report>, is_json: bool) -> ExitCode {
+    match (&report, is_json) {
+        (Ok(report), false) => print!("{report}"),
+        (Ok(report), true) => println!("{}", report.json()),
         (Err(error), _) => eprintln!("quorate: {error}"),
     }
     ExitCode::from(report.map_or(EXIT_ERROR, |report| u8::from(!report.is_success())))

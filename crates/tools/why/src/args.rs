@@ -15,7 +15,7 @@ pub struct WhyArgs {
     #[arg(long, alias = "servers", value_delimiter = ',')]
     pub(crate) endpoints: Vec<String>,
     /// Timeout for each request to a member
-    #[arg(long, value_name = "SECONDS", default_value = "3", value_parser = cli::units::seconds)]
+    #[arg(long, alias = "command-timeout", value_name = "SECONDS", default_value = "3", value_parser = cli::units::seconds)]
     pub(crate) timeout: Duration,
     #[command(flatten)]
     pub(crate) output: OutputArgs,

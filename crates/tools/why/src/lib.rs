@@ -67,7 +67,7 @@ fn build_report(options: &args::WhyArgs) -> Result<String, String> {
         eprintln!("quorate why: --user and --password are not needed: members serve their journals without a login");
     }
     let clusters = sources::read(&locations(options)?, &options.tls, options.timeout)?;
-    if options.output.is_json() {
+    if options.output.is_json_for_etcd() {
         return json::report(&clusters, options.all);
     }
     let several = clusters.len() > 1;

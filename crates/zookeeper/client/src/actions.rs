@@ -61,13 +61,16 @@ pub(super) async fn perform(
             let stat = connection.set(op).await.map_err(failure_at(path))?;
             print(&show::stat(path, &stat, connection_args.json))
         }
-        ZkSubcommand::Rm { path, recursive: false, version } => connection.delete(path, *version).await.map_err(failure_at(path)),
+        ZkSubcommand::Rm { path, recursive: false, version } => {
+            connection.delete(path, *version).await.map_err(failure_at(path))?;
+            print(&show::changed(path, connection_args.json))
+        }
         ZkSubcommand::Rm { path, recursive: true, .. } => {
             // Children come after their parents in the list.
             for path in connection.tree(path).await.map_err(failure_at(path))?.iter().rev() {
                 connection.delete(path, -1).await.map_err(failure_at(path))?;
             }
-            Ok(())
+            print(&show::changed(path, connection_args.json))
         }
         ZkSubcommand::Stat { path } => match connection.exists(path, false).await.map_err(failure_at(path))? {
             Some(stat) => print(&show::stat(path, &stat, connection_args.json)),
@@ -154,7 +157,7 @@ async fn acl(connection: &mut Connection, connection_args: &ConnectionArgs, acti
                 let op = WriteOp::SetAcl { path: path.clone(), acl: acl.clone(), version: *version };
                 connection.set(op).await.map_err(failure_at(&path))?;
             }
-            Ok(())
+            print(&show::changed(path, connection_args.json))
         }
     }
 }
@@ -184,7 +187,7 @@ async fn quotas(connection: &mut Connection, connection_args: &ConnectionArgs, a
             let flags = quota::KEYS.iter().zip([count, bytes, hard_count, hard_bytes]);
             let keys: Vec<&str> = flags.filter(|(_, is_set)| **is_set).map(|((_, key), _)| *key).collect();
             match quota::delete(connection, path, &keys).await.map_err(failure_at(path))? {
-                true => Ok(()),
+                true => print(&show::changed(path, connection_args.json)),
                 false => Err(Failure::Message(format!("{path} has no quota"))),
             }
         }

@@ -49,6 +49,18 @@ impl fmt::Display for ConnectString {
     }
 }
 
+/// Parses one element of `--servers`.
+pub(super) fn server(text: &str) -> Result<String, String> {
+    match text.trim() {
+        text if text.contains("://") => Err("expected HOST:PORT without a scheme; --tls selects TLS".to_owned()),
+        text if text.contains('/') => {
+            Err("expected HOST:PORT without a chroot; prepend the chroot to each path instead".to_owned())
+        }
+        text if text.is_empty() || (text.contains(':') && !text.ends_with(']')) => Ok(text.to_owned()),
+        host => Ok(format!("{host}:{DEFAULT_PORT}")),
+    }
+}
+
 /// The host of "host:port", without the brackets of an IPv6 address.
 pub(super) fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
@@ -70,6 +82,12 @@ mod tests {
             assert_eq!(ConnectString::parse(text), Ok(expected));
         }
         assert!(ConnectString::parse("/a").is_err() && ConnectString::parse("a:1/b//c").is_err());
+    }
+
+    #[test]
+    fn server_has_a_default_port_but_no_scheme_or_chroot() {
+        assert_eq!(["zoo1", " a:1", "[::1]"].map(|text| server(text).unwrap()), ["zoo1:2181", "a:1", "[::1]:2181"]);
+        assert!(server("http://a:1").unwrap_err().contains("scheme") && server("a:1/kafka").unwrap_err().contains("chroot"));
     }
 
     #[test]

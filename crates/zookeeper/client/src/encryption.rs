@@ -1,6 +1,7 @@
 //! Connects to a server in plaintext or with TLS.
 
 use super::connect_string::host;
+use super::variables;
 use clap::Args;
 use cli::dev_endpoints::DevTlsFiles;
 use std::io;
@@ -14,13 +15,13 @@ pub struct ZkTlsArgs {
     /// Use TLS, as required by a secureClientPort. Implied by --cacert and --cert
     #[arg(long, global = true, help_heading = "TLS")]
     pub(super) tls: bool,
-    /// CA bundle for verifying server certificates [default: the system trust store]
+    /// CA bundle for verifying server certificates [default: QUORATE_ZK_CACERT, else the system trust store]
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     cacert: Option<PathBuf>,
-    /// Client certificate
+    /// Client certificate [default: QUORATE_ZK_CERT]
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     cert: Option<PathBuf>,
-    /// Private key of the client certificate
+    /// Private key of the client certificate [default: QUORATE_ZK_KEY]
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     key: Option<PathBuf>,
 }
@@ -35,6 +36,17 @@ impl ZkTlsArgs {
     pub fn from_files(files: [Option<String>; 3]) -> ZkTlsArgs {
         let [cacert, cert, key] = files.map(|file| file.map(PathBuf::from));
         ZkTlsArgs { tls: true, cacert, cert, key }
+    }
+
+    /// Takes the files that the command line omits from the `QUORATE_ZK_*` variables.
+    pub fn or_variables(&self) -> ZkTlsArgs {
+        let file = |given: &Option<PathBuf>, name: &str| given.clone().or_else(|| variables::get(name).map(PathBuf::from));
+        ZkTlsArgs {
+            tls: self.tls,
+            cacert: file(&self.cacert, "CACERT"),
+            cert: file(&self.cert, "CERT"),
+            key: file(&self.key, "KEY"),
+        }
     }
 
     /// Loads the TLS files.

@@ -23,6 +23,8 @@ mod snapshot;
 mod status;
 mod top;
 mod tree;
+mod user;
+mod variables;
 mod watch;
 mod writes;
 
@@ -33,6 +35,7 @@ pub use options::{ConnectionArgs, ZkSubcommand};
 pub use script::run as run_script;
 pub use snapshot::create_data_dir;
 pub use status::{srvr, status_if_zookeeper};
+pub use user::ZkUserArgs;
 pub use writes::write_node;
 
 use bytes::Bytes;
@@ -49,6 +52,22 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Runs a subcommand and prints any error to stderr.
 pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
+    use snapshot::SnapshotAction::{Restore, Status};
+    // The variables describe one ensemble, whose credentials must not reach the other side of a copy.
+    if matches!(
+        action,
+        ZkSubcommand::Copy(_) | ZkSubcommand::Snapshot { action: Status { .. } | Restore { data_dir: Some(_), .. } }
+    ) {
+        return run_resolved(connection_args, action);
+    }
+    match connection_args.with_variables() {
+        Ok(connection_args) => run_resolved(&connection_args, action),
+        Err(reason) => report_failure(action, &reason),
+    }
+}
+
+/// Like [`run`], without reading any variable.
+fn run_resolved(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
         Ok(runtime) => match *action {
@@ -62,21 +81,19 @@ pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode 
         },
         Err(error) => Err(format!("cannot start the async runtime: {error}")),
     };
-    match outcome {
-        Ok(code) => code,
-        Err(reason) => {
-            eprintln!("quorate zk: {reason}");
-            if matches!(action, ZkSubcommand::Status { check: true }) { health::EXIT_UNKNOWN.into() } else { ExitCode::FAILURE }
-        }
-    }
+    outcome.unwrap_or_else(|reason| report_failure(action, &reason))
+}
+
+fn report_failure(action: &ZkSubcommand, reason: &str) -> ExitCode {
+    eprintln!("quorate zk: {reason}");
+    if matches!(action, ZkSubcommand::Status { check: true }) { health::EXIT_UNKNOWN.into() } else { ExitCode::FAILURE }
 }
 
 async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), String> {
     if let ZkSubcommand::Copy(options) = action {
         return copy::run(options, connection_args).await;
     }
-    let security = connection_args.security_args.load(&connection_args.encryption)?;
-    let connection_args = &ConnectionArgs { security, ..connection_args.clone() };
+    let connection_args = &connection_args.load()?;
     if let ZkSubcommand::Top(options) = action {
         return top::run(connection_args, options).await;
     }
@@ -177,8 +194,9 @@ async fn open(
 }
 
 fn servers(connection_args: &ConnectionArgs) -> Vec<String> {
-    if !connection_args.servers.is_empty() {
-        return connection_args.servers.clone();
+    if let Some(servers) = [&connection_args.servers, &connection_args.default_servers].into_iter().find(|list| !list.is_empty())
+    {
+        return servers.clone();
     }
     select_dev(Product::Zookeeper, DEFAULT_SERVER).map_or_else(|| vec![DEFAULT_SERVER.to_owned()], |dev| dev.endpoints)
 }

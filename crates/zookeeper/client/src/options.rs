@@ -4,20 +4,28 @@ mod subcommands;
 
 pub(crate) use subcommands::{AclAction, ConfigArgs, MultiOperation, QuotaAction, ReconfigArgs, operation};
 
+use super::connect_string::server;
 use super::copy::CopyArgs;
 use super::encryption::ZkTlsArgs;
 use super::security::{Security, SecurityArgs};
+use super::user::ZkUserArgs;
+use super::variables;
 use clap::{Arg, ArgMatches, Args, Command, Subcommand};
 use std::time::Duration;
 
 /// Connection and output options.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ConnectionArgs {
-    /// Comma-separated servers [default: those of a running `quorate dev --zookeeper`, otherwise 127.0.0.1:2181]
-    #[arg(long, visible_alias = "endpoints", value_delimiter = ',', global = true)]
+    /// Comma-separated servers [default: QUORATE_ZK_ENDPOINTS, else a running `quorate dev --zookeeper`, else 127.0.0.1:2181]
+    #[arg(long, visible_alias = "endpoints", value_delimiter = ',', value_parser = server, global = true)]
     pub servers: Vec<String>,
-    /// Authenticate with digest credentials
-    #[arg(long, visible_alias = "user", value_name = "USER:PASSWORD", global = true)]
+    /// The servers from the environment. Unlike `servers`, they select no target for a restore.
+    #[arg(skip)]
+    pub(crate) default_servers: Vec<String>,
+    #[command(flatten)]
+    pub(crate) user: ZkUserArgs,
+    /// Authenticate with these digest credentials, unchanged
+    #[arg(long, value_name = "USER:PASSWORD", global = true)]
     pub digest: Option<String>,
     /// Authenticate with any scheme, such as "digest:user:password". Can be repeated
     #[arg(long, value_name = "SCHEME:CREDENTIALS", value_parser = identity, global = true)]
@@ -26,7 +34,7 @@ pub struct ConnectionArgs {
     #[arg(long, global = true)]
     pub json: bool,
     /// Timeout in seconds
-    #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds, global = true)]
+    #[arg(long, alias = "command-timeout", value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds, global = true)]
     pub timeout: Duration,
     #[command(flatten)]
     pub encryption: ZkTlsArgs,
@@ -50,8 +58,36 @@ impl ConnectionArgs {
 
     /// Applies that option from the matches of `quorate zk`.
     pub fn apply_output_option(&mut self, matches: &ArgMatches) {
-        let mut levels = std::iter::successors(Some(matches), |matches| Some(matches.subcommand()?.1));
-        self.json |= levels.any(|matches| matches.get_one::<String>(WRITE_OUT).is_some_and(|format| format == "json"));
+        let levels = std::iter::successors(Some(matches), |matches| Some(matches.subcommand()?.1));
+        let format = levels.filter_map(|matches| matches.get_one::<String>(WRITE_OUT).cloned()).last();
+        self.json |= format.or_else(|| variables::get("WRITE_OUT")).is_some_and(|format| format == "json");
+    }
+
+    /// Fills in the options that the command line omits. Its credentials and its TLS configuration replace the variables.
+    pub(crate) fn with_variables(&self) -> Result<ConnectionArgs, String> {
+        let mut args = self.clone();
+        let SecurityArgs { client_configuration, jaas, sasl } = &self.security_args;
+        if self.user.user.is_some() || (self.digest.is_none() && self.auth.is_empty() && jaas.is_none() && sasl.is_none()) {
+            args.user = self.user.or_variables();
+        }
+        if client_configuration.is_none() {
+            args.encryption = self.encryption.or_variables();
+        }
+        if let Some(listed) = variables::get("ENDPOINTS").filter(|_| self.servers.is_empty()) {
+            let servers = listed.split(',').filter(|address| !address.trim().is_empty()).map(server).collect::<Result<_, _>>();
+            args.default_servers = servers.map_err(|reason| format!("invalid QUORATE_ZK_ENDPOINTS {listed:?}: {reason}"))?;
+        }
+        Ok(args)
+    }
+
+    /// Reads the TLS and SASL files, which may re-execute the process, and only then prompts for a password.
+    pub(crate) fn load(&self) -> Result<ConnectionArgs, String> {
+        let security = self.security_args.load(&self.encryption)?;
+        Ok(ConnectionArgs { security, digest: self.load_digest()?, ..self.clone() })
+    }
+
+    pub(crate) fn load_digest(&self) -> Result<Option<String>, String> {
+        Ok(self.user.digest()?.or_else(|| self.digest.clone()))
     }
 }
 
@@ -90,7 +126,7 @@ pub enum ZkSubcommand {
         /// New data [default: read from standard input]
         data: Option<String>,
         /// Fail unless the node has this data version
-        #[arg(long, default_value_t = -1, hide_default_value = true, allow_negative_numbers = true)]
+        #[arg(short, long, default_value_t = -1, hide_default_value = true, allow_negative_numbers = true)]
         version: i32,
     },
     /// Delete a node
@@ -103,7 +139,7 @@ pub enum ZkSubcommand {
         #[arg(short, long, conflicts_with = "version")]
         recursive: bool,
         /// Fail unless the node has this data version
-        #[arg(long, default_value_t = -1, hide_default_value = true, allow_negative_numbers = true)]
+        #[arg(short, long, default_value_t = -1, hide_default_value = true, allow_negative_numbers = true)]
         version: i32,
     },
     /// Print a node's metadata

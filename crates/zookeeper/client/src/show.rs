@@ -45,6 +45,11 @@ pub(super) fn created(path: &str, json: bool) -> String {
     if json { format!("{}\n", json!({ "path": path })) } else { format!("{path}\n") }
 }
 
+/// The result of a write that has no text output.
+pub(super) fn changed(path: &str, json: bool) -> String {
+    if json { created(path, true) } else { String::new() }
+}
+
 /// JSON has no byte strings, so data that is not UTF-8 is printed in base64.
 pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) -> String {
     let text = data.map(|data| std::str::from_utf8(data));

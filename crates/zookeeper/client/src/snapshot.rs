@@ -38,6 +38,9 @@ pub enum SnapshotAction {
 
 pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Result<(), String> {
     let (text, json) = match action {
+        SnapshotAction::Restore { data_dir: Some(_), .. } if !args.servers.is_empty() => {
+            return Err("--servers and --data-dir select different targets; pass only one".into());
+        }
         SnapshotAction::Save { file } => describe(file, &save(args, file).await?, "Saved the snapshot "),
         SnapshotAction::Status { file } => describe(file, &with_progress("verifying the snapshot", || load(file))?, ""),
         SnapshotAction::Restore { file, data_dir: Some(dir) } => {

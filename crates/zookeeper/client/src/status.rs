@@ -49,13 +49,15 @@ pub fn status_if_zookeeper(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
     let probes = runtime.block_on(probe_all(&args.servers, &args));
     runtime.shutdown_background();
-    probes.iter().any(|probe| probe.contact == Contact::Responded).then(|| super::run(&args, &ZkSubcommand::Status { check }))
+    probes
+        .iter()
+        .any(|probe| probe.contact == Contact::Responded)
+        .then(|| super::run_resolved(&args, &ZkSubcommand::Status { check }))
 }
 
 /// Queries each server separately, so that one being down does not hide the others' status.
 pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Result<ExitCode, String> {
-    let security = connection_args.security_args.load(&connection_args.encryption)?;
-    let connection_args = &ConnectionArgs { security, ..connection_args.clone() };
+    let connection_args = &connection_args.load()?;
     let servers = super::servers(connection_args);
     let probes = probe_all(&servers, connection_args).await;
     let mut survey = Survey::run(&probes, connection_args).await;

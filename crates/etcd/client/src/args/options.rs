@@ -1,6 +1,7 @@
 //! Connection and output options.
 
 use crate::output::Format;
+use crate::user::MISSING_USER;
 use clap::builder::{BoolishValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{ArgAction, Args, FromArgMatches};
 use cli::dev_endpoints::DevTlsFiles;
@@ -86,21 +87,63 @@ impl OutputArgs {
     pub fn is_json(&self) -> bool {
         self.json || self.write_out.as_deref() == Some("json")
     }
+
+    /// Like [`OutputArgs::is_json`], for a command that also reads the `ETCDCTL_*` variables.
+    pub fn is_json_for_etcd(&self) -> bool {
+        self.is_json() || (self.write_out.is_none() && variable("WRITE_OUT").is_some_and(|format| format == "json"))
+    }
 }
 
 #[derive(Args, Default)]
 pub(crate) struct QuorateOptions {
-    /// Output format
+    /// Output format [default: ETCDCTL_WRITE_OUT]
     #[arg(short, long, value_name = "FORMAT", value_parser = quorate_format())]
     pub(crate) write_out: Option<Format>,
     /// Same as -w json
     #[arg(long, conflicts_with = "write_out")]
     pub(crate) json: bool,
-    /// Request timeout, including retries
-    #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds)]
-    pub(crate) timeout: Duration,
+    /// Request timeout, including retries [default: ETCDCTL_COMMAND_TIMEOUT, else 8]
+    #[arg(long, alias = "command-timeout", value_name = "SECONDS", value_parser = cli::units::seconds)]
+    pub(crate) timeout: Option<Duration>,
+    /// Timeout for each connection attempt; with several endpoints, at most a quarter of --timeout [default: ETCDCTL_DIAL_TIMEOUT, else 1]
+    #[arg(long, value_name = "SECONDS", value_parser = cli::units::seconds)]
+    pub(crate) dial_timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) connection: ConnectionArgs,
+}
+
+impl QuorateOptions {
+    /// Fills in the options that the command line omits, and warns about settings without effect.
+    pub(crate) fn apply_variables(&mut self, prints_values_only: bool) {
+        if self.write_out.is_none() && !self.json && !prints_values_only {
+            let format = parse_variable("WRITE_OUT", |name| format_named(name).ok_or("expected simple, table or json"));
+            // `simple` is etcdctl's default, and selects each command's own.
+            self.write_out = format.filter(|format| *format != Format::Simple);
+        }
+        self.timeout = self.timeout.or_else(|| parse_variable("COMMAND_TIMEOUT", go_duration));
+        self.dial_timeout = self.dial_timeout.or_else(|| parse_variable("DIAL_TIMEOUT", go_duration));
+        let ConnectionArgs { endpoints, user, password, token, .. } = &mut self.connection;
+        if user.is_none() {
+            *token = variable("AUTH_JWT_TOKEN");
+        }
+        if user.is_none() && password.is_some() {
+            eprintln!("quorate: warning: {MISSING_USER}");
+        }
+        if endpoints.is_empty() && variable("DISCOVERY_SRV").is_some() {
+            eprintln!("quorate: warning: only etcdctl reads ETCDCTL_DISCOVERY_SRV; set --endpoints");
+        }
+    }
+}
+
+/// Returns the value of `ETCDCTL_{name}`, unless it is empty.
+fn variable(name: &str) -> Option<String> {
+    std::env::var(format!("ETCDCTL_{name}")).ok().filter(|value| !value.is_empty())
+}
+
+/// An invalid value is only a warning, because it may be valid for etcdctl.
+fn parse_variable<T>(name: &str, parse: impl Fn(&str) -> Result<T, &'static str>) -> Option<T> {
+    let value = variable(name)?;
+    parse(&value).inspect_err(|reason| eprintln!("quorate: warning: ignoring ETCDCTL_{name}={value}: {reason}")).ok()
 }
 
 #[derive(Args)]
@@ -163,11 +206,17 @@ impl ArgExt for clap::Arg {
 fn quorate_format() -> impl TypedValueParser<Value = Format> {
     let formats =
         [("simple", "Plain text"), ("table", "Aligned columns"), ("json", "etcdctl's JSON, with keys and values in base64")];
-    PossibleValuesParser::new(formats.map(|(name, help)| PossibleValue::new(name).help(help))).map(|name| match name.as_str() {
-        "table" => Format::Columns,
-        "json" => Format::Json,
-        _ => Format::Simple,
-    })
+    PossibleValuesParser::new(formats.map(|(name, help)| PossibleValue::new(name).help(help)))
+        .map(|name| format_named(&name).unwrap_or(Format::Simple))
+}
+
+fn format_named(name: &str) -> Option<Format> {
+    match name {
+        "simple" => Some(Format::Simple),
+        "table" => Some(Format::Columns),
+        "json" => Some(Format::Json),
+        _ => None,
+    }
 }
 
 pub(crate) fn go_duration(text: &str) -> Result<Duration, &'static str> {

@@ -58,6 +58,10 @@ async fn clients(ctx: &Context, scope: ScopeArgs) -> Result<Vec<(String, Client)
         args.endpoints = members.into_iter().flat_map(|member| member.client_ur_ls).collect();
         client.endpoints = Endpoint::parse_leniently(&args).map_err(Error::usage)?;
     }
+    args.endpoints.retain(|endpoint| !endpoint.is_empty() || ctx.is_etcdctl());
+    if args.endpoints.is_empty() {
+        args.endpoints = client.endpoints.iter().map(Endpoint::to_string).collect();
+    }
     Ok(args.endpoints.into_iter().zip(client.split()).collect())
 }
 

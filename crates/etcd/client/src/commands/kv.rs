@@ -25,6 +25,9 @@ pub(super) async fn get(ctx: &Context, args: &GetArgs) -> Result {
     if ctx.is_etcdctl() && args.print_value_only && ctx.printer.format != Format::Simple {
         return Err(Error::usage("print-value-only is only for `--write-out=simple`"));
     }
+    if args.print_value_only && ctx.printer.format != Format::Simple {
+        eprintln!("quorate: warning: --print-value-only has no effect without -w simple");
+    }
     let selection = match args {
         GetArgs { count_only: true, .. } => Selection::Count,
         GetArgs { print_value_only: true, .. } => Selection::Values,

@@ -1,6 +1,6 @@
 //! `alarm`, `downgrade` and `move-leader`.
 
-use super::Context;
+use super::{Context, member};
 use crate::args::cluster::AlarmCommand;
 use crate::args::etcdctl::DowngradeCommand;
 use crate::connection::Client;
@@ -51,10 +51,16 @@ pub(crate) async fn downgrade(ctx: &Context, command: DowngradeCommand) -> Resul
     ctx.printer.text(&response, &format!("Downgrade {verb} success, cluster version {}\n", response.version))
 }
 
-pub(crate) async fn move_leader(ctx: &Context, target_id: u64) -> Result {
+pub(crate) async fn move_leader(ctx: &Context, target: &str) -> Result {
+    let client = ctx.client()?;
+    let target_id = member::resolve(ctx, &client, target).await?;
+    let mut failure = Error::usage(if ctx.is_etcdctl() {
+        format!("no leader endpoint given at [{}]", ctx.connection.endpoints.join(" "))
+    } else {
+        "no endpoint is the leader; add the leader to --endpoints (`quorate status` names it)".to_owned()
+    });
     let mut statuses: FuturesUnordered<_> =
-        ctx.client()?.split().into_iter().map(async |client| (status(&client).await, client)).collect();
-    let mut failure = Error::usage(format!("no leader endpoint given at [{}]", ctx.connection.endpoints.join(" ")));
+        client.split().into_iter().map(async |client| (status(&client).await, client)).collect();
     while let Some((status, client)) = statuses.next().await {
         let Ok(status) = status.map_err(|error| failure = error) else { continue };
         if status.header().member_id == status.leader {

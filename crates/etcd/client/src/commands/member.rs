@@ -14,8 +14,7 @@ const UNHEALTHY_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(ctx: &Context, command: MemberCommand) -> Result {
     let client = &ctx.client()?;
-    let resolve =
-        async |member: &str| if ctx.is_etcdctl() { member_id(member).map_err(Error::usage) } else { find(client, member).await };
+    let resolve = async |member: &str| resolve(ctx, client, member).await;
     match command {
         MemberCommand::List { consistency } => {
             let (mut client, request) = (client.clone(), pb::MemberListRequest { linearizable: consistency == "l" });
@@ -81,6 +80,11 @@ async fn check_new_member(client: &Client, name: &str, peer_urls: &[String]) -> 
         return Ok(());
     };
     Err(Error::usage(format!("member {id:x} is already named {name}; choose another name, or remove that member first")))
+}
+
+/// Returns the ID that an argument stands for. etcdctl accepts no names.
+pub(super) async fn resolve(ctx: &Context, client: &Client, member: &str) -> Result<u64> {
+    if ctx.is_etcdctl() { member_id(member).map_err(Error::usage) } else { find(client, member).await }
 }
 
 /// Returns the ID of the member with this ID or name.

@@ -46,7 +46,7 @@ pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Resul
         (code, outcome) = report(ctx, check).await?;
         outcome
     });
-    if code.is_none() && matches!(ctx.printer.format, Format::Columns | Format::Json) {
+    if code.is_none() {
         let (endpoints, tls) = (ctx.connection.endpoints.clone(), ctx.connection.tls.clone());
         let (tls_files, json) = ([tls.cacert, tls.cert, tls.key], matches!(ctx.printer.format, Format::Json));
         if let Some(code) = fallback(StatusOptions { endpoints, tls_files, timeout: ctx.policy.timeout, json, check }) {

@@ -56,7 +56,7 @@ fn execute(Etcdctl { command, options }: Etcdctl) -> Result {
         EtcdctlCommand::Defrag { scope, .. } => block_on(endpoint::defragment(ctx, scope)),
         EtcdctlCommand::Downgrade(command) => block_on(maintenance::downgrade(ctx, command)),
         EtcdctlCommand::Endpoint(command) => block_on(endpoint::run(ctx, command)),
-        EtcdctlCommand::MoveLeader { id } => block_on(maintenance::move_leader(ctx, id)),
+        EtcdctlCommand::MoveLeader { id } => block_on(maintenance::move_leader(ctx, &format!("{id:x}"))),
         EtcdctlCommand::Options => {
             let template = "The following options can be passed to any command:\n\n{options}";
             output::write(definition().help_template(template).render_help().to_string())

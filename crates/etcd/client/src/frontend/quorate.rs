@@ -19,14 +19,21 @@ pub struct Command {
 impl Command {
     /// Runs the command, and reports any error on standard error.
     pub fn run(self, status_fallback: status::StatusFallback) -> ExitCode {
-        let QuorateOptions { write_out, json, timeout, connection } = self.options;
+        let QuorateOptions { write_out, json, timeout, dial_timeout, connection } = self.options;
         let format = write_out.or(json.then_some(Format::Json)).unwrap_or(match *self.command {
             QuorateCommand::Status { .. } | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => {
                 Format::Columns
             }
             _ => Format::Simple,
         });
-        let ctx = Context::new(connection, Policy { timeout, ..Policy::QUORATE }, format, false);
+        let timeout = timeout.unwrap_or(Policy::QUORATE.timeout);
+        let connect_timeout = match dial_timeout.filter(|timeout| !timeout.is_zero()) {
+            None => Policy::QUORATE.connect_timeout,
+            Some(dial_timeout) if connection.endpoints.len() == 1 => dial_timeout,
+            // A hung member must leave time to try the others again.
+            Some(dial_timeout) => dial_timeout.min(Policy::QUORATE.connect_timeout.max(timeout / 4)),
+        };
+        let ctx = Context::new(connection, Policy { timeout, connect_timeout, ..Policy::QUORATE }, format, false);
         let result = match *self.command {
             QuorateCommand::Shared(command) => commands::run(&ctx, command),
             QuorateCommand::Status { check } => {
@@ -35,7 +42,7 @@ impl Command {
             QuorateCommand::Alarm(command) => block_on(maintenance::alarm(&ctx, command)),
             QuorateCommand::Endpoint(command) => block_on(endpoint::run(&ctx, command)),
             QuorateCommand::Defrag { scope } => block_on(endpoint::defragment(&ctx, scope)),
-            QuorateCommand::MoveLeader { id } => block_on(maintenance::move_leader(&ctx, id)),
+            QuorateCommand::MoveLeader { member } => block_on(maintenance::move_leader(&ctx, &member)),
             QuorateCommand::Top(args) => block_on(commands::top::run(&ctx, &args)),
             QuorateCommand::ClusterVersion(command) => block_on(commands::version::run(&ctx, command)),
             QuorateCommand::Restore(args) => restore::run(&args, Dialect::Quorate),
@@ -84,9 +91,12 @@ impl FromArgMatches for Command {
         while let Some((_, child)) = leaf.subcommand() {
             leaf = child;
         }
-        let contacts_cluster = leaf.ids().any(|id| id == "timeout");
+        // Only options with a default value are always present.
+        let contacts_cluster = leaf.ids().any(|id| id == "insecure_transport");
         let options = if contacts_cluster {
-            QuorateOptions::from_arg_matches(leaf)?
+            let mut options = QuorateOptions::from_arg_matches(leaf)?;
+            options.apply_variables(leaf.try_get_one("print_value_only").ok().flatten() == Some(&true));
+            options
         } else {
             let (write_out, json) = (leaf.try_get_one("write_out").ok().flatten(), leaf.try_get_one("json").ok().flatten());
             QuorateOptions { write_out: write_out.copied(), json: json == Some(&true), ..Default::default() }

@@ -26,6 +26,7 @@ impl Printer {
                 Selection::Values => self.byte_lines("", kvs.iter().map(|kv| &kv.value[..])),
                 Selection::Count => format!("{count}\n").into_bytes(),
             }),
+            Format::Columns if matches!(selection, Selection::Count) => self.print(format!("{count}\n")),
             Format::Columns => match count - kvs.len() as i64 {
                 omitted @ 1.. => self.print(format!("{}{omitted} more\n", key_table(kvs))),
                 _ => self.print(key_table(kvs)),

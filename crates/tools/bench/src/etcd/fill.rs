@@ -56,7 +56,7 @@ async fn run(options: &FillArgs, servers: &Servers) -> Result<String, String> {
     let names = servers.processes.iter().map(|(server, _)| server.clone());
     let members = names.zip(empty).zip(usage()).map(|((server, empty), filled)| MemberMemory { server, empty, filled });
     let members: Vec<MemberMemory> = members.collect();
-    Ok(if options.servers.output.is_json() {
+    Ok(if options.servers.output.is_json_for_etcd() {
         format_json(options, elapsed, &members)
     } else {
         format_text(options, elapsed, &members)

@@ -27,7 +27,7 @@ pub(super) async fn measure(options: &IdleArgs) -> Result<String, String> {
     let result = run(options, &servers).await;
     servers.shutdown().await;
     let (baseline, watched) = result?;
-    Ok(if options.servers.output.is_json() {
+    Ok(if options.servers.output.is_json_for_etcd() {
         format_json(options, &baseline, &watched)
     } else {
         format_text(options, &baseline, &watched)

@@ -50,7 +50,7 @@ pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> 
     let result = run(options, &servers).await;
     servers.shutdown().await;
     let (result, compactions) = result?;
-    if options.servers.output.is_json() {
+    if options.servers.output.is_json_for_etcd() {
         let mut object = result.json();
         object.extend([
             ("load".to_owned(), json!("kubernetes")),

@@ -70,7 +70,7 @@ async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String, String> {
     } else {
         verify_lease_count(&connections[0], leases.len()).await?;
     }
-    Ok(if options.servers.output.is_json() {
+    Ok(if options.servers.output.is_json_for_etcd() {
         let object = json!({
             "load": "lease",
             "peer": implementation_name(&options.servers),

@@ -29,7 +29,7 @@ pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
     servers.shutdown().await;
     let (baseline, concurrent, listed) = result?;
     let megabytes_per_second = listed as f64 / 1e6 / concurrent.elapsed.as_secs_f64();
-    if options.servers.output.is_json() {
+    if options.servers.output.is_json_for_etcd() {
         let object = json!({
             "load": "puts beside lists",
             "peer": implementation_name(&options.servers),

@@ -25,7 +25,7 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     let elapsed = run(options, &mut servers).await;
     servers.shutdown().await;
     let (seconds, bytes) = (elapsed?.as_secs_f64(), keyspace_bytes(options));
-    if options.servers.output.is_json() {
+    if options.servers.output.is_json_for_etcd() {
         let peer = implementation_name(&options.servers);
         let object = json!({"load": "replace", "peer": peer, "keys": options.keys, "keyspace_bytes": bytes, "serves_s": seconds});
         return Ok(format!("{object}\n"));

@@ -31,7 +31,11 @@ pub(super) async fn measure(kind: Kind, options: &KeyWorkloadArgs) -> Result<Str
     let result = run(kind, options, &servers).await;
     servers.shutdown().await;
     let result = result?;
-    Ok(if options.servers.output.is_json() { format_json(kind, options, &result) } else { format_text(kind, options, &result) })
+    Ok(if options.servers.output.is_json_for_etcd() {
+        format_json(kind, options, &result)
+    } else {
+        format_text(kind, options, &result)
+    })
 }
 
 async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result<LoadResult, String> {

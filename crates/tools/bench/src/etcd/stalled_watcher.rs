@@ -26,7 +26,7 @@ pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
     servers.shutdown().await;
     let [baseline, stalled] = result?;
     let ratio = stalled.quantile(0.99) / baseline.quantile(0.99);
-    Ok(if options.servers.output.is_json() {
+    Ok(if options.servers.output.is_json_for_etcd() {
         let object = json!({
             "load": "watch that is never read",
             "peer": implementation_name(&options.servers),

@@ -35,7 +35,7 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     let starts = run(options, &mut servers).await;
     servers.shutdown().await;
     let starts = starts?;
-    Ok(if options.servers.output.is_json() { format_json(options, &starts) } else { format_text(options, &starts) })
+    Ok(if options.servers.output.is_json_for_etcd() { format_json(options, &starts) } else { format_text(options, &starts) })
 }
 
 async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupResult>, String> {

@@ -73,7 +73,7 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<String, String> {
     }
     // A failed put may or may not have been applied.
     let missing = if puts.stats.failed == 0 { expected.saturating_sub(events.requests()) } else { 0 };
-    Ok(if options.servers.output.is_json() {
+    Ok(if options.servers.output.is_json_for_etcd() {
         format_json(options, &puts, &events, missing)
     } else {
         format_text(options, &puts, &events, missing)

@@ -77,10 +77,11 @@ impl CopyArgs {
         let shared_properties = shared.security_args.properties(&ClientProperties::default())?;
         let (from_properties, to_properties) = (from.properties(&shared_properties)?, to.properties(&shared_properties)?);
         use_krb5_conf(&[&from_properties, &to_properties]).map_err(|error| error.to_string())?;
+        let digest = shared.load_digest()?;
         let load = |side, own: &SecurityArgs, properties, auth: &[AuthCredentials]| -> Result<ConnectionArgs, String> {
             let tls = (self.plain != Some(side)).then_some(&shared.encryption);
             let security = own.load_side(&shared.security_args, tls, properties)?;
-            let args = ConnectionArgs { security, ..shared.clone() };
+            let args = ConnectionArgs { security, digest: digest.clone(), ..shared.clone() };
             Ok(if auth.is_empty() { args } else { ConnectionArgs { digest: None, auth: auth.to_vec(), ..args } })
         };
         Ok([

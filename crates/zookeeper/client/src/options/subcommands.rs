@@ -149,21 +149,22 @@ pub enum MultiOperation {
         #[arg(value_parser = path)]
         path: String,
         data: String,
-        #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
+        #[arg(short, long, default_value_t = -1, allow_negative_numbers = true)]
         version: i32,
     },
     /// Delete a node
+    #[command(alias = "delete")]
     Rm {
         #[arg(value_parser = path)]
         path: String,
-        #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
+        #[arg(short, long, default_value_t = -1, allow_negative_numbers = true)]
         version: i32,
     },
     /// Abort unless the node exists and has this data version
     Check {
         #[arg(value_parser = path)]
         path: String,
-        #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
+        #[arg(short, long, default_value_t = -1, allow_negative_numbers = true)]
         version: i32,
     },
 }

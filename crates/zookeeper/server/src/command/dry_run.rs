@@ -46,6 +46,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     for (id, server) in &config.ensemble.servers {
         facts.push(("ensemble", format!("server.{}={server}", id.0)));
     }
+    facts.push(("client TLS", describe_client_tls(&config, &values)));
     facts.extend(security_facts(&config));
     facts.extend(kerberos_auth::facts(&config));
     facts.push(("admin", format_address(config.admin_address)));
@@ -56,7 +57,9 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     facts.extend(config.audit.as_ref().map(|audit| ("audit log", audit.output.to_string())));
     let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
     facts.push(("sessions", format!("time out after {min} to {max} ms, as requested by the client")));
-    let purge = config.purge_interval.map_or("off".to_owned(), |interval| format!("every {} s", interval.as_secs()));
+    let purge = config.purge_interval.map_or("off".to_owned(), |interval| {
+        format!("every {} s, keeps {} snapshots", interval.as_secs(), config.snapshots_kept)
+    });
     facts.extend([("autopurge", purge), ("quotas", if config.enforce_quota { "enforced" } else { "only logged" }.to_owned())]);
     Ok(CheckReport { facts, warnings })
 }
@@ -75,6 +78,21 @@ pub fn check_jaas(path: &Path) -> Result<CheckReport, StartupFailure> {
     Ok(CheckReport { facts, warnings: Vec::new() })
 }
 
+fn describe_client_tls(config: &Config, values: &ConfiguredValues) -> String {
+    let mode = match &config.client_tls {
+        None => return "off".to_owned(),
+        Some(_) if config.client_address.is_none() => "required",
+        Some(tls) if tls.port_unification => "optional, also on the plaintext port",
+        Some(_) => "optional: the plaintext port is open",
+    };
+    let certificates = match values.text("ssl.clientAuth").to_ascii_lowercase().as_str() {
+        "need" => "required",
+        "want" => "optional",
+        _ => "not requested",
+    };
+    format!("{mode}; client certificates {certificates}")
+}
+
 fn security_facts(config: &Config) -> Vec<(&'static str, String)> {
     let logins = &config.logins;
     let mechanism = match &logins.users {
@@ -88,6 +106,7 @@ fn security_facts(config: &Config) -> Vec<(&'static str, String)> {
     if !config.is_standalone() {
         let tls = match config.peer_tls.as_ref().map(PeerTls::options) {
             None => "off",
+            Some(options) if !options.outbound_tls => "accepted, but this server connects without it",
             Some(options) if options.is_optional => "optional",
             Some(options) if options.verify_hostnames => "required",
             Some(_) => "required, without host name verification",
