@@ -31,5 +31,12 @@ fn client_supports_tls_and_copies_between_tls_and_plaintext() {
 
     zk(format!("status --servers {secure} --cacert ca.crt"), false, "certificate required");
     zk(format!("status --servers {secure} --cert client.crt --key client.key"), false, "not signed by a trusted CA");
+    zk(format!("whoami --servers {secure} --cert client.crt --key client.key --insecure-skip-tls-verify"), true, "CN=alice");
     zk(format!("ls --servers {secure} --cert client.crt"), false, "--cert and --key must be specified together");
+
+    let variables = [("ENDPOINTS", secure.as_str()), ("CACERT", "ca.crt"), ("CERT", "client.crt"), ("KEY", "client.key")];
+    let variables = variables.map(|(name, value)| (format!("QUORATE_ZK_{name}"), value));
+    let output =
+        Command::new(quorate_binary()).args(["zk", "whoami"]).envs(variables).current_dir(pki.path("")).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("CN=alice"), "{}", stderr_text(&output));
 }

@@ -3,17 +3,27 @@
 use clap::{Arg, Command};
 use std::ffi::OsString;
 
-const USE_ETCDCTL: &str = "where etcdctl may be a link to this program";
+const USE_ETCDCTL: &str = "run it with `etcdctl`, which may be a link to this program";
+const USE_ETCDUTL: &str = "run it with `etcdutl`, which may be a link to this program";
 const USE_ZKCLI: &str = "run it with `zkCli.sh`, which may be a link to this program";
 
-/// A command, one of its further words, and the advice for that word.
-const HINTS: [(&str, &[&str], &str); 22] = [
+/// A command, the subcommands or options that it lacks, and the advice for them. The first match applies.
+const HINTS: &[(&str, &[&str], &str)] = &[
+    ("", &["etcdctl", "etcdutl", "zkCli", "zkCli.sh", "zkServer", "zkServer.sh"], "run this program through a link of that name"),
+    ("", &["hashkv", "migrate"], USE_ETCDUTL),
+    ("", &["health", "cluster-health"], "run `quorate status` or `quorate endpoint health`"),
+    ("", &["ls"], "run `quorate get --prefix --keys-only`, or `quorate zk ls`"),
+    ("", &["set", "create"], "run `quorate put`, or use `quorate zk`"),
+    ("", &["rm", "delete"], "run `quorate del`, or `quorate zk rm`"),
     ("defrag", &["--data-dir"], "run `etcdutl defrag --data-dir`, where etcdutl may be a link to this program"),
     ("why", &["--dial-timeout"], "use --timeout"),
     ("zk", &["-server"], "use --servers"),
     ("zk", &["-timeout", "--dial-timeout"], "use --timeout, in seconds"),
     ("zk", &["-client-configuration"], "use --client-configuration"),
     ("zk", &["deleteall", "rmr"], "run `quorate zk rm -r`"),
+    ("zk", &["put"], "run `quorate zk create` or `quorate zk set`"),
+    ("zk", &["ruok", "srvr", "mntr"], "run `quorate zk status`"),
+    ("zk", &["start", "start-foreground"], "run `quorate zookeeper zoo.cfg`"),
     ("zk", &["getAcl"], "run `quorate zk acl get`"),
     ("zk", &["setAcl"], "run `quorate zk acl set`"),
     ("zk", &["listquota"], "run `quorate zk quota list`"),
@@ -30,6 +40,9 @@ const HINTS: [(&str, &[&str], &str); 22] = [
     ("zk get", &["-w"], "-w selects the output format; to watch a node, run `quorate zk watch`"),
     ("zk ls", &["-w"], "-w selects the output format; to watch a node, run `quorate zk watch`"),
     ("zk stat", &["-w"], "-w selects the output format; to watch a node, run `quorate zk watch`"),
+    ("zk config", &["-w"], "here -w watches the configuration, and takes no value; for JSON, use --json"),
+    ("get", &["--hex"], USE_ETCDCTL),
+    ("watch", &["--hex"], USE_ETCDCTL),
 ];
 
 /// A command line, without the program name.
@@ -79,10 +92,10 @@ impl Words {
         if path.is_empty() && ["lock", "elect", "make-mirror", "downgrade"].contains(&&*first) {
             return Some(etcdctl_hint(&first));
         }
-        // In `-w json`, the option is used as intended.
-        let is_format = |word: &OsString| ["simple", "table", "json"].iter().any(|format| word == format);
-        let is_given =
-            |word: &&str| self.rest.iter().any(|given| given == word) && !(*word == "-w" && self.rest.iter().any(is_format));
+        // Only `zk config` rejects `-w json`.
+        let has_format =
+            path != "zk config" && self.rest.iter().any(|word| word == "json" || word == "table" || word == "simple");
+        let is_given = |word: &&str| self.rest.iter().any(|given| given == word) && !(*word == "-w" && has_format);
         let applies = |command: &str, word: &&str| match word.starts_with('-') {
             true => path.starts_with(command) && is_given(word),
             false => path == command && first == *word,
@@ -95,7 +108,7 @@ impl Words {
 }
 
 pub(crate) fn etcdctl_hint(command: &str) -> String {
-    format!("{command} is a command of etcdctl; run `etcdctl {command}`, {USE_ETCDCTL}")
+    format!("{command} is a command of etcdctl; run `etcdctl {command}`, where etcdctl may be a link to this program")
 }
 
 /// Returns how many words the option takes, including `word`, or `None` if `word` is not this option.
@@ -148,6 +161,8 @@ mod tests {
             ("zk --servers a:1 deleteall /a", "zk rm -r"),
             ("zk -server a:1 ls /", "--servers"),
             ("zk get -w /a", "zk watch"),
+            ("zk config -w json", "--json"),
+            ("cluster-health", "quorate status"),
         ] {
             assert!(words(line).hint().is_some_and(|hint| hint.contains(expected)), "{line}");
         }

@@ -24,45 +24,50 @@ pub struct ZkTlsArgs {
     /// Private key of the client certificate [default: QUORATE_ZK_KEY]
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     key: Option<PathBuf>,
+    /// Use TLS without verifying server certificates
+    #[arg(long, global = true, help_heading = "TLS")]
+    insecure_skip_tls_verify: bool,
 }
 
 impl ZkTlsArgs {
     /// Uses the certificates of a local dev cluster.
     pub fn from_dev_files(DevTlsFiles { cacert, cert, key }: DevTlsFiles) -> ZkTlsArgs {
-        ZkTlsArgs { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
+        ZkTlsArgs {
+            tls: true,
+            cacert: Some(cacert.into()),
+            cert: Some(cert.into()),
+            key: Some(key.into()),
+            ..ZkTlsArgs::default()
+        }
     }
 
     /// Uses TLS, with an optional CA bundle, certificate and key.
     pub fn from_files(files: [Option<String>; 3]) -> ZkTlsArgs {
         let [cacert, cert, key] = files.map(|file| file.map(PathBuf::from));
-        ZkTlsArgs { tls: true, cacert, cert, key }
+        ZkTlsArgs { tls: true, cacert, cert, key, ..ZkTlsArgs::default() }
     }
 
     /// Takes the files that the command line omits from the `QUORATE_ZK_*` variables.
     pub fn or_variables(&self) -> ZkTlsArgs {
         let file = |given: &Option<PathBuf>, name: &str| given.clone().or_else(|| variables::get(name).map(PathBuf::from));
-        ZkTlsArgs {
-            tls: self.tls,
-            cacert: file(&self.cacert, "CACERT"),
-            cert: file(&self.cert, "CERT"),
-            key: file(&self.key, "KEY"),
-        }
+        ZkTlsArgs { cacert: file(&self.cacert, "CACERT"), cert: file(&self.cert, "CERT"), key: file(&self.key, "KEY"), ..*self }
     }
 
     /// Loads the TLS files.
     pub(super) fn transport(&self) -> Result<Transport, String> {
         let identity = match (self.cert.clone(), self.key.clone()) {
             (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
-            (None, None) if !self.tls && self.cacert.is_none() => return Ok(Transport::Plaintext),
+            (None, None) if !self.tls && !self.has_settings() => return Ok(Transport::Plaintext),
             (None, None) => None,
             _ => return Err("--cert and --key must be specified together".to_owned()),
         };
-        let settings = Settings { identity, ca_file: self.cacert.clone(), ..Settings::default() };
+        let insecure_skip_verify = self.insecure_skip_tls_verify;
+        let settings = Settings { identity, ca_file: self.cacert.clone(), insecure_skip_verify, ..Settings::default() };
         Ok(Transport::Tls(Connector::new(settings, None).map_err(|error| error.to_string())?, HostCheck::DialedHost))
     }
 
-    pub(super) fn has_files(&self) -> bool {
-        self.cacert.is_some() || self.cert.is_some() || self.key.is_some()
+    pub(super) fn has_settings(&self) -> bool {
+        self.cacert.is_some() || self.cert.is_some() || self.key.is_some() || self.insecure_skip_tls_verify
     }
 }
 

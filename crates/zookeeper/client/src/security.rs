@@ -107,11 +107,11 @@ impl SecurityArgs {
 }
 
 fn transport(tls: &ZkTlsArgs, properties: &mut ClientProperties) -> Result<Transport, String> {
-    if !properties.has_tls_keys() && (tls.tls || tls.has_files()) {
+    if !properties.has_tls_keys() && (tls.tls || tls.has_settings()) {
         return tls.transport();
     }
-    if tls.has_files() {
-        return Err("--cacert, --cert and --key conflict with zookeeper.ssl.* in the configuration file; use only one".to_owned());
+    if tls.has_settings() {
+        return Err("TLS options such as --cacert conflict with zookeeper.ssl.* in the configuration file; use only one".into());
     }
     if tls.tls {
         properties.set(SECURE, "true", "--tls");
