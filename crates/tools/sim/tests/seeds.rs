@@ -180,6 +180,13 @@ fn leader_replaces_a_snapshot_taken_in_read_only_mode() {
     assert_eq!(run(&options).violation, None);
 }
 
+/// A server without a versioned membership is killed between NEWLEADER and UPTODATE.
+#[test]
+fn reconfig_in_a_first_snapshot_survives_a_restart() {
+    let options = SimOptions { protocol: SimTarget::ZooKeeper, members: 3, observers: 2, ..SimOptions::new(142) };
+    assert_eq!(run(&options).violation, None);
+}
+
 #[test]
 fn zookeeper_full_stack_invariants_hold() {
     for (members, observers) in [(1, 0), (3, 0), (5, 0), (3, 2)] {

@@ -17,24 +17,43 @@ pub struct StartingMemberships {
     pub pending: Option<Ensemble>,
 }
 
-/// `pending` is from the configuration files, and `stored` from the data directory, starting with its active membership. An error
-/// explains why the server must not start.
+/// The memberships in a data directory.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StoredMemberships {
+    /// The active membership, followed by the pending or the previous ones.
+    pub all: Vec<Ensemble>,
+    /// Whether the others are marked as pending. Quorate 0.1.0 marks none.
+    pub has_pending_marks: bool,
+}
+
+impl StoredMemberships {
+    /// The memberships that may not be committed yet. The history may contain them only in a snapshot, so the log cannot replace them.
+    pub fn pending(&self) -> impl Iterator<Item = &Ensemble> {
+        let is_pending = |other: &&Ensemble| {
+            let active = &self.all[0];
+            // The first leader's version for the template affects no quorum, and would override the template's addresses.
+            let is_template = Position::from_zxid(other.version).index == 0 && other.configuration() == active.configuration();
+            // After a start from a template with reconfig disabled, the others are older, regardless of their versions.
+            active.version > 0 || self.has_pending_marks && !is_template
+        };
+        self.all.iter().skip(1).filter(is_pending)
+    }
+}
+
+/// `pending` is from the configuration files. An error explains why the server must not start.
 pub fn choose(
     configured: &Ensemble,
     pending: Option<Ensemble>,
-    stored: Vec<Ensemble>,
+    stored: &StoredMemberships,
     warnings: &mut Vec<String>,
 ) -> Result<StartingMemberships, String> {
-    let mut active = match stored.first().filter(|stored| stored.version > configured.version) {
+    let mut active = match stored.all.first().filter(|stored| stored.version > configured.version) {
         Some(later) => reconcile(configured, later.clone(), warnings)?,
         None => configured.clone(),
     };
-    active.resolve_wildcards(stored.iter().filter(|stored| !is_relocated(configured, stored)));
-    // After a start from a template with reconfig disabled, the remaining memberships are older ones, regardless of their
-    // versions.
-    let is_copy = stored.first().is_some_and(|stored| is_relocated(configured, stored));
-    let has_version = stored.first().is_some_and(|stored| stored.version > 0);
-    let pending = stored.into_iter().skip(1).filter(|_| has_version).chain(pending);
+    active.resolve_wildcards(stored.all.iter().filter(|stored| !is_relocated(configured, stored)));
+    let is_copy = stored.all.first().is_some_and(|stored| is_relocated(configured, stored));
+    let pending = stored.pending().cloned().chain(pending);
     let pending = pending.filter(|pending| pending.version > active.version).max_by_key(|pending| pending.version);
     if let Some(pending) = pending.as_ref().filter(|pending| is_copy && is_relocated(&active, pending)) {
         return Err(unrelated(pending));
@@ -106,7 +125,9 @@ mod tests {
     /// The active and the pending membership, and the number of warnings.
     fn start(configured: &str, stored: &str) -> Result<(Ensemble, Option<Ensemble>, usize), String> {
         let mut warnings = Vec::new();
-        let chosen = choose(&parse(configured), None, stored.split("\n\n").map(parse).collect(), &mut warnings)?;
+        let all = stored.split("\n\n").map(parse).collect();
+        let stored = StoredMemberships { all, has_pending_marks: stored.contains("#pending") };
+        let chosen = choose(&parse(configured), None, &stored, &mut warnings)?;
         Ok((chosen.active, chosen.pending, warnings.len()))
     }
 
@@ -131,6 +152,18 @@ mod tests {
     #[test]
     fn older_membership_does_not_become_pending() {
         assert_eq!(start(TEMPLATE, &format!("{TEMPLATE}\n\nserver.1=a:1:2 version=100000003")), Ok((parse(TEMPLATE), None, 0)));
+    }
+
+    #[test]
+    fn a_reconfig_stays_pending_before_the_first_version_is_active() {
+        let pending = "server.1=a:1:2 version=100000003";
+        assert_eq!(start(TEMPLATE, &format!("{TEMPLATE}\n\n#pending {pending}")), Ok((parse(TEMPLATE), Some(parse(pending)), 0)));
+    }
+
+    #[test]
+    fn servers_may_move_before_the_first_version_is_active() {
+        let old = "server.1=x:1:2 server.2=y:1:2";
+        assert_eq!(start(TEMPLATE, &format!("{old}\n\n#pending {old} version=100000000")), Ok((parse(TEMPLATE), None, 0)));
     }
 
     #[test]

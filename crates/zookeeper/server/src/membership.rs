@@ -1,5 +1,6 @@
 //! The memberships that this server uses: the current one, and previous ones that still count toward quorums (see the `zab`
-//! crate). They are stored in the data directory, separated by blank lines.
+//! crate). They are stored in the data directory, separated by blank lines. With `reconfigEnabled`, pending memberships take the place
+//! of the previous ones, and are marked.
 
 use crate::error::StartError;
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use consensus::{Configuration, NodeId, SmallMap};
 use std::path::Path;
 use storage::Disk;
 use tracing::{info, warn};
+use zookeeper_member::stored_membership::StoredMemberships;
 use zookeeper_storage::{read_servers, servers_file, write_servers};
 use zookeeper_wire::config::{Ensemble, Server};
 
@@ -14,6 +16,8 @@ use zookeeper_wire::config::{Ensemble, Server};
 const PREVIOUS_MARKER: &str = "\n#earlier";
 /// Follows the current membership in a notification to identify the sender as Quorate (see `peer_infos`).
 const QUORATE_MARKER: &str = "\n#quorate";
+/// Precedes each pending membership in the file. It is a comment, so Quorate 0.1.0 can read the file.
+const PENDING_MARKER: &str = "#pending\n";
 /// Maximum number of memberships accepted from peers. A healthy ensemble has only a few.
 const REPORTED_MAX: usize = 16;
 
@@ -28,6 +32,7 @@ pub(crate) struct Memberships {
     /// The current membership that each peer last reported.
     by_peer: SmallMap<NodeId, Ensemble>,
     was_standalone: bool,
+    reconfig_enabled: bool,
 }
 
 impl Memberships {
@@ -40,7 +45,8 @@ impl Memberships {
         has_history: bool,
         reconfig_enabled: bool,
     ) -> Result<Memberships, StartError> {
-        let stored = read(&disk)?;
+        let file = read(&disk)?;
+        let stored = &file.all;
         let was_standalone = stored.is_empty() && read_servers(&disk)?.is_some();
         let configuration = current.configuration();
         let mut previous: Vec<Ensemble> = Vec::new();
@@ -79,8 +85,9 @@ impl Memberships {
             )));
         }
         // The file may have the only copy of a pending membership.
-        previous.extend(stored.into_iter().skip(1).filter(|membership| reconfig_enabled && membership.version > current.version));
-        let memberships = Memberships { disk, current, previous, reported: Vec::new(), by_peer: SmallMap::new(), was_standalone };
+        previous.extend(file.pending().filter(|membership| reconfig_enabled && membership.version > current.version).cloned());
+        let (reported, by_peer) = (Vec::new(), SmallMap::new());
+        let memberships = Memberships { disk, current, previous, reported, by_peer, was_standalone, reconfig_enabled };
         write_servers(&memberships.disk, memberships.text().as_bytes())?;
         for previous in memberships.previous.iter().filter(|_| !reconfig_enabled) {
             warn!(
@@ -121,6 +128,7 @@ impl Memberships {
             reported: Vec::new(),
             by_peer: SmallMap::new(),
             was_standalone: false,
+            reconfig_enabled: false,
         }
     }
 
@@ -244,16 +252,17 @@ impl Memberships {
 
     fn text(&self) -> String {
         let texts: Vec<String> = std::iter::once(&self.current).chain(&self.previous).map(Ensemble::to_string).collect();
-        texts.join("\n\n") + "\n"
+        let marker = if self.reconfig_enabled { PENDING_MARKER } else { "" };
+        texts.join(&format!("\n\n{marker}")) + "\n"
     }
 }
 
-/// The memberships in a data directory, the active one first. Writes nothing and takes no lock.
-pub(crate) fn stored_memberships(data_dir: &Path) -> Result<Vec<Ensemble>, StartError> {
+/// The memberships in a data directory. Writes nothing and takes no lock.
+pub(crate) fn stored_memberships(data_dir: &Path) -> Result<StoredMemberships, StartError> {
     read(&Disk::read_only(data_dir))
 }
 
-fn read(disk: &Disk) -> Result<Vec<Ensemble>, StartError> {
+fn read(disk: &Disk) -> Result<StoredMemberships, StartError> {
     parse(&read_servers(disk)?.unwrap_or_default()).map_err(|reason| {
         let file = servers_file(disk);
         StartError::Data(format!(
@@ -263,11 +272,12 @@ fn read(disk: &Disk) -> Result<Vec<Ensemble>, StartError> {
     })
 }
 
-fn parse(text: &[u8]) -> Result<Vec<Ensemble>, String> {
+fn parse(text: &[u8]) -> Result<StoredMemberships, String> {
     let text = std::str::from_utf8(text).map_err(|error| error.to_string())?;
     let memberships = text.split("\n\n").filter(|membership| !membership.trim().is_empty());
     let memberships = memberships.map(|membership| membership.parse::<Ensemble>().map_err(|error| error.to_string()));
-    memberships.filter(|membership| membership.as_ref().map_or(true, |membership| !membership.servers.is_empty())).collect()
+    let all = memberships.filter(|membership| membership.as_ref().map_or(true, |membership| !membership.servers.is_empty()));
+    Ok(StoredMemberships { all: all.collect::<Result<_, _>>()?, has_pending_marks: text.contains(PENDING_MARKER) })
 }
 
 fn voter_ids(configuration: &Configuration) -> String {
@@ -330,6 +340,26 @@ mod tests {
             open(newer, true).is_ok() && open(ensemble(&[1, 2, 3]), false).is_ok(),
             "a server without history accepts an older membership"
         );
+    }
+
+    #[test]
+    fn pending_and_previous_memberships_stay_distinct_across_restarts() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("version-2")).unwrap();
+        let template = ensemble(&[1, 2, 3]);
+        let open =
+            |reconfig_enabled| Memberships::open(Disk::real(dir.path()), template.clone(), true, reconfig_enabled).unwrap();
+        let pending = || stored_memberships(dir.path()).unwrap().pending().cloned().collect::<Vec<_>>();
+        let changed = [Ensemble { version: 0x6_0000_0001, ..ensemble(&[1, 4, 5]) }];
+        open(true).update_from_log(template.clone(), changed.to_vec()).unwrap();
+        assert_eq!(pending(), changed);
+        open(true);
+        assert_eq!(pending(), changed);
+
+        assert_eq!(open(false).previous(), [changed[0].configuration()]);
+        assert_eq!(pending(), []);
+        open(true);
+        assert_eq!(pending(), []);
     }
 
     #[test]

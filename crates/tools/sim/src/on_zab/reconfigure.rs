@@ -19,7 +19,7 @@ use consensus::{Configuration, Entry, Position, Rng};
 use replica::Event;
 use std::time::Duration;
 use zab::{Membership, ReconfigSetup};
-use zookeeper_member::stored_membership;
+use zookeeper_member::stored_membership::{self, StoredMemberships};
 use zookeeper_wire::config::Ensemble;
 
 /// Number of random memberships tried to find one with a quorum.
@@ -101,7 +101,8 @@ impl MembershipRollout {
         let stored = &self.members[member].memberships;
         let versioned = |known: &Membership| Ensemble { version: known.version.zxid(), ..ensemble(&known.configuration) };
         let template = ensemble(&plan.configuration());
-        let chosen = stored_membership::choose(&template, None, stored.iter().map(versioned).collect(), &mut Vec::new())
+        let file = StoredMemberships { all: stored.iter().map(versioned).collect(), has_pending_marks: true };
+        let chosen = stored_membership::choose(&template, None, &file, &mut Vec::new())
             .expect("the data directory belongs to this ensemble");
         let find = |chosen: Ensemble| stored.iter().find(|known| known.version.zxid() == chosen.version).cloned();
         let present = find(chosen.active).unwrap_or_else(first);

@@ -59,7 +59,7 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
     let is_pod = |server: &Server| server.addresses.iter().any(|address| names.ordinal(&address.host).is_some());
     let mut lines: Vec<(u64, String)> = Vec::new();
     if has_data(data_dir).map_err(ConfigError::DataDir)? {
-        match stored_memberships(data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?.first() {
+        match stored_memberships(data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?.all.first() {
             // Java does not update the stored membership. With an outdated one, this server could lead a second ensemble.
             Some(stored) if !stored.servers.keys().map(|id| id.0).eq((0..size).map(id)) && was_used_by_java(data_dir) => {
                 return Err(ConfigError::DataDir(format!(
@@ -168,7 +168,7 @@ pub fn recover(config: &Config) -> Result<(), String> {
     let own = config.own_server().ok_or("this server has no server.N line")?.clone();
     let stored = stored_memberships(&config.data_dir).map_err(|error| error.to_string())?;
     // The version of the next epoch's start is later than that of any membership in the log.
-    let epochs = stored.iter().map(|ensemble| Position::from_zxid(ensemble.version.saturating_sub(1)).epoch);
+    let epochs = stored.all.iter().map(|ensemble| Position::from_zxid(ensemble.version.saturating_sub(1)).epoch);
     let next_epoch = epochs.fold(epoch(&config.data_dir, "acceptedEpoch")?, u64::max) + 1;
     let ensemble =
         Ensemble { servers: [(config.me(), own)].into(), version: Position::new(next_epoch, 0).zxid(), ..Ensemble::default() };

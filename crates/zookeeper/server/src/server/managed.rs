@@ -51,7 +51,8 @@ impl ManagedServer for ManagedZooKeeper {
         };
         // Only a recovery needs these, so a serving server reads no file.
         let is_stuck = protocol.is_membership_changing && core.mode() == Mode::Looking;
-        let stored = is_stuck.then(|| stored_memberships(&core.config().data_dir).ok()).flatten().unwrap_or_default();
+        let stored = is_stuck.then(|| stored_memberships(&core.config().data_dir).ok()).flatten();
+        let stored = stored.map(|stored| stored.all).unwrap_or_default();
         Some(ServerState {
             pending: stored.iter().skip(1).map(|pending| pending.servers.iter().map(describe).collect()).collect(),
             id: me.0,
