@@ -52,14 +52,14 @@ pub enum Contents {
 pub enum LayoutError {
     /// The directory contains the data of two members.
     #[error(
-        "{} contains data of two members: files of an earlier Quorate release (quorate, births, log, data, journal) and \
+        "{} contains data of two members: files of Quorate 0.1.0 (quorate, births, log, data, journal) and \
          other data in `member`. Move the data that you do not need out of the directory",
         .0.display()
     )]
     Ambiguous(PathBuf),
     /// The directory was restored from a format 2 backup of only `member`.
     #[error(
-        "{}/member is a file and holds no data: earlier Quorate releases kept their data beside it. Restore the whole data directory or a \
+        "{}/member is a file and holds no data: Quorate 0.1.0 kept its data beside it. Restore the whole data directory or a \
          snapshot, or delete the file to start an empty member",
         .0.display()
     )]

@@ -101,7 +101,7 @@ async fn collect(clients: &Clients) -> EnsembleReport {
             ports.insert(id, report.ports);
             (member.version, member.facts) = (Some(report.version), Some(report.facts));
         } else if core.shared.peer_infos.is_quorate(NodeId(id)) == Some(false) {
-            member.version = Some("Java ZooKeeper or an older Quorate".to_owned());
+            member.version = Some("Java ZooKeeper or Quorate 0.1.0".to_owned());
         } else if !responses.contains_key(&id)
             && core.shared.reports.is_connected(id)
             && core.shared.peer_infos.is_quorate(NodeId(id)).is_some()

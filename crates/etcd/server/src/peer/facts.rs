@@ -51,7 +51,7 @@ async fn fetch_from(shared: &TransportState, peer: &Peer, url: Url) -> Option<Me
 /// The version of a peer that serves no facts.
 async fn version(shared: &TransportState, peer: &Peer, url: &Url) -> Option<String> {
     if peer.link.incarnation() != 0 {
-        return Some("an earlier Quorate".to_owned());
+        return Some("Quorate 0.1.0".to_owned());
     }
     let (_, body) = shared.client.get(url, VERSION, TIMEOUT).await.ok()?;
     Some(format!("etcd {}", json::from_slice::<Versions>("a version", &body).ok()?.server))

@@ -67,7 +67,7 @@ impl Probe {
         let version = match (&facts, self.report["version"].as_str()) {
             (Some(_), Some(version)) => format!("Quorate {version}"),
             _ if self.report.is_null() => format!("etcd {}", status.version),
-            _ => "an earlier Quorate".to_owned(),
+            _ => "Quorate 0.1.0".to_owned(),
         };
         let facts = facts.unwrap_or_else(|| {
             let peers = members.iter().filter(|peer| peer.id != id);
