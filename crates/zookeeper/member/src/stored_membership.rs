@@ -13,8 +13,8 @@ use zookeeper_wire::config::Ensemble;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StartingMemberships {
     pub active: Ensemble,
-    /// An uncommitted `reconfig`.
-    pub pending: Option<Ensemble>,
+    /// Those that may not be committed, in version order.
+    pub pending: Vec<Ensemble>,
 }
 
 /// The memberships in a data directory.
@@ -43,7 +43,7 @@ impl StoredMemberships {
 /// `pending` is from the configuration files. An error explains why the server must not start.
 pub fn choose(
     configured: &Ensemble,
-    pending: Option<Ensemble>,
+    pending: Vec<Ensemble>,
     stored: &StoredMemberships,
     warnings: &mut Vec<String>,
 ) -> Result<StartingMemberships, String> {
@@ -53,10 +53,16 @@ pub fn choose(
     };
     active.resolve_wildcards(stored.all.iter().filter(|stored| !is_relocated(configured, stored)));
     let is_copy = stored.all.first().is_some_and(|stored| is_relocated(configured, stored));
-    let pending = stored.pending().cloned().chain(pending);
-    let pending = pending.filter(|pending| pending.version > active.version).max_by_key(|pending| pending.version);
-    if let Some(pending) = pending.as_ref().filter(|pending| is_copy && is_relocated(&active, pending)) {
-        return Err(unrelated(pending));
+    // All are needed: the newest may never have been logged, while a snapshot contains the one before it.
+    let mut pending: Vec<Ensemble> =
+        pending.into_iter().chain(stored.pending().cloned()).filter(|pending| pending.version > active.version).collect();
+    pending.sort_by_key(|pending| pending.version);
+    pending.dedup_by_key(|pending| pending.version);
+    for moved in pending.iter_mut().filter(|pending| is_copy && is_relocated(&active, pending)) {
+        if moved.configuration() != active.configuration() {
+            return Err(unrelated(moved));
+        }
+        *moved = Ensemble { version: moved.version, ..active.clone() };
     }
     Ok(StartingMemberships { active, pending })
 }
@@ -115,6 +121,7 @@ fn is_relocated(configured: &Ensemble, stored: &Ensemble) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloc::vec;
 
     const TEMPLATE: &str = "server.1=a:1:2 server.2=b:1:2";
 
@@ -122,12 +129,12 @@ mod tests {
         text.replace(' ', "\n").parse().unwrap()
     }
 
-    /// The active and the pending membership, and the number of warnings.
-    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Option<Ensemble>, usize), String> {
+    /// The active and the pending memberships, and the number of warnings.
+    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Vec<Ensemble>, usize), String> {
         let mut warnings = Vec::new();
         let all = stored.split("\n\n").map(parse).collect();
         let stored = StoredMemberships { all, has_pending_marks: stored.contains("#pending") };
-        let chosen = choose(&parse(configured), None, &stored, &mut warnings)?;
+        let chosen = choose(&parse(configured), Vec::new(), &stored, &mut warnings)?;
         Ok((chosen.active, chosen.pending, warnings.len()))
     }
 
@@ -146,24 +153,38 @@ mod tests {
     #[test]
     fn a_template_undoes_neither_a_committed_nor_a_pending_reconfig() {
         let (active, pending) = ("server.1=a:1:2 server.2=c:1:2 version=100000003", "server.1=a:1:2 version=100000005");
-        assert_eq!(start(TEMPLATE, &format!("{active}\n\n{pending}")), Ok((parse(active), Some(parse(pending)), 1)));
+        assert_eq!(start(TEMPLATE, &format!("{active}\n\n{pending}")), Ok((parse(active), vec![parse(pending)], 1)));
     }
 
     #[test]
     fn older_membership_does_not_become_pending() {
-        assert_eq!(start(TEMPLATE, &format!("{TEMPLATE}\n\nserver.1=a:1:2 version=100000003")), Ok((parse(TEMPLATE), None, 0)));
+        assert_eq!(start(TEMPLATE, &format!("{TEMPLATE}\n\nserver.1=a:1:2 version=100000003")), Ok((parse(TEMPLATE), vec![], 0)));
     }
 
     #[test]
     fn a_reconfig_stays_pending_before_the_first_version_is_active() {
         let pending = "server.1=a:1:2 version=100000003";
-        assert_eq!(start(TEMPLATE, &format!("{TEMPLATE}\n\n#pending {pending}")), Ok((parse(TEMPLATE), Some(parse(pending)), 0)));
+        assert_eq!(start(TEMPLATE, &format!("{TEMPLATE}\n\n#pending {pending}")), Ok((parse(TEMPLATE), vec![parse(pending)], 0)));
+    }
+
+    #[test]
+    fn a_later_reconfig_does_not_displace_an_earlier_one() {
+        let (first, second) = (parse("server.1=a:1:2 version=100000003"), parse("server.2=b:1:2 version=100000005"));
+        let stored = StoredMemberships { all: vec![parse(TEMPLATE), first.clone(), second.clone()], has_pending_marks: true };
+        let chosen = choose(&parse(TEMPLATE), vec![second.clone()], &stored, &mut Vec::new()).unwrap();
+        assert_eq!(chosen.pending, [first, second]);
+    }
+
+    #[test]
+    fn a_pending_membership_of_the_same_servers_moves_with_them() {
+        let (old, moved) = ("server.1=x:1:2 server.2=y:1:2", parse(&format!("{TEMPLATE} version=100000003")));
+        assert_eq!(start(TEMPLATE, &format!("{old}\n\n#pending {old} version=100000003")), Ok((parse(TEMPLATE), vec![moved], 0)));
     }
 
     #[test]
     fn servers_may_move_before_the_first_version_is_active() {
         let old = "server.1=x:1:2 server.2=y:1:2";
-        assert_eq!(start(TEMPLATE, &format!("{old}\n\n#pending {old} version=100000000")), Ok((parse(TEMPLATE), None, 0)));
+        assert_eq!(start(TEMPLATE, &format!("{old}\n\n#pending {old} version=100000000")), Ok((parse(TEMPLATE), vec![], 0)));
     }
 
     #[test]
@@ -173,7 +194,7 @@ mod tests {
             ("server.1=a:1:2 server.2=0.0.0.0:1:2", "version=100000003"),
             ("server.1=x:1:2 server.2=y:1:2", "version=100000003"),
         ] {
-            assert_eq!(start(TEMPLATE, &format!("{stored} {version}")), Ok((parse(&format!("{TEMPLATE} {version}")), None, 0)));
+            assert_eq!(start(TEMPLATE, &format!("{stored} {version}")), Ok((parse(&format!("{TEMPLATE} {version}")), vec![], 0)));
         }
     }
 
@@ -182,6 +203,6 @@ mod tests {
         let stored = "server.1=x:1:2 server.3=y:1:2 version=100000003";
         assert!(start(TEMPLATE, stored).unwrap_err().contains("add version=200000000"));
         let explicit = format!("{TEMPLATE} version=200000000");
-        assert_eq!(start(&explicit, stored), Ok((parse(&explicit), None, 0)));
+        assert_eq!(start(&explicit, stored), Ok((parse(&explicit), vec![], 0)));
     }
 }

@@ -337,8 +337,8 @@ pub struct ReconfigSettings {
     pub file: Option<PathBuf>,
     /// The membership version in zoo.cfg or its dynamic configuration file.
     pub file_version: u64,
-    /// A possibly uncommitted membership, from `zoo.cfg.dynamic.next` or the data directory.
-    pub pending: Option<Ensemble>,
+    /// Possibly uncommitted memberships from `zoo.cfg.dynamic.next` and the data directory, in version order.
+    pub pending: Vec<Ensemble>,
     /// Minimum number of voters in a new membership. Two with `standaloneEnabled`, because a standalone server cannot be joined.
     pub voters_min: usize,
 }

@@ -55,9 +55,9 @@ pub(crate) struct DynamicConfigFiles {
 
 impl DynamicConfigFiles {
     pub(crate) fn new(config: &Config) -> Option<DynamicConfigFiles> {
-        let ReconfigSettings { file, file_version, pending, .. } = config.reconfig.clone()?;
+        let ReconfigSettings { file, file_version, mut pending, .. } = config.reconfig.clone()?;
         let local = config.own_server()?.clone();
-        Some(DynamicConfigFiles { zoo_cfg: file?, me: config.me(), local, version: file_version, pending })
+        Some(DynamicConfigFiles { zoo_cfg: file?, me: config.me(), local, version: file_version, pending: pending.pop() })
     }
 
     /// Checks at startup that the files are writable. Otherwise all servers would fail at once when the first leader triggers a

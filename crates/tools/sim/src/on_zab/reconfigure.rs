@@ -102,11 +102,11 @@ impl MembershipRollout {
         let versioned = |known: &Membership| Ensemble { version: known.version.zxid(), ..ensemble(&known.configuration) };
         let template = ensemble(&plan.configuration());
         let file = StoredMemberships { all: stored.iter().map(versioned).collect(), has_pending_marks: true };
-        let chosen = stored_membership::choose(&template, None, &file, &mut Vec::new())
+        let chosen = stored_membership::choose(&template, Vec::new(), &file, &mut Vec::new())
             .expect("the data directory belongs to this ensemble");
         let find = |chosen: Ensemble| stored.iter().find(|known| known.version.zxid() == chosen.version).cloned();
         let present = find(chosen.active).unwrap_or_else(first);
-        let stored = chosen.pending.and_then(find).into_iter();
+        let stored = chosen.pending.into_iter().filter_map(find);
         let mut pending: Vec<Membership> = stored.chain(logged.iter().filter_map(S::read_membership)).collect();
         pending.sort_by_key(|membership| membership.version);
         Some(ReconfigSetup { read: S::read_membership, present, pending })

@@ -110,8 +110,9 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
 fn recover_membership(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     let (Some(configured), Some(reconfig)) = (config.own_server().cloned(), &mut config.reconfig) else { return Ok(()) };
     let stored = stored_memberships(&config.data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?;
-    let chosen = zookeeper_member::stored_membership::choose(&config.ensemble, reconfig.pending.take(), &stored, warnings)
-        .map_err(ConfigError::DataDir)?;
+    let chosen =
+        zookeeper_member::stored_membership::choose(&config.ensemble, std::mem::take(&mut reconfig.pending), &stored, warnings)
+            .map_err(ConfigError::DataDir)?;
     (config.ensemble, reconfig.pending) = (chosen.active, chosen.pending);
     let local = config.own_server().unwrap_or(&configured).for_listening(&configured);
     if let Some(client) = &local.client

@@ -82,7 +82,7 @@ pub(super) fn reconfig(values: &ConfiguredValues, current: &Ensemble) -> Result<
         return Ok(Some(ReconfigSettings {
             file: values.file().map(PathBuf::from),
             file_version: current.version,
-            pending,
+            pending: pending.into_iter().collect(),
             voters_min,
         }));
     }

@@ -280,7 +280,7 @@ fn reads_members_from_dynamic_config_file() {
     fs::write(dir.path("zoo.cfg.dynamic.next"), format!("{members}version=200000000")).expect("write pending config");
     assert!(dir.read(&text).unwrap_err().contains("a reconfig was in progress"));
     let reconfig = dir.read(&format!("{text}\nreconfigEnabled=true")).unwrap().0.reconfig.expect("reconfig is enabled");
-    assert_eq!((reconfig.pending.expect("pending membership").version, reconfig.voters_min), (0x2_0000_0000, 2));
+    assert_eq!((reconfig.pending[0].version, reconfig.voters_min), (0x2_0000_0000, 2));
 }
 
 #[test]

@@ -132,7 +132,7 @@ impl ProtocolLoop {
         // A reconfig may have changed the membership since startup.
         let mut config = Config { ensemble: Ensemble::clone(&self.status.servers()), ..self.config.clone() };
         if let Some(reconfig) = &mut config.reconfig {
-            reconfig.pending = None;
+            reconfig.pending.clear();
         }
         let (protocol, replica) = assemble::member(&config, &self.memberships, recovered, tree, self.clock);
         self.protocol.restart(protocol);
