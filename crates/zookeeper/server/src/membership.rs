@@ -60,6 +60,17 @@ impl Memberships {
                 later.version
             )));
         }
+        // Only a server with reconfig enabled can determine which membership is active.
+        if !reconfig_enabled
+            && is_bound
+            && file.has_pending_marks
+            && file.pending().any(|pending| pending.version > current.version)
+        {
+            return Err(StartError::Data(format!(
+                "{} shows that a reconfig was in progress when this server stopped: set reconfigEnabled=true",
+                servers_file(&disk)
+            )));
+        }
         let is_candidate = |membership: &Ensemble| !reconfig_enabled || membership.version == current.version;
         // A standalone peer may be down during this start, so it cannot always be detected again.
         let is_former_standalone = |membership: &Ensemble| {
@@ -356,6 +367,11 @@ mod tests {
         open(true);
         assert_eq!(pending(), changed);
 
+        let error = Memberships::open(Disk::real(dir.path()), template.clone(), true, false).unwrap_err().to_string();
+        assert!(error.contains("set reconfigEnabled=true"), "{error}");
+        assert_eq!(pending(), changed);
+
+        open(true).update_from_log(changed[0].clone(), Vec::new()).unwrap();
         assert_eq!(open(false).previous(), [changed[0].configuration()]);
         assert_eq!(pending(), []);
         open(true);
