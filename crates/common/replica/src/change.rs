@@ -53,7 +53,11 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
         let Some(request) = self.changes.waiting.pop() else { return };
         let change = request.encoded.clone();
-        effects.push(Effect::Command(ProtocolCommand::Reconfigure { leadership: self.leadership, change }));
+        effects.push(Effect::Command(ProtocolCommand::Reconfigure {
+            leadership: self.leadership,
+            change,
+            call: request.call.clone(),
+        }));
         self.changes.rejected_at = None;
         self.changes.submitted = Some(SubmittedChange { request, epoch: next.epoch, applied });
     }
@@ -63,13 +67,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             self.changes.submitted.take().expect("a membership change was submitted");
         match result {
             Ok(()) => {
-                let WriteRequest { id, token, deadline, encoded, .. } = request;
-                self.waiting.insert(id, token, &encoded, Submission { epoch, to: None, deadline, retry: Retry::Never });
+                let WriteRequest { id, token, deadline, encoded, call, .. } = request;
+                self.waiting.insert(id, token, &encoded, Submission { epoch, to: None, deadline, retry: Retry::Never, call });
                 if let Some(next) = self.next() {
                     self.proposed_until = Position::new(next.epoch, next.index + 1);
                 }
             }
-            // Leadership changed before the protocol received the change.
+            // Leadership changed, or the call ended, before the protocol received the change.
             Err(DropReason::NotLeader) if request.from == self.me => self.unsent.push(request),
             Err(DropReason::NotLeader) => self.return_to_forwarders(Vec::from([request.into_encoded(epoch)]), effects),
             // Retry if a new leader is still applying inherited entries. Otherwise a concurrent change may have invalidated the

@@ -28,6 +28,12 @@ pub trait Codec {
         EntryKind::Command
     }
 
+    /// Whether `request` does no harm if it is applied twice, or after its rejection. It is then rejected as soon as the leader
+    /// changes, so that its sender can repeat it.
+    fn is_repeatable(&self, _request: &<Self::Machine as StateMachine>::Request) -> bool {
+        false
+    }
+
     /// Encodes a request for forwarding to the leader.
     fn encode_request(&self, id: RequestId, request: &<Self::Machine as StateMachine>::Request) -> Bytes;
 
@@ -42,7 +48,7 @@ pub trait Codec {
     /// reused if the command is identical.
     fn encode(&self, id: RequestId, command: &<Self::Machine as StateMachine>::Command, request: Bytes) -> Bytes;
 
-    /// Decodes a log entry.
+    /// Decodes a log entry. With [cancelable requests](crate::Event::CancelableRequests), an empty one must be a no-op.
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<<Self::Machine as StateMachine>::Command>, Undecodable>;
 }
 

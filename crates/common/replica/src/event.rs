@@ -1,6 +1,6 @@
 //! The events that a replica receives and the effects that it requests.
 
-use crate::{ProtocolCommand, ProtocolReport};
+use crate::{CallHandle, ProtocolCommand, ProtocolReport};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -20,6 +20,9 @@ pub enum Event<Machine, Request, Query> {
     Report(ProtocolReport),
     /// Client writes, proposed as a batch.
     Requests(Vec<(RequestToken, Request)>),
+    /// Like `Requests`, but a write is dropped if its call ends before it leaves this member. Not for
+    /// [ordered](crate::OverloadPolicy::Backpressure) writes.
+    CancelableRequests(Vec<(RequestToken, Request, CallHandle)>),
     /// No write that is in doubt can be applied any more. Submits these again, in this order, and rejects the others.
     Resubmit(Vec<RequestToken>),
     /// Linearizable reads, confirmed as a batch.
@@ -104,7 +107,7 @@ pub enum Rejection {
     ConnectionLost,
     /// The request timed out. It may have been applied, or may be applied later.
     TimedOut,
-    /// No leader was available before the timeout. The request was not executed.
+    /// No leader was available before the timeout or the end of the call. The request was not executed.
     NeverSent,
     /// Only the leader can transfer leadership.
     NotLeader,

@@ -15,7 +15,8 @@
 //! - [`event_loop`] orders the protocol's inputs and effects for every driver, and `shutdown` the steps of a graceful shutdown.
 //! - `request` proposes or forwards a write, `apply` applies the committed entry, and `respond` routes the response to its
 //!   client.
-//! - `resubmit` repeats the writes that an election has lost, and `read` serves reads.
+//! - `resubmit` repeats the writes that an election has lost, and `call` drops those whose clients have given up.
+//! - `read` serves reads.
 //! - `timers` handles timer-generated commands, such as expirations.
 //! - `snapshot` triggers snapshots, and `stall` detects a stalled replica.
 //! - `batching` groups proposals into replication rounds, and `overload` implements admission control.
@@ -28,6 +29,7 @@ extern crate alloc;
 
 mod apply;
 mod batching;
+mod call;
 mod change;
 mod codec;
 mod event;
@@ -51,6 +53,7 @@ mod timers;
 mod transfer;
 
 pub use apply::ApplyObserver;
+pub use call::{CallGuard, CallHandle};
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Effect, Event, Rejection, RequestResult, RequestToken};
 pub use event_loop::{InputBatch, ProtocolLoop};
@@ -85,8 +88,6 @@ const ACKS_PER_BACKLOG: usize = 256;
 pub struct Options {
     /// Timeout for a request or query. etcd: 5 s plus two election timeouts.
     pub request_timeout: Duration,
-    /// Timeout for forwarded requests after the connection to the leader is lost. One election timeout.
-    pub lost_link_timeout: Duration,
     /// Whether to run a [`consensus::FailureDetector`]. The driver must then execute [`ProtocolEffect::ProbeHost`].
     pub failure_detector: bool,
     /// This member's preference as leader. Takes effect through [`ProtocolRunner::poll_priority`].
@@ -121,7 +122,6 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             request_timeout: Duration::from_secs(7),
-            lost_link_timeout: Duration::from_secs(1),
             failure_detector: false,
             leader_priority: LeaderPriority::default(),
             overload: OverloadPolicy::Shed,
@@ -191,8 +191,8 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     returned_requests: BTreeSet<RequestId>,
     /// Writes that were forwarded to this leader in the current epoch.
     forwarded_ids: RecentIds,
-    /// Whether [`Replica::resubmit_lost`] has work.
-    has_lost_writes: bool,
+    /// See [`Replica::resubmissions`].
+    resubmissions: u64,
     /// See [`Replica::durable`].
     durable: Position,
     /// Backlog bytes consumed but not yet acknowledged to the protocol runner.
@@ -254,7 +254,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             returned_in_epoch: None,
             returned_requests: BTreeSet::new(),
             forwarded_ids: RecentIds::default(),
-            has_lost_writes: false,
+            resubmissions: 0,
             changes: PendingMemberChanges::default(),
             consumed_bytes: 0,
             timer_commands: TimerCommands::new(),
@@ -294,7 +294,12 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         match event {
             Event::Timeout => {}
             Event::Report(report) => self.on_report(report, effects),
-            Event::Requests(requests) => self.on_requests(requests, effects),
+            Event::Requests(requests) => {
+                requests.into_iter().for_each(|(token, request)| self.on_request(token, request, CallHandle::default(), effects))
+            }
+            Event::CancelableRequests(requests) => {
+                requests.into_iter().for_each(|(token, request, call)| self.on_request(token, request, call, effects))
+            }
             Event::Resubmit(tokens) => self.on_resubmit(tokens, effects),
             Event::Queries(queries) => self.on_queries(queries, effects),
             Event::LocalQuery(token, query) => self.on_local_query(token, query, effects),
@@ -418,7 +423,6 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             ProtocolReport::Role { leadership, epoch, role } => self.on_role(leadership, epoch, role, effects),
             ProtocolReport::Link { peer, is_up } => self.on_link(peer, is_up),
             ProtocolReport::Synced(position) => self.durable = self.durable.max(position),
-            ProtocolReport::LeaderSuspected => self.waiting.on_leader_suspected(),
             ProtocolReport::Apply(entries) => self.on_apply(entries, effects),
             ProtocolReport::ReadReady(id) => self.on_read_ready(id, effects),
             ProtocolReport::ReadDropped(id, reason) => self.on_read_dropped(id, reason, effects),
@@ -441,9 +445,6 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             self.closing_links.remove(&peer);
         } else {
             self.connected_peers.remove(&peer);
-        }
-        if self.leader() == Some(peer) {
-            self.waiting.on_leader_link_changed(is_up, self.now + self.options.lost_link_timeout);
         }
     }
 

@@ -4,8 +4,8 @@
 //! acts as a fencing token: the protocol increments it on each change of epoch or leader, and the replica echoes the last value
 //! that it received. Commands with a stale value are never proposed or sent.
 
-use crate::RequestId;
 use crate::request::{BOOKKEEPING_BYTES, weight};
+use crate::{CallHandle, RequestId};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
@@ -47,6 +47,8 @@ pub enum ProtocolCommand {
         leadership: u64,
         /// The change, encoded.
         change: Bytes,
+        /// The call that requested the change.
+        call: CallHandle,
     },
     /// Sends a session message.
     SendSessionMessage {
@@ -117,8 +119,6 @@ pub enum ProtocolReport {
         /// Whether the connection is open.
         is_up: bool,
     },
-    /// The failure detector suspects the leader, whose connection may still look open.
-    LeaderSuspected,
     /// These entries are committed: apply them.
     Apply(Vec<Entry>),
     /// The response to [`ProtocolCommand::AwaitSync`].
@@ -129,8 +129,8 @@ pub enum ProtocolReport {
     ReadDropped(ReadId, DropReason),
     /// The leadership transfer was rejected.
     TransferDropped(DropReason),
-    /// These requests were not proposed or sent, because of a leader change or disconnect. They can be retried with the next
-    /// leader.
+    /// These requests were not proposed or sent, because of a leader change, a disconnect or the end of their calls. They have
+    /// had no effect.
     NotSent(Vec<EncodedRequest>),
     /// The protocol rejected these requests instead of forwarding them.
     ForwardRejected(Vec<RequestId>, DropReason),
@@ -194,5 +194,8 @@ pub struct EncodedRequest {
     /// The epoch in which it was submitted.
     pub(crate) epoch: u64,
     pub(crate) kind: EntryKind,
-    pub(crate) encoded: Bytes,
+    /// The request.
+    pub encoded: Bytes,
+    /// The driver must check this if it queues the message that forwards the request.
+    pub call: CallHandle,
 }

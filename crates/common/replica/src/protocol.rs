@@ -7,8 +7,8 @@ use crate::priority::PriorityPolicy;
 use crate::request::{BOOKKEEPING_BYTES, weight};
 use crate::stall::{ApplyWait, ProbeAction, ReplicaProbes};
 use crate::{
-    EncodedRequest, Options, OverloadPolicy, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolReport, ProtocolState,
-    RequestId,
+    CallHandle, EncodedRequest, Options, OverloadPolicy, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolReport,
+    ProtocolState, RequestId,
 };
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -158,7 +158,9 @@ impl<C: Consensus> ProtocolRunner<C> {
             ProtocolCommand::ReturnToForwarder { to, requests } => {
                 self.step(now, Input::Tell { to, note: SideMessage::Request(requests) }, effects);
             }
-            ProtocolCommand::Reconfigure { leadership, change } => self.reconfigure(now, leadership, change, effects),
+            ProtocolCommand::Reconfigure { leadership, change, call } => {
+                self.reconfigure(now, leadership, change, &call, effects)
+            }
             ProtocolCommand::SendSessionMessage { leadership, to, note } if self.is_current(leadership) => {
                 self.step(now, Input::Tell { to, note: SideMessage::Sessions(note) }, effects);
             }
@@ -306,7 +308,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         now: Instant,
         leadership: u64,
         is_bound: bool,
-        requests: Vec<EncodedRequest>,
+        mut requests: Vec<EncodedRequest>,
         effects: &mut ProtocolEffects<C>,
     ) {
         self.fire_expired_timers(now, effects);
@@ -314,16 +316,18 @@ impl<C: Consensus> ProtocolRunner<C> {
         let is_as_expected = self.is_current(leadership) && is_bound == self.consensus.binds_forwarded_writes();
         let leader = self.role.leader(self.me).filter(|leader| is_as_expected && self.connected_peers.contains(leader));
         let Some(to) = leader else { return effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))) };
+
+        Self::report_not_sent(requests.extract_if(.., |request| request.call.has_ended()).collect(), effects);
         let (ids, proposals): (Vec<RequestId>, _) = requests.into_iter().map(|it| (it.id, (it.kind, it.encoded))).unzip();
         if let Err(reason) = self.try_step(now, Input::Tell { to, note: SideMessage::Request(proposals) }, effects) {
             effects.push(ProtocolEffect::Report(ProtocolReport::ForwardRejected(ids, reason)));
         }
     }
 
-    fn reconfigure(&mut self, now: Instant, leadership: u64, change: Bytes, effects: &mut ProtocolEffects<C>) {
+    fn reconfigure(&mut self, now: Instant, leadership: u64, change: Bytes, call: &CallHandle, effects: &mut ProtocolEffects<C>) {
         // The replica has already assigned positions to its earlier proposals, so the change must not overtake them.
         self.propose_without_delay(now, effects);
-        let result = if self.is_current(leadership) && self.reported.accepts_from.is_some() {
+        let result = if self.is_current(leadership) && self.reported.accepts_from.is_some() && !call.has_ended() {
             self.try_step(now, Input::Reconfigure { change }, effects)
         } else {
             Err(DropReason::NotLeader)
@@ -372,7 +376,6 @@ impl<C: Consensus> ProtocolRunner<C> {
             Some(DetectorAction::Probe(probe)) => effects.push(ProtocolEffect::ProbeHost(probe)),
             Some(DetectorAction::Suspect(suspicion)) => {
                 effects.push(ProtocolEffect::LeaderSuspected(suspicion));
-                effects.push(ProtocolEffect::Report(ProtocolReport::LeaderSuspected));
                 self.consensus.suspect_leader(now, &mut self.outputs);
                 self.process_outputs(effects);
             }
@@ -407,8 +410,9 @@ impl<C: Consensus> ProtocolRunner<C> {
         while let Some(command) = self.queued.pop_front() {
             match (command, self.consensus.next()) {
                 (command @ QueuedCommand::Propose(..), None) => return self.queued.push_front(command),
-                (QueuedCommand::Propose(mut commands, _), Some(first)) => {
-                    self.merge_queued(&mut commands);
+                (QueuedCommand::Propose(mut commands, mut requests), Some(first)) => {
+                    self.merge_queued(&mut commands, &mut requests);
+                    Self::erase_abandoned(&mut commands, requests, effects);
                     self.round = ReplicationRound::begin(first, commands.len(), now, self.options.batch_delay_max);
                     self.step(now, Input::Propose { commands }, effects);
                 }
@@ -422,16 +426,35 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Merges consecutive queued proposals into `commands`, up to the batch size limit.
-    fn merge_queued(&mut self, commands: &mut Vec<Bytes>) {
+    fn merge_queued(&mut self, commands: &mut Vec<Bytes>, requests: &mut Vec<EncodedRequest>) {
         let size = |commands: &[Bytes]| commands.iter().map(Bytes::len).sum::<usize>();
         let mut bytes = size(commands);
-        while let Some(QueuedCommand::Propose(more, _)) = self.queued.front_mut() {
+        while let Some(QueuedCommand::Propose(more, more_requests)) = self.queued.front_mut() {
             bytes += size(more);
             if bytes > self.options.batch_bytes_max {
                 return;
             }
             commands.append(more);
+            requests.append(more_requests);
             self.queued.pop_front();
+        }
+    }
+
+    /// Replaces the commands of ended calls with no-ops, because the replica has already assigned the later positions.
+    fn erase_abandoned(commands: &mut [Bytes], requests: Vec<EncodedRequest>, effects: &mut ProtocolEffects<C>) {
+        let mut abandoned = Vec::new();
+        for (command, request) in commands.iter_mut().zip(requests) {
+            if request.call.has_ended() {
+                *command = Bytes::new();
+                abandoned.push(request);
+            }
+        }
+        Self::report_not_sent(abandoned, effects);
+    }
+
+    fn report_not_sent(requests: Vec<EncodedRequest>, effects: &mut ProtocolEffects<C>) {
+        if !requests.is_empty() {
+            effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests)));
         }
     }
 

@@ -1,7 +1,7 @@
 //! The path of a write into the log. The leader prepares and proposes it; other members forward it.
 
-use crate::respond::{Retry, Submission, reject};
-use crate::{Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Rejection, Replica, RequestId, RequestToken};
+use crate::respond::{PendingWrite, Retry, Submission, reject};
+use crate::{CallHandle, Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Rejection, Replica, RequestId, RequestToken};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -42,11 +42,16 @@ pub(crate) struct WriteRequest<R> {
     pub(crate) encoded: Bytes,
     pub(crate) kind: EntryKind,
     pub(crate) request: R,
+    pub(crate) call: CallHandle,
 }
 
 impl<R> WriteRequest<R> {
     pub(crate) fn into_encoded(self, epoch: u64) -> EncodedRequest {
-        EncodedRequest { id: self.id, from: self.from, epoch, kind: self.kind, encoded: self.encoded }
+        EncodedRequest { id: self.id, from: self.from, epoch, kind: self.kind, encoded: self.encoded, call: self.call }
+    }
+
+    fn has_expired(&self, now: Instant) -> bool {
+        self.deadline <= now || self.call.has_ended()
     }
 }
 
@@ -102,7 +107,14 @@ impl<R> UnsentRequests<R> {
     }
 
     pub(crate) fn pop_expired(&mut self, now: Instant) -> Option<WriteRequest<R>> {
-        if self.deadline() <= now { self.pop() } else { None }
+        if self.queue.front()?.has_expired(now) { self.pop() } else { None }
+    }
+
+    /// Rejects the requests at the front whose calls have ended or timed out.
+    pub(crate) fn reject_expired<T, E>(&mut self, now: Instant, effects: &mut Vec<Effect<T, E>>) {
+        while let Some(request) = self.pop_expired(now) {
+            reject(request.token, Rejection::NeverSent, effects);
+        }
     }
 
     /// Removes the requests forwarded by other members. They must not be forwarded again, because their origin tracks them.
@@ -118,15 +130,12 @@ impl<R> UnsentRequests<R> {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    pub(crate) fn on_requests(&mut self, requests: Vec<(RequestToken, M::Request)>, effects: &mut Effects<M>) {
-        for (token, request) in requests {
-            if let Some(rejection) = self.write_rejection() {
-                reject(Some(token), rejection, effects);
-                continue;
-            }
-            let request = self.begin_request(Some(token), request);
-            self.unsent.push(request);
+    pub(crate) fn on_request(&mut self, token: RequestToken, request: M::Request, call: CallHandle, effects: &mut Effects<M>) {
+        if let Some(rejection) = self.write_rejection() {
+            return reject(Some(token), rejection, effects);
         }
+        let request = WriteRequest { call, ..self.begin_request(Some(token), request) };
+        self.unsent.push(request);
     }
 
     /// Handles writes forwarded to this leader, or local writes returned by a former leader that will never propose them.
@@ -141,7 +150,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
                 continue;
             };
             if self.codec.is_local_id(id) == Some(true) {
-                self.requeue_returned(from, id, kind, data, request);
+                self.requeue_returned(from, id, kind, effects);
                 continue;
             }
             // ZooKeeper's ids can recur, and its connections cannot repeat a request.
@@ -150,16 +159,30 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
                 continue;
             }
             let deadline = self.queue_deadline();
-            self.unsent.push(WriteRequest { id, token: None, from, deadline, encoded: data, kind, request });
+            let call = CallHandle::default();
+            self.unsent.push(WriteRequest { id, token: None, from, deadline, encoded: data, kind, request, call });
         }
     }
 
     /// Requeues a forwarded request that the leader returned unproposed, unless its client already has a response.
-    fn requeue_returned(&mut self, leader: NodeId, id: RequestId, kind: EntryKind, encoded: Bytes, request: M::Request) {
-        let Some((token, deadline, epoch)) = self.waiting.take_returned(id, leader) else { return };
+    fn requeue_returned(&mut self, leader: NodeId, id: RequestId, kind: EntryKind, effects: &mut Effects<M>) {
+        let submission = self.waiting.submission(id).filter(|it| it.to == Some(leader) && it.retry == Retry::IfReturned);
+        let Some(submission) = submission else { return };
         // That epoch has ended, even if the local protocol has not learned it yet.
-        self.returned_in_epoch = self.returned_in_epoch.max(epoch);
-        self.unsent.push(WriteRequest { id, token: Some(token), from: self.me, deadline, encoded, kind, request });
+        self.returned_in_epoch = self.returned_in_epoch.max(Some(submission.epoch));
+        self.requeue(id, kind, effects);
+    }
+
+    /// Moves a pending write that has had no effect back to the queue.
+    pub(crate) fn requeue(&mut self, id: RequestId, kind: EntryKind, effects: &mut Effects<M>) {
+        let PendingWrite { token, encoded, submission, .. } = self.waiting.remove(id).expect("request is pending");
+        let token = Some(token);
+        let Ok((_, request)) = self.codec.decode_request(kind, &encoded) else {
+            return reject(token, Rejection::LeaderChanged, effects);
+        };
+        // An ordered write never expires in the queue, where later ones would overtake it.
+        let deadline = if self.is_ordered() { self.queue_deadline() } else { submission.deadline };
+        self.unsent.push(WriteRequest { id, token, from: self.me, deadline, encoded, kind, request, call: submission.call });
     }
 
     /// Handles requests that the protocol neither proposed nor forwarded. Ordered ones are in doubt by now.
@@ -170,13 +193,10 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         // This member may lead again, but the forwarded requests were meant for its earlier epoch.
         let (local, remote): (Vec<_>, _) = requests.into_iter().partition(|request| request.from == self.me);
         self.return_to_forwarders(remote, effects);
-        for EncodedRequest { id, from, epoch, kind, encoded } in local {
-            // Drop requests without a waiting caller, including those generated by timers.
-            let Some((token, deadline)) = self.waiting.take_unsent(id, epoch) else { continue };
-            let token = Some(token);
-            match self.codec.decode_request(kind, &encoded) {
-                Ok((_, request)) => self.unsent.push(WriteRequest { id, token, from, deadline, encoded, kind, request }),
-                Err(_) => reject(token, Rejection::LeaderChanged, effects),
+        for EncodedRequest { id, epoch, kind, .. } in local {
+            // A timer's request is not pending. Another may have been found lost and submitted again before this report arrived.
+            if self.waiting.submission(id).is_some_and(|submission| submission.epoch == epoch) {
+                self.requeue(id, kind, effects);
             }
         }
     }
@@ -269,7 +289,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         let encoded = self.codec.encode_request(id, &request);
         let deadline = self.queue_deadline();
         let kind = self.codec.kind(&request);
-        WriteRequest { id, token, from: self.me, deadline, encoded, kind, request }
+        WriteRequest { id, token, from: self.me, deadline, encoded, kind, request, call: CallHandle::default() }
     }
 
     /// Timer-generated requests take priority over client requests.
@@ -281,20 +301,22 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         let (mut commands, mut requests) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         while bytes < self.options.batch_bytes_max && !self.unsent.is_at_barrier() {
+            self.unsent.reject_expired(self.now, effects);
             let Some(request) = self.next_to_propose() else { break };
             if request.kind == EntryKind::Configuration {
                 self.changes.waiting.push(request);
                 continue;
             }
-            let WriteRequest { id, token, from, deadline, encoded, kind, request } = request;
+            let WriteRequest { id, token, from, deadline, encoded, kind, request, call } = request;
             let position = Position::new(next.epoch, next.index + commands.len() as u64);
             let command = self.machine.prepare(position, self.wall, from, request);
             let command = self.codec.encode(id, &command, encoded.clone());
             bytes += command.len();
             commands.push(command);
             let deadline = self.response_deadline(deadline);
-            self.waiting.insert(id, token, &encoded, Submission { epoch: next.epoch, to: None, deadline, retry: Retry::IfLost });
-            requests.push(EncodedRequest { id, from, epoch: next.epoch, kind, encoded });
+            let submission = Submission { epoch: next.epoch, to: None, deadline, retry: Retry::IfLost, call: call.clone() };
+            self.waiting.insert(id, token, &encoded, submission);
+            requests.push(EncodedRequest { id, from, epoch: next.epoch, kind, encoded, call });
         }
         if !commands.is_empty() {
             self.proposed_until = Position::new(next.epoch, next.index + commands.len() as u64);
@@ -306,14 +328,18 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         let (mut requests, is_bound) = (Vec::new(), self.protocol.binds_forwarded_writes);
         let mut bytes = 0;
         while bytes < self.options.batch_bytes_max {
-            let Some(WriteRequest { id, token, from, deadline, encoded, kind, .. }) = self.unsent.pop() else { break };
+            self.unsent.reject_expired(self.now, effects);
+            let Some(WriteRequest { id, token, from, deadline, encoded, kind, call, .. }) = self.unsent.pop() else { break };
             bytes += encoded.len();
             // A membership change was checked against the health of the members before the election.
             let retry = if is_bound && kind == EntryKind::Command { Retry::IfLost } else { Retry::IfReturned };
             let deadline = self.response_deadline(deadline);
-            self.waiting.insert(id, token, &encoded, Submission { epoch: self.epoch, to: Some(leader), deadline, retry });
-            requests.push(EncodedRequest { id, from, epoch: self.epoch, kind, encoded });
+            let submission = Submission { epoch: self.epoch, to: Some(leader), deadline, retry, call: call.clone() };
+            self.waiting.insert(id, token, &encoded, submission);
+            requests.push(EncodedRequest { id, from, epoch: self.epoch, kind, encoded, call });
         }
-        effects.push(Effect::Command(ProtocolCommand::Forward { leadership: self.leadership, is_bound, requests }));
+        if !requests.is_empty() {
+            effects.push(Effect::Command(ProtocolCommand::Forward { leadership: self.leadership, is_bound, requests }));
+        }
     }
 }

@@ -1,16 +1,18 @@
-//! Matches entries with waiting requests, and detects requests that will never be applied.
+//! Routes the response to an applied write to its client, and decides when to give up on a write.
 //!
-//! See `resubmit` for those that are submitted again.
+//! A client takes an error as the end of its write, and sends the next one. So a write that may still be applied is not rejected
+//! before the request timeout, as in Go etcd. Neither a lost connection nor an election ends an unbound write: a former leader that
+//! runs Go etcd passes it on to its successor.
 
 use crate::request::weight;
-use crate::{Codec, Effect, Effects, Rejection, Replica, RequestId, RequestResult, RequestToken};
+use crate::{CallHandle, Codec, Effect, Effects, Rejection, Replica, RequestId, RequestResult, RequestToken};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DropReason, Instant, NodeId, SmallSet, StateMachine};
+use consensus::{DropReason, EntryKind, Instant, NodeId, StateMachine};
 
-/// A former leader has `lost_link_timeout` divided by this value to return unproposed requests.
-const RETURN_TIMEOUT_DIVISOR: u32 = 4;
+/// Time, in request timeouts, for which an outcome is [tracked](crate::CallGuard::begin_tracking_outcome) after the timeout.
+const TRACKING_TIMEOUTS: u32 = 40;
 
 /// Requests that were proposed or forwarded, and are not applied yet.
 #[derive(Default)]
@@ -29,6 +31,7 @@ pub(crate) struct Submission {
     pub(crate) to: Option<NodeId>,
     pub(crate) deadline: Instant,
     pub(crate) retry: Retry,
+    pub(crate) call: CallHandle,
 }
 
 /// When a pending write may be submitted again.
@@ -42,31 +45,14 @@ pub(crate) enum Retry {
     IfLost,
 }
 
-struct PendingWrite {
-    token: RequestToken,
-    encoded: Bytes,
-    submission: Submission,
-    /// The epoch has ended, but its leader may still return the request.
-    awaiting_return: bool,
-    /// The leader was suspected after the request was submitted, so it is unlikely to return the request.
-    leader_suspected: bool,
+pub(crate) struct PendingWrite {
+    pub(crate) token: RequestToken,
+    pub(crate) encoded: Bytes,
+    pub(crate) submission: Submission,
     /// Whether the write waits for [`Event::Resubmit`](crate::Event::Resubmit).
     is_in_doubt: bool,
-    /// The submission's deadline, unless it was shortened.
+    /// The submission's deadline, or the end of tracking once that has passed.
     deadline: Instant,
-}
-
-fn shorten_deadline(
-    deadlines: &mut BTreeSet<(Instant, RequestId)>,
-    id: RequestId,
-    pending: &mut PendingWrite,
-    deadline: Instant,
-) {
-    if pending.deadline > deadline {
-        deadlines.remove(&(pending.deadline, id));
-        pending.deadline = deadline;
-        deadlines.insert((deadline, id));
-    }
 }
 
 impl PendingWrites {
@@ -86,28 +72,24 @@ impl PendingWrites {
         // The originating member responds to its own clients.
         let Some(token) = token else { return };
         let deadline = submission.deadline;
-        self.bytes += weight(encoded);
-        self.deadlines.insert((deadline, id));
-        let (encoded, awaiting_return, leader_suspected, is_in_doubt) = (encoded.clone(), false, false, false);
-        let pending = PendingWrite { token, encoded, submission, awaiting_return, leader_suspected, is_in_doubt, deadline };
+        self.insert_pending(id, PendingWrite { token, encoded: encoded.clone(), submission, is_in_doubt: false, deadline });
+    }
+
+    fn insert_pending(&mut self, id: RequestId, pending: PendingWrite) {
+        self.bytes += weight(&pending.encoded);
+        self.deadlines.insert((pending.deadline, id));
         assert!(self.pending.insert(id, pending).is_none(), "duplicate request id {id:?}");
     }
 
-    fn remove(&mut self, id: RequestId) -> Option<PendingWrite> {
+    pub(crate) fn remove(&mut self, id: RequestId) -> Option<PendingWrite> {
         let pending = self.pending.remove(&id)?;
         self.deadlines.remove(&(pending.deadline, id));
         self.bytes -= weight(&pending.encoded);
         Some(pending)
     }
 
-    /// Called when the link to the leader drops or returns. Forwarded requests may have been lost with it. A bound one waits for an
-    /// election as long as the link is down.
-    pub(crate) fn on_leader_link_changed(&mut self, is_up: bool, deadline: Instant) {
-        for (&id, pending) in &mut self.pending {
-            if pending.submission.to.is_some() && !pending.is_in_doubt && (is_up || pending.submission.retry != Retry::IfLost) {
-                shorten_deadline(&mut self.deadlines, id, pending, deadline);
-            }
-        }
+    pub(crate) fn submission(&self, id: RequestId) -> Option<&Submission> {
+        self.pending.get(&id).map(|pending| &pending.submission)
     }
 
     pub(crate) fn doubt_all(&mut self) {
@@ -119,61 +101,10 @@ impl PendingWrites {
         self.pending.iter().filter(|(_, pending)| pending.is_in_doubt).map(|(&id, pending)| (pending.token, id))
     }
 
-    /// Removes a lost write. Returns its copy and its original deadline if it may be submitted again.
-    pub(crate) fn take_lost(&mut self, id: RequestId) -> Option<(Bytes, Instant)> {
-        let pending = self.remove(id)?;
-        (pending.submission.retry == Retry::IfLost).then_some((pending.encoded, pending.submission.deadline))
-    }
-
     /// Called when a snapshot replaces entries up to `epoch`, whose ids this member has not seen.
     pub(crate) fn forbid_retries(&mut self, epoch: u64) {
         let submissions = self.pending.values_mut().map(|pending| &mut pending.submission);
         submissions.filter(|it| it.epoch <= epoch && it.retry == Retry::IfLost).for_each(|it| it.retry = Retry::Never);
-    }
-
-    /// Exempts the pending requests from the grace period. They still succeed if the suspicion is a false alarm.
-    pub(crate) fn on_leader_suspected(&mut self) {
-        self.pending.values_mut().for_each(|pending| pending.leader_suspected = true);
-    }
-
-    /// Removes a request that `leader` returned. Yields its token, its original deadline, and the leader's epoch unless that is
-    /// known to have ended.
-    pub(crate) fn take_returned(&mut self, id: RequestId, leader: NodeId) -> Option<(RequestToken, Instant, Option<u64>)> {
-        self.pending.get(&id).filter(|it| it.submission.to == Some(leader) && it.submission.retry == Retry::IfReturned)?;
-        let PendingWrite { token, submission, awaiting_return, .. } = self.remove(id)?;
-        Some((token, submission.deadline, (!awaiting_return).then_some(submission.epoch)))
-    }
-
-    /// Removes a request that was not sent in `epoch`. Returns its token and original deadline.
-    pub(crate) fn take_unsent(&mut self, id: RequestId, epoch: u64) -> Option<(RequestToken, Instant)> {
-        // It may have been found lost and submitted again before the protocol's report arrived.
-        self.pending.get(&id).filter(|pending| pending.submission.epoch == epoch)?;
-        self.remove(id).map(|pending| (pending.token, pending.submission.deadline))
-    }
-
-    /// Gives the former leader until `deadline` to return the request, provided it is in `connected_peers` and not suspected.
-    fn wait_for_return(&mut self, id: RequestId, connected_peers: &SmallSet<NodeId>, deadline: Instant) -> bool {
-        let Some(pending) = self.pending.get_mut(&id) else { return false };
-        if pending.awaiting_return
-            || pending.leader_suspected
-            || pending.submission.retry != Retry::IfReturned
-            || !pending.submission.to.is_some_and(|leader| connected_peers.contains(&leader))
-        {
-            return false;
-        }
-        pending.awaiting_return = true;
-        shorten_deadline(&mut self.deadlines, id, pending, deadline);
-        true
-    }
-
-    /// Marks a write of an earlier epoch as lost, if it was bound to that epoch.
-    fn doubt_if_bound(&mut self, id: RequestId) -> bool {
-        let bound = self.pending.get_mut(&id).filter(|pending| pending.submission.retry == Retry::IfLost);
-        bound.map(|pending| pending.is_in_doubt = true).is_some()
-    }
-
-    fn ids_before_epoch(&self, epoch: u64) -> Vec<RequestId> {
-        self.pending.iter().filter(|(_, pending)| pending.submission.epoch < epoch).map(|(&id, _)| id).collect()
     }
 }
 
@@ -186,29 +117,32 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Called once the first entry of `epoch` is applied. Epochs are monotonic along the log, so unapplied proposals of earlier
-    /// leaders are lost, and those that were bound to their epoch can be submitted again. For the others, a former leader that is
-    /// still alive, as after a transfer, gets a grace period to return them ([`Self::on_side_message`]).
+    /// leaders are lost, and those that were bound to their epoch can be submitted again.
     pub(crate) fn resolve_before_epoch(&mut self, epoch: u64, effects: &mut Effects<M>) {
         if self.is_ordered() {
             return;
         }
-        let return_deadline = self.now + self.options.lost_link_timeout / RETURN_TIMEOUT_DIVISOR;
-        for id in self.waiting.ids_before_epoch(epoch) {
-            if self.waiting.doubt_if_bound(id) {
-                self.has_lost_writes = true;
-            } else if self.codec.is_local_id(id).is_none()
-                || !self.waiting.wait_for_return(id, &self.connected_peers, return_deadline)
-            {
-                self.reject_pending(id, effects);
-            }
+        for id in self.settled_before_epoch(epoch) {
+            self.resubmit(id, effects);
         }
     }
 
-    /// Rejects the requests that were submitted to earlier leaders.
+    /// Rejects the requests that were submitted to earlier leaders, except those that may still do harm.
     pub(crate) fn reject_before_epoch(&mut self, epoch: u64, effects: &mut Effects<M>) {
-        for id in self.waiting.ids_before_epoch(epoch) {
+        for id in self.settled_before_epoch(epoch) {
             self.reject_pending(id, effects);
         }
+    }
+
+    /// The writes of earlier epochs that no later leader can append, or only without harm.
+    fn settled_before_epoch(&self, epoch: u64) -> Vec<RequestId> {
+        let is_repeatable = |encoded: &Bytes| {
+            self.codec.decode_request(EntryKind::Command, encoded).is_ok_and(|(_, request)| self.codec.is_repeatable(&request))
+        };
+        let earlier = self.waiting.pending.iter().filter(|(_, pending)| pending.submission.epoch < epoch);
+        let settled =
+            earlier.filter(|(_, it)| self.is_ordered() || it.submission.retry != Retry::IfReturned || is_repeatable(&it.encoded));
+        settled.map(|(&id, _)| id).collect()
     }
 
     pub(crate) fn reject_pending(&mut self, id: RequestId, effects: &mut Effects<M>) {
@@ -247,17 +181,23 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
                 break;
             }
             let pending = self.waiting.remove(id).expect("every deadline has a pending request");
+            pending.submission.call.end();
+            if pending.submission.call.tracks_outcome() && deadline == pending.submission.deadline {
+                let deadline = self.now + self.options.request_timeout * TRACKING_TIMEOUTS;
+                self.waiting.insert_pending(id, PendingWrite { deadline, ..pending });
+                continue;
+            }
+
             let is_connected = self.leader().is_none_or(|leader| leader == self.me || self.connected_peers.contains(&leader));
             let rejection = match pending.submission.to {
-                _ if pending.awaiting_return => Rejection::LeaderChanged,
+                Some(_) if pending.submission.epoch < self.epoch && !self.is_ordered() => Rejection::LeaderChanged,
                 Some(_) if !is_connected => Rejection::ConnectionLost,
                 _ => Rejection::TimedOut,
             };
             reject(Some(pending.token), rejection, effects);
         }
-        while let Some(request) = self.unsent.pop_expired(self.now) {
-            reject(request.token, Rejection::NeverSent, effects);
-        }
+
+        self.unsent.reject_expired(self.now, effects);
         while let Some(request) = self.changes.waiting.pop_expired(self.now) {
             reject(request.token, Rejection::TimedOut, effects);
         }

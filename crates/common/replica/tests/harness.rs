@@ -7,7 +7,7 @@ use consensus::{
 };
 use raft::{Config, Message, Raft, Recovered};
 use replica::{
-    Codec, DecodedEntry, Effect, Event, Options, ProtocolCommand, ProtocolEffect, ProtocolRunner, Replica, RequestId,
+    CallGuard, Codec, DecodedEntry, Effect, Event, Options, ProtocolCommand, ProtocolEffect, ProtocolRunner, Replica, RequestId,
     RequestResult, RequestToken, Undecodable,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -162,6 +162,9 @@ impl Codec for ListCodec {
     fn is_local_id(&self, id: RequestId) -> Option<bool> {
         Some(id.0 >> 64 == self.next >> 64)
     }
+    fn is_repeatable(&self, request: &Bytes) -> bool {
+        request == "login"
+    }
     fn encode_request(&self, id: RequestId, request: &Bytes) -> Bytes {
         [&id.0.to_be_bytes()[..], request].concat().into()
     }
@@ -196,8 +199,6 @@ pub(crate) struct Member {
     pub(crate) is_busy: bool,
     pub(crate) log: Vec<Entry>,
     pub(crate) responses: BTreeMap<RequestToken, RequestResult<Vec<Bytes>>>,
-    /// Requests whose clients have given up.
-    pub(crate) canceled: BTreeSet<RequestToken>,
     /// If set, the disk is stalled, and these writes are pending.
     pub(crate) unsynced: Option<Vec<consensus::Ticket>>,
     pub(crate) chunks: Vec<Bytes>,
@@ -213,9 +214,6 @@ impl Member {
     pub(crate) fn run_replica(&mut self, now: Instant, event: Event<List, Bytes, ListQuery>) {
         let mut effects = Vec::new();
         self.replica.handle(now, WallTime::default(), event, &mut effects);
-        if let Some(event) = self.replica.resubmit_lost(|token| !self.canceled.contains(&token)) {
-            self.replica.handle(now, WallTime::default(), event, &mut effects);
-        }
         for effect in effects {
             match effect {
                 Effect::Command(command) => self.commands.push_back(command),
@@ -275,7 +273,6 @@ impl Cluster {
                     is_busy: false,
                     log,
                     responses,
-                    canceled: BTreeSet::new(),
                     unsynced: None,
                     chunks,
                     compacted: 0,
@@ -433,6 +430,12 @@ impl Cluster {
     pub(crate) fn set_alarm(&mut self, id: NodeId, after: Duration) {
         let alarm_at = self.now + after;
         self.members.get_mut(&id).expect("member exists").replica.machine_mut().alarm_at = alarm_at;
+    }
+
+    pub(crate) fn write_in_call(&mut self, id: NodeId, item: &'static str, call: &CallGuard) -> RequestToken {
+        self.token += 1;
+        self.send_event(id, Event::CancelableRequests(vec![(RequestToken(self.token), item.into(), call.handle())]));
+        RequestToken(self.token)
     }
 
     pub(crate) fn write(&mut self, id: NodeId, item: impl Into<Bytes>) -> RequestToken {

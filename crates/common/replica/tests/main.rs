@@ -1,5 +1,6 @@
 //! Replica tests on a three-member Raft cluster with instant disks and a test-controlled network.
 
+mod abandoned;
 mod batching;
 mod early_apply;
 mod harness;
@@ -152,18 +153,16 @@ fn timer_request_waits_for_log_but_is_dropped_on_leader_change() {
 }
 
 #[test]
-fn unbound_write_forwarded_to_dead_leader_is_rejected_and_not_retried() {
+fn unbound_write_waits_for_the_request_timeout_unless_it_is_repeatable() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
-    cluster.blocked_links.insert((follower, leader));
-    let lost = cluster.write(follower, "lost");
-    cluster.advance(Duration::from_millis(1));
+    let [lost, login] = ["lost", "login"].map(|item| cluster.write(follower, item));
     cluster.kill(leader);
-    cluster.leader();
-    cluster.advance(Duration::from_millis(50));
+    cluster.advance(Duration::from_millis(6_900));
+    assert_eq!(cluster.response(follower, lost), None);
+    assert_eq!(cluster.response(follower, login), Some(&RequestResult::Rejected(Rejection::LeaderChanged)));
+    cluster.advance(Duration::from_millis(200));
     assert_eq!(cluster.response(follower, lost), Some(&RequestResult::Rejected(Rejection::LeaderChanged)));
-    assert!(cluster.now < Instant::ZERO + Duration::from_secs(5), "rejected well before the request deadline");
-    cluster.advance(Duration::from_secs(20));
     assert_eq!(cluster.items(follower), [""; 0]);
 }
 
@@ -181,7 +180,7 @@ fn transferring_leader_returns_unproposed_writes() {
     cluster.advance(Duration::from_millis(100));
     assert_eq!(cluster.leader(), third);
     assert!(is_applied(cluster.response(follower, early)), "{:?}", cluster.response(follower, early));
-    assert_eq!(cluster.response(follower, late), None, "still within the grace period");
+    assert_eq!(cluster.response(follower, late), None, "the write may still arrive");
     cluster.in_flight.extend(delayed);
     cluster.advance(Duration::from_millis(100));
     assert!(is_applied(cluster.response(follower, late)), "{:?}", cluster.response(follower, late));
@@ -197,28 +196,18 @@ fn transferring_leader_returns_unproposed_writes() {
 }
 
 #[test]
-fn unreturned_write_is_rejected_after_grace_period() {
+fn unbound_write_succeeds_if_a_former_leader_passes_it_on() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
+    let third = ids().into_iter().find(|&id| id != leader && id != follower).expect("three members");
     cluster.advance(Duration::from_millis(500));
-    let lost = cluster.write(follower, "lost");
-    cluster.in_flight.clear();
-    cluster.send_event(leader, Event::TransferLeadership { token: RequestToken(1000), to: None });
-    cluster.advance(Duration::from_millis(400));
-    assert_eq!(cluster.response(follower, lost), Some(&RequestResult::Rejected(Rejection::LeaderChanged)));
-}
-
-#[test]
-fn write_forwarded_to_dead_host_is_rejected_without_grace_period() {
-    let mut cluster = Cluster::new(&Options { failure_detector: true, ..Options::default() });
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let late = cluster.write(follower, "late");
+    let (.., message) = cluster.in_flight.pop_front().expect("the write was forwarded");
+    cluster.send_event(leader, Event::TransferLeadership { token: RequestToken(1000), to: Some(third) });
+    cluster.advance(Duration::from_secs(5));
+    cluster.step(third, Input::Receive { from: leader, message });
     cluster.advance(Duration::from_millis(500));
-    // A dead host closes no connections.
-    cluster.dead.insert(leader);
-    let lost = cluster.write(follower, "lost");
-    cluster.leader();
-    cluster.advance(Duration::from_millis(110));
-    assert_eq!(cluster.response(follower, lost), Some(&RequestResult::Rejected(Rejection::LeaderChanged)));
+    assert!(is_applied(cluster.response(follower, late)));
 }
 
 #[test]
@@ -244,13 +233,15 @@ fn replicated_forwarded_write_survives_leader_failure() {
 }
 
 #[test]
-fn leader_disconnect_shortens_request_timeout() {
+fn leader_disconnect_does_not_shorten_request_timeout() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.blocked_links.insert((follower, leader));
     let token = cluster.write(follower, "x");
     cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, how: LinkLoss::Lost });
-    cluster.advance(Duration::from_millis(1100));
+    cluster.advance(Duration::from_millis(6_900));
+    assert_eq!(cluster.response(follower, token), None);
+    cluster.advance(Duration::from_millis(200));
     assert_eq!(cluster.response(follower, token), Some(&RequestResult::Rejected(Rejection::ConnectionLost)));
 }
 

@@ -3,13 +3,13 @@
 use crate::harness::{Cluster, List, ids, is_applied};
 use consensus::{Configuration, Input, LinkKind, LinkLoss, NodeId, Position, Snapshot};
 use raft::{Body, Message};
-use replica::{Event, Options, Rejection, RequestResult, RequestToken};
+use replica::{CallGuard, Event, Options, Rejection, RequestResult, RequestToken};
 use std::time::Duration;
 
-const SETTLE: Duration = Duration::from_millis(500);
+pub(crate) const SETTLE: Duration = Duration::from_millis(500);
 
 /// Returns the cluster, its leader and its two followers.
-fn cluster() -> (Cluster, [NodeId; 3]) {
+pub(crate) fn cluster() -> (Cluster, [NodeId; 3]) {
     let mut cluster = Cluster::new(&Options::default());
     for (id, peer) in ids().into_iter().flat_map(|id| ids().map(|peer| (id, peer))) {
         cluster.member(id).protocol.consensus_mut().set_accepts_bound_proposals(peer, true);
@@ -104,8 +104,8 @@ fn write_that_a_lagging_replica_forwards_after_an_election_is_applied_once() {
 #[test]
 fn write_of_a_client_that_has_given_up_stays_lost() {
     let (mut cluster, [leader, follower, _]) = cluster();
-    let [canceled, _] = ["a", "b"].map(|item| cluster.write(follower, item));
-    cluster.member(follower).canceled.insert(canceled);
+    cluster.write_in_call(follower, "a", &CallGuard::begin());
+    cluster.write(follower, "b");
     cluster.kill(leader);
     cluster.leader();
     cluster.advance(SETTLE);
@@ -136,7 +136,7 @@ fn noop(position: Position) -> consensus::Entry {
 }
 
 #[test]
-fn write_waits_while_the_link_is_down_but_fails_soon_if_the_same_leader_returns() {
+fn write_waits_for_the_request_timeout_if_the_same_leader_returns() {
     let (mut cluster, [leader, follower, _]) = cluster();
     let token = cluster.write(follower, "a");
     cluster.in_flight.clear();
@@ -144,6 +144,8 @@ fn write_waits_while_the_link_is_down_but_fails_soon_if_the_same_leader_returns(
     cluster.advance(Duration::from_secs(2));
     assert_eq!(cluster.response(follower, token), None);
     cluster.step(follower, Input::Connected { peer: leader, link: LinkKind::Peer, incarnation: 1 });
-    cluster.advance(Duration::from_millis(1_100));
+    cluster.advance(Duration::from_millis(4_900));
+    assert_eq!(cluster.response(follower, token), None);
+    cluster.advance(SETTLE);
     assert_eq!(cluster.response(follower, token), Some(&RequestResult::Rejected(Rejection::TimedOut)));
 }

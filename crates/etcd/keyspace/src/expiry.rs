@@ -221,6 +221,15 @@ impl LeaseExpiryTracker {
         }
     }
 
+    /// Called for a no-op at `index`. If it replaces a revocation that a client has canceled, the lease must still expire.
+    pub(crate) fn on_skipped(&mut self, index: u64) {
+        let Some(timers) = &self.timers else { return };
+        if let Some((&id, _)) = timers.pending_revokes.iter().find(|&(_, &proposed_at)| proposed_at == index) {
+            self.on_revoke_applied(id, index);
+            self.on_revoke_rejected(id);
+        }
+    }
+
     /// Records that a command was proposed at `index`. A lease with a pending revocation, from any source, must not be revoked
     /// again: by then a new lease might have the same id.
     pub(crate) fn on_proposed(&mut self, index: u64, command: &Command) {

@@ -422,6 +422,7 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
 
     fn skip(&mut self, position: Position) {
         self.assert_can_apply(position);
+        self.expiry.on_skipped(position.index);
         self.applied = position;
     }
 

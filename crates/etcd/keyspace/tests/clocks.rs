@@ -234,6 +234,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
+fn lease_expires_if_a_no_op_replaces_its_revocation() {
+    let mut machine: Keyspace = Keyspace::new();
+    machine.lead(at(0));
+    machine.apply(Position::new(1, 1), Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 10 }), &mut Vec::new()).unwrap();
+    machine.prepare(Position::new(1, 2), WallTime::default(), NodeId(1), Command::LeaseRevoke { id: 7 });
+    machine.skip(Position::new(1, 2));
+    assert!(!machine.due(at(9)).contains(&Command::LeaseRevoke { id: 7 }));
+    assert_eq!(machine.due(at(11)), [Command::LeaseRevoke { id: 7 }]);
+}
+
+#[test]
     fn leases_expire_eventually_but_never_early(steps in steps()) {
         let mut cluster = Cluster::new();
         // The failover extension would mask lost TTL.

@@ -14,13 +14,14 @@
 //! leave the member, so each step checks for read errors before it emits its effects.
 //!
 //! The crate also makes the decisions that precede a request: [`MembershipCheck`], [`AutoPromotion`], [`SharedReadIndex`],
-//! [`WriteQueue`], [`TokenGrace`] and [`SpaceView`].
+//! [`WriteQueue`], [`CandidateKey`], [`TokenGrace`] and [`SpaceView`].
 
 #![no_std]
 #![forbid(unsafe_code)]
 
 extern crate alloc;
 
+mod candidate;
 mod flusher;
 pub mod iteration;
 mod leaderless;
@@ -42,6 +43,7 @@ mod testing;
 mod token_grace;
 mod watchers;
 
+pub use candidate::{Candidate, CandidateKey, Withdrawal};
 pub use leaderless::{closes_require_leader_streams, leaderless_timeout};
 pub use learner_limit::LearnerLimit;
 pub use link::{LinkState, SinglePeerLinkTracker};

@@ -77,7 +77,7 @@ impl<W> WriteQueue<W> {
             self.writes.shrink_to(IDLE_SLOTS_MAX);
             return None;
         };
-        if *arrival + self.timeout <= now || (*arrival < now && is_cancelled(write)) {
+        if *arrival + self.timeout <= now || is_cancelled(write) {
             return self.pop_front().map(|(_, write)| DequeuedWrite::Expired(write));
         }
         let available = (*capacity)?;
@@ -117,9 +117,9 @@ mod tests {
         (1..=5).for_each(|write| queue.push(at(1), 10, write));
         assert_eq!(drain(&mut queue, 1, None), []);
         assert_eq!((queue.deadline(None), queue.deadline(Some(0))), (at(8), Instant::ZERO));
-        assert_eq!(drain(&mut queue, 1, Some(15)), [Admitted(1), Admitted(2)]);
+        assert_eq!(drain(&mut queue, 1, Some(15)), [Admitted(1), Admitted(2), Expired(3)]);
         queue.push(at(2), 1, 6);
-        assert_eq!(drain(&mut queue, 2, Some(5)), [Expired(3), Admitted(4)]);
+        assert_eq!(drain(&mut queue, 2, Some(5)), [Admitted(4)]);
         assert_eq!(drain(&mut queue, 8, None), [Expired(5)]);
         assert_eq!(drain(&mut queue, 8, Some(0)), [Admitted(6)]);
         assert_eq!(queue.deadline(Some(0)), Instant::NEVER);

@@ -32,6 +32,7 @@ pub(crate) mod member_list;
 mod members;
 mod mismatch;
 mod outbox;
+pub(crate) mod outgoing;
 mod pod_name;
 mod post;
 mod priority;
@@ -62,8 +63,9 @@ use known_members::{DirIdRegistry, PeerIdentityError};
 use link::Link;
 use members::PeerTable;
 use outbox::{Outbox, PushResult};
+use outgoing::OutgoingMessage;
 use post::HttpPostQueue;
-use raft::{Body, Message};
+use raft::Body;
 use rejected::RejectedPeers;
 use replica::PriorityAnnouncement;
 use runtime::host_probe::probe_host;
@@ -222,23 +224,26 @@ impl Transport {
         addresses
     }
 
+    /// Whether all peers claim the key of a repeated Lock or Campaign call ([`etcd_member::CandidateKey`]).
+    pub(crate) fn all_claim_lock_keys(&self) -> bool {
+        self.peers().iter().all(|peer| peer.link.claims_lock_keys())
+    }
+
     /// Sends a message over the best available channel. Delivery is not guaranteed.
-    pub(crate) fn send(&self, to: NodeId, message: Message) {
+    pub(crate) fn send(&self, to: NodeId, outgoing: OutgoingMessage) {
         let Some(peer) = self.peer(to) else { return };
-        let heartbeat = matches!(message.body, Body::Heartbeat { .. });
+        let heartbeat = matches!(outgoing.message.body, Body::Heartbeat { .. });
         // Appends prefer the msgapp stream. Everything else uses the message stream, and POST is the last resort (etcd's
         // peer.pick).
-        let mut result = PushResult::Detached(message);
-        if let PushResult::Detached(message) = result {
-            result = if msgapp::carries(&message) { peer.appends.push(message) } else { PushResult::Detached(message) };
-        }
-        if let PushResult::Detached(message) = result {
-            result = peer.messages.push(message);
+        let mut result =
+            if msgapp::carries(&outgoing.message) { peer.appends.push(outgoing) } else { PushResult::Detached(outgoing) };
+        if let PushResult::Detached(outgoing) = result {
+            result = peer.messages.push(outgoing);
         }
         let dropped = match result {
             PushResult::Queued => false,
             PushResult::Full => true,
-            PushResult::Detached(message) => !peer.posts.push(message),
+            PushResult::Detached(outgoing) => !peer.posts.push(outgoing),
         };
         if dropped {
             self.shared.metrics.peer_send_failed(to, heartbeat);

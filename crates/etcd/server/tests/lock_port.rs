@@ -171,6 +171,24 @@ async fn waiter_cancelled_during_enqueue_leaves_no_key() {
 }
 
 #[tokio::test]
+async fn cancelled_waiter_is_removed_after_an_outage_that_outlasts_the_request_timeout() {
+    let mut cluster = Cluster::start(2, |_| {}).await;
+    let leader = cluster.leader().await;
+    let client = cluster.client(1 - leader);
+    join_all((1..=2).map(|lease| grant(&client, lease))).await;
+    with_timeout(lock(&client, 1)).await.unwrap().unwrap();
+    let waiter = lock(&client, 2);
+    wait_for_key(&client, "door/2").await;
+
+    cluster.kill(leader).await;
+    waiter.abort();
+    client.put("timeout", "").await.unwrap_err();
+    cluster.run(leader).await;
+    cluster.leader().await;
+    with_timeout(async { while !client.get("door/2").await.unwrap().kvs.is_empty() {} }).await;
+}
+
+#[tokio::test]
 async fn waiter_whose_key_was_replaced_does_not_win() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);

@@ -1,5 +1,6 @@
 //! Integration tests with in-process members on real sockets.
 
+mod abandoned_writes;
 mod api_responses;
 mod auth_port;
 mod client_port;

@@ -39,6 +39,7 @@ impl<P: SystemUnderTest> Consensus for CheckedCore<P> {
     fn step(&mut self, now: Instant, input: Input<Message<P>>, out: &mut Vec<CoreOutput<P>>) {
         let input_record = P::input_record(&input);
         self.checker.borrow_mut().members[self.member].track_input(&input);
+        self.checker.borrow_mut().check_not_abandoned(self.member, &input);
         let before = out.len();
         self.inner.step(now, input, out);
         let mut checker = self.checker.borrow_mut();

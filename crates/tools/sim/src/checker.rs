@@ -4,6 +4,7 @@
 //! takes constant time, because a log is stored as one hash per prefix.
 
 use crate::history::{EntriesByEpoch, EntryRecord};
+use crate::invariant::abandoned::WriteCalls;
 use crate::invariant::{Invariant, Violation};
 use crate::plan::Plan;
 use crate::rare_state::{Coverage, MemberStates, RareState};
@@ -97,6 +98,7 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) term: u64,
     pub(crate) role: Role,
     pub(crate) states: MemberStates,
+    pub(crate) write_calls: WriteCalls,
     /// Highest ordinal that the member knows to be committed.
     pub(crate) commit: u64,
     /// Highest ordinal applied to the state machine.
@@ -146,6 +148,7 @@ impl<P: SystemUnderTest> MemberRecord<P> {
             term: 0,
             role: Role::Follower { leader: None },
             states: MemberStates::default(),
+            write_calls: WriteCalls::default(),
             commit: 0,
             applied: 0,
             read_only_limit: Position::ZERO,

@@ -9,7 +9,7 @@ use crate::timeline::Timeline;
 use crate::workload::{ClientCall, Workload};
 use crate::world::{SimEvent, World};
 use consensus::Rng;
-use replica::{Event, RequestToken};
+use replica::{CallHandle, Event, RequestToken};
 use std::time::Duration;
 
 /// The tokens of leadership transfers and membership changes. They count down from `u64::MAX`, and so never meet a client's.
@@ -77,7 +77,9 @@ pub(crate) fn on_calls_arrive<P: SystemUnderTest>(world: &mut World<P>, member: 
         }
     }
     if !requests.is_empty() {
-        world.feed(member, Event::Requests(requests));
+        let event =
+            if P::SESSIONS { Event::Requests(requests) } else { Event::CancelableRequests(begin_calls(world, member, requests)) };
+        world.feed(member, event);
     }
     if !queries.is_empty() && world.is_running(member, incarnation) {
         world.feed(member, Event::Queries(queries));
@@ -86,6 +88,28 @@ pub(crate) fn on_calls_arrive<P: SystemUnderTest>(world: &mut World<P>, member: 
         if world.is_running(member, incarnation) {
             world.feed(member, Event::LocalQuery(token, key));
         }
+    }
+}
+
+fn begin_calls<P: SystemUnderTest, R>(
+    world: &World<P>,
+    member: usize,
+    writes: Vec<(RequestToken, R)>,
+) -> Vec<(RequestToken, R, CallHandle)> {
+    let mut checker = world.checker.borrow_mut();
+    let calls = &mut checker.members[member].write_calls;
+    writes.into_iter().map(|(token, write)| (token, write, calls.begin(token.0))).collect()
+}
+
+/// Ends a call. A client that was still waiting continues on another member.
+pub(crate) fn on_client_timeout<P: SystemUnderTest>(world: &mut World<P>, op: u64) {
+    for member in &mut world.checker.borrow_mut().members {
+        member.write_calls.end(op, world.workload.succeeded(op));
+    }
+    if let Some(client) = world.workload.time_out(op) {
+        world.workload.choose_other_member(client, world.members.len());
+        let think_time = world.workload.think_time(world.time.now());
+        world.schedule_after(think_time, SimEvent::ClientActs { client });
     }
 }
 
@@ -131,13 +155,5 @@ impl Workload {
         let seen = calls.first().map_or(0, |call| self.seen_by(call.op()));
         let applied = checker.borrow().members[member].applied;
         members[member].process.as_ref().is_some_and(|process| process.replica.serving()) && applied >= seen
-    }
-
-    pub(crate) fn on_client_timeout<P: SystemUnderTest>(&mut self, members: &Members<P>, time: &mut Timeline<P>, op: u64) {
-        if let Some(client) = self.time_out(op) {
-            self.choose_other_member(client, members.len());
-            let think_time = self.think_time(time.now());
-            time.schedule_after(think_time, SimEvent::ClientActs { client });
-        }
     }
 }

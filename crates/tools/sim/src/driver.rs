@@ -52,13 +52,11 @@ impl<P: SystemUnderTest> World<P> {
     /// Passes an event to the replica of a running process.
     pub(crate) fn step_replica(&mut self, member: usize, event: ReplicaEvent<P>, effects: &mut Vec<ReplicaEffect<P>>) {
         let now = self.members[member].clock.read(self.time.now());
-        self.driver.resubmissions += u64::from(matches!(&event, Event::Resubmit(tokens) if !tokens.is_empty()));
         let replica = &mut self.process(member).replica;
+        let before = replica.resubmissions();
         replica.handle(now, WallTime(now.since(Instant::ZERO)), event, effects);
-        // Some clients have given up.
-        if let Some(event) = replica.resubmit_lost(|token| !token.0.is_multiple_of(7)) {
-            self.step_replica(member, event, effects);
-        }
+        let resubmissions = replica.resubmissions() - before;
+        self.driver.resubmissions += resubmissions;
     }
 
     pub(crate) fn execute_effects(

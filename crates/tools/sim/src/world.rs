@@ -233,7 +233,7 @@ impl<P: SystemUnderTest> World<P> {
             SimEvent::CallsArrive { member, incarnation, calls } => {
                 client_calls::on_calls_arrive(self, member, incarnation, calls)
             }
-            SimEvent::ClientTimeout { op } => self.workload.on_client_timeout(&self.members, &mut self.time, op),
+            SimEvent::ClientTimeout { op } => client_calls::on_client_timeout(self, op),
             SimEvent::Copy { incarnation, event } => member_copy::on_copy(self, incarnation, event),
             SimEvent::Chaos => chaos::on_chaos(self),
             SimEvent::AimedFault { member, fault } => aimed_faults::inject_aimed(self, member, fault),

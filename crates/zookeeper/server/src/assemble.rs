@@ -122,7 +122,6 @@ pub(crate) fn member(
         // The client's session times out first. Requests forwarded to a lost leader fail when this server stops serving.
         request_timeout: config.max_session_timeout,
         overload: OverloadPolicy::Backpressure { queued_bytes_max: QUEUED_BYTES_MAX },
-        lost_link_timeout: config.sync_timeout(),
         failure_detector: config.failure_detector,
         leader_priority: config.leader_priority,
         // Followers report session activity with each ping.

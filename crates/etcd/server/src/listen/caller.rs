@@ -21,7 +21,7 @@ use crate::shared::views::ViewSender;
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use keyspace::{Caller, Command, KeyspaceResponse, PermissionQuery, Query};
-use replica::Rejection;
+use replica::{CallHandle, Rejection};
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -73,6 +73,8 @@ pub(crate) struct CallerContext {
     credentials: Credentials,
     /// Present if the call is audited.
     origin: Option<Arc<Origin>>,
+    /// Present in a task that outlives its call.
+    call: Option<CallHandle>,
 }
 
 impl Deref for CallerContext {
@@ -93,7 +95,21 @@ impl CallerContext {
         let token = token(request.metadata()).and_then(|token| token.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
         let name = request.extensions().get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
-        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name }, origin: origin.cloned() }
+        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name }, origin: origin.cloned(), call: None }
+    }
+
+    /// For a task that outlives `call`, but must send no write after its end.
+    pub(super) fn bound_to(&self, call: CallHandle) -> CallerContext {
+        CallerContext { call: Some(call), ..self.clone() }
+    }
+
+    /// For cleaning up after the call. Acts as the same user, even if the token expires meanwhile.
+    pub(super) fn for_cleanup(&self) -> CallerContext {
+        let credentials = match self.identify_locally() {
+            Ok(Some(caller)) if !caller.is_anonymous() => Credentials { token: None, name: Some(caller.user) },
+            _ => self.credentials.clone(),
+        };
+        CallerContext { credentials, call: None, ..self.clone() }
     }
 
     /// The call to which the audit log attributes the caller's writes.
@@ -148,7 +164,8 @@ impl CallerContext {
             None => Operation::Write(command),
         };
         let (timer, reservation) = (self.time_write(&operation), ResponseReservation::default());
-        let outcome = self.handle.send(operation, reservation.clone(), self.origin()).await.and_then(machine_response);
+        let outcome =
+            self.handle.send(operation, reservation.clone(), self.origin(), self.call.clone()).await.and_then(machine_response);
         if let Some(timer) = timer {
             // As in etcd, a write succeeds once it is applied, whatever its result.
             timer.finish(outcome.is_ok());

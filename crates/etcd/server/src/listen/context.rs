@@ -11,6 +11,7 @@ use crate::cluster::version::ClusterVersionHandle;
 use crate::config::Config;
 use crate::disk::SnapshotTransfers;
 use crate::metrics::{Metrics, RequestTimer, RequestType};
+use crate::peer::Transport;
 use crate::peer::rejected::RejectedPeers;
 use crate::request_log::audit::AuditLog;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
@@ -57,6 +58,7 @@ pub(crate) struct ClientServiceContext {
     pub(super) snapshotting: Arc<SnapshotTransfers>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) budgets: Arc<ClientBudgets>,
+    pub(super) transport: Arc<Transport>,
     pub(super) rejected_peers: RejectedPeers,
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) passwords: Arc<PasswordWorkers>,
@@ -94,6 +96,7 @@ impl ClientServiceContext {
             snapshotting: member.snapshots.clone(),
             metrics: member.metrics.clone(),
             budgets: Arc::new(ClientBudgets::new(member.unsent.clone())),
+            transport: member.transport.clone(),
             rejected_peers: shared.rejected_peers.clone(),
             authenticator: member.authenticator.clone(),
             passwords: Arc::new(PasswordWorkers::new(config.bcrypt_cost)),

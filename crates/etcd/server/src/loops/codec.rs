@@ -7,7 +7,7 @@ use consensus::{Entry, EntryKind, NodeId};
 use etcd_storage::Machine;
 use etcd_wire::codec;
 use etcd_wire::request_id::RequestIdGenerator;
-use keyspace::Command;
+use keyspace::{AuthRequest, Command};
 use replica::{DecodedEntry, RequestId, Undecodable};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,6 +36,10 @@ impl replica::Codec for EtcdCodec {
 
     fn is_local_id(&self, id: RequestId) -> Option<bool> {
         Some(self.ids.is_own(id.0 as u64))
+    }
+
+    fn is_repeatable(&self, request: &Command) -> bool {
+        matches!(request.inner(), Command::Auth(AuthRequest::Authenticate { .. }) | Command::MemberAttributes { .. })
     }
 
     fn encode_request(&self, id: RequestId, request: &Command) -> Bytes {

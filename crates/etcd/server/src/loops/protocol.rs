@@ -10,6 +10,7 @@ use crate::error::FatalError;
 use crate::metrics::Metrics;
 use crate::peer::inbox::PeerEvent;
 use crate::peer::member_list::StoredMemberList;
+use crate::peer::outgoing::ForwardedCalls;
 use crate::peer::{Transport, snapshot};
 use crate::shared::status::SharedStatus;
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Role, SmallSet, Snapshot};
@@ -62,6 +63,7 @@ pub(crate) struct ProtocolLoop {
     /// The most recently logged leader.
     leader: Option<NodeId>,
     contacts: ContactTracker,
+    forwarded_calls: ForwardedCalls,
     /// The last index and the commit index in the timeline.
     timeline_indexes: [u64; 2],
 }
@@ -77,6 +79,7 @@ impl ProtocolLoop {
             snapshot_permit: None,
             flushed: None,
             leader: None,
+            forwarded_calls: ForwardedCalls::default(),
             timeline_indexes: [0; 2],
         }
     }
@@ -98,6 +101,7 @@ impl ProtocolLoop {
                 return error;
             }
             self.snapshot_permit = None;
+            self.forwarded_calls.clear();
             self.record_contacts(reads_peers);
         }
     }
@@ -311,7 +315,8 @@ impl ProtocolIo for ProtocolLoop {
     }
 
     fn on_replica(&mut self, message: MessageFromReplica) {
-        if matches!(message, MessageFromReplica::Command(replica::ProtocolCommand::Forward { .. })) {
+        if let MessageFromReplica::Command(replica::ProtocolCommand::Forward { requests, .. }) = &message {
+            requests.iter().for_each(|request| self.forwarded_calls.insert(&request.encoded, &request.call));
             self.outputs.metrics.request_log.timeline.record(Stage::Forwarded, 0, std::time::Instant::now());
         }
         match message {
@@ -363,7 +368,7 @@ impl ProtocolIo for ProtocolLoop {
 
     fn network(&mut self, op: NetworkOp<raft::Message>) -> Result<(), FatalError> {
         match op {
-            NetworkOp::Send { to, message } => self.outputs.transport.send(to, message),
+            NetworkOp::Send { to, message } => self.outputs.transport.send(to, self.forwarded_calls.attach_to(message)),
             NetworkOp::SendSnapshot { to, message } => self.send_snapshot(to, message),
             // The transport maintains Raft's connections automatically.
             NetworkOp::Connect { .. } | NetworkOp::Disconnect { .. } => {}

@@ -288,10 +288,6 @@ impl ReplicaLoop {
 
     fn handle(&mut self, event: Event) {
         self.replica.handle(self.now, self.wall, event, &mut self.effects);
-        // A client that has given up may have sent later writes, which this one would overwrite.
-        if let Some(event) = self.replica.resubmit_lost(|token| self.pending.is_awaited(token)) {
-            self.replica.handle(self.now, self.wall, event, &mut self.effects);
-        }
     }
 
     fn on_protocol(&mut self, message: MessageFromProtocol) -> Result<(), FatalError> {
@@ -363,7 +359,7 @@ impl ReplicaLoop {
             push(&mut self.writes, self.now, write.permit.bytes(), write);
         }
         let mut capacity = self.write_capacity();
-        while let Some(write) = self.writes.pop(self.now, &mut capacity, |write| write.response_tx.is_closed()) {
+        while let Some(write) = self.writes.pop(self.now, &mut capacity, |write| write.call.has_ended()) {
             match write {
                 DequeuedWrite::Admitted(write) => requests.push(write),
                 DequeuedWrite::Expired(write) => {
@@ -381,7 +377,7 @@ impl ReplicaLoop {
     /// Proposes all writes as one batch and confirms all linearizable reads as another.
     fn on_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
-        for ReplicaRequest { operation, response_tx, reservation, permit, origin } in requests.drain(..) {
+        for ReplicaRequest { operation, response_tx, reservation, permit, origin, call } in requests.drain(..) {
             drop(permit);
             let register = |kind| {
                 let token = self.pending.add(response_tx, reservation, kind);
@@ -391,11 +387,11 @@ impl ReplicaLoop {
                 token
             };
             match operation {
-                Operation::Write(command) => writes.push((register(RequestKindForMetrics::Log), command)),
+                Operation::Write(command) => writes.push((register(RequestKindForMetrics::Log), command, call)),
                 Operation::DeferrableWrite(command, view) => {
                     let token = register(RequestKindForMetrics::Log);
                     self.pending.await_view(token, view);
-                    writes.push((token, command));
+                    writes.push((token, command, call));
                 }
                 Operation::Read(query) => reads.push((register(RequestKindForMetrics::Quorum), query)),
                 Operation::ReadIndex(request) => reads.push((register(RequestKindForMetrics::Quorum), request.start())),
@@ -436,7 +432,7 @@ impl ReplicaLoop {
             }
         }
         if !writes.is_empty() {
-            self.handle(Event::Requests(writes));
+            self.handle(Event::CancelableRequests(writes));
         }
         if let Some(audit) = &self.audit {
             // The remaining writes were rejected.

@@ -12,6 +12,8 @@ use std::sync::{Arc, RwLock, RwLockReadGuard};
 const INCARNATION: &str = "x-quorate-incarnation";
 /// Announces that the sender accepts proposals that are bound to a term.
 const BOUND_PROPOSALS: &str = "x-quorate-bound-proposals";
+/// Announces that the sender claims the key of a repeated Lock or Campaign call.
+pub(super) const LOCK_CLAIMS: &str = "x-quorate-lock-claims";
 
 /// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a copy of a member's data
 /// directory.
@@ -118,6 +120,7 @@ impl Identity {
 
     fn add_process(&self, headers: &mut HeaderMap) {
         headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
+        headers.insert(LOCK_CLAIMS, HeaderValue::from_static("1"));
         headers.insert(BOUND_PROPOSALS, HeaderValue::from_static("1"));
     }
 

@@ -14,7 +14,7 @@
 //!    └──────────────── (Disconnected: Refused) ─ every address refuses ───┘
 //! ```
 
-use super::identity::{accepts_bound_proposals, incarnation};
+use super::identity::{LOCK_CLAIMS, accepts_bound_proposals, incarnation};
 use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::estimated_size;
 use super::urls::UrlPicker;
@@ -58,6 +58,8 @@ struct State {
     /// The peer closed a stream and none has opened since, so its process may have died.
     suspected: bool,
     probing: bool,
+    /// Whether the last stream announced [`LOCK_CLAIMS`].
+    claims_lock_keys: bool,
     /// When the link came up.
     up_since: Option<Instant>,
     /// The address at which the peer last accepted a stream.
@@ -94,6 +96,7 @@ impl Link {
 
     /// Registers a new stream to or from the peer's process that sent `headers`.
     pub(crate) fn open_stream(self: &Arc<Link>, headers: &HeaderMap) -> OpenStream {
+        self.state().claims_lock_keys = headers.contains_key(LOCK_CLAIMS);
         self.open(incarnation(headers), accepts_bound_proposals(headers))
     }
 
@@ -144,6 +147,10 @@ impl Link {
     /// Returns the peer's incarnation, which is 0 for a Go member and before the first stream opens.
     pub(crate) fn incarnation(&self) -> u64 {
         self.state().link.incarnation()
+    }
+
+    pub(super) fn claims_lock_keys(&self) -> bool {
+        self.state().claims_lock_keys
     }
 
     pub(crate) fn set_address(&self, address: Option<SocketAddr>) {

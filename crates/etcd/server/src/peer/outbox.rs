@@ -5,6 +5,7 @@
 //! that is immediately followed by another append. A repeated acknowledgement is held until the next message, at the latest the
 //! next heartbeat response.
 
+use super::outgoing::OutgoingMessage;
 use bytes::Bytes;
 use raft::{Body, Message};
 use std::collections::VecDeque;
@@ -28,7 +29,7 @@ struct State {
     /// Sequence number of the current connection, or 0 before the first.
     generation: u64,
     attached: bool,
-    queue: VecDeque<Message>,
+    queue: VecDeque<OutgoingMessage>,
     bytes: usize,
     waker: Option<Waker>,
     /// Term and index of the last [`Body::Appended`] for this connection.
@@ -36,11 +37,11 @@ struct State {
 }
 
 /// The result of queueing a message.
-#[derive(PartialEq, Eq, Debug)]
+#[derive(Debug)]
 pub(crate) enum PushResult {
     Queued,
     /// No connection is attached. The caller may use another channel.
-    Detached(Message),
+    Detached(OutgoingMessage),
     /// The queue is full and the message was dropped.
     Full,
 }
@@ -67,24 +68,27 @@ impl Outbox {
         QueueReader { outbox: self.clone(), generation: state.generation }
     }
 
-    pub(crate) fn push(&self, message: Message) -> PushResult {
+    pub(crate) fn push(&self, outgoing: impl Into<OutgoingMessage>) -> PushResult {
+        let outgoing = outgoing.into();
         let mut state = self.state();
         if !state.attached {
-            return PushResult::Detached(message);
+            return PushResult::Detached(outgoing);
         }
         if state.queue.len() >= MESSAGES_MAX || state.bytes >= BYTES_MAX {
             return PushResult::Full;
         }
-        if state.queue.back().is_some_and(|last| supersedes(&message, last)) {
-            state.bytes -= state.queue.pop_back().as_ref().map_or(0, estimated_size);
+
+        let message = &outgoing.message;
+        if state.queue.back().is_some_and(|last| supersedes(message, &last.message)) {
+            state.bytes -= state.queue.pop_back().map_or(0, |last| estimated_size(&last.message));
         }
         let is_repeated = match message.body {
             // Never delay `upto: 0`: it is itself a heartbeat response, which informs a deposed leader of the current term.
             Body::Appended { upto: upto @ 1.. } => state.acknowledged.replace((message.term, upto)) == Some((message.term, upto)),
             _ => false,
         };
-        state.bytes += estimated_size(&message);
-        state.queue.push_back(message);
+        state.bytes += estimated_size(message);
+        state.queue.push_back(outgoing);
         if !is_repeated && let Some(waker) = state.waker.take() {
             waker.wake();
         }
@@ -113,9 +117,11 @@ impl QueueReader {
         if state.generation != self.generation {
             return Poll::Ready(None);
         }
-        if let Some(message) = state.queue.pop_front() {
-            state.bytes -= estimated_size(&message);
-            return Poll::Ready(Some(message));
+        while let Some(outgoing) = state.queue.pop_front() {
+            state.bytes -= estimated_size(&outgoing.message);
+            if let Some(message) = outgoing.without_abandoned() {
+                return Poll::Ready(Some(message));
+            }
         }
         state.waker = Some(cx.waker().clone());
         Poll::Pending
@@ -157,7 +163,9 @@ pub(crate) fn estimated_size(message: &Message) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peer::outgoing::ForwardedCalls;
     use consensus::{Entry, EntryKind, Position};
+    use replica::CallGuard;
     use std::task::Waker;
 
     fn message(term: u64) -> Message {
@@ -172,17 +180,17 @@ mod tests {
     #[test]
     fn new_connection_takes_over_and_clears_queue() {
         let outbox = Arc::new(Outbox::default());
-        assert_eq!(outbox.push(message(1)), PushResult::Detached(message(1)));
+        assert!(matches!(outbox.push(message(1)), PushResult::Detached(_)));
         let older = outbox.attach();
-        assert_eq!(outbox.push(message(2)), PushResult::Queued);
+        assert!(matches!(outbox.push(message(2)), PushResult::Queued));
         let newer = outbox.attach();
         assert_eq!(next(&older), Poll::Ready(None));
         assert_eq!(next(&newer), Poll::Pending);
         drop(older);
-        assert_eq!(outbox.push(message(3)), PushResult::Queued);
+        assert!(matches!(outbox.push(message(3)), PushResult::Queued));
         assert_eq!(next(&newer), Poll::Ready(Some(3)));
         drop(newer);
-        assert_eq!(outbox.push(message(4)), PushResult::Detached(message(4)));
+        assert!(matches!(outbox.push(message(4)), PushResult::Detached(_)));
     }
 
     #[test]
@@ -205,8 +213,9 @@ mod tests {
             outbox.push(older.clone());
             outbox.push(newer.clone());
             let state = outbox.state();
-            assert_eq!(state.queue, &[older, newer][dropped..]);
-            assert_eq!(state.bytes, state.queue.iter().map(estimated_size).sum::<usize>());
+            let queue: Vec<_> = state.queue.iter().map(|outgoing| outgoing.message.clone()).collect();
+            assert_eq!(queue, &[older, newer][dropped..]);
+            assert_eq!(state.bytes, queue.iter().map(estimated_size).sum::<usize>());
         }
     }
 
@@ -237,13 +246,34 @@ mod tests {
     }
 
     #[test]
+    fn queued_write_is_dropped_when_its_call_ends() {
+        let [first, second, awaited] = ["a", "b", "c"].map(|write| (Bytes::from(write), CallGuard::begin()));
+        let propose = |writes: &[&Bytes]| {
+            let proposals = writes.iter().map(|&write| (EntryKind::Command, write.clone())).collect();
+            Message { term: 1, body: Body::Propose { proposals } }
+        };
+        let mut calls = ForwardedCalls::default();
+        for (write, call) in [&first, &second, &awaited] {
+            calls.insert(write, &call.handle());
+        }
+
+        let outbox = Arc::new(Outbox::default());
+        let reader = outbox.attach();
+        outbox.push(calls.attach_to(propose(&[&first.0])));
+        outbox.push(calls.attach_to(propose(&[&second.0, &awaited.0])));
+        drop((first, second));
+        assert_eq!(reader.poll_next(&mut Context::from_waker(Waker::noop())), Poll::Ready(Some(propose(&[&awaited.0]))));
+        assert_eq!(outbox.state().bytes, 0);
+    }
+
+    #[test]
     fn full_queue_drops_messages() {
         let outbox = Arc::new(Outbox::default());
         let _reader = outbox.attach();
         for term in 0..MESSAGES_MAX as u64 {
-            assert_eq!(outbox.push(message(term)), PushResult::Queued);
+            assert!(matches!(outbox.push(message(term)), PushResult::Queued));
         }
-        assert_eq!(outbox.push(message(0)), PushResult::Full);
+        assert!(matches!(outbox.push(message(0)), PushResult::Full));
     }
 
     #[test]
@@ -255,11 +285,11 @@ mod tests {
         let entry = Entry { position, kind: EntryKind::Command, data };
         let append = Body::Append { previous: Position::ZERO, entries: vec![entry], commit: 0 };
         let large = Message { term: 1, body: append };
-        assert_eq!(outbox.push(large.clone()), PushResult::Queued);
-        assert_eq!(outbox.push(large.clone()), PushResult::Full);
-        assert_eq!(outbox.push(message(2)), PushResult::Full);
+        assert!(matches!(outbox.push(large.clone()), PushResult::Queued));
+        assert!(matches!(outbox.push(large.clone()), PushResult::Full));
+        assert!(matches!(outbox.push(message(2)), PushResult::Full));
         assert_eq!(next(&reader), Poll::Ready(Some(1)));
-        assert_eq!(outbox.push(message(2)), PushResult::Queued);
-        assert_eq!(outbox.push(large), PushResult::Queued);
+        assert!(matches!(outbox.push(message(2)), PushResult::Queued));
+        assert!(matches!(outbox.push(large), PushResult::Queued));
     }
 }

@@ -1,17 +1,22 @@
 //! Messages to a peer that has opened no stream yet: one POST each.
 
 use super::TransportState;
-use super::http::{HttpError, describe_response, full, read_response, request};
+use super::http::{HttpError, RequestBody, describe_response, full, read_response, request};
+use super::outgoing::OutgoingMessage;
 use super::urls::UrlPicker;
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use consensus::NodeId;
 use etcd_wire::peer::http::{PROTOBUF, RAFT};
 use etcd_wire::peer::{Envelope, message};
 use etcd_wire::url::Url;
+use futures_util::stream;
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
-use raft::Message;
+use raft::Body;
 use runtime::task::spawn;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -29,7 +34,7 @@ const POST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The queue of messages that are sent by POST while a peer has no stream.
 #[derive(Debug)]
 pub(crate) struct HttpPostQueue {
-    queue: mpsc::Sender<Message>,
+    queue: mpsc::Sender<OutgoingMessage>,
     queued_bytes: Arc<AtomicUsize>,
 }
 
@@ -51,14 +56,14 @@ impl HttpPostQueue {
     }
 
     /// Queues a message. Returns false if the queue is full.
-    pub(crate) fn push(&self, message: Message) -> bool {
-        let size = super::outbox::estimated_size(&message);
+    pub(crate) fn push(&self, outgoing: OutgoingMessage) -> bool {
+        let size = super::outbox::estimated_size(&outgoing.message);
         if self.queued_bytes.load(Ordering::Relaxed) >= BYTES_MAX {
             return false;
         }
         // Add the size first, because a worker may dequeue the message and subtract it immediately.
         self.queued_bytes.fetch_add(size, Ordering::Relaxed);
-        let queued = self.queue.try_send(message).is_ok();
+        let queued = self.queue.try_send(outgoing).is_ok();
         if !queued {
             self.queued_bytes.fetch_sub(size, Ordering::Relaxed);
         }
@@ -70,17 +75,15 @@ async fn run_worker(
     shared: Arc<TransportState>,
     peer: NodeId,
     urls: Arc<UrlPicker>,
-    messages: Arc<Mutex<mpsc::Receiver<Message>>>,
+    messages: Arc<Mutex<mpsc::Receiver<OutgoingMessage>>>,
     queued_bytes: Arc<AtomicUsize>,
 ) {
     loop {
-        let message = messages.lock().await.recv().await;
-        let Some(message) = message else { return };
-        queued_bytes.fetch_sub(super::outbox::estimated_size(&message), Ordering::Relaxed);
+        let outgoing = messages.lock().await.recv().await;
+        let Some(outgoing) = outgoing else { return };
+        queued_bytes.fetch_sub(super::outbox::estimated_size(&outgoing.message), Ordering::Relaxed);
         let Some((picked, url)) = urls.pick() else { return };
-        let mut body = BytesMut::new();
-        message::encode(&Envelope { from: shared.identity.me, to: peer, message }, &mut body);
-        if let Err(error) = post(&shared, &url, body.freeze()).await {
+        if let Err(error) = post(&shared, &url, request_body(shared.identity.me, peer, outgoing)).await {
             urls.mark_failed(picked);
             shared.metrics.peer_send_failed(peer, false);
             debug!(%peer, %url, %error, "could not post a message");
@@ -88,18 +91,57 @@ async fn run_worker(
     }
 }
 
-async fn post(shared: &TransportState, url: &Url, body: Bytes) -> Result<(), HttpError> {
-    let size = body.len();
-    let mut request = request(Method::POST, url, RAFT, full(body))?;
+fn request_body(from: NodeId, to: NodeId, outgoing: OutgoingMessage) -> RequestBody {
+    let encode = move |message| {
+        let mut body = BytesMut::new();
+        message::encode(&Envelope { from, to, message }, &mut body);
+        body.freeze()
+    };
+    if !matches!(outgoing.message.body, Body::Propose { .. }) {
+        return full(encode(outgoing.message));
+    }
+
+    // Connecting can take seconds, so check the calls only when the body is sent.
+    let frame = async move {
+        let message = outgoing.without_abandoned().ok_or_else(|| io::Error::other("all forwarded writes were canceled"))?;
+        Ok(Frame::data(encode(message)))
+    };
+    RequestBody::new(StreamBody::new(stream::once(frame)))
+}
+
+async fn post(shared: &TransportState, url: &Url, body: RequestBody) -> Result<(), HttpError> {
+    let mut request = request(Method::POST, url, RAFT, body)?;
     shared.add_request_headers(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF));
     let response = async { read_response(shared.client.send(request).await?).await };
     let (head, body) = tokio::time::timeout(POST_TIMEOUT, response).await.map_err(|_| HttpError::TimedOut(POST_TIMEOUT))??;
     match head.status() {
         StatusCode::NO_CONTENT => {
-            tracing::trace!(size, "posted a message");
+            tracing::trace!("posted a message");
             Ok(())
         }
         status => Err(HttpError::Failed(describe_response(status, &body))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::outgoing::ForwardedCalls;
+    use consensus::EntryKind;
+    use http_body_util::BodyExt;
+
+    #[tokio::test]
+    async fn write_is_dropped_if_its_call_ends_while_connecting() {
+        let call = replica::CallGuard::begin();
+        let [early, late] = ["a", "b"].map(bytes::Bytes::from).map(|write| {
+            let mut calls = ForwardedCalls::default();
+            calls.insert(&write, &call.handle());
+            let body = Body::Propose { proposals: vec![(EntryKind::Command, write)] };
+            request_body(NodeId(1), NodeId(2), calls.attach_to(raft::Message { term: 1, body }))
+        });
+        assert!(early.collect().await.is_ok());
+        drop(call);
+        assert!(late.collect().await.is_err());
     }
 }

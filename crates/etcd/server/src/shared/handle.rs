@@ -13,7 +13,7 @@ use etcd_member::{ChecksumScope, ReadIndexRequest, SharedReadIndex};
 use futures_util::FutureExt;
 use futures_util::future::Shared;
 use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query};
-use replica::Rejection;
+use replica::{CallGuard, CallHandle, Rejection};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
@@ -39,6 +39,7 @@ pub(crate) struct ReplicaRequest {
     pub(crate) permit: BudgetReservation,
     /// The client of an audited write.
     pub(crate) origin: Option<Arc<Origin>>,
+    pub(crate) call: CallHandle,
 }
 
 /// An operation for the replica.
@@ -119,7 +120,7 @@ impl ReplicaHandle {
         operation: Operation,
         origin: Option<&Arc<Origin>>,
     ) -> Result<KeyspaceResult, NoResponse> {
-        machine_response(self.send(operation, ResponseReservation::default(), origin).await?)
+        machine_response(self.send(operation, ResponseReservation::default(), origin, None).await?)
     }
 
     /// Waits for a read index, after which local reads are at least as recent as this call (Raft thesis §6.4). Calls made before
@@ -130,7 +131,14 @@ impl ReplicaHandle {
             let ((response_tx, response_rx), reservation) = (oneshot::channel(), ResponseReservation::default());
             let (operation, permit) = (Operation::ReadIndex(request), self.queued.force_reserve(0));
             // If the replica has stopped, the response channel closes and reports it.
-            let _ = self.requests.send(ReplicaRequest { operation, response_tx, reservation, permit, origin: None });
+            let _ = self.requests.send(ReplicaRequest {
+                operation,
+                response_tx,
+                reservation,
+                permit,
+                origin: None,
+                call: CallHandle::default(),
+            });
             response_rx.shared()
         });
         progress::begin_read_index();
@@ -169,7 +177,14 @@ impl ReplicaHandle {
     pub(crate) fn trim_log(&self) {
         let ((response_tx, _), reservation) = (oneshot::channel(), ResponseReservation::default());
         let (operation, permit) = (Operation::TrimLog, self.queued.force_reserve(0));
-        let _ = self.requests.send(ReplicaRequest { operation, response_tx, reservation, permit, origin: None });
+        let _ = self.requests.send(ReplicaRequest {
+            operation,
+            response_tx,
+            reservation,
+            permit,
+            origin: None,
+            call: CallHandle::default(),
+        });
     }
 
     /// Flushes all applied entries to the data file.
@@ -218,16 +233,21 @@ impl ReplicaHandle {
 
     /// Sends a request and waits for the raw outcome.
     pub(crate) async fn outcome(&self, operation: Operation) -> Result<RequestOutcome, NoResponse> {
-        self.send(operation, ResponseReservation::default(), None).await
+        self.send(operation, ResponseReservation::default(), None, None).await
     }
 
     /// Like [`Self::outcome`]. The response counts as unsent until all clones of `reservation` are dropped.
+    ///
+    /// A write that has not left this member is dropped when `call` ends, or with this future if there is none.
     pub(crate) async fn send(
         &self,
         operation: Operation,
         reservation: ResponseReservation,
         origin: Option<&Arc<Origin>>,
+        call: Option<CallHandle>,
     ) -> Result<RequestOutcome, NoResponse> {
+        let guard = call.is_none().then(CallGuard::begin);
+        let call = guard.as_ref().map(CallGuard::handle).or(call).unwrap_or_default();
         let permit = match &operation {
             Operation::Write(command) | Operation::DeferrableWrite(command, _) => self.permit(command.bytes())?,
             Operation::Read(query) | Operation::LocalRead(query) => self.permit(<Keyspace>::query_bytes(query))?,
@@ -248,7 +268,7 @@ impl ReplicaHandle {
             progress::with(|progress| (progress.submitted, progress.index) = (Some(Instant::now()), None));
         }
         self.requests
-            .send(ReplicaRequest { operation, response_tx, reservation, permit, origin: origin.cloned() })
+            .send(ReplicaRequest { operation, response_tx, reservation, permit, origin: origin.cloned(), call })
             .map_err(|_| NoResponse::Stopped)?;
         let outcome = response_rx.await.map_err(|_| NoResponse::Stopped)?;
         if is_read {

@@ -110,7 +110,6 @@ pub(crate) fn member(
     };
     let options = Options {
         request_timeout: config.request_timeout(),
-        lost_link_timeout: config.election_timeout,
         failure_detector: config.failure_detector,
         leader_priority: config.leader_priority,
         stall_timeout: config.election_timeout,

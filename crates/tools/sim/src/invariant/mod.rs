@@ -2,6 +2,7 @@
 //!
 //! The numbering follows docs/VERIFICATION.md.
 
+pub(crate) mod abandoned;
 mod commit;
 pub(crate) mod durable;
 mod log;
@@ -95,6 +96,8 @@ pub enum Invariant {
     WatchesReportCompaction,
     /// A require-leader stream is closed or rejected only after five election timeouts without a leader.
     WatchesOutliveLeaders,
+    /// A write that has not left its member when its call ends is never applied (etcd).
+    NoAbandonedWrites,
     /// Requests that the index can serve read no values.
     NoUnneededValueReads,
     /// No lease expires within its TTL of the last acknowledged keep-alive.
@@ -160,6 +163,7 @@ impl Invariant {
             | Invariant::WatchesAreBookmarked
             | Invariant::WatchesReportCompaction
             | Invariant::WatchesOutliveLeaders
+            | Invariant::NoAbandonedWrites
             | Invariant::NoUnneededValueReads
             | Invariant::NoEarlyLeaseExpiry
             | Invariant::LeasesExpireInLeaderTerm

@@ -8,6 +8,7 @@ use super::streamed::{CHUNK_BYTES, StartedResponse, incomplete_response, started
 use crate::listen::caller::CallerContext;
 use crate::listen::limits::retry::overloaded;
 use keyspace::{Command, KeyspaceResponse, TxnRequest};
+use std::pin::pin;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Status;
@@ -27,8 +28,20 @@ async fn write_and_read(ctx: &CallerContext, command: Command, first_bytes: Opti
         timeout(ctx.config.request_timeout(), ctx.budgets.deferrable.clone().acquire_owned()).await.map_err(|_| overloaded())?;
     drop(queue_permit);
     ctx.budgets.permit(false).await?;
+
     let (sender, mut view) = oneshot::channel();
-    let (deferred, reservation) = match ctx.write(command, Some(sender)).await? {
+    let mut write = pin!(ctx.write(command, Some(sender)));
+    let mut permit = Some(permit);
+    let result = match timeout(ctx.config.request_timeout(), &mut write).await {
+        Ok(result) => result,
+        Err(_) => {
+            // A lost write whose outcome is still tracked must not block the others.
+            permit = None;
+            write.await
+        }
+    };
+
+    let (deferred, reservation) = match result? {
         (KeyspaceResponse::Deferred(deferred), reservation) => (deferred, reservation),
         (response, reservation) => return Ok((response, reservation, None)),
     };

@@ -66,7 +66,7 @@ pub(crate) async fn checksum(ctx: &ClientServiceContext, scope: ChecksumScope) -
 async fn request(ctx: &ClientServiceContext, operation: Operation) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
     let is_read = matches!(operation, Operation::Read(_) | Operation::LocalRead(_));
     let reservation = ResponseReservation::default();
-    let outcome = ctx.handle.send(operation, reservation.clone(), None).await.and_then(machine_response);
+    let outcome = ctx.handle.send(operation, reservation.clone(), None, None).await.and_then(machine_response);
     let result = outcome.map_err(|reason| replica_error_status(reason, is_read))?;
     Ok((result.map_err(keyspace_error_status)?, reservation))
 }

@@ -12,23 +12,26 @@
 //! Go's server calls itself through a client, which loses the status codes. To match it, every error here has the code Unknown
 //! and the original message. The exceptions are overload and shutdown, which a client of Go's server sees as a delay or a lost connection.
 
+mod guard;
+
 use crate::listen::caller::{CallerContext, CallerIdentity};
 use crate::listen::context::{known_error, unexpected_response};
-use crate::listen::limits::retry::{is_overloaded, wait_for_capacity};
+use crate::listen::limits::retry::{Backoff, is_overloaded, wait_for_capacity};
 use crate::listen::reads::deferred::write_txn;
 use crate::shared::quota;
 use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use bytes::Bytes;
-use etcd_member::WatchStreamRequest;
+use etcd_member::{Candidate, CandidateKey, WatchStreamRequest};
 use etcd_wire::codec;
 use etcd_wire::error::KnownError;
 use etcd_wire::request_id::RequestIdGenerator;
+use guard::CandidateGuard;
 use keyspace::{
-    Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyValue,
-    KeyspaceResponse, LeaseGrantRequest, Op, OpResult, PermissionQuery, PutRequest, Query, RangeRequest, RangeResult, SortOrder,
-    SortTarget, StreamId, TxnRequest, TxnResult, WatchEvent, WatchPayload, WatchRejection, WatchResponse, check_txn,
+    Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyspaceResponse,
+    LeaseGrantRequest, Op, PermissionQuery, Query, RangeRequest, RangeResult, SortOrder, SortTarget, StreamId, TxnRequest,
+    TxnResult, WatchEvent, WatchPayload, WatchRejection, WatchResponse, check_txn,
 };
-use runtime::task::spawn;
+use replica::CallGuard;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
@@ -44,16 +47,12 @@ pub(super) struct LockOrElectionHandle {
     prefix: Bytes,
 }
 
-/// A caller whose key is in the queue.
-pub(super) struct Candidate {
-    /// The revision of the enqueuing transaction.
+/// A key that has become the oldest.
+pub(super) struct Ownership {
+    pub(super) key: Bytes,
+    pub(super) candidate: Candidate,
+    /// A revision at which the key was the oldest.
     pub(super) revision: i64,
-    /// The key's create revision.
-    pub(super) created: i64,
-    /// The key's value, if the key already existed.
-    pub(super) existing_value: Option<Bytes>,
-    /// Present if an older key exists, so that the candidate must wait.
-    pub(super) waiting: Option<CampaignKeyGuard>,
 }
 
 impl LockOrElectionHandle {
@@ -61,34 +60,65 @@ impl LockOrElectionHandle {
         LockOrElectionHandle { ctx, prefix: [name, b"/"].concat().into() }
     }
 
-    /// The key of the candidate that has this lease.
-    pub(super) fn key(&self, lease: i64) -> Bytes {
-        // Go's %x of a negative number has a sign.
-        let sign = if lease < 0 { "-" } else { "" };
-        [&self.prefix[..], format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into()
+    /// Enqueues the key of `lease`, and waits until it is the oldest. Returns `None` if it was deleted meanwhile.
+    pub(super) async fn acquire(&self, lease: i64, value: Option<Bytes>) -> Result<Option<Ownership>, Status> {
+        let key = CandidateKey::new(self.oldest(), lease);
+        let (candidate, mut guard) = wait_for_capacity(|| self.enqueue(key.clone(), value.clone())).await?;
+        guard.attach_to_call();
+
+        match self.wait_for_turn(&key, candidate).await {
+            Ok(revision) => {
+                guard.keep();
+                Ok(revision.map(|revision| Ownership { key: key.key, candidate, revision }))
+            }
+            Err(status) => {
+                guard.withdraw().await;
+                Err(status)
+            }
+        }
     }
 
-    /// Creates the candidate's key unless it exists.
-    pub(super) async fn enqueue(&self, key: Bytes, lease: i64, value: Bytes) -> Result<Candidate, Status> {
-        wait_for_capacity(|| self.try_enqueue(key.clone(), lease, value.clone())).await
-    }
-
-    /// The write runs in a task, so that a waiter's key gets its guard even if the caller cancels meanwhile. A key that wins at once
-    /// stays, as after a lost response: a retry with the same lease may already rely on it.
-    async fn try_enqueue(&self, key: Bytes, lease: i64, value: Bytes) -> Result<Candidate, Status> {
-        let (ctx, oldest) = (self.ctx.clone(), Op::Range(self.oldest()));
+    /// The write runs in a task, so that its key gets a guard even if the write is applied after the end of the call.
+    async fn enqueue(&self, key: CandidateKey, value: Option<Bytes>) -> Result<(Candidate, CandidateGuard), Status> {
+        let call = CallGuard::begin_tracking_outcome();
+        let ctx = self.ctx.bound_to(call.handle());
         let write = tokio::spawn(async move {
-            let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
-            let txn =
-                if_created(&ctx, &key, 0, vec![put, oldest.clone()], vec![Op::Range(single_key_request(&key)), oldest]).await?;
-            let existing = first_kv(&txn, 0);
-            let created = existing.map_or(txn.revision, |kv| kv.create_revision);
-            // The first candidate sees its own key, or none if its lease has just expired.
-            let must_wait = first_kv(&txn, 1).is_some_and(|owner| owner.create_revision != created);
-            let waiting = must_wait.then(|| CampaignKeyGuard::new(&ctx, key, created));
-            Ok(Candidate { revision: txn.revision, created, existing_value: existing.map(|kv| kv.value.clone()), waiting })
+            let candidate = Candidate::new(&txn(&ctx, key.enqueue(value)).await?);
+            Ok((candidate, CandidateGuard::new(&ctx, key, candidate)))
         });
-        write.await.map_err(|error| unknown(error.to_string()))?
+
+        // The replica ends the call at the request timeout, which starts only when the write is admitted.
+        let timed_out = async {
+            tokio::time::sleep(self.ctx.config.request_timeout()).await;
+            let mut backoff = Backoff::default();
+            while !call.handle().has_ended() {
+                backoff.wait().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = write => result.map_err(|error| unknown(error.to_string()))?,
+            () = timed_out => Err(unknown(KnownError::Timeout.text())),
+        }
+    }
+
+    /// Returns a revision at which the key is the oldest and has this call's claim, or `None` if it was deleted.
+    async fn wait_for_turn(&self, key: &CandidateKey, candidate: Candidate) -> Result<Option<i64>, Status> {
+        if !candidate.must_wait {
+            return Ok(Some(candidate.claimed));
+        }
+        self.wait_for_older(candidate.created).await?;
+
+        // The lease may have expired, or another call with the same lease may have claimed or deleted the key.
+        let own = range_when_admitted(&self.ctx, RangeRequest { key: key.key.clone(), ..RangeRequest::default() }).await?;
+        match own.kvs.first().filter(|kv| kv.create_revision == candidate.created) {
+            None => Ok(None),
+            Some(kv) if kv.mod_revision == candidate.claimed => Ok(Some(own.revision)),
+            Some(_) => {
+                let result = wait_for_capacity(|| txn(&self.ctx, key.reclaim(candidate))).await?;
+                Ok(result.succeeded.then_some(result.revision))
+            }
+        }
     }
 
     /// A request for the current owner's key.
@@ -97,7 +127,7 @@ impl LockOrElectionHandle {
     }
 
     /// Waits until all keys created before `own_revision` are deleted.
-    pub(super) async fn wait_for_older(&self, own_revision: i64) -> Result<(), Status> {
+    async fn wait_for_older(&self, own_revision: i64) -> Result<(), Status> {
         loop {
             let last = range_when_admitted(&self.ctx, self.first(SortOrder::Descend, own_revision - 1)).await?;
             let Some(kv) = last.kvs.into_iter().next() else { return Ok(()) };
@@ -144,17 +174,14 @@ pub(super) async fn lease(ctx: &CallerContext, ids: &Mutex<RequestIdGenerator>, 
     }
 }
 
-/// Runs `then` if the create revision of `key` is `created` (0 for a missing key), and `otherwise` if not.
-pub(super) async fn if_created(
-    ctx: &CallerContext,
-    key: &Bytes,
-    created: i64,
-    then: Vec<Op>,
-    otherwise: Vec<Op>,
-) -> Result<TxnResult, Status> {
+/// Runs `then` if the create revision of `key` is `created`.
+pub(super) async fn if_created(ctx: &CallerContext, key: &Bytes, created: i64, then: Vec<Op>) -> Result<TxnResult, Status> {
     let operand = CompareFieldAndValue::Create(created);
     let compare = Compare { key: key.clone(), range_end: Bytes::new(), operator: CompareOperator::Equal, operand };
-    let request = TxnRequest { compare: vec![compare], success: then, failure: otherwise };
+    txn(ctx, TxnRequest { compare: vec![compare], success: then, failure: Vec::new() }).await
+}
+
+async fn txn(ctx: &CallerContext, request: TxnRequest) -> Result<TxnResult, Status> {
     check_txn(&request, ctx.config.max_txn_ops).map_err(|error| unknown(error.to_string()))?;
     ctx.check_quota(quota::txn_cost(&request)).await.map_err(step_error)?;
     if codec::encode(u64::MAX, &Command::Txn(request.clone())).len() > ctx.config.max_request_bytes {
@@ -184,18 +211,6 @@ pub(super) async fn delete(ctx: &CallerContext, key: Bytes) -> Result<i64, Statu
     match ctx.submit(Command::DeleteRange(request)).await.map_err(step_error)? {
         KeyspaceResponse::DeleteRange(response) => Ok(response.revision),
         other => Err(unexpected_response(&other)),
-    }
-}
-
-pub(super) fn single_key_request(key: &Bytes) -> RangeRequest {
-    RangeRequest { key: key.clone(), ..RangeRequest::default() }
-}
-
-/// The first key returned by the transaction's operation at `index`.
-fn first_kv(response: &TxnResult, index: usize) -> Option<&KeyValue> {
-    match response.responses.get(index) {
-        Some(OpResult::Range(range)) => range.kvs.first(),
-        _ => None,
     }
 }
 
@@ -266,48 +281,5 @@ impl LocalWatch {
 impl Drop for LocalWatch {
     fn drop(&mut self) {
         self.handle.send(WatchCommand::Request(self.id, WatchStreamRequest::Close));
-    }
-}
-
-/// Deletes a candidate's key if its client disconnects while waiting, so that the key does not block other candidates.
-pub(super) struct CampaignKeyGuard {
-    ctx: CallerContext,
-    key: Option<Bytes>,
-    created: i64,
-}
-
-impl CampaignKeyGuard {
-    pub(super) fn new(ctx: &CallerContext, key: Bytes, created: i64) -> CampaignKeyGuard {
-        CampaignKeyGuard { ctx: ctx.clone(), key: Some(key), created }
-    }
-
-    /// Disarms the guard, keeping the key.
-    pub(super) fn keep(mut self) {
-        self.key = None;
-    }
-
-    /// Deletes the key before the client learns of an error. Later, a retry with the same lease might already hold the lock with it.
-    pub(super) async fn delete(mut self) {
-        if let Some(deletion) = self.take_deletion() {
-            // A task completes even if the caller cancels.
-            let _ = tokio::spawn(deletion).await;
-        }
-    }
-
-    fn take_deletion(&mut self) -> Option<impl Future<Output = ()> + use<>> {
-        let (key, ctx, created) = (self.key.take()?, self.ctx.clone(), self.created);
-        Some(async move {
-            let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
-            // If the delete fails, the key is removed when its lease expires.
-            let _ = if_created(&ctx, &key, created, vec![delete], Vec::new()).await;
-        })
-    }
-}
-
-impl Drop for CampaignKeyGuard {
-    fn drop(&mut self) {
-        if let Some(deletion) = self.take_deletion() {
-            spawn(deletion);
-        }
     }
 }

@@ -1,13 +1,10 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
-use super::campaign::{
-    CampaignKeyGuard, Candidate, LocalWatch, LockOrElectionHandle, if_created, lease, range, range_when_admitted,
-    single_key_request, unknown,
-};
+use super::campaign::{LocalWatch, LockOrElectionHandle, if_created, lease, range, range_when_admitted, unknown};
 use super::leaderless::require_leader;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, VoterRequirement};
-use crate::listen::limits::retry::{Backoff, wait_for_capacity};
+use crate::listen::limits::retry::Backoff;
 use bytes::Bytes;
 use etcd_wire::pb::mvccpb;
 use etcd_wire::pb::v3electionpb as pb;
@@ -17,7 +14,7 @@ use futures_util::stream;
 use keyspace::{DeleteRangeRequest, KeyChange, KeyValue, Op, PutRequest};
 use std::sync::{Arc, Mutex};
 use tonic::codegen::BoxStream;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 /// The Election service.
 #[derive(Clone)]
@@ -39,13 +36,13 @@ impl ElectionService {
 /// Updates the leader key's value if the caller still owns the key. Returns the revision.
 async fn proclaim_value(ctx: &CallerContext, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
     let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
-    let txn = if_created(ctx, key, created, vec![put], Vec::new()).await?;
+    let txn = if_created(ctx, key, created, vec![put]).await?;
     if txn.succeeded { Ok(txn.revision) } else { Err(unknown("election: not leader")) }
 }
 
 async fn delete_leader_key(ctx: &CallerContext, key: Bytes, created: i64) -> Result<i64, Status> {
     let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
-    Ok(if_created(ctx, &key, created, vec![delete], Vec::new()).await?.revision)
+    Ok(if_created(ctx, &key, created, vec![delete]).await?.revision)
 }
 
 impl Election for ElectionService {
@@ -55,43 +52,9 @@ impl Election for ElectionService {
         let pb::CampaignRequest { name, lease: requested, value } = request.into_inner();
         let campaign = LockOrElectionHandle::new(ctx.clone(), &name);
         let lease = lease(ctx, &self.ids, requested).await?;
-        let key = campaign.key(lease);
-
-        let Candidate { revision, created: rev, existing_value, waiting } =
-            campaign.enqueue(key.clone(), lease, value.clone()).await?;
-        let must_wait = waiting.is_some();
-        let guard = waiting.unwrap_or_else(|| CampaignKeyGuard::new(ctx, key.clone(), rev));
-        if existing_value.is_some_and(|existing| existing != value)
-            && let Err(status) = wait_for_capacity(|| proclaim_value(ctx, &key, rev, lease, value.clone())).await
-        {
-            guard.delete().await;
-            return Err(status);
-        }
-        let wait_result = async {
-            campaign.wait_for_older(rev).await?;
-            // The lease may have expired, or a cancelled call with the same lease may have deleted the key.
-            if must_wait
-                && range_when_admitted(ctx, single_key_request(&key))
-                    .await?
-                    .kvs
-                    .first()
-                    .is_none_or(|kv| kv.create_revision != rev)
-            {
-                return Err(unknown("election: not leader"));
-            }
-            Ok(())
-        }
-        .await;
-        // Delete the key only on cancellation: it may belong to a leader that is campaigning again (Campaign in Go's concurrency
-        // package). A stop cancels the waiting calls.
-        if must_wait && wait_result.as_ref().is_err_and(|status| status.code() == Code::Unavailable) {
-            guard.delete().await;
-        } else {
-            guard.keep();
-        }
-        wait_result?;
-        let leader = Some(pb::LeaderKey { name, key, rev, lease });
-        Ok(Response::new(pb::CampaignResponse { header: self.header(revision), leader }))
+        let ownership = campaign.acquire(lease, Some(value)).await?.ok_or_else(|| unknown("election: not leader"))?;
+        let leader = Some(pb::LeaderKey { name, key: ownership.key, rev: ownership.candidate.created, lease });
+        Ok(Response::new(pb::CampaignResponse { header: self.header(ownership.candidate.claimed), leader }))
     }
 
     async fn proclaim(&self, request: Request<pb::ProclaimRequest>) -> Result<Response<pb::ProclaimResponse>, Status> {
