@@ -54,6 +54,20 @@ fn read_after_a_reconnect_follows_the_pending_write() {
     assert_eq!(new.read_reply(&read).map(version), Some(1));
 }
 
+#[test]
+fn writes_behind_unread_replies_run_after_their_client_has_exited() {
+    for threads in ["threads=1", "threads=4"] {
+        let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[threads], ..Setup::default() });
+        let mut witness = Client::new(&ensemble.servers[0]);
+        witness.write(create("/large", 500_000, PERSISTENT));
+
+        let mut requests: Vec<_> = (1..100).map(|xid| get(xid, "/large")).collect();
+        requests.push(RequestWithHeader::write(100, create("/last", 0, PERSISTENT)));
+        Client::new(&ensemble.servers[0]).send(&requests);
+        wait("the last write", || exists(&mut witness, "/last"));
+    }
+}
+
 /// Two clients pipeline more reads than the buffers hold. One then only pings, and the other does nothing.
 #[test]
 fn pings_behind_unread_replies_keep_a_session_alive() {

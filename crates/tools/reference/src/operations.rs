@@ -37,7 +37,7 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
     (
         "auth",
         opcode::AUTH,
-        "schemes `digest` (SHA1) and `ip`; returns AUTHFAILED for other schemes, and above 64 identities or 16 KiB of \
+        "schemes `digest` (SHA1) and `ip`; returns AUTHFAILED for other schemes, and above 4,096 identities or 512 KiB of \
          identities per connection",
     ),
     ("setWatches", opcode::SET_WATCHES, ""),

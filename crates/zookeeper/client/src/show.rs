@@ -21,7 +21,7 @@ pub(super) fn error(code: i32) -> String {
         Some(ErrorCode::NoChildrenForEphemerals) => "ephemeral nodes cannot have children",
         Some(ErrorCode::QuotaExceeded) => "quota exceeded",
         Some(ErrorCode::Unimplemented) => "not supported by the server (TTL nodes require zookeeper.extendedTypesEnabled=true)",
-        Some(ErrorCode::MarshallingError) => "the server cannot parse the request, or the reply would be too large",
+        Some(ErrorCode::MarshallingError) => "the server cannot parse the request, or its transaction would be too large",
         Some(ErrorCode::InvalidAcl) => "invalid ACL: unknown scheme or invalid id",
         Some(ErrorCode::AuthFailed) => "authentication failed; check --digest and --auth",
         Some(ErrorCode::ReconfigDisabled) => "reconfig is disabled; set reconfigEnabled=true on every server",

@@ -2,7 +2,6 @@
 
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::frames::has_complete_frame;
-use crate::hold::HELD_INPUT_BYTES_HIGH;
 use crate::login::LoginStage;
 
 /// High-water mark for a connection's output. Above it, no requests are served until the client reads.
@@ -12,7 +11,9 @@ const QUEUE_BYTES_HIGH: usize = 1 << 20;
 /// The limit on buffered input and output of all clients together, unless `jute.maxbuffer` is larger than half of it. Above it,
 /// clients with more than a small buffer are disconnected.
 pub(crate) const BUFFERED_BYTES_MAX: usize = 512 << 20;
-/// Input after which a connection with a full socket is no longer read. Below it, the client's pings arrive.
+/// Input after which a waiting handshake is no longer read. Below it, reading continues in order to detect a disconnect.
+const HANDSHAKE_BYTES_HIGH: usize = 16 << 10;
+/// Input after which a connection that is held or has a full socket is no longer read.
 const READ_AHEAD_BYTES_HIGH: usize = 4 << 20;
 /// Total buffered bytes above which decoded writes are dropped, and little is read ahead. This is well below the memory limit,
 /// because clients are served without either.
@@ -51,9 +52,9 @@ impl Backpressure {
         match connection.stage {
             // After a four-letter word, the client sends nothing more and may have half-closed the socket.
             ConnectionStage::FourLetterWord | ConnectionStage::Closing => false,
-            ConnectionStage::Handshake => connection.input.len() < HELD_INPUT_BYTES_HIGH,
+            ConnectionStage::Handshake => connection.input.len() < HANDSHAKE_BYTES_HIGH,
             ConnectionStage::Open if self.reads_ahead(connection) => true,
-            ConnectionStage::Open if self.is_holding => connection.input.len() < HELD_INPUT_BYTES_HIGH,
+            ConnectionStage::Open if self.is_holding => false,
             ConnectionStage::Opening => connection.input.len() < OUTPUT_BYTES_HIGH,
             // Keep reading to detect a disconnect, which makes verifying the token unnecessary.
             ConnectionStage::Open if matches!(connection.login, LoginStage::Verifying { .. }) => {
@@ -66,21 +67,24 @@ impl Backpressure {
     }
 
     /// Whether to read requests that cannot be served yet. If the socket is full, only input shows that the client is alive.
-    fn reads_ahead(&self, connection: &Connection) -> bool {
+    /// During a hold, only the end of the input shows that the client has abandoned its writes.
+    pub(crate) fn reads_ahead(&self, connection: &Connection) -> bool {
         let limit = if self.buffered_bytes < OPTIONAL_BYTES_MAX { READ_AHEAD_BYTES_HIGH } else { SMALL_BUFFER_BYTES };
-        connection.is_socket_full && connection.input.len() < limit
+        (connection.is_socket_full || self.is_holding) && connection.input.len() < limit
     }
 
-    /// Whether the client's next request must wait for pending requests to complete, for the client to read its replies, for an
-    /// election, or for its token to be verified.
+    /// Whether the client's next request must wait for its reads to be served and collected, or for this server.
+    pub(crate) fn is_throttled(&self, connection: &Connection) -> bool {
+        !connection.has_output_capacity() || connection.queue_bytes > QUEUE_BYTES_HIGH || self.waits_for_server(connection)
+    }
+
+    /// Whether the client's next request must wait for an election, for its token to be verified, or for the end of an overload.
     ///
     /// Java stops reading from a connection with an outstanding request while the total exceeds globalOutstandingLimit
     /// (`ServerCnxn.incrOutstandingAndCheckThrottle`).
-    pub(crate) fn is_throttled(&self, connection: &Connection) -> bool {
-        !connection.has_output_capacity()
-            || self.is_holding
+    pub(crate) fn waits_for_server(&self, connection: &Connection) -> bool {
+        self.is_holding
             || matches!(connection.login, LoginStage::Verifying { .. })
-            || connection.queue_bytes > QUEUE_BYTES_HIGH
             || (self.is_overloaded && !connection.queue.is_empty())
     }
 }

@@ -190,7 +190,6 @@ impl Connection {
             self.queue_bytes += bytes;
             self.queued_reads += 1;
         }
-        self.summary.on_enqueued(&waiting);
         self.queue.push_back(waiting);
     }
 
@@ -200,7 +199,6 @@ impl Connection {
             self.queue_bytes -= bytes;
             self.queued_reads -= 1;
         }
-        self.summary.on_dequeued(&next);
         Some(next)
     }
 

@@ -1,12 +1,13 @@
 //! The parts of [`Connections`], the opening and closing of a connection, and what the driver reads from the parts.
 //!
 //! Each part owns its invariants and borrows only what it needs. Only a step that spans several parts is a method of
-//! [`Connections`]: here and in `handshake`, `request`, `iteration`, `leadership` and `send`.
+//! [`Connections`]: here and in `handshake`, `request`, `overtake`, `disconnect`, `iteration`, `leadership` and `send`.
 
 use crate::VirtualNodes;
 use crate::audit::{AuditTrail, authenticated_users};
 use crate::connection::{Connection, ConnectionStage};
 use crate::counters::Counters;
+use crate::cxid::CxidGenerator;
 use crate::event::EventLog;
 use crate::hold::ElectionHold;
 use crate::iteration::IterationOutput;
@@ -120,7 +121,11 @@ impl Connections {
             table: ConnectionTable::default(),
             open_sockets: OpenSockets::default(),
             sessions: Sessions::new(first_session, settings.tree.tick),
-            submissions: Submissions::new(first_token, settings.window_bytes),
+            submissions: Submissions::new(
+                first_token,
+                CxidGenerator::new(settings.tree.me, first_session),
+                settings.window_bytes,
+            ),
             watches: WatchTable::default(),
             hold: ElectionHold::default(),
             confirmations: Confirmations::NONE,
@@ -230,13 +235,12 @@ impl Connections {
         self.tracer.on_close(&mut self.table, &self.settings, &mut self.submissions, id);
         if self.table.begin_close(id) {
             self.watches.unwatch(id);
-            self.submissions.forget_waiter(id);
             self.log_event(id, ConnectionEventKind::Closed);
         }
     }
 
-    /// Handles an unexpected disconnect.
-    pub fn on_connection_lost(&mut self, id: ConnectionId) {
+    /// Closes a connection and its socket, without processing more input or output.
+    pub(crate) fn on_connection_lost(&mut self, id: ConnectionId) {
         self.abort(id);
         // Make the next flush close the socket.
         self.table.mark_dirty(id);

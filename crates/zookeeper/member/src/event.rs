@@ -212,7 +212,7 @@ impl fmt::Display for ConnectionEvent {
             ConnectionEventKind::ReplyTooLong { bytes, limit } => {
                 write!(
                     f,
-                    "reply of {bytes} bytes exceeds the limit of {limit} bytes; returning MarshallingError to the client. To lift the limit, raise jute.maxbuffer above that size"
+                    "reply of {bytes} bytes exceeds the limit of {limit} bytes; closing the connection. To lift the limit, raise jute.maxbuffer above that size"
                 )
             }
             ConnectionEventKind::WriteNotLogged { limit } => write!(

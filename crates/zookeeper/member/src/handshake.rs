@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Instant, SessionNote};
 use core::net::SocketAddr;
-use znodes::{ClientWriteRequest, Id, OpResponse, WriteOp};
+use znodes::{Id, OpResponse, WriteOp};
 use zookeeper_wire::client::{ConnectRequest, ConnectResponse};
 use zookeeper_wire::{opcode, session};
 
@@ -76,10 +76,15 @@ impl Connections {
             self.sessions.local.track(view.now, session, timeout);
             return self.on_session_created(id, view.now, view.now, view.zxid, &Ok(OpResponse::SessionCreated { timeout }));
         }
+        self.create_global_session(view, id);
+    }
+
+    /// Asks the leader to create the connection's session, which is new or was [local](crate::local).
+    pub(crate) fn create_global_session(&mut self, view: &ServerView<'_>, id: ConnectionId) {
+        let Some(timeout) = self.table.get(id).map(|connection| connection.timeout) else { return };
         self.begin_lease(view, id);
-        let op = WriteOp::CreateSession { timeout };
-        let request = ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op };
-        self.submit_write(view, id, opcode::CREATE_SESSION, request, 0);
+        let to = ReplyTarget { id, xid: 0, op: opcode::CREATE_SESSION, received_at: view.now };
+        self.submit_write(to, WriteOp::CreateSession { timeout }, Vec::new(), 0);
     }
 
     fn resume_session(&mut self, view: &ServerView<'_>, id: ConnectionId, session: i64) {

@@ -42,9 +42,6 @@ use consensus::{Instant, Role};
 use core::time::Duration;
 use replica::{Rejection, RequestToken};
 
-/// Input after which a held connection is no longer read. Below it, reading continues in order to detect a disconnect.
-pub(crate) const HELD_INPUT_BYTES_HIGH: usize = 16 << 10;
-
 /// The state of the connections around an election.
 #[derive(Default)]
 pub(crate) struct ElectionHold {
@@ -189,7 +186,7 @@ impl ElectionHold {
     pub(crate) fn keep_sync(&mut self, submissions: &Submissions, token: RequestToken, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Rejected(Rejection::LeaderChanged))
             && (self.is_holding() || !self.is_leaderless)
-            && submissions.is_sync(token)
+            && submissions.sync(token).is_some()
             && self.syncs.insert(token)
     }
 

@@ -143,13 +143,13 @@ impl Connections {
     /// Records that a snapshot is about to replace the tree, which disconnects all sessions.
     pub fn on_replacing_tree(&mut self) {
         // The snapshot also replaces the deferred entries.
-        self.submissions.overtaking.finish_iteration();
+        self.submissions.overtaking.take_deferred();
         self.outputs.push(IterationOutput::TreeReplaced);
     }
 
-    /// Whether no results have been buffered since the last iteration ended.
+    /// Whether no results have been buffered and no entries deferred since the last iteration ended.
     pub fn is_iteration_finished(&self) -> bool {
-        self.outputs.is_empty()
+        self.outputs.is_empty() && !self.submissions.overtaking.has_deferred()
     }
 
     /// Sends all results of the iteration to the clients, then serves the queued reads from the tree.
@@ -175,6 +175,7 @@ impl Connections {
             self.outputs = outputs;
         }
         self.with_view(view, |this| {
+            this.serve_overtaken(view);
             for id in this.table.take_dirty() {
                 if this.table.unmark(id) {
                     this.reply_to_queued(view, id);
@@ -183,12 +184,7 @@ impl Connections {
                 }
             }
         });
-        self.submissions.queued.entries.append(&mut self.submissions.overtaking.finish_iteration());
-    }
-
-    /// Removes the committed entries that must [wait for a read](crate::overtake). They return with the queued requests.
-    pub fn defer_entries(&mut self, entries: &mut Vec<Entry>) {
-        self.submissions.overtaking.defer(entries);
+        self.submissions.queued.entries.append(&mut self.submissions.overtaking.take_deferred());
     }
 
     /// Runs `work`, which may read the current server state. No results may be buffered.
@@ -283,23 +279,30 @@ impl Connections {
 
     fn drain_ready(&mut self, id: ConnectionId, view: Option<&ServerView<'_>>, now: Instant) {
         let is_holding = self.is_holding();
-        let may_read = || !is_holding && view.is_some_and(|view| !view.work.is_over_budget());
-        while let Some(next) = self.table.dequeue_ready(id, view.is_some(), may_read()) {
-            match (next, view) {
-                (WaitingRequest::Submitted { xid, op, received_at, outcome: Some(outcome), .. }, _) => {
-                    self.handle_outcome(ReplyTarget { id, xid, op, received_at }, now, outcome)
-                }
-                (WaitingRequest::Local { request, received_at, .. }, Some(view)) => {
-                    self.serve_delayed(view, id, *request, received_at)
-                }
-                (WaitingRequest::Encoded(reply), _) => {
-                    self.responder().append(id, |out| out.extend_from_slice(&reply.bytes));
-                    if reply.then_close {
-                        self.close(id);
-                    }
-                }
-                _ => unreachable!("the request was just checked to be ready"),
+        let may_read = |connection: &Connection| {
+            !is_holding && connection.has_output_capacity() && view.is_some_and(|view| !view.work.is_over_budget())
+        };
+        while let Some(next) = self.table.dequeue_ready(id, may_read) {
+            self.reply_to(id, view, now, next);
+        }
+    }
+
+    /// Replies to a request that was ready at the head of the queue.
+    pub(crate) fn reply_to(&mut self, id: ConnectionId, view: Option<&ServerView<'_>>, now: Instant, request: WaitingRequest) {
+        match (request, view) {
+            (WaitingRequest::Submitted { xid, op, received_at, outcome: Some(outcome), .. }, _) => {
+                self.handle_outcome(ReplyTarget { id, xid, op, received_at }, now, outcome)
             }
+            (WaitingRequest::Local { request, received_at, .. }, Some(view)) => {
+                self.serve_delayed(view, id, *request, received_at)
+            }
+            (WaitingRequest::Encoded(reply), _) => {
+                self.responder().append(id, |out| out.extend_from_slice(&reply.bytes));
+                if reply.then_close {
+                    self.close(id);
+                }
+            }
+            _ => unreachable!("the request was just checked to be ready"),
         }
     }
 

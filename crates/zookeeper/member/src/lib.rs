@@ -16,7 +16,8 @@
 //!
 //! Each connection gets its replies in request order. A read waits for the session's earlier writes, and is then served from the
 //! local tree. The order belongs to the session, and so extends across its connections (`order`). A later write need not wait
-//! for the read (`overtake`).
+//! for the read (`overtake`). The server numbers the writes itself (`cxid`), and submits the last ones of a client that exits
+//! (`disconnect`).
 //!
 //! Connections stay open through an election (`hold`), and get output only while their session cannot expire soon (`lease`).
 //!
@@ -39,8 +40,10 @@ mod backpressure;
 mod connection;
 mod connections;
 mod counters;
+mod cxid;
 mod decoded;
 mod digest_algorithm;
+mod disconnect;
 mod event;
 mod frames;
 mod handshake;

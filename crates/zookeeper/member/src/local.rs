@@ -11,9 +11,6 @@ use alloc::vec::Vec;
 use consensus::Instant;
 use znodes::{CreateMode, ErrorCode, MultiOpResult, OpResponse, Response, WriteOp};
 
-/// The xid of the request that upgrades a session (Java: `makeUpgradeRequest`).
-pub(crate) const UPGRADE_XID: i32 = 0;
-
 /// How a write from a local session is handled.
 pub(crate) enum LocalWriteAction {
     /// Forward the write to the leader.

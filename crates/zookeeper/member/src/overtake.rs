@@ -1,141 +1,195 @@
-//! Lets a write go to the leader while earlier reads of its connection still wait for earlier writes. Pipelined pairs of a write
-//! and a read then share commits, as in Java (`CommitProcessor`).
+//! Lets a write go to the leader while earlier reads of its connection still wait for earlier writes or syncs. The writes of a
+//! shared session then share commits, as in Java (`CommitProcessor`).
 //!
-//! A read must not see its session's later writes, and the tree keeps no old versions. So an *overtaking* write is not applied in
-//! the same iteration as its predecessor, and the reads between them are served when that iteration ends:
+//! A read must not see its session's later writes, and the tree keeps no old versions. So the log is applied only up to an
+//! *overtaking* write, until the requests before it are served:
 //!
 //! ```text
-//!   submitted   w1 r1 w2 r2 w3          committed   w1 w2 w3
-//!   iterations  apply w1, serve r1 │ apply w2, serve r2 │ apply w3
+//!   submitted   w1 r1 w2 sync r2 w3          committed   w1 w2 w3
+//!   iterations  apply w1, serve r1 │ apply w2, serve sync and r2 │ apply w3
 //! ```
 //!
-//! The log waits for such reads, so they are served regardless of backpressure and of a hold. A write therefore overtakes only
-//! pings, `exists` and `getData` of small nodes. A node can grow meanwhile, so their number is limited for the whole server.
+//! A sync needs no response from the leader then. The write was proposed after the sync had arrived, so its predecessors in the
+//! log include everything that was committed before the sync.
+//!
+//! The log must not wait for a client, so these reads are served regardless of backpressure and of a hold. A write therefore
+//! reserves memory for their replies, and waits for the reads instead if there is none.
 
-use crate::backpressure::{OPTIONAL_BYTES_MAX, OUTPUT_BYTES_HIGH};
+use crate::backpressure::OPTIONAL_BYTES_MAX;
 use crate::connection::{Connection, WaitingRequest};
-use alloc::collections::{BTreeMap, BTreeSet};
+use crate::table::ConnectionTable;
+use crate::{ConnectionId, Connections, Outcome, ServerView};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use consensus::Entry;
-use znodes::{QueryOp, Tree};
+use consensus::{Entry, Position};
+use replica::RequestToken;
+use znodes::{Id, QueryOp, Tree};
 use zookeeper_wire::client::RequestBody;
-use zookeeper_wire::{opcode, txn};
+use zookeeper_wire::txn;
 
-/// The memory that the replies to all overtaken reads would take if each node grew to the maximum size.
-const WORST_CASE_BYTES_MAX: usize = 256 << 20;
+/// Maximum memory that all overtaking writes reserve together.
+const RESERVED_BYTES_MAX: usize = OPTIONAL_BYTES_MAX / 2;
+/// Minimum reservation for a reply that can grow before it is served.
+const GROWING_REPLY_BYTES_MIN: usize = 128 << 10;
+/// Approximate size of a reply header with a `Stat`.
+const FIXED_REPLY_BYTES: usize = 96;
+/// Number of names from which the size of a list of children is estimated.
+const SAMPLED_NAMES_MAX: usize = 8;
 
 /// What a connection's queue contains, as far as it decides whether a write may overtake.
 #[derive(Default)]
 pub(crate) struct QueueSummary {
-    syncs: usize,
-    /// The expected size of the replies to the reads that were queued since there was none.
+    /// The expected size of the replies to the reads that were queued since the last write.
     reply_bytes: usize,
     /// The largest write since the queue was empty. A read may return its data.
     write_bytes_max: usize,
-    /// Number of queued reads that precede a write.
-    overtaken_reads: usize,
 }
 
 /// The overtaking writes of all connections, and the committed entries that wait for a read.
 #[derive(Default)]
 pub(crate) struct OvertakingWrites {
-    /// For each write, the number of reads that it was the first to overtake.
-    ids: BTreeMap<(i64, i32), usize>,
-    /// The sum of these numbers.
-    reads: usize,
-    /// The sessions with an entry in the current iteration.
-    applied_sessions: BTreeSet<i64>,
+    /// By session and cxid.
+    writes: BTreeMap<(i64, i32), OvertakingWrite>,
+    reserved_bytes: usize,
+    /// Begins with an overtaking write.
     deferred: Vec<Entry>,
 }
 
-impl QueueSummary {
-    pub(crate) fn on_enqueued(&mut self, request: &WaitingRequest) {
-        self.syncs += usize::from(matches!(request, WaitingRequest::Submitted { op: opcode::SYNC, .. }));
+#[derive(Clone, Copy)]
+pub(crate) struct OvertakingWrite {
+    pub(crate) connection: ConnectionId,
+    pub(crate) token: RequestToken,
+    /// Memory for the replies to the reads since the previous write.
+    pub(crate) reserved_bytes: usize,
+}
+
+impl Connections {
+    /// Removes the committed entries that must wait for a read. They return with the queued requests.
+    pub fn defer_entries(&mut self, entries: &mut Vec<Entry>) {
+        self.submissions.overtaking.defer(&self.table, entries);
     }
 
-    pub(crate) fn on_dequeued(&mut self, request: &WaitingRequest) {
-        match request {
-            WaitingRequest::Submitted { op: opcode::SYNC, .. } => self.syncs -= 1,
-            WaitingRequest::Local { .. } => self.overtaken_reads = self.overtaken_reads.saturating_sub(1),
-            _ => {}
+    /// Serves the requests that the deferred entries wait for, as far as the step's budget allows.
+    pub(crate) fn serve_overtaken(&mut self, view: &ServerView<'_>) {
+        let overtaking = &self.submissions.overtaking;
+        let Some(write) = overtaking.deferred.first().and_then(|entry| overtaking.find(entry)) else { return };
+        let id = write.connection;
+        self.table.mark_dirty(id);
+
+        while write.follows_request(&self.table) && !view.work.is_over_budget() {
+            self.complete_overtaken_sync(view, id);
+            match self.table.dequeue_ready(id, |_| true) {
+                Some(request) => self.reply_to(id, Some(view), view.now, request),
+                // The log has skipped an earlier write.
+                None => self.close(id),
+            }
         }
     }
 
-    pub(crate) fn has_overtaken_reads(&self) -> bool {
-        self.overtaken_reads > 0
+    /// Completes a sync at the head of the queue. The replica's response is ignored later.
+    fn complete_overtaken_sync(&mut self, view: &ServerView<'_>, id: ConnectionId) {
+        let head = self.table.get_mut(id).and_then(|connection| connection.queue.front_mut());
+        if let Some(WaitingRequest::Submitted { token, outcome, .. }) = head
+            && let Some(sync) = self.submissions.sync(*token)
+        {
+            let response = view.tree.query(sync.session, &sync.ids, &sync.op);
+            *outcome = Some(Outcome::Read(Position::from_zxid(view.zxid as u64), response));
+        }
     }
 }
 
 impl Connection {
-    /// Whether the queued reads allow a write to be submitted now, if `capacity` more of them may be overtaken.
-    pub(crate) fn may_submit_write(&self, capacity: usize) -> bool {
-        self.queued_reads == 0
-            || self.queued_reads - self.summary.overtaken_reads <= capacity
-                && matches!(self.queue.front(), Some(WaitingRequest::Submitted { .. }))
-                && self.summary.syncs == 0
-                && self.summary.reply_bytes <= OUTPUT_BYTES_HIGH
+    /// The memory that a write must reserve if it is submitted now.
+    pub(crate) fn overtaken_bytes(&self) -> usize {
+        if self.queued_reads == 0 { 0 } else { self.summary.reply_bytes }
     }
 
-    /// Called before a write of `bytes` is queued. Returns the number of reads that it is the first to overtake.
-    pub(crate) fn on_write(&mut self, bytes: usize) -> usize {
-        self.summary.write_bytes_max = if self.queue.is_empty() { bytes } else { self.summary.write_bytes_max.max(bytes) };
-        self.queued_reads - core::mem::replace(&mut self.summary.overtaken_reads, self.queued_reads)
+    /// Called before a write of `bytes` is queued.
+    pub(crate) fn on_write(&mut self, bytes: usize) {
+        let write_bytes_max = if self.queue.is_empty() { bytes } else { self.summary.write_bytes_max.max(bytes) };
+        self.summary = QueueSummary { reply_bytes: 0, write_bytes_max };
     }
 
     /// Called before a request for the tree is queued.
     pub(crate) fn on_read(&mut self, tree: &Tree, request: &RequestBody) {
-        let written = self.summary.write_bytes_max;
         let bytes = match request {
-            RequestBody::Ping | RequestBody::Read { op: QueryOp::Exists { .. }, .. } => 0,
-            RequestBody::Read { op: QueryOp::GetData { path }, .. } => {
-                tree.stat(path).map_or(0, |stat| stat.data_length as usize).max(written)
+            RequestBody::Read { op: QueryOp::Exists { .. } | QueryOp::GetAllChildrenNumber { .. }, .. } => FIXED_REPLY_BYTES,
+            RequestBody::Read { op, .. } => {
+                (self.estimate_reply(tree, op) + self.summary.write_bytes_max).max(GROWING_REPLY_BYTES_MIN)
             }
-            // The others can be large, or need several steps.
-            _ => usize::MAX,
+            RequestBody::SetWatches(renewal) => FIXED_REPLY_BYTES + renewal.bytes(),
+            _ => FIXED_REPLY_BYTES,
         };
-        let earlier = if self.queued_reads == 0 { 0 } else { self.summary.reply_bytes };
-        self.summary.reply_bytes = earlier.saturating_add(bytes);
+        self.summary.reply_bytes = self.overtaken_bytes().saturating_add(bytes);
+    }
+
+    /// Approximate size of a reply from the current tree.
+    fn estimate_reply(&self, tree: &Tree, op: &QueryOp) -> usize {
+        let content_bytes = match op {
+            QueryOp::GetData { path } => tree.stat(path).map_or(0, |stat| stat.data_length as usize),
+            QueryOp::GetChildren { path } => estimate_children(tree, path, &self.ids),
+            QueryOp::GetEphemerals { .. } => tree.ephemerals().get(&self.session).map_or(0, |paths| paths.bytes()),
+            QueryOp::MultiRead(ops) => ops.iter().map(|op| self.estimate_reply(tree, op)).sum(),
+            QueryOp::WhoAmI => self.id_bytes(),
+            QueryOp::Exists { .. } | QueryOp::GetAcl { .. } | QueryOp::GetAllChildrenNumber { .. } | QueryOp::Sync { .. } => 0,
+        };
+        FIXED_REPLY_BYTES + content_bytes
     }
 }
 
+fn estimate_children(tree: &Tree, path: &str, ids: &[Id]) -> usize {
+    let Ok((names, stat)) = tree.children(path, ids) else { return 0 };
+    let name_bytes = names.take(SAMPLED_NAMES_MAX).map(|name| 4 + name.len()).max().unwrap_or(0);
+    name_bytes * stat.num_children as usize
+}
+
 impl OvertakingWrites {
-    /// How many more reads may be overtaken, given the bytes that all connections buffer and the maximum size of a node.
-    pub(crate) fn capacity(&self, buffered_bytes: usize, frame_bytes_max: usize) -> usize {
-        let reads_max = if buffered_bytes < OPTIONAL_BYTES_MAX { WORST_CASE_BYTES_MAX / frame_bytes_max.max(1) } else { 0 };
-        reads_max.saturating_sub(self.reads)
+    /// The memory that a write may reserve, given the bytes that all connections buffer.
+    pub(crate) fn capacity(&self, buffered_bytes: usize) -> usize {
+        if buffered_bytes < OPTIONAL_BYTES_MAX { RESERVED_BYTES_MAX.saturating_sub(self.reserved_bytes) } else { 0 }
     }
 
-    pub(crate) fn insert(&mut self, write_id: (i64, i32), reads: usize) {
-        if reads > 0 {
-            self.reads += reads;
-            self.ids.insert(write_id, reads);
+    /// Tracks a write if it overtakes a read.
+    pub(crate) fn insert(&mut self, write_id: (i64, i32), write: OvertakingWrite) {
+        if write.reserved_bytes > 0 {
+            self.reserved_bytes += write.reserved_bytes;
+            self.writes.insert(write_id, write);
         }
-    }
-
-    pub(crate) fn contains(&self, write_id: (i64, i32)) -> bool {
-        self.ids.contains_key(&write_id)
     }
 
     pub(crate) fn remove(&mut self, write_id: (i64, i32)) {
-        self.reads -= self.ids.remove(&write_id).unwrap_or(0);
+        self.reserved_bytes -= self.writes.remove(&write_id).map_or(0, |write| write.reserved_bytes);
+    }
+
+    pub(crate) fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Takes the entries for the next iteration.
+    pub(crate) fn take_deferred(&mut self) -> Vec<Entry> {
+        core::mem::take(&mut self.deferred)
     }
 
     /// Takes the entries that must wait for the next iteration. The protocol delivers no others meanwhile.
-    pub(crate) fn defer(&mut self, entries: &mut Vec<Entry>) {
-        if self.ids.is_empty() {
+    fn defer(&mut self, table: &ConnectionTable, entries: &mut Vec<Entry>) {
+        if self.writes.is_empty() {
             return;
         }
-        let must_wait = |entry: &Entry| {
-            txn::origin_of(&entry.data).is_some_and(|id| !self.applied_sessions.insert(id.0) && self.contains(id))
-        };
+        let must_wait = |entry: &Entry| self.find(entry).is_some_and(|write| write.follows_request(table));
         if let Some(first) = entries.iter().position(must_wait) {
             self.deferred = entries.split_off(first);
         }
     }
 
-    /// Called once the overtaken reads are served. Returns the entries for the next iteration.
-    pub(crate) fn finish_iteration(&mut self) -> Vec<Entry> {
-        self.applied_sessions.clear();
-        core::mem::take(&mut self.deferred)
+    fn find(&self, entry: &Entry) -> Option<OvertakingWrite> {
+        self.writes.get(&txn::origin_of(&entry.data)?).copied()
+    }
+}
+
+impl OvertakingWrite {
+    /// Whether an earlier request of the connection has no reply yet.
+    fn follows_request(&self, table: &ConnectionTable) -> bool {
+        let head = table.get(self.connection).and_then(|connection| connection.queue.front());
+        head.is_some_and(|head| !matches!(head, WaitingRequest::Submitted { token, .. } if *token == self.token))
     }
 }

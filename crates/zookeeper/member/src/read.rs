@@ -1,6 +1,5 @@
 //! Serves reads from the tree.
 
-use crate::event::EventLog;
 use crate::reply::{ReplyTarget, Responder};
 use crate::watching::{WATCH_COST_BYTES, WatchTable};
 use crate::{ConnectionEventKind, ServerView, VirtualNodes, VirtualRequest};
@@ -52,9 +51,10 @@ pub(crate) struct Reader<'a> {
     pub(crate) to: ReplyTarget,
     pub(crate) out: Responder<'a>,
     pub(crate) watches: &'a mut WatchTable,
-    pub(crate) events: &'a mut EventLog,
     pub(crate) virtual_nodes: Option<&'a dyn VirtualNodes>,
     pub(crate) frame_bytes_max: usize,
+    /// Set if the request gets no reply, and the connection must be closed.
+    pub(crate) close_reason: Option<ConnectionEventKind>,
 }
 
 impl Reader<'_> {
@@ -90,10 +90,7 @@ impl Reader<'_> {
             QueryOp::GetData { path } | QueryOp::Exists { path } | QueryOp::GetChildren { path } => {
                 self.read_node(&path, watch);
             }
-            QueryOp::MultiRead(ops) => {
-                let response = self.multi_read(ops);
-                self.send_response(&response);
-            }
+            QueryOp::MultiRead(ops) => self.multi_read(ops),
             read => {
                 let response = self.query_tree(read);
                 self.send_response(&response);
@@ -145,7 +142,7 @@ impl Reader<'_> {
     /// Serves getChildren, encoding directly from the tree because there may be hundreds of thousands of names.
     fn list_children(&mut self, path: &str, watch: bool) {
         let (view, ReplyTarget { id, xid, op, .. }) = (self.view, self.to);
-        let Some(connection) = self.out.table.get(id) else { return };
+        let Some(connection) = self.out.table.get_mut(id) else { return };
         let (names, stat) = match view.tree.children(path, &connection.ids) {
             Ok(found) => found,
             Err(error) => return self.send_response(&Err(error)),
@@ -153,24 +150,16 @@ impl Reader<'_> {
         if watch {
             self.watches.live.watch_children(path, id);
         }
-        let (mut bytes, limit) = (0, self.reply_limit(REPLY_BYTES_MAX));
-        self.reply(|out| {
-            let start = out.len();
-            encode_children(xid, view.zxid, op, names, &stat, out);
-            bytes = out.len() - start;
-            if bytes > limit {
-                out.truncate(start);
-                encode_header(xid, view.zxid, ErrorCode::MarshallingError.number(), out);
-            }
-        });
-        view.work.add(bytes);
-        if bytes > limit {
-            self.log_too_long(bytes, limit);
-        }
+
+        // The size is known only afterwards. Splitting and rejoining the buffer copies nothing.
+        let start = connection.output.len();
+        encode_children(xid, view.zxid, op, names, &stat, &mut connection.output);
+        let encoded = connection.output.split_off(start);
+        self.reply_within_limit(encoded.len(), |out| out.unsplit(encoded));
     }
 
     /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after each one.
-    fn multi_read(&mut self, ops: Vec<QueryOp>) -> Response {
+    fn multi_read(&mut self, ops: Vec<QueryOp>) {
         let mut results = Vec::with_capacity(ops.len());
         let (mut bytes, limit) = (0, self.reply_limit(MULTI_READ_BYTES_MAX));
         for read in ops {
@@ -182,12 +171,11 @@ impl Reader<'_> {
             bytes += result_size(&result);
             if bytes > limit {
                 self.view.work.add(bytes);
-                self.log_too_long(bytes, limit);
-                return Err(ErrorCode::MarshallingError);
+                return self.reject_too_long(bytes, limit);
             }
             results.push(result);
         }
-        Ok(OpResponse::Multi(results))
+        self.send_response(&Ok(OpResponse::Multi(results)));
     }
 
     fn query_tree(&self, op: QueryOp) -> Response {
@@ -201,30 +189,21 @@ impl Reader<'_> {
         self.reply_within_limit(bytes, |out| encode_reply(xid, view.zxid, op, response, out));
     }
 
-    /// Appends a reply with an estimated size of `bytes`, or an error if that exceeds the limit.
+    /// Appends a reply with an estimated size of `bytes`, unless that exceeds the limit.
     fn reply_within_limit(&mut self, bytes: usize, encode: impl FnOnce(&mut BytesMut)) {
-        let (xid, zxid) = (self.to.xid, self.view.zxid);
         self.view.work.add(bytes);
         let limit = self.reply_limit(REPLY_BYTES_MAX);
-        let is_too_long = bytes > limit;
-        if is_too_long {
-            self.log_too_long(bytes, limit);
-        }
-        let encode = |out: &mut BytesMut| match is_too_long {
-            true => encode_header(xid, zxid, ErrorCode::MarshallingError.number(), out),
-            false => encode(out),
-        };
-        self.reply(encode);
+        if bytes > limit { self.reject_too_long(bytes, limit) } else { self.reply(encode) }
     }
 
     fn reply_limit(&self, default: usize) -> usize {
         default.max(self.frame_bytes_max)
     }
 
-    fn log_too_long(&mut self, bytes: usize, limit: usize) {
-        if let Some(connection) = self.out.table.get(self.to.id) {
-            self.events.log(connection, ConnectionEventKind::ReplyTooLong { bytes, limit });
-        }
+    /// Java sends such a reply, and its client drops the connection. Applications therefore split a batch after CONNECTIONLOSS,
+    /// but treat any other error as final.
+    fn reject_too_long(&mut self, bytes: usize, limit: usize) {
+        self.close_reason = Some(ConnectionEventKind::ReplyTooLong { bytes, limit });
     }
 
     /// Appends a reply without a body.

@@ -69,6 +69,9 @@ pub fn finish<Io: ReplicaIo>(io: &mut Io) {
 pub fn handle<Io: ReplicaIo>(io: &mut Io, now: Instant, mut event: ReplicaEvent<Io>) {
     if let Event::Report(ProtocolReport::Apply(entries)) = &mut event {
         io.update_connections(|connections| connections.defer_entries(entries));
+        if entries.is_empty() {
+            return;
+        }
     }
     let role = io.role();
     if needs_session_touches(&event, role) {

@@ -2,8 +2,9 @@
 
 use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::frames::FrameStart;
-use crate::local::{LocalWriteAction, UPGRADE_XID};
+use crate::local::LocalWriteAction;
 use crate::order::Admission;
+use crate::overtake::OvertakingWrite;
 use crate::read::{Reader, SimpleRead, header};
 use crate::reply::{EncodedReply, ReplyTarget, Responder};
 use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, ServerView, Traffic, TrafficKind};
@@ -11,7 +12,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Instant;
-use znodes::{ClientWriteRequest, ErrorCode, OpResponse, Query, QueryOp, Stat, WriteOp};
+use znodes::{ClientWriteRequest, ErrorCode, Id, OpResponse, Query, QueryOp, Stat, WriteOp};
 use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_header, encode_reply, xid as reserved};
 use zookeeper_wire::jute::length_limit;
 use zookeeper_wire::{Malformed, opcode};
@@ -51,6 +52,11 @@ impl Connections {
             connection.input.extend_from_slice(bytes);
             self.process_input(view, id);
             self.account_memory(id);
+        }
+
+        // A broken socket that is no longer read is closed by the next send.
+        if self.table.get(id).is_some_and(|connection| connection.is_socket_full) && !self.wants_input(id) {
+            self.table.mark_dirty(id);
         }
     }
 
@@ -145,7 +151,13 @@ impl Connections {
     }
 
     /// Handles a request, which may already be `decoded`. Returns `false` if it must stay in the input buffer.
-    fn request(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8], decoded: Option<RequestWithHeader>) -> bool {
+    pub(crate) fn request(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        frame: &[u8],
+        decoded: Option<RequestWithHeader>,
+    ) -> bool {
         let Some(connection) = self.table.get(id) else { return true };
         if let Some(reply) = self.settings.logins.reject_unauthenticated(&connection.ids, frame) {
             self.log_event(id, ConnectionEventKind::AuthenticationRequired);
@@ -196,8 +208,7 @@ impl Connections {
             return true;
         }
         if let RequestBody::Write(write) = &request {
-            let capacity = self.submissions.overtaking.capacity(self.table.buffered_bytes(), self.settings.frame_bytes_max);
-            if !connection.may_submit_write(capacity) {
+            if connection.overtaken_bytes() > self.submissions.overtaking.capacity(self.table.buffered_bytes()) {
                 return false;
             }
             match self.sessions.route_write(session, write, self.settings.tree.upgrade_local_sessions) {
@@ -216,22 +227,17 @@ impl Connections {
                     return true;
                 }
                 LocalWriteAction::Upgrade => {
-                    if !self.submissions.poll_write_id(id, (session, UPGRADE_XID)) {
-                        return false;
-                    }
-                    self.upgrade_session(view, id, session);
+                    self.sessions.local.remove(session);
+                    self.create_global_session(view, id);
                 }
-            }
-            if !self.submissions.poll_write_id(id, (session, xid)) {
-                return false;
             }
         }
         let Some(connection) = self.table.get_mut(id) else { return true };
         match request {
             RequestBody::Write(write) => {
                 connection.ignores_input |= matches!(write, WriteOp::CloseSession);
-                let request = ClientWriteRequest { session, cxid: xid, ids: connection.ids.clone(), op: write };
-                self.submit_write(view, id, op, request, frame.len());
+                let ids = connection.ids.clone();
+                self.submit_write(ReplyTarget { id, xid, op, received_at: view.now }, write, ids, frame.len());
             }
             RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
@@ -294,7 +300,7 @@ impl Connections {
         }
         let Some(read) = SimpleRead::parse(frame) else { return false };
         let (to, reply_start) = (target(read.xid, read.op), self.table.output_len(id));
-        self.reader(view, to).read_node(read.path, read.watch);
+        self.with_reader(view, to, |reader| reader.read_node(read.path, read.watch));
         self.tracer.on_fast_read(&self.table, to, read.path, reply_start);
         if let Some(publisher) = &mut self.publisher {
             publisher.on_read(&self.table, view, id, &read);
@@ -302,32 +308,24 @@ impl Connections {
         true
     }
 
-    /// Makes a [local session](crate::local) global.
-    fn upgrade_session(&mut self, view: &ServerView<'_>, id: ConnectionId, session: i64) {
-        self.sessions.local.remove(session);
-        let timeout = self.table.get(id).map_or(0, |connection| connection.timeout);
-        let request = ClientWriteRequest { session, cxid: UPGRADE_XID, ids: Vec::new(), op: WriteOp::CreateSession { timeout } };
-        self.begin_lease(view, id);
-        self.submit_write(view, id, opcode::CREATE_SESSION, request, 0);
-    }
-
     /// Submits a write to the replica, and queues its reply behind the connection's pending requests.
-    pub(crate) fn submit_write(
-        &mut self,
-        view: &ServerView<'_>,
-        id: ConnectionId,
-        op: i32,
-        request: ClientWriteRequest,
-        frame_bytes: usize,
-    ) {
+    pub(crate) fn submit_write(&mut self, to: ReplyTarget, write: WriteOp, ids: Vec<Id>, frame_bytes: usize) {
+        let ReplyTarget { id, xid, op, received_at } = to;
         let Some(connection) = self.table.get_mut(id) else { return };
-        self.submissions.overtaking.insert((request.session, request.cxid), connection.on_write(frame_bytes));
-        let (token, bytes) = (self.submissions.token(), frame_bytes + connection.id_bytes());
+        let session = connection.session;
+        let request = ClientWriteRequest { session, cxid: self.submissions.cxid(session), ids, op: write };
+        let token = self.submissions.token();
+        let bytes = frame_bytes + connection.id_bytes();
+
+        let overtaking = OvertakingWrite { connection: id, token, reserved_bytes: connection.overtaken_bytes() };
+        self.submissions.overtaking.insert((session, request.cxid), overtaking);
+        connection.on_write(frame_bytes);
+
         if let Some(audit) = &mut self.audit {
             audit.on_submitted(&self.settings, connection, token, &request.op);
         }
-        let trace = self.tracer.begin_write(&self.table, id, op, &request.op, view.now);
-        self.table.enqueue(id, WaitingRequest::Submitted { token, xid: request.cxid, op, received_at: view.now, outcome: None });
+        let trace = self.tracer.begin_write(&self.table, id, op, &request.op, received_at);
+        self.table.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at, outcome: None });
         self.submissions.submit_write(token, id, request, bytes, trace);
     }
 
@@ -368,7 +366,7 @@ impl Connections {
             return self.serve_locally(view, id, call, received_at);
         };
         let (trace, reply_start) = (self.tracer.begin_local(&self.table, id, &call, received_at), self.table.output_len(id));
-        self.reader(view, ReplyTarget { id, xid: call.xid, op, received_at }).read_node(path, *watch);
+        self.with_reader(view, ReplyTarget { id, xid: call.xid, op, received_at }, |reader| reader.read_node(path, *watch));
         self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);
         let reply_bytes = (self.counters.mntr.response_bytes - before) as usize;
         self.observe_load(view.now, id, TrafficKind::DelayedReply { op, path }, reply_bytes);
@@ -378,21 +376,28 @@ impl Connections {
     fn serve_locally(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader, received_at: Instant) {
         let (trace, reply_start) = (self.tracer.begin_local(&self.table, id, &call, received_at), self.table.output_len(id));
         let RequestWithHeader { xid, op, request } = call;
-        if self.reader(view, ReplyTarget { id, xid, op, received_at }).serve(request) {
+        if self.with_reader(view, ReplyTarget { id, xid, op, received_at }, |reader| reader.serve(request)) {
             self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);
         }
     }
 
-    fn reader<'a>(&'a mut self, view: &'a ServerView<'a>, to: ReplyTarget) -> Reader<'a> {
-        Reader {
+    fn with_reader<T>(&mut self, view: &ServerView<'_>, to: ReplyTarget, read: impl FnOnce(&mut Reader<'_>) -> T) -> T {
+        let mut reader = Reader {
             view,
             to,
             out: Responder { table: &mut self.table, counters: &mut self.counters },
             watches: &mut self.watches,
-            events: &mut self.events,
             virtual_nodes: self.virtual_nodes.as_deref(),
             frame_bytes_max: self.settings.frame_bytes_max,
+            close_reason: None,
+        };
+        let result = read(&mut reader);
+
+        if let Some(reason) = reader.close_reason {
+            self.log_event(to.id, reason);
+            self.close(to.id);
         }
+        result
     }
 
     fn observe_load(&self, now: Instant, id: ConnectionId, kind: TrafficKind<'_>, bytes: usize) {

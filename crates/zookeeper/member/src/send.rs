@@ -73,6 +73,7 @@ impl Connections {
             self.close(id);
         }
         let (now, is_holding) = (self.now, self.is_holding());
+        let backpressure = self.backpressure();
         let Some(connection) = self.table.get_mut(id) else { return };
         let lease_end = self.confirmations.lease_end(connection, is_holding);
         if lease_end <= now && withhold_output(connection, self.hold.is_leaderless()) {
@@ -92,8 +93,12 @@ impl Connections {
                 return sockets.hang_up(id, self.confirmations.reset_at(connection, is_holding));
             }
             SendResult::Broken => {
-                self.abort(id);
-                return sockets.hang_up(id, Instant::NEVER);
+                // Read the remaining input first: it may end with closeSession (see `disconnect`).
+                connection.is_socket_full = true;
+                if connection.stage != ConnectionStage::Open || !backpressure.reads_ahead(connection) {
+                    self.abort(id);
+                    return sockets.hang_up(id, Instant::NEVER);
+                }
             }
             SendResult::All => connection.event_bytes = 0,
             SendResult::Partial

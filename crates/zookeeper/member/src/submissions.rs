@@ -1,6 +1,7 @@
 //! Writes and syncs, from their submission to the replica until its response.
 
 use crate::connection::ConnectionStage;
+use crate::cxid::CxidGenerator;
 use crate::overtake::OvertakingWrites;
 use crate::table::ConnectionTable;
 use crate::trace::Trace;
@@ -18,8 +19,7 @@ pub(crate) struct Submissions {
     awaiting: BTreeMap<RequestToken, RequestAwaitingReplica>,
     /// Session and cxid of each in-flight write. The pair identifies a write in the log, so it must be unique.
     in_flight: BTreeSet<(i64, i32)>,
-    /// Connections blocked until the in-flight write with the same id completes.
-    write_id_waiters: BTreeMap<(i64, i32), ConnectionId>,
+    cxids: CxidGenerator,
     pub(crate) overtaking: OvertakingWrites,
     pub(crate) window: RequestWindow,
     pub(crate) queued: QueuedReplicaRequests,
@@ -46,12 +46,12 @@ impl RequestAwaitingReplica {
 }
 
 impl Submissions {
-    pub(crate) fn new(first_token: RequestToken, window_bytes: usize) -> Submissions {
+    pub(crate) fn new(first_token: RequestToken, cxids: CxidGenerator, window_bytes: usize) -> Submissions {
         Submissions {
             next_token: first_token.0,
             awaiting: BTreeMap::new(),
             in_flight: BTreeSet::new(),
-            write_id_waiters: BTreeMap::new(),
+            cxids,
             overtaking: OvertakingWrites::default(),
             window: RequestWindow::new(window_bytes),
             queued: QueuedReplicaRequests::default(),
@@ -62,6 +62,10 @@ impl Submissions {
         let token = RequestToken(self.next_token);
         self.next_token += 1;
         token
+    }
+
+    pub(crate) fn cxid(&mut self, session: i64) -> i32 {
+        self.cxids.generate(|cxid| self.in_flight.contains(&(session, cxid)))
     }
 
     /// Submits a write of `bytes`, including its client's identities.
@@ -99,8 +103,8 @@ impl Submissions {
 
     /// Submits a client's sync again, for the next leader.
     pub(crate) fn resubmit_sync(&mut self, token: RequestToken) {
-        let sync = self.awaiting.get(&token).and_then(|request| request.sync.as_deref());
-        self.queued.queries.extend(sync.map(|sync| (token, sync.clone())));
+        let sync = self.sync(token).cloned();
+        self.queued.queries.extend(sync.map(|sync| (token, sync)));
     }
 
     /// The connections with a write that was submitted again at least `times` times.
@@ -139,30 +143,12 @@ impl Submissions {
     fn on_write_completed(&mut self, table: &mut ConnectionTable, write_id: (i64, i32)) {
         self.in_flight.remove(&write_id);
         self.overtaking.remove(write_id);
-        if let Some(waiter) = self.write_id_waiters.remove(&write_id) {
-            table.mark_dirty(waiter);
-        }
         if !self.has_pending_writes(write_id.0)
             && let Some(id) = table.of_session(write_id.0)
             && table.get_mut(id).is_some_and(|connection| core::mem::take(&mut connection.awaits_earlier_writes))
         {
             table.mark_dirty(id);
         }
-    }
-
-    /// Returns `true` if no write with this id is in flight. Otherwise registers the connection to resume when that write
-    /// completes.
-    pub(crate) fn poll_write_id(&mut self, id: ConnectionId, write_id: (i64, i32)) -> bool {
-        let is_free = !self.in_flight.contains(&write_id);
-        if !is_free {
-            self.write_id_waiters.insert(write_id, id);
-        }
-        is_free
-    }
-
-    /// Forgets that a closed connection waits for a write id.
-    pub(crate) fn forget_waiter(&mut self, id: ConnectionId) {
-        self.write_id_waiters.retain(|_, waiter| *waiter != id);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -177,8 +163,9 @@ impl Submissions {
         self.in_flight.range((session, i32::MIN)..=(session, i32::MAX)).next().is_some()
     }
 
-    pub(crate) fn is_sync(&self, token: RequestToken) -> bool {
-        self.awaiting.get(&token).is_some_and(|request| request.sync.is_some())
+    /// The query of `token`, if that is a client's sync.
+    pub(crate) fn sync(&self, token: RequestToken) -> Option<&Query> {
+        self.awaiting.get(&token)?.sync.as_deref()
     }
 
     pub(crate) fn get_mut(&mut self, token: RequestToken) -> Option<&mut RequestAwaitingReplica> {

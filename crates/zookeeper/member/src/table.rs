@@ -167,15 +167,12 @@ impl ConnectionTable {
         }
     }
 
-    /// Takes the head of the connection's queue if its reply can be sent. A request for the tree needs `has_tree`, and
-    /// also `may_read` unless a write has [overtaken](crate::overtake) it.
-    pub(crate) fn dequeue_ready(&mut self, id: ConnectionId, has_tree: bool, may_read: bool) -> Option<WaitingRequest> {
+    /// Takes the head of the connection's queue if its reply can be sent. A request for the tree needs `may_read`.
+    pub(crate) fn dequeue_ready(&mut self, id: ConnectionId, may_read: impl Fn(&Connection) -> bool) -> Option<WaitingRequest> {
         let connection = self.get_mut(id)?;
         let is_ready = match connection.queue.front()? {
             WaitingRequest::Submitted { outcome, .. } => outcome.is_some(),
-            WaitingRequest::Local { .. } => {
-                has_tree && (connection.summary.has_overtaken_reads() || may_read && connection.has_output_capacity())
-            }
+            WaitingRequest::Local { .. } => may_read(connection),
             WaitingRequest::Encoded(_) => true,
         };
         let next = if is_ready { connection.next() } else { None }?;

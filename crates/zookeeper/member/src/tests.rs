@@ -2,6 +2,7 @@
 
 mod activity;
 mod audit;
+mod disconnects;
 mod elections;
 mod hostile;
 mod local;
@@ -179,9 +180,6 @@ impl Harness {
             }
         }
         for (token, request) in requests.writes {
-            if self.connections.submissions.overtaking.contains((request.session, request.cxid)) {
-                self.finish_iteration();
-            }
             let (position, response) = self.apply(request);
             self.connections.on_response(token, RequestResult::Applied(position, response));
         }
@@ -222,6 +220,16 @@ impl Harness {
         let position = Position::new(1, applied.index + 1);
         let txn = self.tree.prepare(position, WallTime(Duration::from_secs(1)), from, request);
         let entry = consensus::Entry { position, kind: consensus::EntryKind::Command, data: zookeeper_wire::txn::encode(&txn) };
+        loop {
+            let mut entries = vec![entry.clone()];
+            self.connections.defer_entries(&mut entries);
+            if !entries.is_empty() {
+                break;
+            }
+            self.finish_iteration();
+            self.connections.submissions.queued.entries.clear();
+        }
+
         self.connections.track_ownership(&[entry]);
         let mut events: Vec<Event> = Vec::new();
         let response = self.tree.apply(position, txn, &mut events);
@@ -302,6 +310,10 @@ fn open_acl() -> Vec<Acl> {
 
 fn set(path: &str, data: &'static str) -> WriteOp {
     WriteOp::SetData { path: path.to_owned(), data: Some(Bytes::from_static(data.as_bytes())), version: -1 }
+}
+
+fn set_zeros(path: &str, bytes: usize) -> WriteOp {
+    WriteOp::SetData { path: path.to_owned(), data: Some(vec![0; bytes].into()), version: -1 }
 }
 
 fn get(path: &str) -> QueryOp {

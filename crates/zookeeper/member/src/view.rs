@@ -76,8 +76,7 @@ fn leader_epoch_start(status: &Status, standalone: bool, serving: bool) -> Posit
 /// Budget of reply bytes per step, across all clients, before yielding to other work on this thread.
 pub(crate) const STEP_BUDGET_BYTES: usize = 1 << 20;
 
-/// Bytes of replies built in one step. This can exceed the queued output, because an oversized reply is built and then replaced
-/// by a 20-byte error.
+/// Bytes of replies built in one step. This can exceed the queued output, because an oversized reply is built and then discarded.
 #[derive(Default)]
 pub(crate) struct ReplyBytesThisStep(Cell<usize>);
 

@@ -103,6 +103,9 @@ impl Reader<'_> {
             view.work.add(STEP_BUDGET_BYTES + 1);
             let bytes = renewal.bytes();
             let request = Box::new(RequestWithHeader { xid, op, request: RequestBody::SetWatches(renewal) });
+            if let Some(connection) = self.out.table.get_mut(id).filter(|connection| connection.queue.is_empty()) {
+                connection.on_read(view.tree, &request.request);
+            }
             self.out.table.enqueue_front(id, WaitingRequest::Local { request, bytes, received_at });
             return false;
         }

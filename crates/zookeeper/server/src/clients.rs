@@ -424,10 +424,9 @@ impl Clients {
         self.connections.borrow().wants_input(id)
     }
 
-    /// Called when the client disconnects unexpectedly.
-    fn on_connection_lost(&self, id: ConnectionId) {
-        self.connections.borrow_mut().on_connection_lost(id);
-        self.process_outputs();
+    /// Called when the client has closed its socket, or reading has failed.
+    fn on_input_ended(&self, id: ConnectionId) {
+        self.with_view(|connections, view| connections.on_input_ended(view, id));
     }
 
     /// Removes all state of a finished connection.

@@ -19,7 +19,7 @@ pub(crate) fn encoded_size(path: &str) -> usize {
 
 impl PathSet {
     /// Total encoded size of the paths.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.bytes
     }
 

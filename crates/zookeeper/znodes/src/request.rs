@@ -10,7 +10,7 @@ use bytes::Bytes;
 pub struct ClientWriteRequest {
     /// The requesting session.
     pub session: i64,
-    /// The client-assigned request id.
+    /// Identifies the write within its session. Java uses the client's xid.
     pub cxid: i32,
     /// The client's identities.
     pub ids: Vec<Id>,

@@ -22,7 +22,7 @@ pub struct Txn {
 pub struct Header {
     /// Session id.
     pub session: i64,
-    /// The client-assigned request id.
+    /// The [cxid](crate::ClientWriteRequest::cxid) of the request.
     pub cxid: i32,
     /// The transaction's zxid.
     pub position: Position,

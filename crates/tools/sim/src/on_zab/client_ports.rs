@@ -262,8 +262,7 @@ impl World<Zab<ZooKeeperStack>> {
             ClientPortEvent::Input(id) => self.take_input(member, id),
             ClientPortEvent::Close(id) => {
                 self.take_input(member, id);
-                self.port(member).connections.on_connection_lost(id);
-                self.send_output(member);
+                self.with_view(member, |connections, view| connections.on_input_ended(view, id));
             }
             // If the server has already dropped the connection, it has not processed the session close either.
             ClientPortEvent::AfterClose(id, requests) => {

@@ -4,7 +4,7 @@ use consensus::Position;
 use std::collections::BTreeMap;
 use znodes::Header;
 
-/// A session and a cxid. The simulated clients never reuse one.
+/// A session and a cxid. The servers never reuse one within a run.
 type RequestId = (i64, i32);
 
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ impl PreparedRequests {
             self.bases.insert(position.epoch, applied);
         }
         self.requests.insert(position, id);
-        // The servers' own requests have no positive cxid.
+        // A leader's own requests have no positive cxid.
         let earlier = if header.cxid > 0 { self.positions.insert(id, position) } else { None };
         earlier.filter(|&earlier| earlier < position && self.requests[&earlier] == id && self.leads_to(earlier, position))
     }

@@ -143,13 +143,13 @@ impl SessionClientsAndPorts {
         client: usize,
         frame: FrameFromServer,
     ) -> Result<(), CheckError> {
-        let (xid, zxid, mut reply) = match frame {
+        let (zxid, mut reply) = match frame {
             FrameFromServer::Event { zxid, event, path } => {
                 self.count_check("modeled watch events");
                 self.tree_client(client).connection.events.push((zxid, event, path));
                 return Ok(());
             }
-            FrameFromServer::Reply { xid, zxid, reply } => (xid, last_transaction(checker, zxid), reply),
+            FrameFromServer::Reply { zxid, reply, .. } => (last_transaction(checker, zxid), reply),
         };
         let request = self.tree_client(client).connection.requests.pop_front().expect("the reply's order is already checked");
         if matches!(request, RequestBody::Auth { .. }) {
@@ -176,9 +176,8 @@ impl SessionClientsAndPorts {
         let expected = match (&request, rejection) {
             (_, Some(rejection)) => Err(rejection),
             (RequestBody::Write(op), None) => {
-                let sent = (session, xid, op, &tree_client.connection.ids);
-                let write =
-                    history.writes.get(&zxid).filter(|(write, _)| (write.session, write.cxid, &write.op, &write.ids) == sent);
+                let sent = (session, op, &tree_client.connection.ids);
+                let write = history.writes.get(&zxid).filter(|(write, _)| (write.session, &write.op, &write.ids) == sent);
                 let missing = || (Invariant::ResponsesAreDurable, format!("{sent:?} is not the write at 0x{zxid:x}: {reply:?}"));
                 write.ok_or_else(missing)?.1.clone().map(ReplyBody::Response)
             }

@@ -56,8 +56,8 @@ fn input_behind_a_full_socket_is_bounded() {
 #[test]
 fn client_that_is_not_read_lives_for_as_long_as_the_server_makes_it_wait() {
     let (mut harness, id) = Harness::holding(false);
+    harness.connections.settings.outstanding_max = 0;
     harness.call(id, &RequestWithHeader::write(2, set("/a", "two")));
-    harness.call(id, &RequestWithHeader::read(3, QueryOp::MultiRead(vec![get("/a")]), false));
     harness.call(id, &RequestWithHeader::write(4, set("/a", "three")));
     for _ in 0..40 {
         assert!(harness.is_touched_by(|_| {}));

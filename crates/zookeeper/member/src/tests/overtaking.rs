@@ -2,6 +2,9 @@
 
 use super::elections::sync;
 use super::*;
+use znodes::{AddMode, SetWatches};
+use zookeeper_wire::client::RequestBody;
+use zookeeper_wire::opcode;
 
 fn client_with_node() -> (Harness, ConnectionId) {
     let mut harness = Harness::new();
@@ -42,20 +45,74 @@ fn pairs_share_a_commit_and_each_read_sees_only_earlier_writes() {
 }
 
 #[test]
-fn write_does_not_overtake_a_sync_or_a_reply_that_may_be_large() {
-    let large = WriteOp::SetData { path: "/a".to_owned(), data: Some(vec![0; 300 << 10].into()), version: -1 };
-    let read = |op| RequestWithHeader::read(4, op, false);
-    for (first, between) in [
-        (set("/a", "one"), vec![sync(3), read(get("/a"))]),
-        (set("/a", "one"), vec![read(QueryOp::GetChildren { path: "/".to_owned() })]),
-        (large, vec![read(get("/a"))]),
+fn write_overtakes_every_kind_of_read_whatever_the_frame_limit() {
+    let path = || "/a".to_owned();
+    for read in [
+        get("/a"),
+        QueryOp::Exists { path: path() },
+        QueryOp::GetAcl { path: path() },
+        QueryOp::GetChildren { path: path() },
+        QueryOp::GetAllChildrenNumber { path: path() },
+        QueryOp::GetEphemerals { prefix: path() },
+        QueryOp::WhoAmI,
+        QueryOp::MultiRead(vec![get("/a"); 1_000]),
     ] {
         let (mut harness, id) = client_with_node();
-        harness.call(id, &RequestWithHeader::write(2, first));
-        between.iter().for_each(|request| harness.call(id, request));
-        harness.call(id, &RequestWithHeader::write(5, set("/a", "two")));
-        assert_eq!(submitted_writes(&harness), 1);
-        assert!(!harness.connections.wants_input(id));
+        harness.connections.settings.frame_bytes_max = 512 << 20;
+        harness.call(id, &RequestWithHeader::write(2, set("/a", "ok")));
+        harness.call(id, &RequestWithHeader::read(3, read, false));
+        harness.call(id, &RequestWithHeader::write(4, WriteOp::Delete { path: path(), version: -1 }));
+        assert_eq!(submitted_writes(&harness), 2);
+        harness.run_iteration();
+        assert_eq!(harness.received(id), ["2 ok", "3 ok", "4 ok"]);
+    }
+}
+
+#[test]
+fn overtaken_sync_covers_the_log_before_the_write() {
+    let (mut harness, id) = client_with_node();
+    let other = harness.client();
+    harness.call(id, &sync(2));
+    harness.call(id, &RequestWithHeader::read(3, get("/a"), true));
+    harness.call(id, &RequestWithHeader::write(4, set("/a", "mine")));
+    assert_eq!(submitted_writes(&harness), 1);
+    harness.finish_iteration();
+
+    let earlier = ClientWriteRequest { session: harness.session(other), cxid: 1, ids: Vec::new(), op: set("/a", "other") };
+    harness.apply(earlier).1.expect("the write succeeds");
+    harness.run_iteration();
+    assert_eq!(harness.received(id), ["2 ok", "3 other", "event DataChanged /a", "4 ok"]);
+    assert!(harness.connections.submissions.is_empty());
+}
+
+#[test]
+fn overtaken_watch_sees_the_write_even_if_it_takes_several_steps() {
+    let paths = |prefix| (0..2_500).map(move |number| format!("/{prefix}{number}"));
+    let persistent = paths("x").chain(["/a".to_owned()]).chain(paths("y")).collect();
+    let restore = RequestBody::SetWatches(SetWatches { persistent, ..SetWatches::default() });
+    let add = RequestBody::AddWatch { path: "/a".to_owned(), mode: AddMode::Persistent };
+    for (op, request) in [(opcode::SET_WATCHES2, restore), (opcode::ADD_WATCH, add)] {
+        let (mut harness, id) = client_with_node();
+        harness.call(id, &RequestWithHeader { xid: 2, op, request });
+        harness.call(id, &RequestWithHeader::write(3, set("/a", "one")));
+        harness.run_iteration();
+        assert_eq!(harness.received(id), ["2 ok", "event DataChanged /a", "3 ok"]);
+    }
+}
+
+#[test]
+fn write_overtakes_large_replies_only_if_they_fit_in_memory() {
+    for (reads, writes) in [(4, 1), (40, 0)] {
+        let (mut harness, id) = client_with_node();
+        harness.commit_write(id, set_zeros("/a", 1_000_000));
+        harness.call(id, &sync(2));
+        (0..reads).for_each(|_| harness.call(id, &RequestWithHeader::read(3, get("/a"), false)));
+        harness.call(id, &RequestWithHeader::write(4, set("/a", "")));
+        assert_eq!(submitted_writes(&harness), writes);
+
+        // The log does not wait for the client to collect its replies.
+        harness.run_iteration();
+        assert_eq!(harness.output(id).len() / 1_000_000, if writes == 1 { reads } else { 1 });
     }
 }
 
@@ -78,9 +135,10 @@ fn overtaken_read_is_served_during_a_hold() {
     harness.call(id, &RequestWithHeader::read(3, get("/a"), false));
     harness.call(id, &RequestWithHeader::write(4, set("/a", "four")));
     harness.lose_leader();
-    let (token, request) = harness.in_doubt.remove(0);
-    let (position, response) = harness.apply(request);
-    harness.connections.on_response(token, RequestResult::Applied(position, response));
+    for (token, request) in core::mem::take(&mut harness.in_doubt) {
+        let (position, response) = harness.apply(request);
+        harness.connections.on_response(token, RequestResult::Applied(position, response));
+    }
     harness.finish_iteration();
-    assert_eq!(harness.received(id), ["2 ok", "3 two"]);
+    assert_eq!(harness.received(id), ["2 ok", "3 two", "4 ok"]);
 }

@@ -60,6 +60,19 @@ fn requests_wait_for_the_writes_of_the_previous_connection() {
 }
 
 #[test]
+fn reused_xid_does_not_identify_a_write_from_another_server() {
+    let [here, there] = [ME, OTHER].map(|me| {
+        let mut harness = Harness::with(|settings| settings.tree.me = me);
+        let id = harness.client();
+        harness.call(id, &RequestWithHeader::write(1, create("/lock", "")));
+        harness.connections.take_requests().writes.remove(0).1
+    });
+    assert_eq!(here.session, there.session);
+    assert_ne!(here.cxid, there.cxid);
+    assert_ne!(here.cxid, 1, "a Java server forwards the xid");
+}
+
+#[test]
 fn authentication_does_not_wait_for_the_previous_connection() {
     let (mut harness, old) = Harness::holding(false);
     harness.call(old, &RequestWithHeader::write(2, set("/a", "two")));

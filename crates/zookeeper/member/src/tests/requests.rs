@@ -57,17 +57,14 @@ fn frames_can_arrive_byte_by_byte() {
 }
 
 #[test]
-fn duplicate_xid_blocks_until_first_write_completes() {
+fn writes_with_the_same_xid_get_their_own_replies() {
     let mut harness = Harness::new();
     let id = harness.client();
     harness.call(id, &RequestWithHeader::write(7, create("/a", "one")));
     harness.call(id, &RequestWithHeader::write(7, create("/a", "two")));
     harness.call(id, &RequestWithHeader::read(8, get("/a"), false));
-    assert_eq!(harness.connections.submissions.queued.writes.len(), 1);
     harness.run_iteration();
-    assert_eq!(harness.received(id), ["7 ok"]);
-    harness.run_iteration();
-    assert_eq!(harness.received(id), ["7 error -110", "8 one"]);
+    assert_eq!(harness.received(id), ["7 ok", "7 error -110", "8 one"]);
 }
 
 #[test]
@@ -202,60 +199,23 @@ fn sync_waits_for_replica_and_blocks_later_reads() {
 }
 
 #[test]
-fn multi_read_reply_size_is_limited() {
-    let mut harness = Harness::new();
-    let id = harness.client();
-    let mut big = create("/big", "");
-    if let WriteOp::Create { data, .. } = &mut big {
-        *data = Some(Bytes::from(vec![7; 1_000_000]));
-    }
-    harness.call(id, &RequestWithHeader::write(1, big));
-    harness.run_iteration();
-    harness.call(id, &RequestWithHeader::read(2, QueryOp::MultiRead(vec![get("/big"), get("/none")]), false));
-    assert_eq!(harness.received(id), ["1 ok", "2 ok"]);
-    harness.call(id, &RequestWithHeader::read(3, QueryOp::MultiRead(vec![get("/big"); 100]), false));
-    assert_eq!(harness.received(id), ["3 error -5"]);
-}
+fn oversized_reply_closes_the_connection_after_the_earlier_replies() {
+    for is_queued in [false, true] {
+        let mut harness = Harness::new();
+        let id = harness.client();
+        harness.commit_write(id, create("/big", ""));
+        harness.call(id, &RequestWithHeader::write(2, set_zeros("/big", 1_000_000)));
+        if !is_queued {
+            harness.run_iteration();
+        }
 
-#[test]
-fn oversized_replies_are_built_one_per_step() {
-    let mut harness = Harness::new();
-    let (id, other) = (harness.client(), harness.client());
-    let mut big = create("/big", "");
-    if let WriteOp::Create { data, .. } = &mut big {
-        *data = Some(Bytes::from(vec![7; 1_000_000]));
+        harness.call(id, &RequestWithHeader::read(3, QueryOp::MultiRead(vec![get("/none")]), false));
+        harness.call(id, &RequestWithHeader::read(4, QueryOp::MultiRead(vec![get("/big"); 100]), false));
+        harness.call(id, &RequestWithHeader::read(5, get("/none"), false));
+        harness.run_iteration();
+        assert_eq!(harness.received(id), ["2 ok", "3 ok"]);
+        assert!(harness.is_closed(id));
     }
-    harness.call(id, &RequestWithHeader::write(1, big));
-    harness.run_iteration();
-    assert_eq!(harness.received(id), ["1 ok"]);
-    let mut bytes = BytesMut::new();
-    for xid in 2..=5 {
-        harness.operations.entry(id).or_default().insert(xid, zookeeper_wire::opcode::MULTI_READ);
-        RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get("/big"); 100]), false).encode(&mut bytes);
-    }
-    let last_byte = bytes.split_off(bytes.len() - 1);
-    harness.send(id, &bytes);
-    for xid in 2..=4 {
-        assert_eq!(harness.received(id), [format!("{xid} error -5")]);
-        assert_eq!((harness.connections.has_more(id), harness.connections.wants_input(id)), (xid < 4, xid == 4));
-        harness.call(other, &RequestWithHeader::read(xid, get("/none"), false));
-        assert_eq!(harness.received(other), [format!("{xid} error -101")], "other clients are not blocked");
-        harness.with_view(|connections, view| connections.resume(view, id));
-    }
-    harness.send(id, &last_byte);
-    assert_eq!(harness.received(id), ["5 error -5"]);
-
-    // Repeat with the reads queued behind a write.
-    harness.call(id, &RequestWithHeader::write(6, create("/a", "")));
-    for xid in 7..=8 {
-        harness.call(id, &RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get("/big"); 100]), false));
-    }
-    harness.run_iteration();
-    assert_eq!(harness.received(id), ["6 ok", "7 error -5"]);
-    assert!(harness.connections.has_more(id));
-    harness.with_view(|connections, view| connections.resume(view, id));
-    assert_eq!(harness.received(id), ["8 error -5"]);
-    assert!(!harness.connections.has_more(id));
 }
 
 #[test]

@@ -236,7 +236,7 @@ fn poll_once(
         match ready!(read) {
             // EOF and read errors both end the connection.
             Ok(0) | Err(_) => {
-                clients.on_connection_lost(id);
+                clients.on_input_ended(id);
                 return Poll::Ready(YieldOrEnd::End);
             }
             Ok(_) => {}
