@@ -10,6 +10,7 @@ mod connections;
 mod copies;
 mod damage;
 mod describe;
+mod impatient_clients;
 mod input_record;
 mod invariant;
 mod java_server;

@@ -1,6 +1,7 @@
 //! Checks the replies and events that the session clients receive.
 //!
 //! - Replies arrive in request order. Requests sent after a session has ended get none.
+//! - A reply belongs to its own request, even if an earlier connection has used the same xid.
 //! - No request is rejected due to overload. A pipelined write is applied only if its predecessors were, even if the client sees
 //!   no reply.
 //! - The zxid in replies never decreases, whichever server the client uses.
@@ -13,7 +14,7 @@
 use super::checked_tree::ZooKeeperStack;
 use super::server_changes::is_rejection;
 use super::session_clients::{PendingRequest, SessionClient, SessionClientsAndPorts, SessionOperation, predecessor};
-use super::{Zab, session_clients, session_safety};
+use super::{Zab, impatient_clients, session_clients, session_safety};
 use crate::checker::SharedChecker;
 use crate::invariant::Invariant;
 use crate::members::Members;
@@ -51,6 +52,9 @@ fn on_connect_response(world: &mut World<Zab<ZooKeeperStack>>, client: usize, fr
     session_client.session = response.session;
     if let Some(connection) = &mut session_client.connection {
         connection.is_open = true;
+    }
+    if session_client.is_impatient {
+        impatient_clients::on_connected(world, client);
     }
 }
 
@@ -184,7 +188,9 @@ impl SessionClient {
             | (SessionOperation::CreateAndForget { .. }, Some(_))
             | (SessionOperation::Reconfigure(_), Some(OpResponse::Data { .. })) => {}
             (SessionOperation::CloseSession, Some(OpResponse::SessionClosed)) => return Ok(false),
-            (SessionOperation::Create { ephemeral }, Some(OpResponse::Created { path, stat })) if stat.version == 0 => {
+            (SessionOperation::Create { ephemeral }, Some(OpResponse::Created { path, stat }))
+                if stat.version == 0 && path.starts_with(&self.created_path) =>
+            {
                 self.nodes.push((path, 0, ephemeral));
             }
             (SessionOperation::Set(index), Some(OpResponse::Stat(stat))) if stat.version == self.nodes[index].1 + 1 => {

@@ -6,6 +6,7 @@
 use super::busy_clients::{BUSY_CLIENTS, BusyClient};
 use super::checked_tree::{ZooKeeperStack, path};
 use super::client_ports::{AFTER_CLOSE, ClientPort, ClientPortEvent};
+use super::impatient_clients::{self, IMPATIENT_CLIENTS};
 use super::server_changes::RequestedReconfig;
 use super::session_kinds::ReadOnlyRecord;
 use super::session_safety::AbandonedWrite;
@@ -71,6 +72,12 @@ pub(super) struct SessionClient {
     pub(super) tree_client: Option<TreeClient>,
     /// Set if the client sends deep pipelines over a slow link.
     pub(super) busy: Option<BusyClient>,
+    /// Whether this is one of the [`impatient_clients`].
+    pub(super) is_impatient: bool,
+    /// Whether the client numbers its requests from 1 on each connection, as kazoo does.
+    restarts_xids: bool,
+    /// The path in the last [`SessionOperation::Create`].
+    pub(super) created_path: String,
     /// Whether the client rarely writes, like the holder of a lock. Its connection therefore tends to survive an election.
     is_watcher: bool,
     /// The Java server, if this watcher stays connected to it. Only a short session there can expire while it is served.
@@ -181,6 +188,7 @@ pub(super) fn start_session_clients(world: &mut World<Zab<ZooKeeperStack>>) {
     let new_client = |client: usize| SessionClient {
         timeout: if client < writers { [1_000, 2_000, 4_000][client % 3] } else { [1_000, 10_000][client % 2] },
         is_watcher: client >= writers,
+        restarts_xids: !client.is_multiple_of(3),
         preferred_server: world.plan.config.java_server.filter(|_| client == writers.next_multiple_of(2)),
         tree_client: (client >= writers + WATCHERS).then(TreeClient::default),
         lacks_ephemerals: world.plan.uses(Feature::LocalSessions) && !world.plan.uses(Feature::SessionUpgrades),
@@ -193,9 +201,21 @@ pub(super) fn start_session_clients(world: &mut World<Zab<ZooKeeperStack>>) {
         tree_client: None,
         ..new_client(client)
     };
-    let busy_count = if world.faults.is_active() { BUSY_CLIENTS } else { 0 };
-    world.clients.session_clients = (0..count).map(new_client).chain((count..count + busy_count).map(new_busy_client)).collect();
-    (0..count + busy_count).for_each(|client| world.clients.schedule_action(&mut world.time, client));
+    let new_impatient_client = |client: usize| SessionClient {
+        timeout: 4_000,
+        is_impatient: true,
+        restarts_xids: true,
+        tree_client: None,
+        ..new_client(client)
+    };
+
+    let mut clients: Vec<SessionClient> = (0..count).map(new_client).collect();
+    if world.faults.is_active() {
+        clients.extend((clients.len()..).take(BUSY_CLIENTS).map(new_busy_client));
+        clients.extend((clients.len()..).take(IMPATIENT_CLIENTS).map(new_impatient_client));
+    }
+    world.clients.session_clients = clients;
+    (0..world.clients.session_clients.len()).for_each(|client| world.clients.schedule_action(&mut world.time, client));
 }
 
 pub(super) fn schedule_client(time: &mut Timeline<Zab<ZooKeeperStack>>, client: usize, delay: Duration) {
@@ -208,6 +228,9 @@ pub(super) fn on_session_client(world: &mut World<Zab<ZooKeeperStack>>, client: 
     }
     if world.clients.session_clients[client].busy.is_some() {
         return busy_clients::on_busy_client(world, client);
+    }
+    if world.clients.session_clients[client].is_impatient {
+        return impatient_clients::on_timeout(world, client);
     }
     // Relays serve repeated reads even while the server thread is stalled.
     let quick_reads = world.clients.session_clients[client].quick_reads;
@@ -306,6 +329,9 @@ pub(super) fn connect_to(world: &mut World<Zab<ZooKeeperStack>>, client: usize, 
     let Some((incarnation, id)) = world.connect_to_port(member, client, address) else { return };
     let reads_late = world.clients.rng.one_in(1, 4);
     let session_client = &mut world.clients.session_clients[client];
+    if session_client.restarts_xids {
+        session_client.xid = 0;
+    }
     if let Some(busy) = &mut session_client.busy {
         busy.on_connect(world.time.now());
     }
@@ -371,8 +397,16 @@ fn send_requests(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
         32..38 => &[SessionOperation::Sync, SessionOperation::ReadRegister { watch }],
         38..60 => &[SessionOperation::ReadRegister { watch }],
         _ if nodes == 0 => &[SessionOperation::Create { ephemeral: true }],
-        60..68 => &[SessionOperation::Set(node_index)],
+        60..64 => &[SessionOperation::Set(node_index)],
         // The client must see its own earlier writes, and not the later ones.
+        64..68 => &[
+            SessionOperation::Sync,
+            SessionOperation::ReadRegister { watch },
+            SessionOperation::Set(node_index),
+            SessionOperation::Sync,
+            SessionOperation::Read(node_index),
+            SessionOperation::Set(node_index),
+        ],
         68..80 => &[
             SessionOperation::Read(node_index),
             SessionOperation::Set(node_index),
@@ -459,9 +493,10 @@ fn close_session(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     let mut late_requests = Vec::new();
     for _ in 0..count {
         world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::AfterClose, &mut bytes);
-        let SessionClient { session, xid, .. } = world.clients.session_clients[client];
+        let session = world.clients.session_clients[client].session;
         let (count, op) = (world.clients.count, create_burst_node(world.clients.count, 0));
-        late_requests.push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: xid, ids: Vec::new(), op }));
+        late_requests
+            .push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: count as i32, ids: Vec::new(), op }));
     }
     send_bytes(world, client, bytes);
     let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
@@ -560,8 +595,14 @@ impl SessionClientsAndPorts {
             SessionOperation::Create { ephemeral } => {
                 let sequential = count.is_multiple_of(2);
                 let mode = if ephemeral { CreateMode::Ephemeral { sequential } } else { CreateMode::Persistent { sequential } };
-                let op =
-                    WriteOp::Create { path: format!("/v{count:x}-"), data, acl: vec![open_acl()], mode, op: opcode::CREATE2 };
+                session_client.created_path = format!("/v{count:x}-");
+                let op = WriteOp::Create {
+                    path: session_client.created_path.clone(),
+                    data,
+                    acl: vec![open_acl()],
+                    mode,
+                    op: opcode::CREATE2,
+                };
                 RequestWithHeader::write(number, op)
             }
             SessionOperation::Set(node_index) => RequestWithHeader::write(number, set(node_index)),
