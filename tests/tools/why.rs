@@ -107,3 +107,28 @@ fn non_journal_input_is_rejected() {
         assert!(!output.status.success() && stderr_text(&output).contains(expected), "{}", stderr_text(&output));
     }
 }
+
+#[test]
+fn diagnostic_commands_report_from_the_last_member_and_name_the_others() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let dev = Dev::start(&root.path().join("dev"), base_port(), &[]);
+    let endpoints = dev.endpoints();
+    let urls = Vec::from_iter(endpoints.split(','));
+    let run = |command: &str| {
+        let endpoints = format!("--endpoints=127.0.0.1:1,{endpoints}");
+        Command::new(quorate_binary()).args(command.split(' ')).args([&endpoints, "--timeout=2"]).output().expect("run quorate")
+    };
+    let frozen = ["m1", "m2"].map(|name| dev.pid_of(name));
+    frozen.iter().for_each(|&pid| signal(pid, Signal::STOP));
+
+    for (command, expected) in
+        [("why /absent --json", r#""members":["m3"]"#), ("cluster-version show", urls[2]), ("endpoint status --cluster", urls[2])]
+    {
+        wait(command, || {
+            let output = run(command);
+            String::from_utf8_lossy(&output.stdout).contains(expected)
+                && urls[..2].iter().all(|url| stderr_text(&output).contains(url))
+        });
+    }
+    frozen.iter().for_each(|&pid| signal(pid, Signal::CONT));
+}

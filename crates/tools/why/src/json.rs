@@ -4,10 +4,12 @@ use super::cause::LeadershipLossCause;
 use super::cluster_report;
 use super::journals::Journals;
 use super::leader_period::{self, LeaderPeriod};
+use super::sources::MissingSource;
 use serde_json::{Value, json};
 
 /// Formats an array with one element per cluster.
-pub(super) fn report(clusters: &[(Option<String>, Journals)], all: bool) -> Result<String, String> {
+pub(super) fn report(clusters: &[(Option<String>, Journals)], missing: &[MissingSource], all: bool) -> Result<String, String> {
+    let missing = Vec::from_iter(missing.iter().map(|source| json!({ "source": source.location, "error": source.error })));
     let mut elements = Vec::new();
     for (_, journals) in clusters {
         let text = match cluster_report(journals, all) {
@@ -19,7 +21,7 @@ pub(super) fn report(clusters: &[(Option<String>, Journals)], all: bool) -> Resu
         let first = if all { 0 } else { periods.len().saturating_sub(1) };
         let elections: Vec<Value> = (first..periods.len()).map(|index| election(journals, &periods, index)).collect();
         let members: Vec<&str> = journals.members().collect();
-        elements.push(json!({ "members": members, "elections": elections, "text": text }));
+        elements.push(json!({ "members": members, "missing": missing, "elections": elections, "text": text }));
     }
     Ok(format!("{}\n", Value::Array(elements)))
 }

@@ -66,10 +66,14 @@ fn build_report(options: &args::WhyArgs) -> Result<String, String> {
     if options.user.is_given() {
         eprintln!("quorate why: --user and --password are not needed: members serve their journals without a login");
     }
-    let clusters = sources::read(&locations(options)?, &options.tls, options.timeout)?;
-    if options.output.is_json_for_etcd() {
-        return json::report(&clusters, options.all);
+    let sources::Sources { clusters, missing } = sources::read(&locations(options)?, &options.tls, options.timeout)?;
+    for source in &missing {
+        eprintln!("quorate why: warning: {}", source.error);
     }
+    if options.output.is_json_for_etcd() {
+        return json::report(&clusters, &missing, options.all);
+    }
+
     let several = clusters.len() > 1;
     let mut output = String::new();
     for (name, journals) in &clusters {
@@ -81,6 +85,10 @@ fn build_report(options: &args::WhyArgs) -> Result<String, String> {
             Err(reason) if several => output += &format!("{reason}\n"),
             Err(reason) => return Err(reason),
         }
+    }
+    if !missing.is_empty() {
+        let locations = Vec::from_iter(missing.iter().map(|source| source.location.as_str())).join(", ");
+        output += &format!("\nThis report lacks journals from {locations}. For a member that is down, add its data directory.\n");
     }
     Ok(output)
 }

@@ -3,44 +3,55 @@
 use super::entry::Entry;
 use super::journals::parse;
 use etcd_client::http_connector;
+use futures_util::future::join_all;
 use jiff::Timestamp;
 use journal::{Event, Source};
 use runtime::status_client::{MemberReport, StatusClient};
 use std::time::Duration;
 
-/// Returns the entries fetched from each URL.
-pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs, timeout: Duration) -> Result<Vec<(String, Vec<Entry>)>, String> {
+/// The entries of one member, or the reason why it provided none.
+type FetchResult = Result<Vec<Entry>, String>;
+
+enum MemberResponse {
+    Journal(Vec<Entry>),
+    Status(Box<MemberReport>),
+}
+
+/// Queries all URLs concurrently, and returns a result for each.
+pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs, timeout: Duration) -> Result<Vec<FetchResult>, String> {
     let client = StatusClient::new(http_connector(tls)?);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| format!("cannot start the async runtime: {error}"))?;
-    let (mut journals, mut reports) = (Vec::new(), Vec::new());
-    for &url in urls {
-        let base = url.trim_end_matches('/');
-        let journal = runtime.block_on(client.journal(base, timeout)).map(|journal| parse(&journal));
-        if let Some(journal) = journal.filter(|journal| !journal.is_empty()) {
-            journals.push((url.to_owned(), journal));
-            continue;
-        }
-        let report = runtime.block_on(client.try_status(base, timeout)).map_err(|reason| {
-            format!(
-                "cannot get the status of {url}: {reason}; use an etcd client URL or a ZooKeeper AdminServer URL, or the data \
-                 directory if the member is down. For a port with TLS, use https:// and --cacert, and add --cert and --key if it \
-                 requires a client certificate"
-            )
-        })?;
-        reports.push((url.to_owned(), report));
-    }
-    journals.extend(reports.iter().map(|(url, report)| (url.clone(), entries(report, &reports))));
-    Ok(journals)
+    let responses = runtime.block_on(join_all(urls.iter().map(|url| query(&client, url.trim_end_matches('/'), timeout))));
+    // Dropping the runtime would wait for a name lookup that hangs.
+    runtime.shutdown_background();
+
+    let reports = Vec::from_iter(responses.iter().filter_map(|response| match response {
+        Ok(MemberResponse::Status(report)) => Some(MemberReport::clone(report)),
+        _ => None,
+    }));
+    let into_entries = |response| match response {
+        MemberResponse::Journal(journal) => journal,
+        MemberResponse::Status(report) => entries(&report, &reports),
+    };
+    Ok(responses.into_iter().map(|response| response.map(into_entries)).collect())
 }
 
-pub(super) fn entries(report: &MemberReport, all: &[(String, MemberReport)]) -> Vec<Entry> {
+async fn query(client: &StatusClient, url: &str, timeout: Duration) -> Result<MemberResponse, String> {
+    let (journal, status) = tokio::join!(client.journal(url, timeout), client.try_status(url, timeout));
+    match journal.map(|journal| parse(&journal)).filter(|journal| !journal.is_empty()) {
+        Some(journal) => Ok(MemberResponse::Journal(journal)),
+        None => status.map(|report| MemberResponse::Status(Box::new(report))),
+    }
+}
+
+pub(super) fn entries(report: &MemberReport, all: &[MemberReport]) -> Vec<Entry> {
     // ZooKeeper servers have ids but no names.
     let source = if report.name.is_empty() { Source::Server(report.id.clone()) } else { Source::Member(report.name.clone()) };
     let named = |text: &str| {
-        let named = all.iter().map(|(_, other)| other).filter(|other| !other.name.is_empty());
+        let named = all.iter().filter(|other| !other.name.is_empty());
         named.fold(text.to_owned(), |text, other| text.replace(&other.id, &other.name))
     };
     let mut entries = Vec::new();

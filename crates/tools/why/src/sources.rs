@@ -13,6 +13,8 @@ use std::time::Duration;
 /// Journal file names, with the rotated file first.
 const JOURNAL_FILES: [[&str; 2]; 3] =
     [["member/journal.old", "member/journal"], ["journal.old", "journal"], ["quorate.journal.old", "quorate.journal"]];
+const URL_ADVICE: &str = "use an etcd client URL or a ZooKeeper AdminServer URL, or the data directory if the member is down. For a \
+                          port with TLS, use https:// and --cacert, and add --cert and --key if it requires a client certificate";
 
 /// A member's journal and the path or URL it was loaded from.
 struct LoadedJournal {
@@ -29,29 +31,53 @@ enum ClusterIdentity {
     ZooKeeper,
 }
 
-/// Loads journals from files, data directories, their parent directories and member URLs, and groups them by cluster. Each group
-/// has a title if there are several.
-pub(super) fn read(
-    locations: &[PathBuf],
-    tls: &etcd_client::TlsArgs,
-    timeout: Duration,
-) -> Result<Vec<(Option<String>, Journals)>, String> {
+/// A path or URL that provided no journal.
+pub(super) struct MissingSource {
+    pub(super) location: String,
+    /// A sentence that includes the location.
+    pub(super) error: String,
+}
+
+pub(super) struct Sources {
+    /// The journals by cluster. Each has a title if there are several.
+    pub(super) clusters: Vec<(Option<String>, Journals)>,
+    pub(super) missing: Vec<MissingSource>,
+}
+
+/// Loads journals from files, data directories, their parent directories and member URLs. Fails if none of them provides one.
+pub(super) fn read(locations: &[PathBuf], tls: &etcd_client::TlsArgs, timeout: Duration) -> Result<Sources, String> {
+    let mut loaded = Vec::new();
+    let mut missing = Vec::new();
+    let mut record = |location: &Path, result| match result {
+        Ok(journal) => loaded.push(journal),
+        Err(error) => missing.push(MissingSource { location: location.display().to_string(), error }),
+    };
+
     let urls: Vec<&str> = locations.iter().filter_map(|location| url(location)).collect();
-    let mut sources: Vec<LoadedJournal> = Vec::new();
     if !urls.is_empty() {
-        sources.extend(
-            running::fetch(&urls, tls, timeout)?.into_iter().map(|(url, entries)| LoadedJournal { location: url, entries }),
-        );
+        for (&url, result) in urls.iter().zip(running::fetch(&urls, tls, timeout)?) {
+            let journal = result.map(|entries| LoadedJournal { location: url.to_owned(), entries });
+            record(Path::new(url), journal.map_err(|reason| format!("cannot get the status of {url}: {reason}")));
+        }
     }
     for location in locations.iter().filter(|location| url(location).is_none()) {
         let journals = if location.is_dir() { journals(location) } else { vec![vec![location.clone()]] };
         if journals.is_empty() {
-            return Err(format!("no journal found in {} or its subdirectories", location.display()));
+            record(location, Err(format!("no journal found in {} or its subdirectories", location.display())));
         }
         for files in journals {
-            sources.push(read_files(&files)?);
+            record(location, read_files(&files));
         }
     }
+
+    if loaded.is_empty() {
+        let errors = missing.iter().map(|source| source.error.as_str());
+        return Err(Vec::from_iter(errors.chain((!urls.is_empty()).then_some(URL_ADVICE))).join("\n  "));
+    }
+    Ok(Sources { clusters: group_by_cluster(loaded)?, missing })
+}
+
+fn group_by_cluster(mut sources: Vec<LoadedJournal>) -> Result<Vec<(Option<String>, Journals)>, String> {
     if sources.iter().any(|source| !source.entries.is_empty()) {
         // An empty journal belongs to no cluster.
         sources.retain(|source| !source.entries.is_empty());
@@ -207,7 +233,8 @@ mod tests {
         put("d/z1/quorate.journal", &format!("{at} server 1 left 2: its quorum link is gone\n"));
         let read =
             |names: &[&str]| read(&names.iter().map(|name| root.path().join(name)).collect::<Vec<_>>(), &tls(), Duration::ZERO);
-        let names = |names: &[&str]| read(names).expect("read journals").into_iter().map(|(name, _)| name).collect::<Vec<_>>();
+        let names =
+            |names: &[&str]| read(names).expect("read journals").clusters.into_iter().map(|(name, _)| name).collect::<Vec<_>>();
         assert_eq!(names(&["a"]), [None]);
         let expected = ["etcd cluster aa (m1, m2)", "etcd cluster bb (m1)", "ZooKeeper ensemble (server 1)"];
         assert_eq!(names(&["a", "b", "c"]), expected.map(|name| Some(name.to_owned())));

@@ -1,12 +1,13 @@
 //! Commands that contact every endpoint, so that one failed member does not hide the results of the others.
 
-use super::{Context, maintenance, member};
+use super::{Context, maintenance};
 use crate::args::cluster::{EndpointCommand, ScopeArgs};
 use crate::connection::Client;
 use crate::connection::endpoint::Endpoint;
 use crate::error::{Error, Result};
 use crate::output::{self, Health, go};
-use etcd_wire::pb::etcdserverpb::{DefragmentRequest, HashKvRequest, RangeRequest};
+use etcd_wire::pb::etcdserverpb::{DefragmentRequest, HashKvRequest, MemberListRequest, RangeRequest};
+use futures_util::future::join_all;
 use std::time::Instant;
 use tokio::task::LocalSet;
 
@@ -50,11 +51,15 @@ pub(crate) async fn defragment(ctx: &Context, scope: ScopeArgs) -> Result {
 /// Returns a client for each endpoint in scope, along with the endpoint as the user or the member list spells it.
 async fn clients(ctx: &Context, scope: ScopeArgs) -> Result<Vec<(String, Client)>> {
     let (mut client, mut args) = (ctx.client()?, ctx.connection.clone());
+    // A member without a leader still has a status.
+    client.policy.check_leader = false;
     if scope.cluster {
         let failed = |error: Error| {
             Error::failed(format!("failed to fetch endpoints from etcd cluster member list: {}", error.report_cause()))
         };
-        let members = member::list(&client).await.map_err(failed)?.members;
+        // The members that are left must be found without a quorum, too. Go's etcdctl demands one.
+        let request = MemberListRequest { linearizable: ctx.is_etcdctl() };
+        let members = client.read(async |rpc| rpc.cluster().member_list(request).await).await.map_err(failed)?.members;
         args.endpoints = members.into_iter().flat_map(|member| member.client_ur_ls).collect();
         client.endpoints = Endpoint::parse_leniently(&args).map_err(Error::usage)?;
     }
@@ -72,8 +77,9 @@ async fn query_each<T>(
     query: impl AsyncFn(&Client) -> Result<T>,
 ) -> (Vec<(String, T)>, Result) {
     let (mut responses, mut outcome) = (Vec::new(), Ok(()));
-    for (endpoint, client) in clients {
-        match query(&client).await.map_err(Error::report_cause) {
+    let results = join_all(clients.iter().map(|(_, client)| query(client))).await;
+    for ((endpoint, _), result) in clients.into_iter().zip(results) {
+        match result.map_err(Error::report_cause) {
             Ok(response) => responses.push((endpoint, response)),
             Err(error) => {
                 eprintln!("Failed to get the {subject} of endpoint {endpoint} ({error})");
@@ -86,7 +92,10 @@ async fn query_each<T>(
 
 /// Checks the endpoints concurrently, because liveness probes have short timeouts.
 async fn health(ctx: &Context, scope: ScopeArgs) -> Result {
-    let (clients, tasks) = (clients(ctx, scope).await?, LocalSet::new());
+    let mut clients = clients(ctx, scope).await?;
+    clients.iter_mut().for_each(|(_, client)| client.policy.check_leader = ctx.policy.check_leader);
+
+    let tasks = LocalSet::new();
     let checks: Vec<_> =
         clients.into_iter().map(|(endpoint, client)| tasks.spawn_local(check_health(endpoint, client))).collect();
     let mut results = Vec::new();

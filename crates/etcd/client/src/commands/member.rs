@@ -51,7 +51,7 @@ pub(super) async fn run(ctx: &Context, command: MemberCommand) -> Result {
     }
 }
 
-pub(super) async fn list(client: &Client) -> Result<pb::MemberListResponse> {
+async fn list(client: &Client) -> Result<pb::MemberListResponse> {
     client.read(async |rpc| rpc.cluster().member_list(pb::MemberListRequest { linearizable: true }).await).await
 }
 

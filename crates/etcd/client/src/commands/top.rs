@@ -36,6 +36,11 @@ pub(crate) async fn run(ctx: &Context, args: &TopArgs) -> Result {
     let members = members(&seeds, timeout).await;
     if members.iter().all(|member| member.peer_ur_ls.is_empty()) {
         eprintln!("Warning: no endpoint serves the member list; add a voting member to --endpoints to cover all members");
+        for (endpoint, probe) in client.endpoints.iter().zip(&probes) {
+            if let Err(reason) = probe {
+                report.add_failure(endpoint.to_string(), reason.clone());
+            }
+        }
     }
     for (member, session) in members.iter().zip(join_all(members.iter().map(|member| connect(&seeds, member, timeout))).await) {
         let name = if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() };

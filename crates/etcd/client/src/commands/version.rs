@@ -7,6 +7,7 @@ use crate::error::{Error, Result};
 use etcd_wire::pb::etcdserverpb::DowngradeRequest;
 use etcd_wire::pb::etcdserverpb::downgrade_request::DowngradeAction;
 use etcd_wire::version::{UPGRADE_ACTION, Version};
+use futures_util::future::join_all;
 use tonic::Code;
 
 pub(crate) async fn run(ctx: &Context, command: ClusterVersionCommand) -> Result {
@@ -23,9 +24,20 @@ pub(crate) async fn run(ctx: &Context, command: ClusterVersionCommand) -> Result
 
 /// Prints the storage version, which follows the cluster version and decides whether a member can be rolled back.
 async fn show(ctx: &Context) -> Result {
+    let mut client = ctx.client()?;
+    client.policy.check_leader = false;
+    let clients = client.split();
+
     let mut outcome = Ok(());
-    for client in ctx.client()?.split() {
-        let Ok(status) = status(&client).await.map_err(|error| outcome = Err(error)) else { continue };
+    for (client, result) in clients.iter().zip(join_all(clients.iter().map(status)).await) {
+        let status = match result {
+            Ok(status) => status,
+            Err(error) => {
+                eprintln!("Failed to get the version of endpoint {} ({error})", client.endpoints[0].url);
+                outcome = Err(Error { kind: error.kind, ..Error::reported() });
+                continue;
+            }
+        };
         let release = |version: &str| Version::parse(version).map_or_else(|| version.to_owned(), Version::release_name);
         let mut line = match status.storage_version.as_str() {
             "" => format!("not reported by etcd {}", status.version),
