@@ -118,6 +118,33 @@ fn snapshot_is_saved_whole_or_not_at_all_and_restores_online_and_offline() {
 }
 
 #[test]
+fn disabled_admin_server_leaves_its_functions_to_the_superuser_unless_they_are_enabled() {
+    let dir = TempDir::new().unwrap();
+    for (setting, granted) in [
+        ("skipACL=yes", ""),
+        ("admin.snapshot.enabled=true", "save"),
+        ("admin.restore.enabled=true", "restore"),
+        ("4lw.commands.whitelist=cons", "top"),
+    ] {
+        let settings = &["admin.enableServer=false", "4lw.commands.whitelist=srvr", setting];
+        let mut server = ZooKeeper(Ensemble::prepare(&[Kind::Quorate], &Setup { settings, ..Setup::default() }));
+        server.0.servers[0].spawn();
+        server.0.wait_serving();
+        succeeded(server.run("acl set / auth::cdrwa --digest anyone:pw"));
+
+        for user in ["super:super", "anyone:pw"] {
+            let is_allowed = |verb| user == "super:super" || verb == granted;
+            let top = succeeded(server.run(&format!("top --load --json --digest {user}")));
+            assert_eq!(top["members"][0]["load"]["clients"][0].is_object(), is_allowed("top"), "{setting}: {top}");
+            for verb in ["save", "restore"] {
+                let output = server.run(&format!("snapshot {verb} {}/snapshot --digest {user}", dir.path().display()));
+                assert_eq!(output.status.success(), is_allowed(verb), "{setting}, {user}, {verb}: {output:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn snapshot_commands_reveal_and_replace_only_what_the_acls_allow() {
     let (server, dir) = (ZooKeeper(Ensemble::start(&[Kind::Quorate])), TempDir::new().unwrap());
     let run =

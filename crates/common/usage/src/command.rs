@@ -112,6 +112,13 @@ impl ClusterReport {
         if !failures.is_empty() {
             cli::eprintln!("Warning: the report omits these members{failures}");
         }
+        if self.request.2 == KeySyntax::Paths
+            && self.loads().any(|(_, load)| load.clients.is_empty() && !load.prefixes.is_empty())
+        {
+            cli::eprintln!(
+                "Warning: to see the clients, connect as a superuser, or add cons to the servers' 4lw.commands.whitelist"
+            );
+        }
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use crate::cache::{Cache, DataVersion, Requester, lock};
 use crate::dominant::{Dominant, huge_bytes_min};
-use crate::load::{self, LoadSummary, NOISY_WINDOW_SECONDS};
+use crate::load::{self, LoadReport, LoadSummary, NOISY_WINDOW_SECONDS};
 use crate::prefixes::{KeySyntax, PrefixTree, PrefixTreeBuilder, VisibleLength};
 use crate::query::{Query, Response, Subject};
 use crate::sampling::{Sample, SampleWindow, Sampled, SampledRequest};
@@ -50,10 +50,17 @@ impl Usage {
         query: &Query,
         version: DataVersion,
         visible: VisibleLength<'_>,
+        names_clients: bool,
     ) -> (String, Option<SpaceScan>) {
+        let redact =
+            |report| if names_clients { report } else { LoadReport { clients: Vec::new(), hosts: Vec::new(), ..report } };
         match query.subject {
-            Subject::Load => (self.load(now, query).map(|load| load.report(self.syntax, query.limit, visible)).json(), None),
-            Subject::NoisyClient => (Response::current(Vec::from_iter(self.noisy_client(now))).json(), None),
+            Subject::Load => {
+                (self.load(now, query).map(|load| redact(load.report(self.syntax, query.limit, visible))).json(), None)
+            }
+            Subject::NoisyClient => {
+                (Response::current(Vec::from_iter(self.noisy_client(now).filter(|_| names_clients))).json(), None)
+            }
             Subject::Space => {
                 let (response, scan) = self.space(now, &query.prefix, version, Requester::Top);
                 let rows = |tree: &PrefixTree<Space>| tree.redact(visible).rows(self.syntax, query.limit);

@@ -26,7 +26,7 @@ fn run(scan: Option<SpaceScan>, keys: &Keys) {
 
 fn space(keys: &Keys) -> SpaceReport {
     let (usage, query) = (Usage::new(KeySyntax::Bytes, None), Query { limit: 100, ..Query::new(Subject::Space) });
-    let respond = || usage.respond(at(0), &query, DataVersion::default(), &<[u8]>::len);
+    let respond = || usage.respond(at(0), &query, DataVersion::default(), &<[u8]>::len, true);
     run(respond().1, keys);
     serde_json::from_str::<Response<_>>(&respond().0).unwrap().result.unwrap()
 }
@@ -43,7 +43,7 @@ fn request(usage: &Usage, millis: u64, (host, port): (u32, u16), key: &str, byte
 
 fn load(usage: &Usage, millis: u64) -> LoadReport {
     loop {
-        let (json, _) = usage.respond(at(millis), &Query::new(Subject::Load), DataVersion::default(), &<[u8]>::len);
+        let (json, _) = usage.respond(at(millis), &Query::new(Subject::Load), DataVersion::default(), &<[u8]>::len, true);
         match serde_json::from_str::<Response<_>>(&json).unwrap().result {
             Some(report) => return report,
             None => std::thread::yield_now(),

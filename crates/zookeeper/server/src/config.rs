@@ -99,6 +99,8 @@ pub struct Config {
     pub admin_snapshot: bool,
     /// `admin.restore.enabled`: operators may replace the ensemble's data over HTTP.
     pub admin_restore: bool,
+    /// The functions that the client port offers only to a superuser.
+    pub superuser_only: SuperuserOnly,
     /// `quorate.admin.restore.maxBytes`: maximum size of an uploaded snapshot.
     pub admin_restore_bytes_max: u64,
     /// `admin.rateLimiterIntervalInMS`: minimum interval between two snapshots, and between two restores.
@@ -181,6 +183,16 @@ pub struct Config {
     pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
 
+/// The functions that Java offers to no client under this configuration, because its admin server is disabled. The ACL of `/`
+/// cannot grant them: while it is open, any client can replace it.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct SuperuserOnly {
+    pub snapshot: bool,
+    pub restore: bool,
+    /// The addresses and users of other clients.
+    pub client_names: bool,
+}
+
 impl Config {
     /// ZooKeeper's defaults for a standalone server.
     pub fn new(data_dir: impl Into<PathBuf>) -> Config {
@@ -227,6 +239,7 @@ impl Config {
             admin_path: "/commands".to_owned(),
             admin_snapshot: true,
             admin_restore: true,
+            superuser_only: SuperuserOnly::default(),
             admin_restore_bytes_max: 2 << 30,
             admin_interval: Duration::from_secs(300),
             metrics_address: None,

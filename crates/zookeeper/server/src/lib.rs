@@ -58,7 +58,7 @@ mod top;
 
 pub use archive::{BackupSettings, Location as BackupLocation};
 pub use audit::{AuditLayout, AuditSettings};
-pub use config::{ClientKerberosSettings, Config, ReconfigSettings};
+pub use config::{ClientKerberosSettings, Config, ReconfigSettings, SuperuserOnly};
 pub use error::{FatalError, StartError};
 pub use logfile::{AuditOutput, Rotation};
 pub use net::encryption::{AdminTls, ClientTls, PeerTls, PeerTlsOptions};

@@ -2,6 +2,7 @@
 //!
 //! Results are computed for all nodes on other threads, and limited to what the caller may see when they are sent.
 
+use crate::config::Config;
 use consensus::{Instant, StateMachine};
 use health::Share;
 use usage::{DataVersion, KeySyntax, Query, Sampled, SampledRequest, Space, SpaceScan, Usage, VIRTUAL_NODE};
@@ -25,7 +26,14 @@ impl ServerUsage {
 
     /// Responds with JSON. Fails with `NoAuth` unless the caller is an administrator who may list the path and its ancestors, and
     /// with `BadArguments` for an invalid path.
-    pub(crate) fn respond(&self, tree: &Tree, now: Instant, query: &Query, ids: &[Id]) -> Result<String, ErrorCode> {
+    pub(crate) fn respond(
+        &self,
+        config: &Config,
+        tree: &Tree,
+        now: Instant,
+        query: &Query,
+        ids: &[Id],
+    ) -> Result<String, ErrorCode> {
         let path = str::from_utf8(&query.prefix).ok().filter(|path| path.is_empty() || path.starts_with('/'));
         let path = path
             .map(|path| path.strip_suffix('/').unwrap_or(path))
@@ -37,16 +45,24 @@ impl ServerUsage {
         }
         // Every prefix starts with `path` and a slash. Checking a deep path again for each would stall the replica.
         let visible = |prefix: &[u8]| tree.visible_length(prefix, path.len() + 1, ids);
-        let (response, scan) = self.usage.respond(now, query, version(tree), &visible);
+        let names_clients = !config.superuser_only.client_names || ids.iter().any(Id::is_superuser);
+        let (response, scan) = self.usage.respond(now, query, version(tree), &visible, names_clients);
         start(scan, tree, path);
         Ok(response)
     }
 
     /// Serves getData for a path that is not in the tree. Fails with `NoNode` unless the path names a report.
-    pub(crate) fn read_report(&self, tree: &Tree, now: Instant, path: &str, ids: &[Id]) -> Result<Vec<u8>, ErrorCode> {
+    pub(crate) fn read_report(
+        &self,
+        config: &Config,
+        tree: &Tree,
+        now: Instant,
+        path: &str,
+        ids: &[Id],
+    ) -> Result<Vec<u8>, ErrorCode> {
         let query =
             Query::parse(path.strip_prefix(VIRTUAL_NODE).ok_or(ErrorCode::NoNode)?).map_err(|_| ErrorCode::BadArguments)?;
-        self.respond(tree, now, &query, ids).map(String::into_bytes)
+        self.respond(config, tree, now, &query, ids).map(String::into_bytes)
     }
 
     /// The name of an identity for the log, without a password's hash.

@@ -11,6 +11,13 @@ pub struct Id {
     pub id: String,
 }
 
+impl Id {
+    /// Whether no ACL restricts this identity.
+    pub fn is_superuser(&self) -> bool {
+        self.scheme == "super"
+    }
+}
+
 /// One entry of a node's ACL.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Acl {

@@ -9,7 +9,7 @@ impl Settings {
     /// Whether `acl` grants any of the `wanted` permissions to a client with the identities `ids` (Java:
     /// `ZooKeeperServer.checkACL`).
     pub fn allows(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> bool {
-        if self.skip_acl || acl.is_empty() || ids.iter().any(|id| id.scheme == "super") {
+        if self.skip_acl || acl.is_empty() || ids.iter().any(Id::is_superuser) {
             return true;
         }
         acl.iter().filter(|entry| entry.permissions.any_of(wanted)).any(|entry| {

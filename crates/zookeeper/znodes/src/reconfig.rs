@@ -50,7 +50,7 @@ impl ClientWriteRequest {
 
 /// No client has session 0.
 pub(crate) fn is_own_reconfig(session: i64, ids: &[Id]) -> bool {
-    session == 0 && ids.iter().any(|id| id.scheme == "super")
+    session == 0 && ids.iter().any(Id::is_superuser)
 }
 
 impl Tree {

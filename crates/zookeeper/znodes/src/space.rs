@@ -91,6 +91,6 @@ impl Tree {
     }
 
     fn bypasses_acls(&self, ids: &[Id]) -> bool {
-        self.settings.skip_acl || ids.iter().any(|id| id.scheme == "super")
+        self.settings.skip_acl || ids.iter().any(Id::is_superuser)
     }
 }

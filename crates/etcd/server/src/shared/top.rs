@@ -34,7 +34,7 @@ impl MemberUsage {
 
     /// Responds to an administrator's query with JSON.
     pub(crate) fn respond(self: &Arc<Self>, query: Query) -> String {
-        let (response, scan) = self.usage.respond(self.time(Instant::now()), &query, self.version(), &<[u8]>::len);
+        let (response, scan) = self.usage.respond(self.time(Instant::now()), &query, self.version(), &<[u8]>::len, true);
         self.start(scan, query.prefix.into());
         response
     }

@@ -1,7 +1,7 @@
 //! `snapshot` and `restore` on the client port; see [`zookeeper_wire::snapshot_nodes`].
 //!
 //! More callers reach this port than the admin server, and many ensembles leave the root open while they protect its subtrees.
-//! So an open root grants only what the caller could also do node by node.
+//! So an open root grants only what the caller could also do node by node. See also [`crate::config::SuperuserOnly`].
 
 use super::backup::{self, BackupCommand};
 use crate::admin_log::Actor;
@@ -63,10 +63,16 @@ impl SnapshotNodes {
             BackupCommand::Snapshot => request.tree.may_read_all(request.ids),
             BackupCommand::Restore => request.tree.may_replace_all(request.ids),
         };
+        let superuser_only = clients.core().config().superuser_only;
+        let needs_superuser = if command == BackupCommand::Snapshot { superuser_only.snapshot } else { superuser_only.restore };
         let users = request.ids.iter().filter_map(|id| clients.usage.user_name(id));
         let (users, address) = (users.collect::<Vec<_>>().join(","), request.client);
         let actor = Actor { address: Some(address), session: None, users: &users };
         let admitted = match command.check_enabled(clients.core().config()) {
+            _ if needs_superuser && !request.ids.iter().any(Id::is_superuser) => Err(format!(
+                "not authorized: the server has admin.enableServer=false. Connect as a superuser, or set admin.{}.enabled=true in zoo.cfg",
+                command.name()
+            )),
             _ if !is_authorized => Err("not authorized: connect as a superuser, or as a user with all permissions in the ACL \
                                         of /. If anyone has those, you need access to every node"
                 .to_owned()),
@@ -134,7 +140,10 @@ impl VirtualNodes for SnapshotNodes {
                 Some(upload) if upload.token == token => Ok(upload.result.clone().unwrap_or_default().into()),
                 _ => Err(ErrorCode::NoNode),
             },
-            _ => clients.usage.read_report(request.tree, request.now, request.path, request.ids).map(Bytes::from),
+            _ => clients
+                .usage
+                .read_report(clients.core().config(), request.tree, request.now, request.path, request.ids)
+                .map(Bytes::from),
         }
     }
 

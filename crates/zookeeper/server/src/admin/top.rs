@@ -41,7 +41,7 @@ pub(super) fn response<B>(clients: &Rc<Clients>, request: &Request<B>, caller: &
         );
     }
     let query = Query::parse(request.uri().query().unwrap_or_default());
-    match query.map(|query| clients.usage.respond(&core.tree(), core.clock().now(), &query, &ids)) {
+    match query.map(|query| clients.usage.respond(core.config(), &core.tree(), core.clock().now(), &query, &ids)) {
         Ok(Ok(json)) => text_response(clients, StatusCode::OK, "application/json", json),
         Ok(Err(ErrorCode::NoAuth)) => reject(StatusCode::FORBIDDEN, usage::NOT_AUTHORIZED),
         Ok(Err(_)) => reject(StatusCode::BAD_REQUEST, "invalid prefix: expected a path, such as /app"),

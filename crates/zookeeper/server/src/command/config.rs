@@ -319,6 +319,11 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
             Err(error) if !config.is_standalone() => warnings.push(format!("admin server disabled: {error}")),
             result => config.admin_address = Some(result?),
         }
+    } else {
+        config.superuser_only.snapshot = !values.is_set("admin.snapshot.enabled");
+        config.superuser_only.restore = !values.is_set("admin.restore.enabled");
+        config.superuser_only.client_names =
+            !config.four_letter_words.iter().any(|word| ["*", "cons", "stat"].contains(&word.as_str()));
     }
     match values.text("metricsProvider.className") {
         PROMETHEUS_PROVIDER => {
