@@ -12,8 +12,14 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, ReadBuf, join, sink};
 use tokio::runtime::{Builder, Runtime};
 
-const SETTINGS: ConnectionSettings =
-    ConnectionSettings { stream_window: 65_535, connection_window: 65_535, streams_max: 4, head_bytes_max: 1_000, pings: None };
+const SETTINGS: ConnectionSettings = ConnectionSettings {
+    stream_window: 65_535,
+    withheld_window: 0,
+    connection_window: 65_535,
+    streams_max: 4,
+    head_bytes_max: 1_000,
+    pings: None,
+};
 
 thread_local! {
     static RUNTIME: RefCell<Runtime> = RefCell::new(Builder::new_current_thread().enable_time().build().expect("build runtime"));

@@ -47,6 +47,8 @@ pub type CallFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 pub struct ConnectionSettings {
     /// Receive window per stream, in bytes. At least 65,535.
     pub stream_window: u32,
+    /// The part of `stream_window` that the client gets only when the call begins to read. A call that waits then pins less memory.
+    pub withheld_window: u32,
     /// Receive window for the whole connection, in bytes.
     pub connection_window: u32,
     /// Maximum number of concurrent streams.

@@ -150,7 +150,7 @@ impl ConnectionState {
                 self.reset(id, ErrorCode::RefusedStream);
             }
             Some(head) => {
-                self.streams.insert(id, Stream::new(self.settings.stream_window, ends_stream, head.content_length));
+                self.streams.insert(id, Stream::new(&self.settings, ends_stream, head.content_length));
                 if head.bytes <= UNCHARGED_HEAD_BYTES || self.charge(id, head.bytes, ErrorCode::RefusedStream) {
                     self.events.push(Event::Opened(id, head));
                 }

@@ -21,7 +21,7 @@ impl ConnectionState {
         let mut payload = Vec::new();
         for (setting, value) in [
             (MAX_CONCURRENT_STREAMS, self.settings.streams_max),
-            (INITIAL_WINDOW_SIZE, self.settings.stream_window),
+            (INITIAL_WINDOW_SIZE, self.settings.stream_window - self.settings.withheld_window),
             (MAX_HEADER_LIST_SIZE, self.settings.head_bytes_max),
         ] {
             // An absent limit means unlimited (§6.5.2). Go's gRPC omits it, too.

@@ -81,6 +81,8 @@ pub(crate) struct Stream {
     pub(crate) charged_bytes: usize,
     pub(crate) has_sent_headers: bool,
     pub(crate) window: ReceiveWindow,
+    /// The part of `window` that the client does not know yet. It is not enforced, because data may precede our SETTINGS (§6.9.3).
+    withheld_window: u32,
     /// The sum of WINDOW_UPDATE increments, minus the bytes sent.
     pub(crate) send_window: i64,
     /// Bytes pending while the stream is queued in `blocked`, or 0 if it is not queued.
@@ -142,10 +144,9 @@ impl ReceiveWindow {
 }
 
 impl Stream {
-    pub(crate) fn new(window: u32, ended: bool, expected_bytes: Option<u64>) -> Stream {
-        let (unread, window) = (BytesMut::new(), ReceiveWindow::new(window));
+    pub(crate) fn new(settings: &ConnectionSettings, ended: bool, expected_bytes: Option<u64>) -> Stream {
         Stream {
-            unread,
+            unread: BytesMut::new(),
             ended,
             is_body_discarded: false,
             is_stalled: false,
@@ -153,7 +154,8 @@ impl Stream {
             expected_bytes,
             charged_bytes: 0,
             has_sent_headers: false,
-            window,
+            window: ReceiveWindow::new(settings.stream_window),
+            withheld_window: settings.withheld_window,
             send_window: 0,
             blocked_bytes: 0,
             reader: None,
@@ -218,6 +220,9 @@ impl ConnectionState {
         let bytes = std::mem::take(&mut stream.unread).freeze();
         self.memory.release(bytes.len());
         if !stream.ended {
+            if let increment @ 1.. = std::mem::take(&mut stream.withheld_window) {
+                frame::write(&mut self.out, WINDOW_UPDATE, 0, id, &increment.to_be_bytes());
+            }
             stream.window.release(bytes.len(), id, &mut self.out);
         }
         self.window.release(bytes.len(), 0, &mut self.out);

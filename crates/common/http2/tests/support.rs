@@ -32,6 +32,7 @@ pub(crate) const STALL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) const DEFAULT_SETTINGS: ConnectionSettings = ConnectionSettings {
     stream_window: 65_535,
+    withheld_window: 0,
     connection_window: 1 << 20,
     streams_max: u32::MAX,
     head_bytes_max: 64 << 10,

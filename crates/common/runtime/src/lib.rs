@@ -12,6 +12,7 @@ pub mod host_probe;
 pub mod integrity;
 pub mod journal_queue;
 pub mod management;
+pub mod memory_limit;
 pub mod page;
 pub mod panic_watch;
 pub mod peer_socket;

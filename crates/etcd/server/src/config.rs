@@ -6,10 +6,12 @@ pub use discovery::{Discovery, DiscoveryCredentials, DiscoveryService};
 
 use crate::auth::TokenKind;
 use archive::BackupSettings;
+use etcd_storage::DataFileCacheSizes;
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
 use etcd_wire::version::Version;
 use replica::LeaderPriority;
+use runtime::memory_limit::MemoryLimit;
 use runtime::scrub::ScrubSettings;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroUsize;
@@ -154,6 +156,8 @@ pub struct Config {
     /// Limit on the total size of unsent responses. At the limit no more large responses are built, and at twice the limit none
     /// at all.
     pub unsent_bytes_max: usize,
+    /// Lowers the overload budgets, including `unsent_bytes_max`.
+    pub memory_limit: MemoryLimit,
     /// Number of threads that serve clients (`--threads`). With more than one, the state machine also gets a dedicated thread.
     pub threads: NonZeroUsize,
     /// TLS settings for client connections.
@@ -242,6 +246,7 @@ impl Config {
             reported_feature_gates: Vec::new(),
             watch_progress_notify_interval: Duration::from_secs(10 * 60),
             unsent_bytes_max: UNSENT_BYTES_MAX,
+            memory_limit: MemoryLimit::detect(),
             threads: runtime::threads::default_count(),
             alarm_clear_delay: Duration::from_secs(60),
             client_tls: Settings::default(),
@@ -286,6 +291,11 @@ impl Config {
     /// Timeout for connecting to a peer.
     pub fn dial_timeout(&self) -> Duration {
         Duration::from_secs(1) + self.election_timeout
+    }
+
+    pub(crate) fn cache_sizes(&self) -> DataFileCacheSizes {
+        let sizes = DataFileCacheSizes::default();
+        DataFileCacheSizes { memory_bytes: self.memory_limit.share(16, sizes.memory_bytes), ..sizes }
     }
 }
 

@@ -106,8 +106,8 @@ impl Listeners {
             closing: closing_rx,
             connected,
             slots: Arc::new(ClientSlots::new()),
-            request_budget: RequestBudget::new(config.max_request_bytes),
-            stream_budget: StreamBudget::new(),
+            request_budget: RequestBudget::new(config.max_request_bytes, config.memory_limit),
+            stream_budget: StreamBudget::new(config.memory_limit),
         };
         let threads = Arc::new(ClientThreads::new(&config.name, config.threads));
         for port in clients.extract_if(.., |port| port.apis == ClientPortApis::MetricsOnly) {

@@ -55,3 +55,13 @@ async fn large_watch_events_wait_for_response_memory() {
     });
     assert_eq!(join_all(events).await, [1; 8]);
 }
+
+#[tokio::test]
+async fn largest_writes_wait_under_a_small_memory_limit() {
+    let cluster = Cluster::start(1, |config| config.memory_limit.bytes = Some(16 << 20)).await;
+    let client = cluster.client(0);
+    let value = "x".repeat((1536 << 10) - 100);
+    for result in join_all((0..24).map(|_| client.put("key", &value))).await {
+        result.unwrap();
+    }
+}

@@ -94,7 +94,7 @@ impl MemberHandles {
             version: ClusterVersionHandle { handle: replica.clone(), status: status.clone(), shared: shared.clone(), policy },
             lessor: LeaseQueryForwarder::new(replica.clone(), status.clone(), transport.clone(), config.request_timeout()),
             diagnosis: Diagnosis::start(config, &replica, &status, &transport, &usage, members),
-            unsent: UnsentResponses::new(config.unsent_bytes_max),
+            unsent: UnsentResponses::new(config.memory_limit.share(16, config.unsent_bytes_max)),
             authenticator: Arc::new(Authenticator::new(config.auth_token.clone(), config.auth_token_ttl, machine.auth())),
             metrics: shared.metrics.clone(),
             replica,

@@ -95,7 +95,7 @@ impl ClientServiceContext {
             diagnosis: member.diagnosis.clone(),
             snapshotting: member.snapshots.clone(),
             metrics: member.metrics.clone(),
-            budgets: Arc::new(ClientBudgets::new(member.unsent.clone())),
+            budgets: Arc::new(ClientBudgets::new(member.unsent.clone(), config.memory_limit)),
             transport: member.transport.clone(),
             rejected_peers: shared.rejected_peers.clone(),
             authenticator: member.authenticator.clone(),

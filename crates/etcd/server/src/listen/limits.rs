@@ -4,6 +4,7 @@ pub(super) mod requests;
 pub(super) mod responses;
 pub(super) mod retry;
 pub(super) mod streams;
+pub(super) mod uploads;
 
 use tonic::Status;
 

@@ -230,14 +230,20 @@ impl Wiring<'_> {
         from_protocol: mpsc::UnboundedReceiver<MessageFromProtocol>,
     ) -> io::Result<(SpawnedLoopHandle, oneshot::Receiver<FatalError>)> {
         let Wiring { config, me, clock, .. } = *self;
-        let settings =
-            WatchServerSettings { progress_interval: config.watch_progress_notify_interval, ..WatchServerSettings::default() };
+        let settings = WatchServerSettings {
+            progress_interval: config.watch_progress_notify_interval,
+            buffer_bytes_total: config.memory_limit.share(16, WatchServerSettings::default().buffer_bytes_total),
+            ..WatchServerSettings::default()
+        };
         let dispatcher = WatchDispatcher::new(replica.machine().revision(), settings, random_u64());
+        let defaults = etcd_member::Options::default();
         let options = etcd_member::Options {
             compact_log_entries: config.snapshot_count,
             jitter_seed: Some(random_u64()),
             idle_flush_delay: Some(IDLE_FLUSH_DELAY),
-            ..etcd_member::Options::default()
+            throttle_sweep_bytes: config.memory_limit.share(64, defaults.throttle_sweep_bytes),
+            reject_writes_bytes: config.memory_limit.share(16, defaults.reject_writes_bytes).max(2 * defaults.flush_bytes),
+            ..defaults
         };
         let startup = if is_repairing { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index) };
         let publisher = Publisher::default();

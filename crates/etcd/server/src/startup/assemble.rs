@@ -101,7 +101,11 @@ pub(crate) fn member(
         applied: if is_witness { log.base } else { machine.applied() },
         configuration: configuration.clone(),
     };
+
+    let memory = config.memory_limit;
+    memory.log();
     let settings = raft::Config {
+        uncommitted_bytes_max: memory.share(16, raft::Config::new(me).uncommitted_bytes_max),
         heartbeat_interval: config.heartbeat_interval,
         election_timeout: config.election_timeout,
         pre_vote: config.pre_vote,
@@ -119,6 +123,8 @@ pub(crate) fn member(
         snapshot_entries: u64::MAX,
         snapshot_bytes: u64::MAX,
         entries_kept: config.snapshot_catchup_entries,
+        waiting_bytes_max: memory.share(16, Options::default().waiting_bytes_max),
+        backlog_bytes_max: memory.share(8, Options::default().backlog_bytes_max),
         ..Options::default()
     };
     let mut raft = Protocol::new(settings, recovered, seed, clock.now());

@@ -14,7 +14,7 @@ use crate::peer_port::StartGate;
 use crate::shared::handle::ReplicaHandle;
 use consensus::NodeId;
 use etcd_migrate::initial_cluster::check_member;
-use etcd_storage::{BlankDir, DataFileCacheSizes, OpenedMemberDir};
+use etcd_storage::{BlankDir, OpenedMemberDir};
 use etcd_wire::bootstrap::bootstrap;
 use etcd_wire::json::{self, Member};
 use etcd_wire::peer::http::{CLUSTER_ID, HAS_DATA, MEMBERS, STARTING};
@@ -57,7 +57,7 @@ pub(crate) async fn bootstrap_member(
         }
     }
     info!(%identity, members = bootstrap.entries.len(), "bootstrapping a cluster");
-    let created = blank.create_keyspace(identity, bootstrap.hard_state, bootstrap.entries, DataFileCacheSizes::default());
+    let created = blank.create_keyspace(identity, bootstrap.hard_state, bootstrap.entries, config.cache_sizes());
     Ok(created.map_err(FatalError::from)?)
 }
 

@@ -7,8 +7,8 @@ use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
 use etcd_migrate::import;
 use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
 use etcd_storage::{
-    ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata,
-    restrict_permissions, with_wal_repair,
+    ConfiguredWalDir, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata, restrict_permissions,
+    with_wal_repair,
 };
 use runtime::busy::log_if_slow;
 use runtime::clock::{random_u64, wall};
@@ -57,7 +57,7 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>, S
     let disk = directories.data.clone();
     let has_configured_peers = config.initial_cluster.len() > 1 || config.initial_cluster_state == ClusterState::Existing;
     let repair = RepairContext { now: wall().0, has_configured_peers };
-    let open = |directories| open_and_repair(directories, LogOptions::default(), DataFileCacheSizes::default(), repair);
+    let open = |directories| open_and_repair(directories, LogOptions::default(), config.cache_sizes(), repair);
     let opened = log_if_slow(reading, || with_wal_repair(&directories, wall().0, open))?;
     // Any output of an unfinished conversion is now stale.
     clear_staging(&data_dir)?;

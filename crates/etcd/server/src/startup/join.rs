@@ -12,7 +12,7 @@ use crate::peer::member_list::StoredMemberList;
 use crate::peer::version::check_peers;
 use consensus::{HardState, NodeId};
 use etcd_migrate::initial_cluster::urls_match;
-use etcd_storage::{BlankDir, DataFileCacheSizes, OpenedMemberDir};
+use etcd_storage::{BlankDir, OpenedMemberDir};
 use etcd_wire::json::{self, Member};
 use etcd_wire::peer::http::{CLUSTER_ID, MEMBERS, parse_id};
 use etcd_wire::url::Url;
@@ -37,7 +37,7 @@ pub(crate) async fn join(
     let ClusterInfo { cluster, members, me } = fetch_cluster_info(config, client).await?;
     let identity = Identity::of(cluster, me);
     info!(%identity, members = members.len(), "joining a cluster");
-    let created = blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default());
+    let created = blank.create_keyspace(identity, HardState::default(), Vec::new(), config.cache_sizes());
     let members = members.into_iter().map(|member| keyspace::Member {
         id: member.id,
         name: member.name,

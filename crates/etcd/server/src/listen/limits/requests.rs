@@ -2,12 +2,14 @@
 
 use super::retry::overloaded;
 use super::streams::{STREAM_BYTES, StreamBudget, StreamReservation};
+use super::uploads::UploadQueue;
 use crate::budget::{BudgetReservation, ByteBudget};
 use bytes::Bytes;
 use etcd_wire::error::{ClientError, KnownError};
 use etcd_wire::transcode::{MessageType, count_list_items};
 use http_body_util::BodyExt;
 use http2::MemoryReservation;
+use runtime::memory_limit::MemoryLimit;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -33,6 +35,7 @@ const KV_ITEMS_MAX: usize = 16 << 10;
 pub(crate) struct RequestBudget {
     requests: ByteBudget,
     kv: ByteBudget,
+    pub(crate) uploads: UploadQueue,
 }
 
 /// The reservation for an open call, released on drop.
@@ -43,9 +46,13 @@ pub(crate) enum CallPermit {
 
 impl RequestBudget {
     /// The budgets grow with `--max-request-bytes`, so that the largest request fits, also as JSON and beside its decoded form.
-    pub(crate) fn new(max_request_bytes: usize) -> RequestBudget {
+    pub(crate) fn new(max_request_bytes: usize, memory: MemoryLimit) -> RequestBudget {
         let budget = |bytes: usize| ByteBudget::new(bytes.max(max_request_bytes.min(i32::MAX as usize) * 4));
-        RequestBudget { requests: budget(REQUEST_BYTES_MAX), kv: budget(KV_BYTES_MAX) }
+        RequestBudget {
+            requests: budget(memory.share(4, REQUEST_BYTES_MAX)),
+            kv: budget(memory.share(8, KV_BYTES_MAX)),
+            uploads: UploadQueue::new(memory),
+        }
     }
 
     /// The permit for one open call.
@@ -147,13 +154,13 @@ mod tests {
 
     #[test]
     fn budgets_enforce_limits_independently() {
-        let budget = RequestBudget::new(0);
+        let budget = RequestBudget::new(0, Default::default());
         let _full = [(512 << 20, true), (128 << 20, false)].map(|(limit, is_kv)| {
             assert!(budget.message(limit + 1, is_kv).is_err());
             budget.message(limit, is_kv).unwrap()
         });
         assert!(budget.short_call().is_err() && budget.message(UNCOUNTED_BYTES, false).is_ok());
-        assert!(budget.call(true, &StreamBudget::new()).is_ok());
+        assert!(budget.call(true, &StreamBudget::new(Default::default())).is_ok());
         let mut connection = budget.connection();
         assert!(connection(16 << 20) && !connection((16 << 20) + 1) && connection(0));
     }

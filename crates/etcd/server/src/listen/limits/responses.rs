@@ -9,6 +9,7 @@ use crate::budget::{BudgetReservation, with_reservation};
 use crate::shared::unsent::UnsentResponses;
 use bytes::Bytes;
 use keyspace::{Op, RangeRequest, TxnRequest};
+use runtime::memory_limit::MemoryLimit;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -31,6 +32,8 @@ const DEFERRABLE_MAX: usize = 256;
 pub(crate) struct ClientBudgets {
     pub(crate) unsent: UnsentResponses,
     large: Arc<Semaphore>,
+    /// The total permits of `large`.
+    large_mebibytes: u32,
     /// Bounds the number of requests waiting on `large`.
     waiter_slots: Semaphore,
     /// Permits for commands whose response may be deferred. Held until a worker starts the response.
@@ -50,10 +53,12 @@ impl ResponsePermit {
 }
 
 impl ClientBudgets {
-    pub(crate) fn new(unsent: UnsentResponses) -> ClientBudgets {
+    pub(crate) fn new(unsent: UnsentResponses, memory: MemoryLimit) -> ClientBudgets {
+        let large_mebibytes = (memory.share(32, (LARGE_RESPONSES_MIB as usize) << 20) >> 20).max(1);
         ClientBudgets {
             unsent,
-            large: Arc::new(Semaphore::new(LARGE_RESPONSES_MIB as usize)),
+            large: Arc::new(Semaphore::new(large_mebibytes)),
+            large_mebibytes: large_mebibytes as u32,
             waiter_slots: Semaphore::new(WAITERS_MAX),
             deferrable: Arc::new(Semaphore::new(DEFERRABLE_MAX)),
             estimated_bytes: AtomicUsize::new(INITIAL_ESTIMATE_BYTES),
@@ -86,7 +91,7 @@ impl ClientBudgets {
             let permit = self
                 .large
                 .clone()
-                .acquire_many_owned(mebibytes.clamp(1, LARGE_RESPONSES_MIB))
+                .acquire_many_owned(mebibytes.clamp(1, self.large_mebibytes))
                 .await
                 .expect("semaphore is never closed");
             Some(permit)
@@ -138,7 +143,7 @@ mod tests {
 
     #[tokio::test]
     async fn permit_queue_is_bounded() {
-        let budgets = ClientBudgets::new(UnsentResponses::new(1 << 30));
+        let budgets = ClientBudgets::new(UnsentResponses::new(1 << 30), MemoryLimit::default());
         let mut running = Vec::new();
         for _ in 0..LARGE_RESPONSES_MIB as usize * (1 << 20) / INITIAL_ESTIMATE_BYTES {
             running.push(budgets.permit(true).await.expect("permit is available"));
@@ -158,7 +163,7 @@ mod tests {
 
     #[test]
     fn only_large_stream_messages_wait_at_limit() {
-        let budgets = ClientBudgets::new(UnsentResponses::new(CHARGED_RESPONSE_BYTES_MIN));
+        let budgets = ClientBudgets::new(UnsentResponses::new(CHARGED_RESPONSE_BYTES_MIN), MemoryLimit::default());
         let unread = budgets.text(vec![0; 2 * CHARGED_RESPONSE_BYTES_MIN]);
         assert!(!budgets.may_stream(CHARGED_RESPONSE_BYTES_MIN) && budgets.may_stream(CHARGED_RESPONSE_BYTES_MIN - 1));
         drop(unread);
@@ -168,7 +173,7 @@ mod tests {
     #[tokio::test]
     async fn responses_are_charged_before_sending() {
         let unsent = UnsentResponses::new(100);
-        let budgets = ClientBudgets::new(unsent.clone());
+        let budgets = ClientBudgets::new(unsent.clone(), MemoryLimit::default());
         let reservation = ResponseReservation::default();
         reservation.charge(&unsent, 150);
         assert!(is_too_many(budgets.permit(true).await) && budgets.permit(false).await.is_ok());

@@ -2,6 +2,7 @@
 
 use super::retry::overloaded;
 use crate::budget::{BudgetReservation, ByteBudget};
+use runtime::memory_limit::MemoryLimit;
 use tonic::{Extensions, Status};
 
 /// Maximum stream memory of a member. It admits a fleet with 100,000 watch streams and a million watchers.
@@ -29,13 +30,16 @@ pub(crate) struct StreamReservation {
 }
 
 impl StreamBudget {
-    pub(crate) fn new() -> StreamBudget {
-        StreamBudget { member: ByteBudget::new(MEMBER_BYTES_MAX), connection: ByteBudget::new(CONNECTION_BYTES_MAX) }
+    pub(crate) fn new(memory: MemoryLimit) -> StreamBudget {
+        StreamBudget {
+            member: ByteBudget::new(memory.share(2, MEMBER_BYTES_MAX)),
+            connection: ByteBudget::new(memory.share(4, CONNECTION_BYTES_MAX)),
+        }
     }
 
     /// The budget of another connection to the same member.
     pub(crate) fn for_new_connection(&self) -> StreamBudget {
-        StreamBudget { member: self.member.clone(), connection: ByteBudget::new(CONNECTION_BYTES_MAX) }
+        StreamBudget { member: self.member.clone(), connection: ByteBudget::new(self.connection.limit()) }
     }
 
     /// The budget of the connection that carries a streaming call.
@@ -81,7 +85,7 @@ mod tests {
     #[test]
     fn streams_are_limited_per_connection_and_per_member() {
         let fill = |budget: &StreamBudget| Vec::from_iter(std::iter::from_fn(|| budget.reserve(STREAM_BYTES).ok()));
-        let last = StreamBudget::new();
+        let last = StreamBudget::new(Default::default());
         let mut connections = Vec::from_iter((0..16).map(|_| fill(&last.for_new_connection())));
         assert!(connections.iter().all(|streams| streams.len() == 10_922));
         let mut rest = last.reserve((2 << 30) - 16 * 10_922 * STREAM_BYTES).unwrap();

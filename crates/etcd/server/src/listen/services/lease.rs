@@ -174,7 +174,7 @@ mod tests {
 
     #[tokio::test]
     async fn renewals_are_charged_and_survive_budget_exhaustion() {
-        let budget = StreamBudget::new();
+        let budget = StreamBudget::new(Default::default());
         let renewals = || run_in_order(stream::iter(0..300).map(std::future::ready), budget.reserve(0).unwrap());
         let mut unread = renewals();
         assert_eq!(unread.next().await, Some(0));

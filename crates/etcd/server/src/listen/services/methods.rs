@@ -167,6 +167,10 @@ pub(crate) fn unknown_method(path: &str) -> Status {
 }
 
 impl Method {
+    pub(crate) fn is_kv(&self) -> bool {
+        self.name.grpc_service == super::KV
+    }
+
     /// A request message for the log, without values and passwords.
     pub(super) fn request_text(&self, message: &[u8]) -> String {
         self.descriptor.map(|descriptor| to_redacted_text(descriptor.input, message)).unwrap_or_default()

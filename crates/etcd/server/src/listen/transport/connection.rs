@@ -90,7 +90,7 @@ pub(crate) async fn serve(
     let client = Client { address, certificate_user: user };
     let router = Arc::new(PerConnectionRouter::new(services, guards, client, stream_budget.for_new_connection()));
     let result = if first == PREFACE {
-        serve_http2(stream, &config, request_budget.connection(), &router, &mut closing).await
+        serve_http2(stream, &config, &request_budget, &router, &mut closing).await
     } else {
         Box::pin(serve_http1(first, stream, request_budget.connection(), &router, &mut closing)).await
     };
@@ -116,13 +116,14 @@ async fn first_bytes(stream: &mut Stream) -> io::Result<Vec<u8>> {
 async fn serve_http2(
     stream: Stream,
     config: &Config,
-    reservation: MemoryReservation,
+    budget: &RequestBudget,
     router: &Arc<PerConnectionRouter>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
     let pings = KeepAlive { interval: config.grpc_keepalive_interval, timeout: config.grpc_keepalive_timeout };
     let settings = ConnectionSettings {
         stream_window: STREAM_WINDOW,
+        withheld_window: budget.uploads.withheld_window(STREAM_WINDOW),
         connection_window: CONNECTION_WINDOW,
         streams_max: config.max_concurrent_streams,
         head_bytes_max: HEADER_BYTES_MAX,
@@ -132,7 +133,7 @@ async fn serve_http2(
     let routing = router.clone();
     let service = Box::new(move |head, body, responder| routing.call(head, body, responder));
     let mut connection = pin!(http2::Connection::new(Box::new(stream), settings, service));
-    connection.limit_memory(reservation);
+    connection.limit_memory(budget.connection());
     connection.limit_stalls(router.stall_limit());
     if let Some(status) = router.starting() {
         // As with Go etcd, gRPC clients use their other endpoints meanwhile, or wait.

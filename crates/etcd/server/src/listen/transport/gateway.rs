@@ -28,7 +28,7 @@ use etcd_wire::grpc::PREFIX_BYTES;
 use etcd_wire::transcode::{self, JsonForm, MessageType, MethodDescriptor};
 use futures_util::stream::{self, StreamExt};
 use http_body_util::{BodyExt, Full};
-use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use requests::JsonRequestReader;
 use responses::{failure, lines, stream_failure, streamed_body};
@@ -89,14 +89,24 @@ async fn call(
     } else {
         services.request_budget.call(method.is_long_lived(), streams)?
     };
+
+    let uploads = &services.request_budget.uploads;
+    let declared_bytes = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    let bytes_max = declared_bytes.unwrap_or(method.message_bytes_max);
     // Allow for field names and for base64's one-third overhead.
     let reader =
         JsonRequestReader::new(body, &services.request_budget, types.input, method.message_bytes_max.saturating_mul(3) / 2);
+    let mut _upload_permit = None;
     let ((first, reservation), rest) = if types.is_client_streaming {
         reader.stream(method.is_subscription()).await?
+    } else if uploads.applies_to(bytes_max) && method.is_kv() {
+        let (message, upload_permit) = Box::pin(uploads.receive(bytes_max, reader.single())).await?;
+        _upload_permit = upload_permit;
+        (message, stream::empty().boxed())
     } else {
         (reader.single().await?, stream::empty().boxed())
     };
+
     let slot = services.gateway_calls.clone().acquire_owned().await.expect("semaphore is never closed");
     // The dispatcher takes its own reservations for messages and for streams.
     drop(reservation);

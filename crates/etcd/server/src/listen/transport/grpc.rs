@@ -33,6 +33,9 @@ use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Extensions, Request, Status};
 
+/// Maximum compression ratio of DEFLATE.
+const GZIP_RATIO_MAX: usize = 1032;
+
 /// Pre-encoded headers and trailers of every successful response.
 static HEAD: LazyLock<EncodedResponseHeaders> =
     LazyLock::new(|| EncodedResponseHeaders::head(StatusCode::OK, &single_header(CONTENT_TYPE, "application/grpc")));
@@ -135,7 +138,15 @@ impl GrpcCall<'_> {
         let _reservation = self.method.is_long_lived().then(|| self.streams.reserve(STREAM_BYTES)).transpose()?;
         let is_gzip = is_gzip(head.field(ENCODING))?;
         let (is_compressed, length) = parse_prefix(self.peek_prefix(body).await?, is_gzip, self.method.message_bytes_max)?;
-        let message = self.read_message(body, PREFIX_BYTES + length, is_compressed).await?;
+
+        let uploads = &self.services.request_budget.uploads;
+        let bytes_max =
+            if is_compressed { length.saturating_mul(GZIP_RATIO_MAX).min(self.method.message_bytes_max) } else { length };
+        let (message, _permit) = if uploads.applies_to(bytes_max) && self.method.is_kv() {
+            Box::pin(uploads.receive(bytes_max, self.read_message(body, PREFIX_BYTES + length, is_compressed))).await?
+        } else {
+            (self.read_message(body, PREFIX_BYTES + length, is_compressed).await?, None)
+        };
         self.services.unary(self.ctx, self.method, self.request(head, message), is_compressed, self.streams, observer).await
     }
 

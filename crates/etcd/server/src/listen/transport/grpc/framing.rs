@@ -109,7 +109,7 @@ mod tests {
         for size in 1..=bytes.len() {
             let frames =
                 Vec::from_iter(bytes.chunks(size).map(|chunk| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(chunk)))));
-            let buffer = RequestBudget::new(0).buffer(Body::new(StreamBody::new(stream::iter(frames))));
+            let buffer = RequestBudget::new(0, Default::default()).buffer(Body::new(StreamBody::new(stream::iter(frames))));
             let received = ShardedCounter::default();
             let messages = MessageReader { buffer, limit: 9, is_gzip: false, received: received.clone() }.into_stream();
             assert_eq!(messages.map(|message| message.unwrap().len()).collect::<Vec<_>>().await, [0, 9, 1, 0]);
