@@ -118,6 +118,10 @@ fn diagnostic_commands_report_from_the_last_member_and_name_the_others() {
         let endpoints = format!("--endpoints=127.0.0.1:1,{endpoints}");
         Command::new(quorate_binary()).args(command.split(' ')).args([&endpoints, "--timeout=2"]).output().expect("run quorate")
     };
+    wait("the client URLs in m3's member list", || {
+        let list = Command::new(quorate_binary()).args(["member", "list", "--endpoints", urls[2]]).output().expect("run quorate");
+        urls.iter().all(|url| String::from_utf8_lossy(&list.stdout).contains(url))
+    });
     let frozen = ["m1", "m2"].map(|name| dev.pid_of(name));
     frozen.iter().for_each(|&pid| signal(pid, Signal::STOP));
 
