@@ -123,13 +123,16 @@ impl ReadIndexRounds {
     }
 
     pub(crate) fn on_heartbeat_sent(&mut self, context: &Bytes, now: Instant, retention: Duration) {
+        // A round repeats its context until it completes, and a response could be to any of these heartbeats. So the first send
+        // time stays, however old it is (thesis §6.4.1).
+        if self.heartbeats.back().is_some_and(|(latest, _)| latest == context) {
+            return;
+        }
+
         while self.heartbeats.front().is_some_and(|(_, sent)| now.since(*sent) > retention) {
             self.heartbeats.pop_front();
         }
-        // Keep the first send time of a repeated context, since a response could be to any of its heartbeats.
-        if self.heartbeats.iter().all(|(known, _)| known != context) {
-            self.heartbeats.push_back((context.clone(), now));
-        }
+        self.heartbeats.push_back((context.clone(), now));
     }
 
     /// Drops the requests of a removed follower.
