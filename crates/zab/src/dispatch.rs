@@ -161,6 +161,8 @@ impl Zab {
             if let RoleState::Leading(leading) = &mut self.role {
                 leader_timers::on_voter_looking(leading, &self.ensemble, &self.ballot, from, notification);
             }
+        } else if let RoleState::Leading(leading) = &mut self.role {
+            leader_timers::on_voter_decided(leading, &self.ballot, from, notification);
         }
     }
 

@@ -192,6 +192,15 @@ pub(crate) fn on_voter_looking(
     }
 }
 
+/// Forgets that a voter was LOOKING once it has joined this new leader. If it then fails to connect, `election::reachability`
+/// must see that, or this server would be elected again.
+pub(crate) fn on_voter_decided(leading: &mut Leading, ballot: &Ballot, voter: NodeId, notification: Notification) {
+    let has_joined = notification.vote.leader == ballot.vote.leader && notification.round == ballot.vote_round;
+    if has_joined && !leading.is_established() {
+        leading.looking.remove(&voter);
+    }
+}
+
 fn connect_timeout_expired(leading: &Leading, config: &Config, now: Instant) -> bool {
     now.since(leading.since) >= config.connect_timeout()
 }
