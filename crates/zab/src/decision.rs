@@ -17,7 +17,7 @@ pub enum Decision {
     Looks {
         /// The election's round (logical clock).
         round: i64,
-        /// The initial vote: for itself, or [`Vote::NONE`] for an observer and for a voter that reaches no quorum.
+        /// The initial vote: for itself, or [`Vote::NONE`] for an observer and for a voter that reaches no quorum or has a slow disk.
         vote: Vote,
     },
     /// This server started an election without voting, because its empty database is untrusted.

@@ -23,6 +23,8 @@ pub(crate) struct PersistTracker {
     synced: Position,
     /// When a write last completed.
     completed_at: Instant,
+    /// The durations of the last two syncs.
+    sync_durations: [Duration; 2],
     /// A committed position that was not durable here, and when. One is timed at once, as in `LearnerHandler.SyncLimitCheck`.
     behind: Option<(Position, Instant)>,
     /// Whether the current step must persist the hard state.
@@ -54,6 +56,7 @@ impl PersistTracker {
             withheld: Vec::new(),
             synced,
             completed_at: Instant::ZERO,
+            sync_durations: [Duration::ZERO; 2],
             behind: None,
             hard_state_changed: false,
             append: None,
@@ -77,6 +80,11 @@ impl PersistTracker {
     /// Since when writes have been pending without any completing. A slow disk with a long queue is not stalled.
     pub(crate) fn stalled_since(&self) -> Option<Instant> {
         self.pending_since().map(|since| since.max(self.completed_at))
+    }
+
+    /// The time that a sync has recently taken. A single slow one, or a process pause, does not count.
+    pub(crate) fn sync_latency(&self) -> Duration {
+        self.sync_durations[0].min(self.sync_durations[1])
     }
 
     /// Since when a committed entry has been waiting for this disk.
@@ -180,6 +188,10 @@ impl PersistTracker {
     /// Confirms all writes up to `ticket`. Returns the released packets, in order.
     pub(crate) fn on_persisted(&mut self, now: Instant, ticket: Ticket) -> Vec<(NodeId, Packet)> {
         assert!(ticket < self.next, "{ticket:?} was never issued");
+        if let Some(since) = self.stalled_since().filter(|_| ticket > self.confirmed) {
+            self.sync_durations = [self.sync_durations[1], now.since(since)];
+        }
+
         self.confirmed = self.confirmed.max(ticket);
         while let Some(pending) = self.pending.front() {
             if pending.ticket > ticket {

@@ -56,7 +56,7 @@ pub(crate) struct Election<'a> {
 /// The state of a LOOKING server.
 #[derive(Clone, Debug)]
 pub(crate) struct Looking {
-    /// When to send the first notification.
+    /// When to send the first notification, or when it was due.
     begin_at: Instant,
     election: Option<ElectionVotes>,
 }
@@ -161,7 +161,7 @@ impl Election<'_> {
         let initial = self.initial_vote();
         // The new notifications will show again which voters are down.
         self.polls.clear_refusals();
-        let is_withdrawn = self.must_withdraw();
+        let is_withdrawn = self.must_withdraw(initial);
         let proposal = if is_withdrawn { Vote::NONE } else { initial };
         // The vote serves as the first poll.
         self.polls.restart(self.now + self.ensemble.config.poll_interval());

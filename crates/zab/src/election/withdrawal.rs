@@ -1,4 +1,4 @@
-//! Withdraws a candidate that cannot reach a quorum.
+//! Withdraws a candidate that cannot reach a quorum, or whose disk is slow.
 //!
 //! In a partial partition, the best vote can spread to servers that cannot reach its candidate, and Java elects that candidate
 //! again and again. Here only a server that is connected to a quorum campaigns (Ng, Haridi and Carbone, "Omni-Paxos", 2023). A
@@ -10,23 +10,50 @@
 //!
 //! A voter whose quorum port is unreachable withdraws in the same way, for a limited time; see `reachability`.
 //!
+//! So does a voter with a slow disk, because an epoch waits for several syncs of its leader. Java has a similar effect by flushing
+//! its log before it votes (`SyncRequestProcessor.shutdown`). The withdrawal lasts about as long as one sync, so if all disks are
+//! slow, the fastest campaigns first.
+//!
 //! These rules only choose which server attempts discovery. That server still needs a quorum in which no history is newer, so
 //! there is no leader while the only connected server is behind.
 
 use super::ROUND_MAX;
 use crate::election::Election;
 use crate::{Decision, Vote};
+use core::time::Duration;
+
+/// Minimum duration of a sync on a slow disk.
+const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 impl Election<'_> {
-    pub(crate) fn must_withdraw(&self) -> bool {
+    /// Whether this server must withhold its `initial` vote.
+    pub(crate) fn must_withdraw(&self, initial: Vote) -> bool {
         let is_isolated = !self.ensemble.lists.is_local_quorum(|id| !self.polls.is_silent(id));
-        self.ensemble.is_voter() && self.log.is_trusted() && (is_isolated || self.ballot.reachability.is_unreachable())
+        // In a transfer, the previous leader has chosen a successor whose disk keeps up.
+        let is_slow = !initial.is_for_successor() && self.yields_to_faster_disks();
+        let is_unfit = is_isolated || is_slow || self.ballot.reachability.is_unreachable();
+        self.ensemble.is_voter() && self.log.is_trusted() && is_unfit
+    }
+
+    fn yields_to_faster_disks(&self) -> bool {
+        // An epoch waits for the disk of a server that every quorum needs, whichever server leads.
+        if !self.ensemble.lists.is_local_quorum(|id| id != self.ensemble.id()) {
+            return false;
+        }
+
+        let config = &self.ensemble.config;
+        let is_stalled = self.log.disk.stalled_since().is_some_and(|since| self.now.since(since) >= SLOW_SYNC);
+        let latency = self.log.disk.sync_latency();
+        // The poll interval exceeds the finalize wait of the other voters.
+        let duration = latency.min(config.tick).max(config.poll_interval());
+        is_stalled || latency >= SLOW_SYNC && self.now < self.looking.begin_at + duration
     }
 
     /// After a poll, withdraws if this server must and its vote can spread, or else ends a withdrawal.
     pub(crate) fn update_candidacy(&mut self) {
         self.ballot.reachability.on_poll(self.ensemble, self.polls, self.now);
-        if !self.must_withdraw() || self.ensemble.lists.voters().all(|id| self.polls.latest(id).is_none()) {
+        let Some(election) = &self.looking.election else { return };
+        if !self.must_withdraw(election.initial) || self.ensemble.lists.voters().all(|id| self.polls.latest(id).is_none()) {
             return self.resume_campaign();
         }
         let Some(election) = &mut self.looking.election else { return };
@@ -43,7 +70,7 @@ impl Election<'_> {
 
     /// Ends a withdrawal whose cause has passed.
     pub(crate) fn resume_campaign(&mut self) {
-        let must_withdraw = self.must_withdraw();
+        let must_withdraw = self.looking.election.as_ref().is_some_and(|election| self.must_withdraw(election.initial));
         let Some(election) = &mut self.looking.election else { return };
         let (initial, proposal) = (election.initial, election.proposal);
         if !must_withdraw && core::mem::take(&mut election.is_withdrawn) && self.ensemble.is_better(initial, proposal) {
