@@ -124,8 +124,7 @@ pub(crate) fn check_liveness<P: SystemUnderTest>(world: &mut World<P>) -> bool {
         world.members.check_leader_stable(&world.checker, &core, leader, changes);
     }
     check_responses(world, &core, &last);
-    world.members.check_convergence(&world.checker, &core);
-    world.checker.violation().is_none() && trials::run_trials(world, &core) && priority::settle_by_priority(world, &core)
+    check_convergence(world, &core) && trials::run_trials(world, &core) && priority::settle_by_priority(world, &core)
 }
 
 /// Waits for a leader. Allows extra time on a slow network, where votes split repeatedly, and while a member is replaying its
@@ -222,6 +221,18 @@ pub(crate) fn await_convergence<P: SystemUnderTest>(world: &mut World<P>, core: 
     }
     // Convergence is checked again after the final writes.
     true
+}
+
+/// Checks that the core has applied everything that is committed. A session or lease may have expired just now, so the members
+/// get time to apply that entry.
+pub(crate) fn check_convergence<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
+    if world.checker.violation().is_some() || !await_convergence(world, core) {
+        return false;
+    }
+    if let Some(difference) = world.members.describe_difference(&world.checker, core) {
+        world.violate(Invariant::Liveness, difference);
+    }
+    world.checker.violation().is_none()
 }
 
 fn choose_core<P: SystemUnderTest>(world: &mut World<P>) -> Vec<usize> {
@@ -447,12 +458,6 @@ impl<P: SystemUnderTest> Members<P> {
                 roles.join("; ")
             );
             checker.violate(Invariant::Liveness, detail);
-        }
-    }
-
-    pub(crate) fn check_convergence(&self, checker: &SharedChecker<P>, core: &[usize]) {
-        if let Some(difference) = self.describe_difference(checker, core) {
-            checker.violate(Invariant::Liveness, difference);
         }
     }
 

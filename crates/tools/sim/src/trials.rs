@@ -110,8 +110,26 @@ fn check_serving<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bo
         return false;
     }
     liveness::check_responses(world, core, &last);
-    world.members.check_convergence(&world.checker, core);
-    world.checker.violation().is_none()
+    liveness::check_convergence(world, core)
+}
+
+/// Like [`check_serving`], where the requests may fill the backlog of a stalled leader, which then transfers its leadership. A write
+/// that is forwarded without a term, as to Go etcd, has an unknown outcome after that. The next leader must serve all requests.
+fn check_serving_through_transfer<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
+    if !liveness::await_convergence(world, core) {
+        return false;
+    }
+    let changes = world.checker.borrow().leader_changes;
+    let last = liveness::probe_core(world, core);
+    if !world.run_until(world.time.now() + world.plan.liveness_timeout() * 2) {
+        return false;
+    }
+
+    if world.checker.borrow().leader_changes != changes && !last.iter().all(|&op| world.workload.succeeded(op)) {
+        return world.run_until(world.time.now() + world.plan.replica.request_timeout) && check_serving(world, core);
+    }
+    liveness::check_responses(world, core, &last);
+    liveness::check_convergence(world, core)
 }
 
 /// Pauses the leader and enough other members that the rest cannot elect a new one.
@@ -171,7 +189,7 @@ fn stall_leader_disk<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -
     world.trace.record(world.time.now(), 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
     world.members[leader].next_sync_delay = timeout * 20;
     liveness::probe_core(world, core);
-    if !world.run_until(world.time.now() + timeout * 8) || !check_serving(world, &rest) {
+    if !world.run_until(world.time.now() + timeout * 8) || !check_serving_through_transfer(world, &rest) {
         return false;
     }
     if !world.run_until(world.time.now() + timeout * 8) {

@@ -33,7 +33,7 @@ const JOINS_MAX: usize = 12;
 const PENDING_MAX: usize = 2;
 /// Percentage of the log that a learner needs for promotion, as in etcd.
 const READY_PERCENT: u64 = 90;
-/// Maximum time, in election timeouts, for a healed cluster to complete all changes.
+/// Maximum time, in election timeouts, for a healed cluster to complete all changes, apart from committing its backlog.
 const SETTLE_TIMEOUTS_MAX: u32 = 200;
 /// Duration of the additional chaos phase after the membership has settled.
 const FINAL_CHAOS_DURATION: Duration = Duration::from_secs(5);
@@ -340,6 +340,13 @@ fn submit_change<S: Stack>(
     world.feed(member, Event::Requests(vec![(token, request)]));
 }
 
+/// The number of uncommitted entries in the leader's log.
+fn leader_backlog<S: Stack>(world: &World<Raft<S>>) -> Option<usize> {
+    let leader = world.checker.leader()?;
+    let checker = world.checker.borrow();
+    Some(checker.members[leader].log.len().saturating_sub(checker.committed.len()))
+}
+
 /// Fixes the membership for the liveness check: heals all members until every change is committed and known, then briefly
 /// resumes the other faults. Returns false if an invariant was violated.
 pub(super) fn settle_members<S: Stack>(world: &mut World<Raft<S>>) -> bool {
@@ -349,6 +356,8 @@ pub(super) fn settle_members<S: Stack>(world: &mut World<Raft<S>>) -> bool {
     world.links.operator.is_done = true;
     liveness::heal_all(world);
     let timeout = world.plan.liveness_timeout();
+    let mut last_round = SETTLE_TIMEOUTS_MAX;
+    let mut smallest_backlog = usize::MAX;
     for round in 0.. {
         if !world.run_until(world.time.now() + timeout) {
             return false;
@@ -359,7 +368,12 @@ pub(super) fn settle_members<S: Stack>(world: &mut World<Raft<S>>) -> bool {
         }
         // Continuous writes may prevent a member from ever catching up.
         world.workload.is_stopped |= round == SETTLE_TIMEOUTS_MAX / 10;
-        if round == SETTLE_TIMEOUTS_MAX {
+        // A change waits for all earlier entries, and a small window on a slow network commits only two per second.
+        if let Some(backlog) = leader_backlog(world).filter(|&backlog| world.workload.is_stopped && backlog < smallest_backlog) {
+            smallest_backlog = backlog;
+            last_round += 1;
+        }
+        if round == last_round {
             let detail = format!("healed cluster did not complete its membership changes: {:?}", world.links.operator.pending);
             world.violate(Invariant::Liveness, detail);
             return false;

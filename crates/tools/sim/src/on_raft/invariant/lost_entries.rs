@@ -3,13 +3,19 @@
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::on_raft::{Raft, Stack};
-use consensus::Position;
+use consensus::{HardState, Position};
 use storage::RecoveredLogMetadata;
 
 impl<S: Stack> Checker<Raft<S>> {
     /// Permits the changes of a repair. A member that reports no loss must still have all synced entries.
     pub(crate) fn on_corrupt_wal_opened(&mut self, member: usize, recovered: &RecoveredLogMetadata) {
         let record = &mut self.members[member];
+        // A repair that cannot prove the commit index enters the next term, even if the snapshot covers every entry. A member
+        // may do that at any time, as it does when its election timer fires (Raft §5.2).
+        let next_term = HardState { epoch: record.hard_state_synced.epoch + 1, vote: None, ..recovered.hard_state };
+        if recovered.lost.is_none() && recovered.hard_state == next_term {
+            record.hard_state_synced = HardState { committed: record.hard_state_synced.committed, ..next_term };
+        }
         if recovered.lost.is_none() {
             return;
         }
