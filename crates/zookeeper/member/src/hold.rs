@@ -42,6 +42,9 @@ use consensus::{Instant, Role};
 use core::time::Duration;
 use replica::{Rejection, RequestToken};
 
+/// Time to synchronize with a new leader, as a multiple of the time to reach it. Synchronizing takes five syncs of the disk.
+const SYNCHRONIZATION_FACTOR: u32 = 3;
+
 /// The state of the connections around an election.
 #[derive(Default)]
 pub(crate) struct ElectionHold {
@@ -68,6 +71,8 @@ struct HoldTimer {
     is_extended: bool,
     /// When this server must have joined the leader that it knows of. The clients are better off at another server afterwards.
     join_by: Instant,
+    /// Whether `join_by` allows for synchronizing with the leader of a new epoch.
+    is_synchronizing: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -101,11 +106,18 @@ impl ElectionHold {
         self.awaits_next_leader() && !(self.is_leaderless && self.timer.is_some_and(|timer| timer.is_extended))
     }
 
-    /// Limits the hold to `duration` from now if this server follows a leader, but does not serve yet.
+    /// Limits the hold to `duration` from now if this server follows a leader, but does not serve yet. A new epoch shows that the
+    /// server has reached its leader, and extends that limit once.
     pub(crate) fn on_role(&mut self, view: &ServerView<'_>, duration: Duration) {
         let has_leader = matches!(view.role, Role::Follower { leader: Some(_) } | Role::Learner { leader: Some(_) });
-        if let Some(timer) = self.timer.as_mut().filter(|_| has_leader && self.is_leaderless) {
-            timer.join_by = timer.join_by.min(view.now + duration);
+        let Some(timer) = self.timer.as_mut().filter(|_| has_leader && self.is_leaderless) else { return };
+
+        let has_new_epoch = self.served_in.is_some_and(|(served, _)| served < view.epoch);
+        if has_new_epoch && !timer.is_synchronizing {
+            timer.is_synchronizing = true;
+            timer.join_by = view.now + duration * SYNCHRONIZATION_FACTOR;
+        } else if timer.join_by == Instant::NEVER {
+            timer.join_by = view.now + duration;
         }
     }
 
@@ -159,7 +171,13 @@ impl ElectionHold {
     /// Begins a hold, and returns whether it did. A second election does not extend the hold.
     pub(crate) fn begin(&mut self, now: Instant, duration: Duration) -> bool {
         let is_new = !self.is_holding();
-        self.timer.get_or_insert(HoldTimer { began_at: now, until: now + duration, is_extended: false, join_by: Instant::NEVER });
+        self.timer.get_or_insert(HoldTimer {
+            began_at: now,
+            until: now + duration,
+            is_extended: false,
+            join_by: Instant::NEVER,
+            is_synchronizing: false,
+        });
         is_new
     }
 

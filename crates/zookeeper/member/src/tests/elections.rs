@@ -186,6 +186,24 @@ fn hold_is_not_extended_if_the_others_have_a_leader() {
 }
 
 #[test]
+fn hold_allows_once_for_slow_syncs_of_a_new_epoch() {
+    let (mut harness, id) = Harness::holding(false);
+    harness.connections.settings.session_hold_max = Duration::from_secs(10);
+    harness.find_leader();
+    harness.lose_leader();
+    harness.role = Role::Follower { leader: Some(NodeId(2)) };
+    harness.finish_iteration();
+    harness.advance(400);
+
+    for is_closed in [false, false, true] {
+        harness.epoch += 1;
+        harness.finish_iteration();
+        harness.advance(1_000);
+        assert_eq!(harness.is_closed(id), is_closed);
+    }
+}
+
+#[test]
 fn lost_creation_of_a_session_is_submitted_again() {
     let (mut harness, _) = Harness::holding(false);
     let id = harness.connect();
