@@ -374,6 +374,7 @@ impl Zab {
         self.log.measure_staleness(self.now, !is_early && self.role.is_serving(self.applier.applied()));
         if self.role.is_serving(self.applier.applied()) {
             self.ballot.reachability = Reachability::default();
+            self.ballot.is_first_election = true;
         }
         self.unleased.update(&self.role, &self.ensemble, &self.polls, &mut self.out, self.now);
         self.lead(|leader| {

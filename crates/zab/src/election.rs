@@ -36,6 +36,8 @@ pub(crate) struct Ballot {
     /// Backoff for the previous leader, if it rejected this server.
     pub(crate) rejoin_backoff: Option<RejoinBackoff>,
     pub(crate) reachability: Reachability,
+    /// Whether no election has ended here since this server last served clients.
+    pub(crate) is_first_election: bool,
 }
 
 /// A LOOKING server, with the parts that an election changes. It cannot change the log or the membership.

@@ -273,6 +273,7 @@ impl Zab {
                 vote_round: 0,
                 rejoin_backoff: None,
                 reachability: Reachability::default(),
+                is_first_election: true,
             },
             polls: Polls::default(),
             masters: MasterSelector::default(),

@@ -132,6 +132,7 @@ impl Zab {
     fn become_elected(&mut self, vote: Vote, round: i64) {
         self.ballot.vote = vote;
         self.ballot.vote_round = round;
+        self.ballot.is_first_election = false;
         self.handover.on_elected();
         // Java rewinds its round here. If the join fails, it votes in a round again, and ignores a leader that its first vote elected.
         self.ballot.round = self.ballot.round.max(round);

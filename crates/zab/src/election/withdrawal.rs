@@ -36,17 +36,22 @@ impl Election<'_> {
     }
 
     fn yields_to_faster_disks(&self) -> bool {
-        // An epoch waits for the disk of a server that every quorum needs, whichever server leads.
-        if !self.ensemble.lists.is_local_quorum(|id| id != self.ensemble.id()) {
+        let me = self.ensemble.id();
+        if self.log.disk.stalled_since().is_some_and(|since| self.now.since(since) >= SLOW_SYNC) {
+            return self.ensemble.lists.is_local_quorum(|id| id != me);
+        }
+
+        // The winner of the first election may have failed because this server has a newer history.
+        let latency = self.log.disk.sync_latency();
+        if latency < SLOW_SYNC || !self.ballot.is_first_election {
             return false;
         }
 
-        let config = &self.ensemble.config;
-        let is_stalled = self.log.disk.stalled_since().is_some_and(|since| self.now.since(since) >= SLOW_SYNC);
-        let latency = self.log.disk.sync_latency();
+        // If every quorum needs this server, the epoch waits for its disk under any leader.
+        let is_dispensable = self.ensemble.lists.is_local_quorum(|id| id != me && !self.is_absent(id));
         // The poll interval exceeds the finalize wait of the other voters.
-        let duration = latency.min(config.tick).max(config.poll_interval());
-        is_stalled || latency >= SLOW_SYNC && self.now < self.looking.begin_at + duration
+        let duration = latency.min(self.ensemble.config.tick).max(self.ensemble.config.poll_interval());
+        is_dispensable && self.now < self.looking.begin_at + duration
     }
 
     /// After a poll, withdraws if this server must and its vote can spread, or else ends a withdrawal.
