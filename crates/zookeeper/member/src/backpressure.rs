@@ -1,5 +1,9 @@
 //! Decides when a client's input is read and served, and limits how much is buffered.
 
+mod large_buffers;
+
+pub(crate) use large_buffers::LargeBuffers;
+
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::frames::has_complete_frame;
 use crate::login::LoginStage;
@@ -8,18 +12,42 @@ use crate::login::LoginStage;
 pub(crate) const OUTPUT_BYTES_HIGH: usize = 256 << 10;
 /// High-water mark for a connection's queued requests.
 const QUEUE_BYTES_HIGH: usize = 1 << 20;
-/// The limit on buffered input and output of all clients together, unless `jute.maxbuffer` is larger than half of it. Above it,
-/// clients with more than a small buffer are disconnected.
-pub(crate) const BUFFERED_BYTES_MAX: usize = 512 << 20;
 /// Input after which a waiting handshake is no longer read. Below it, reading continues in order to detect a disconnect.
 const HANDSHAKE_BYTES_HIGH: usize = 16 << 10;
 /// Input after which a connection that is held or has a full socket is no longer read.
 const READ_AHEAD_BYTES_HIGH: usize = 4 << 20;
-/// Total buffered bytes above which decoded writes are dropped, and little is read ahead. This is well below the memory limit,
-/// because clients are served without either.
-pub(crate) const OPTIONAL_BYTES_MAX: usize = 64 << 20;
-/// Connections that buffer no more than this are exempt from `BUFFERED_BYTES_MAX`.
+/// Connections that buffer no more than this are exempt from the [`BufferLimits`].
 pub(crate) const SMALL_BUFFER_BYTES: usize = 64 << 10;
+
+/// Limits on the buffered input and output of all clients together.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BufferLimits {
+    /// Total above which clients with more than a small buffer are disconnected. At least twice `jute.maxbuffer` applies.
+    pub(crate) bytes_max: usize,
+    /// Total of the large requests, and of the large replies, above which further ones wait.
+    pub(crate) large_bytes_high: usize,
+}
+
+impl Default for BufferLimits {
+    fn default() -> BufferLimits {
+        BufferLimits { bytes_max: 512 << 20, large_bytes_high: 192 << 20 }
+    }
+}
+
+impl BufferLimits {
+    /// The limits for a process that may use `memory_bytes`.
+    pub(crate) fn within(self, memory_bytes: usize) -> BufferLimits {
+        BufferLimits {
+            bytes_max: self.bytes_max.min(memory_bytes / 2),
+            large_bytes_high: self.large_bytes_high.min(memory_bytes / 32),
+        }
+    }
+
+    /// Total above which decoded writes are dropped, and little is read ahead. Clients are served without either.
+    pub(crate) fn optional_bytes_max(self) -> usize {
+        self.bytes_max / 8
+    }
+}
 
 /// The server-wide conditions that slow down clients.
 #[derive(Clone, Copy)]
@@ -27,8 +55,8 @@ pub(crate) struct Backpressure {
     pub(crate) is_holding: bool,
     /// Whether connections with a pending request must wait.
     pub(crate) is_overloaded: bool,
-    /// Bytes buffered across all connections.
-    pub(crate) buffered_bytes: usize,
+    /// Whether all connections together buffer less than [`BufferLimits::optional_bytes_max`].
+    pub(crate) has_spare_memory: bool,
 }
 
 impl Backpressure {
@@ -36,7 +64,7 @@ impl Backpressure {
     pub(crate) fn has_more(&self, connection: &Connection) -> bool {
         match connection.stage {
             ConnectionStage::FourLetterWord => connection.has_more_chunks && connection.has_output_capacity(),
-            ConnectionStage::Open if self.is_holding => false,
+            ConnectionStage::Open if self.is_holding || connection.awaits_reply_memory => false,
             ConnectionStage::Open if matches!(connection.queue.front(), Some(WaitingRequest::Local { .. })) => {
                 connection.has_output_capacity()
             }
@@ -54,7 +82,7 @@ impl Backpressure {
             ConnectionStage::FourLetterWord | ConnectionStage::Closing => false,
             ConnectionStage::Handshake => connection.input.len() < HANDSHAKE_BYTES_HIGH,
             ConnectionStage::Open if self.reads_ahead(connection) => true,
-            ConnectionStage::Open if self.is_holding => false,
+            ConnectionStage::Open if self.is_holding || connection.awaits_request_memory => false,
             ConnectionStage::Opening => connection.input.len() < OUTPUT_BYTES_HIGH,
             // Keep reading to detect a disconnect, which makes verifying the token unnecessary.
             ConnectionStage::Open if matches!(connection.login, LoginStage::Verifying { .. }) => {
@@ -69,7 +97,7 @@ impl Backpressure {
     /// Whether to read requests that cannot be served yet. If the socket is full, only input shows that the client is alive.
     /// During a hold, only the end of the input shows that the client has abandoned its writes.
     pub(crate) fn reads_ahead(&self, connection: &Connection) -> bool {
-        let limit = if self.buffered_bytes < OPTIONAL_BYTES_MAX { READ_AHEAD_BYTES_HIGH } else { SMALL_BUFFER_BYTES };
+        let limit = if self.has_spare_memory { READ_AHEAD_BYTES_HIGH } else { SMALL_BUFFER_BYTES };
         (connection.is_socket_full || self.is_holding) && connection.input.len() < limit
     }
 

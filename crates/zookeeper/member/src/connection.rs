@@ -106,6 +106,10 @@ pub(crate) struct Connection {
     pub(crate) is_blocked: bool,
     /// Whether the connection is waiting for capacity in the [window](crate::window).
     pub(crate) awaits_window: bool,
+    /// Whether the incomplete frame in `input` waits for [memory](crate::backpressure::LargeBuffers).
+    pub(crate) awaits_request_memory: bool,
+    /// Whether the next read waits for memory.
+    pub(crate) awaits_reply_memory: bool,
     /// Output that the socket has not accepted yet.
     pub(crate) output: BytesMut,
     /// Length of `output` up to the end of its last reply.
@@ -164,6 +168,8 @@ impl Connection {
             summary: QueueSummary::default(),
             is_blocked: false,
             awaits_window: false,
+            awaits_request_memory: false,
+            awaits_reply_memory: false,
             output: BytesMut::new(),
             reply_bytes: 0,
             is_socket_full: false,

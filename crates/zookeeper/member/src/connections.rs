@@ -1,10 +1,12 @@
 //! The parts of [`Connections`], the opening and closing of a connection, and what the driver reads from the parts.
 //!
 //! Each part owns its invariants and borrows only what it needs. Only a step that spans several parts is a method of
-//! [`Connections`]: here and in `handshake`, `request`, `overtake`, `disconnect`, `iteration`, `leadership` and `send`.
+//! [`Connections`]: here and in `handshake`, `request`, `overtake`, `disconnect`, `iteration`, `leadership`,
+//! `large_buffers` and `send`.
 
 use crate::VirtualNodes;
 use crate::audit::{AuditTrail, authenticated_users};
+use crate::backpressure::{BufferLimits, LargeBuffers};
 use crate::connection::{Connection, ConnectionStage};
 use crate::counters::Counters;
 use crate::cxid::CxidGenerator;
@@ -20,6 +22,7 @@ use crate::submissions::Submissions;
 use crate::table::ConnectionTable;
 use crate::trace::{Trace, Tracer};
 use crate::watching::WatchTable;
+use crate::window::RequestWindow;
 use crate::{
     AuditEvent, ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoadObserver, LoginSettings, MntrCounters,
     QueuedReplicaRequests, RequestTrace, ServerView, SrvrTrafficStats,
@@ -66,6 +69,8 @@ pub struct Settings {
 pub struct Connections {
     pub(crate) settings: Settings,
     pub(crate) table: ConnectionTable,
+    pub(crate) buffer_limits: BufferLimits,
+    pub(crate) large_buffers: LargeBuffers,
     open_sockets: OpenSockets,
     pub(crate) sessions: Sessions,
     pub(crate) submissions: Submissions,
@@ -119,6 +124,8 @@ impl Connections {
     pub fn new(settings: Settings, first_session: i64, first_token: RequestToken) -> Connections {
         Connections {
             table: ConnectionTable::default(),
+            buffer_limits: BufferLimits::default(),
+            large_buffers: LargeBuffers::new(BufferLimits::default().large_bytes_high),
             open_sockets: OpenSockets::default(),
             sessions: Sessions::new(first_session, settings.tree.tick),
             submissions: Submissions::new(
@@ -144,6 +151,14 @@ impl Connections {
             counters: Counters::default(),
             settings,
         }
+    }
+
+    /// Lowers the budgets for a process that may use `memory_bytes`. Must precede the first connection.
+    pub fn limit_memory(&mut self, memory_bytes: usize) {
+        assert!(self.is_empty(), "the budgets are in use");
+        self.buffer_limits = self.buffer_limits.within(memory_bytes);
+        self.large_buffers = LargeBuffers::new(self.buffer_limits.large_bytes_high);
+        self.submissions.window = RequestWindow::new(self.settings.window_bytes.min(memory_bytes / 64));
     }
 
     /// Accepts a connection at monotonic time `now` and wall-clock time `wall`. Returns `None` if a connection limit is reached.
@@ -235,6 +250,7 @@ impl Connections {
         self.tracer.on_close(&mut self.table, &self.settings, &mut self.submissions, id);
         if self.table.begin_close(id) {
             self.watches.unwatch(id);
+            self.release_frame(id);
             self.log_event(id, ConnectionEventKind::Closed);
         }
     }
@@ -272,6 +288,7 @@ impl Connections {
         self.tracer.on_remove(&mut self.table, &self.settings, id);
         if let Some(mut removed) = self.table.remove(id) {
             self.sessions.on_removed(&mut removed);
+            self.account_replies(id);
         }
     }
 
@@ -294,6 +311,7 @@ impl Connections {
     pub fn close_idle(&mut self, view: &ServerView<'_>) {
         self.with_view(view, |this| {
             this.touch_waiting(view.now);
+            this.close_stalled_holders(view.now);
             for session in this.sessions.expire_local(&mut this.table, view.now) {
                 let Some(id) = this.table.of_session(session) else { continue };
                 let timeout = this.table.get(id).map_or(0, |connection| connection.timeout);

@@ -237,7 +237,7 @@ impl fmt::Display for ConnectionEvent {
             ConnectionEventKind::OutOfMemory { bytes } => write!(
                 f,
                 "closing connection: client buffers exceed the server-wide memory limit ({bytes} bytes buffered for this \
-                 client). The limit is 512 MiB, or twice jute.maxbuffer"
+                 client). The limit depends on the cgroup's memory limit and on jute.maxbuffer"
             ),
             ConnectionEventKind::Closed => f.write_str("connection closed"),
         }

@@ -282,7 +282,9 @@ impl Connections {
         let may_read = |connection: &Connection| {
             !is_holding && connection.has_output_capacity() && view.is_some_and(|view| !view.work.is_over_budget())
         };
-        while let Some(next) = self.table.dequeue_ready(id, may_read) {
+        while view.is_none_or(|view| self.admit_queued_reply(view.tree, id))
+            && let Some(next) = self.table.dequeue_ready(id, may_read)
+        {
             self.reply_to(id, view, now, next);
         }
     }

@@ -15,7 +15,7 @@
 //! The log must not wait for a client, so these reads are served regardless of backpressure and of a hold. A write therefore
 //! reserves memory for their replies, and waits for the reads instead if there is none.
 
-use crate::backpressure::OPTIONAL_BYTES_MAX;
+use crate::backpressure::BufferLimits;
 use crate::connection::{Connection, WaitingRequest};
 use crate::table::ConnectionTable;
 use crate::{ConnectionId, Connections, Outcome, ServerView};
@@ -27,8 +27,6 @@ use znodes::{Id, QueryOp, Tree};
 use zookeeper_wire::client::RequestBody;
 use zookeeper_wire::txn;
 
-/// Maximum memory that all overtaking writes reserve together.
-const RESERVED_BYTES_MAX: usize = OPTIONAL_BYTES_MAX / 2;
 /// Minimum reservation for a reply that can grow before it is served.
 const GROWING_REPLY_BYTES_MIN: usize = 128 << 10;
 /// Approximate size of a reply header with a `Stat`.
@@ -124,7 +122,7 @@ impl Connection {
     }
 
     /// Approximate size of a reply from the current tree.
-    fn estimate_reply(&self, tree: &Tree, op: &QueryOp) -> usize {
+    pub(crate) fn estimate_reply(&self, tree: &Tree, op: &QueryOp) -> usize {
         let content_bytes = match op {
             QueryOp::GetData { path } => tree.stat(path).map_or(0, |stat| stat.data_length as usize),
             QueryOp::GetChildren { path } => estimate_children(tree, path, &self.ids),
@@ -145,8 +143,9 @@ fn estimate_children(tree: &Tree, path: &str, ids: &[Id]) -> usize {
 
 impl OvertakingWrites {
     /// The memory that a write may reserve, given the bytes that all connections buffer.
-    pub(crate) fn capacity(&self, buffered_bytes: usize) -> usize {
-        if buffered_bytes < OPTIONAL_BYTES_MAX { RESERVED_BYTES_MAX.saturating_sub(self.reserved_bytes) } else { 0 }
+    pub(crate) fn capacity(&self, buffered_bytes: usize, limits: BufferLimits) -> usize {
+        let optional_bytes = limits.optional_bytes_max();
+        if buffered_bytes < optional_bytes { (optional_bytes / 2).saturating_sub(self.reserved_bytes) } else { 0 }
     }
 
     /// Tracks a write if it overtakes a read.

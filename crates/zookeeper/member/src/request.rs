@@ -112,7 +112,10 @@ impl Connections {
                 self.close(id);
                 return bytes.len();
             }
-            let Some(frame) = rest[4..].get(..frame_len) else { return consumed };
+            let Some(frame) = rest[4..].get(..frame_len) else {
+                self.admit_frame(id, frame_len);
+                return consumed;
+            };
             let frame_end = connection.received_bytes - (rest.len() - 4 - frame_len) as u64;
             self.tracer.frame_arrived_at = connection.traces.arrivals.of(frame_end);
             let decoded = self
@@ -122,7 +125,7 @@ impl Connections {
             let response_bytes = self.counters.mntr.response_bytes;
             if is_handshake {
                 self.on_connect_request(view, id, frame);
-            } else if self.request(view, id, frame, decoded) {
+            } else if self.admit_reply(view.tree, id, frame) && self.request(view, id, frame, decoded) {
                 let reply_bytes = (self.counters.mntr.response_bytes - response_bytes) as usize;
                 self.observe_load(view.now, id, TrafficKind::Request(frame), frame_len + reply_bytes);
             } else {
@@ -132,6 +135,7 @@ impl Connections {
                 return consumed;
             }
             self.count_received(id);
+            self.release_frame(id);
             consumed += 4 + frame_len;
         }
     }
@@ -208,7 +212,9 @@ impl Connections {
             return true;
         }
         if let RequestBody::Write(write) = &request {
-            if connection.overtaken_bytes() > self.submissions.overtaking.capacity(self.table.buffered_bytes()) {
+            if connection.overtaken_bytes()
+                > self.submissions.overtaking.capacity(self.table.buffered_bytes(), self.buffer_limits)
+            {
                 return false;
             }
             match self.sessions.route_write(session, write, self.settings.tree.upgrade_local_sessions) {

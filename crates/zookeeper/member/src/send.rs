@@ -1,6 +1,6 @@
 //! Output to clients, and the limits on how much is buffered.
 
-use crate::backpressure::{BUFFERED_BYTES_MAX, Backpressure, SMALL_BUFFER_BYTES};
+use crate::backpressure::{Backpressure, SMALL_BUFFER_BYTES};
 use crate::connection::{Connection, ConnectionStage};
 use crate::publisher::Publisher;
 use crate::{
@@ -123,8 +123,10 @@ impl Connections {
 
     /// Updates a connection's memory accounting and enforces the limits.
     pub(crate) fn account_memory(&mut self, id: ConnectionId) {
-        let Some(bytes) = self.table.account_memory(id) else { return };
-        if self.table.buffered_bytes() > BUFFERED_BYTES_MAX.max(2 * self.settings.frame_bytes_max) && bytes > SMALL_BUFFER_BYTES {
+        self.account_replies(id);
+        let limits = self.buffer_limits;
+        let Some(bytes) = self.table.account_memory(id, limits.optional_bytes_max()) else { return };
+        if self.table.buffered_bytes() > limits.bytes_max.max(2 * self.settings.frame_bytes_max) && bytes > SMALL_BUFFER_BYTES {
             self.log_event(id, ConnectionEventKind::OutOfMemory { bytes });
             self.on_connection_lost(id);
         }
@@ -153,7 +155,7 @@ impl Connections {
         Backpressure {
             is_holding: self.is_holding(),
             is_overloaded: self.table.outstanding() > self.settings.outstanding_max || self.submissions.window.is_half_full(),
-            buffered_bytes: self.table.buffered_bytes(),
+            has_spare_memory: self.table.buffered_bytes() < self.buffer_limits.optional_bytes_max(),
         }
     }
 

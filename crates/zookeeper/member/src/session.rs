@@ -128,7 +128,7 @@ impl Connection {
     }
 
     fn has_pending_requests(&self) -> bool {
-        !self.queue.is_empty() || has_complete_frame(&self.input)
+        !self.queue.is_empty() || has_complete_frame(&self.input) || self.awaits_request_memory
     }
 
     /// The time without input after which a client tries another server (`ClientCnxn.SendThread`).

@@ -1,6 +1,5 @@
 //! The table of connections, with the indexes and totals that follow its entries.
 
-use crate::backpressure::OPTIONAL_BYTES_MAX;
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::{ConnectionId, DecodedWrites};
 use alloc::collections::BTreeMap;
@@ -185,10 +184,10 @@ impl ConnectionTable {
     }
 
     /// Updates a connection's memory accounting, and returns its usage.
-    pub(crate) fn account_memory(&mut self, id: ConnectionId) -> Option<usize> {
+    pub(crate) fn account_memory(&mut self, id: ConnectionId, optional_bytes_max: usize) -> Option<usize> {
         let buffered_bytes = self.buffered_bytes;
         let connection = self.get_mut(id)?;
-        if buffered_bytes + connection.decoded.bytes() > OPTIONAL_BYTES_MAX {
+        if buffered_bytes + connection.decoded.bytes() > optional_bytes_max {
             connection.decoded = DecodedWrites::default();
         }
         let input = connection.input.len() + connection.decoded.bytes();

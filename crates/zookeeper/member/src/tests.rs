@@ -5,6 +5,7 @@ mod audit;
 mod disconnects;
 mod elections;
 mod hostile;
+mod large_buffers;
 mod local;
 mod logins;
 mod overtaking;

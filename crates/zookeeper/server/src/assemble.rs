@@ -90,6 +90,11 @@ pub(crate) fn member(
     clock: Clock,
 ) -> (ProtocolRunner, Replica) {
     let configuration = config.configuration();
+    config.memory_limit.log();
+    // A peer that exceeds one of these budgets is disconnected, so several of the largest transactions must fit.
+    let budget = |divisor, bytes_max| config.memory_limit.share(divisor, bytes_max).max(4 * config.jute_max).min(bytes_max);
+
+    let defaults = zab::Config::new(config.me(), configuration.clone());
     let zab_config = zab::Config {
         tick: config.tick,
         init_limit: config.init_limit,
@@ -104,7 +109,9 @@ pub(crate) fn member(
         reconfiguration: reconfiguration(config, &recovered.reconfigs),
         connect_attempts: CONNECT_ATTEMPTS,
         goes_on: recovered.can_resume_epoch,
-        ..zab::Config::new(config.me(), configuration.clone())
+        inflight_bytes_max: budget(4, defaults.inflight_bytes_max),
+        uncommitted_bytes_max: config.memory_limit.share(16, defaults.uncommitted_bytes_max),
+        ..defaults
     };
     let repair_bound = recovered.repair_bound;
     let recovered = zab::Recovered {
@@ -121,7 +128,8 @@ pub(crate) fn member(
     let options = Options {
         // The client's session times out first. Requests forwarded to a lost leader fail when this server stops serving.
         request_timeout: config.max_session_timeout,
-        overload: OverloadPolicy::Backpressure { queued_bytes_max: QUEUED_BYTES_MAX },
+        overload: OverloadPolicy::Backpressure { queued_bytes_max: budget(4, QUEUED_BYTES_MAX) },
+        backlog_bytes_max: config.memory_limit.share(8, Options::default().backlog_bytes_max),
         failure_detector: config.failure_detector,
         leader_priority: config.leader_priority,
         // Followers report session activity with each ping.

@@ -7,6 +7,7 @@ use archive::BackupSettings;
 use consensus::{Configuration, NodeId};
 use kerberos::{Acceptor, NameRules};
 use replica::LeaderPriority;
+use runtime::memory_limit::MemoryLimit;
 use runtime::scrub::ScrubSettings;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
@@ -101,6 +102,8 @@ pub struct Config {
     pub admin_restore: bool,
     /// The functions that the client port offers only to a superuser.
     pub superuser_only: SuperuserOnly,
+    /// Lowers the overload budgets.
+    pub memory_limit: MemoryLimit,
     /// `quorate.admin.restore.maxBytes`: maximum size of an uploaded snapshot.
     pub admin_restore_bytes_max: u64,
     /// `admin.rateLimiterIntervalInMS`: minimum interval between two snapshots, and between two restores.
@@ -240,6 +243,7 @@ impl Config {
             admin_snapshot: true,
             admin_restore: true,
             superuser_only: SuperuserOnly::default(),
+            memory_limit: MemoryLimit::detect(),
             admin_restore_bytes_max: 2 << 30,
             admin_interval: Duration::from_secs(300),
             metrics_address: None,

@@ -377,7 +377,7 @@ fn decoded_writes_are_kept_unless_memory_is_low() {
         let (first, decoded, rest) = (relay.take_input(10), relay.take_decoded(), relay.take_input(usize::MAX));
         let other = harness.connections.connect(([10, 0, 0, 9], 1).into(), harness.now, WallTime::default()).expect("accepted");
         harness.connections.table.get_mut(other).expect("connection exists").output = BytesMut::zeroed(others_bytes);
-        harness.connections.table.account_memory(other);
+        harness.connections.account_memory(other);
         harness.connections.add_decoded(client, decoded);
         for bytes in [first, rest] {
             harness.with_view(|connections, view| connections.receive(view, client, &bytes));

@@ -289,6 +289,9 @@ fn assemble(
     let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
     let clients = Clients::new(core.clone(), four_letter_words::execute);
     SnapshotNodes::install(&clients);
+    if let Some(bytes) = clients.core().config().memory_limit.bytes {
+        clients.update_connections(|connections| connections.limit_memory(bytes));
+    }
     let client_addresses = ports.clients.open(&clients)?;
     spawn_local(core.panic_watch.task(serve_activity_reports(clients.clone(), reports)));
 

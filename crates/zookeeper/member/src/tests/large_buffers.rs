@@ -1,0 +1,52 @@
+//! Large requests and replies wait for memory.
+
+use super::*;
+
+fn large_write() -> RequestWithHeader {
+    RequestWithHeader::write(1, create("/large", "x".repeat(100_000).leak()))
+}
+
+#[test]
+fn large_requests_wait_in_order_and_displace_a_stalled_sender() {
+    let mut harness = Harness::new();
+    harness.connections.limit_memory(2 << 20);
+    let clients = [(); 3].map(|()| harness.client());
+    let mut bytes = BytesMut::new();
+    large_write().encode(&mut bytes);
+    clients.iter().for_each(|&id| harness.send(id, &bytes[..100]));
+    assert_eq!(clients.map(|id| harness.connections.wants_input(id)), [true, false, false]);
+
+    harness.send(clients[0], &bytes[100..]);
+    assert!(harness.connections.wants_input(clients[1]) && !harness.connections.wants_input(clients[2]));
+
+    harness.now = harness.now + Duration::from_secs(3);
+    harness.with_view(|connections, view| connections.close_idle(view));
+    assert_eq!(clients.map(|id| harness.is_closed(id)), [false, true, false]);
+    assert!(harness.connections.wants_input(clients[2]));
+}
+
+#[test]
+fn large_replies_wait_without_delaying_small_ones() {
+    let mut harness = Harness::new();
+    harness.connections.limit_memory(2 << 20);
+    let [holder, queued, direct] = [(); 3].map(|()| harness.client());
+    let read = RequestWithHeader::read(2, get("/large"), false);
+    harness.call(holder, &large_write());
+    harness.run_iteration();
+
+    harness.call(queued, &RequestWithHeader::write(1, create("/small", "")));
+    harness.call(queued, &read);
+    harness.call(holder, &read);
+    harness.run_iteration();
+    harness.call(direct, &RequestWithHeader::read(1, get("/small"), false));
+    harness.call(direct, &read);
+    assert_eq!([queued, direct].map(|id| harness.frames(id).len()), [1, 1]);
+    assert!(!harness.connections.has_more(queued) && !harness.connections.has_more(direct));
+
+    for (previous, next) in [(holder, queued), (queued, direct)] {
+        harness.disconnect(previous);
+        assert!(harness.connections.has_more(next));
+        harness.with_view(|connections, view| connections.resume(view, next));
+        assert_eq!(harness.frames(next).len(), 1);
+    }
+}
