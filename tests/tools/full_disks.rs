@@ -3,8 +3,9 @@
 use crate::support::random::RequestRng;
 use crate::support::small_disk::SmallDisk;
 use crate::support::zookeeper::{self, Ensemble, Setup};
-use crate::support::{Addresses, Cluster, Kind, count, http_get, network, quorate_binary, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, count, network, quorate_binary, stderr_text, wait};
 use serde_json::Value;
+use std::net::TcpStream;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -61,6 +62,15 @@ impl Counter {
         wait(&format!("{count} writes"), || self.writes.load(Relaxed) >= target);
     }
 
+    /// Waits until a member refuses connections, and the verdict of the others gives the reason.
+    fn wait_until_withdrawn(&self, index: usize) {
+        wait("a closed port", || TcpStream::connect(self.endpoints[index].trim_start_matches("http://")).is_err());
+        let other = &self.endpoints[(index + 1) % self.endpoints.len()];
+        wait("the reason", || {
+            stdout(&quorate(&["status", "--endpoints", other])).contains("takes no entries and serves no clients")
+        });
+    }
+
     /// Waits until every member has the last acknowledged write, without writing.
     fn wait_until_readable(&self) {
         for endpoint in &self.endpoints {
@@ -91,6 +101,8 @@ fn run_trial(trial: u32, counter: &Counter, disks: &[SmallDisk], restart: impl F
         if full.len() == 1 {
             // More than the full member's reserve.
             counter.wait_for_writes(100);
+            let index = disks.iter().position(|disk| disk.0 == full[0].0).expect("one of the disks");
+            counter.wait_until_withdrawn(index);
         } else {
             thread::sleep(Duration::from_millis(rng.below(4_000)));
         }
@@ -114,9 +126,18 @@ fn restart_etcd(cluster: &mut Cluster) {
     assert!(cluster.members.iter_mut().all(|member| !member.has_exited()));
     cluster.kill_all();
     cluster.members.iter_mut().for_each(|member| member.spawn());
-    for member in &cluster.members {
-        wait("a start", || http_get(&member.client, "/livez").is_some_and(|response| response.contains("200 OK")));
-    }
+    let all = cluster.endpoints().join(",");
+    wait_until_running(&["status", "-w", "json", "--endpoints", &all]);
+}
+
+/// A member with a full disk may have closed its client port, so only the verdict shows that it has started.
+fn wait_until_running(status_command: &[&str]) {
+    wait("a start", || {
+        let status = serde_json::from_slice::<Value>(&quorate(status_command).stdout).unwrap_or_default();
+        let has_reported = |member: &Value| member["disk_free_bytes"].is_u64();
+        let verdict = status[0].get("Verdict").unwrap_or(&status[0]["verdict"]);
+        verdict["members"].as_array().is_some_and(|members| members.len() == 3 && members.iter().all(has_reported))
+    });
 }
 
 #[test]
@@ -143,9 +164,8 @@ fn zookeeper_survives_disks_that_another_program_fills() {
                 assert!(ensemble.servers.iter_mut().all(|server| !server.has_exited()));
                 ensemble.kill_all();
                 ensemble.servers.iter_mut().for_each(|server| server.spawn());
-                for server in &ensemble.servers {
-                    wait("a start", || server.four_letter_word("ruok").is_some_and(|reply| reply == "imok"));
-                }
+                let all: Vec<_> = ensemble.servers.iter().map(|server| server.address()).collect();
+                wait_until_running(&["status", "-w", "json", "--endpoints", &all.join(",")]);
             });
         }
     });
@@ -162,10 +182,35 @@ fn history_that_fills_all_disks_stops_only_writes_until_a_compaction() {
         wait("the explanation", || stdout(&quorate(&why)).contains("been full since"));
         restart_etcd(&mut cluster);
         counter.wait_until_readable();
-        let response = quorate(&["get", "none", "-w", "json", "--endpoints", &all]);
-        let revision = serde_json::from_slice::<Value>(&response.stdout).expect("valid JSON")["header"]["revision"].to_string();
-        assert!(quorate(&["compact", &revision, "--endpoints", &all]).status.success());
+        compact(&all);
         wait("a write", || counter.write().status.success());
         counter.wait_until_readable();
     });
+}
+
+#[test]
+fn suspended_member_returns_after_a_compaction_whose_snapshot_does_not_fit_beside_its_data() {
+    network::run(&["m1", "m2", "m3"], || {
+        let mut cluster = Cluster::assemble(&[Kind::Quorate; 3], &["m1", "m2", "m3"].map(Addresses::of_host), &[], &[]);
+        let _disk = SmallDisk::mount(cluster.members[0].data_dir(), DISK_MEBIBYTES);
+        cluster.respawn_all();
+        let counter = Counter { endpoints: cluster.endpoints(), ..Counter::default() };
+        let healthy = &counter.endpoints[1];
+        for number in 0..80 {
+            assert!(
+                quorate(&["put", &format!("live/{number}"), &"v".repeat(VALUE_BYTES), "--endpoints", healthy]).status.success()
+            );
+        }
+
+        let is_closed = || TcpStream::connect(counter.endpoints[0].trim_start_matches("http://")).is_err();
+        assert!(std::iter::repeat_with(|| counter.write()).take(2_000).any(|_| is_closed()));
+        compact(healthy);
+        counter.wait_until_readable();
+    });
+}
+
+fn compact(endpoints: &str) {
+    let response = quorate(&["get", "none", "-w", "json", "--endpoints", endpoints]);
+    let revision = serde_json::from_slice::<Value>(&response.stdout).expect("valid JSON")["header"]["revision"].to_string();
+    assert!(quorate(&["compact", &revision, "--endpoints", endpoints]).status.success());
 }

@@ -85,8 +85,10 @@ pub struct MemberFacts {
     /// Whether the member finds that its disk will soon be full, and that it is.
     pub is_disk_low: bool,
     pub is_disk_full: bool,
-    /// Whether etcd takes no entries and serves no clients, because only its own disk is full.
+    /// Whether the member takes no entries and serves no clients, because only its own disk is full.
     pub is_suspended: bool,
+    /// Whether the member has closed its client ports, because only the others can serve.
+    pub is_withdrawn: bool,
     pub certificates: Vec<Certificate>,
     pub reload_failures: Vec<ReloadFailure>,
     /// Whether a new client was recently rejected at the limit on all connections.

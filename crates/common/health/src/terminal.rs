@@ -42,6 +42,7 @@ fn cells(member: &MemberVerdict) -> [Option<String>; 8] {
     let state = match member.state {
         MemberState::Up => "up",
         MemberState::Repairing => "repairing",
+        MemberState::Suspended => "suspended",
         MemberState::Stalled => "stalled",
         MemberState::Isolated => "isolated",
         MemberState::Down => "down",

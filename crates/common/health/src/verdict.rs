@@ -68,6 +68,8 @@ pub enum MemberState {
     Repairing,
     /// Its disk does not complete a sync.
     Stalled,
+    /// Serves no clients, because its disk is full or it is catching up.
+    Suspended,
     /// Runs, but does not follow the leader.
     Isolated,
     Down,

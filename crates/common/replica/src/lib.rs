@@ -21,6 +21,7 @@
 //! - `snapshot` triggers snapshots, and `stall` detects a stalled replica.
 //! - `batching` groups proposals into replication rounds, and `overload` implements admission control.
 //! - `priority` moves leadership to the preferred member.
+//! - `space` classifies the free disk space, and `availability` decides when a member must look down to clients.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -28,6 +29,7 @@
 extern crate alloc;
 
 mod apply;
+mod availability;
 mod batching;
 mod call;
 mod change;
@@ -53,6 +55,7 @@ mod timers;
 mod transfer;
 
 pub use apply::ApplyObserver;
+pub use availability::{Availability, Impairment, PeerAbility, SUSPECT_SYNC_AGE};
 pub use call::{CallGuard, CallHandle};
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Effect, Event, Rejection, RequestResult, RequestToken};

@@ -77,6 +77,11 @@ impl SpaceLimits {
         self.thresholds().into_iter().find(is_reached).map_or(SpaceLevel::Enough, |(level, _)| level)
     }
 
+    /// The space that must be freed for the disk to be well above [`SpaceLevel::Full`].
+    pub fn shortfall(self, available_bytes: u64) -> u64 {
+        (self.reserve_bytes + self.headroom_bytes / 2).saturating_sub(available_bytes)
+    }
+
     /// The time in which writes could reach the next threshold.
     pub fn check_interval(self, available_bytes: u64) -> Duration {
         let distances = self.thresholds().into_iter().filter_map(|(_, threshold)| available_bytes.checked_sub(threshold));

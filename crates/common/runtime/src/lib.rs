@@ -30,3 +30,4 @@ pub mod task;
 pub mod threads;
 pub mod timer;
 pub mod web;
+pub mod withdrawal;

@@ -15,6 +15,8 @@ use tokio::sync::watch;
 
 /// Interval between checks if no file system reports its size.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum ratio of the space that a value takes in the data file to its size.
+const BACKLOG_FACTOR: u64 = 2;
 
 /// A handle that all threads of a member share. The default one has no directories, and always enough space.
 #[derive(Clone, Default)]
@@ -27,6 +29,7 @@ struct MonitorState {
     level: watch::Sender<SpaceLevel>,
     backlog_bytes: AtomicU64,
     spare_bytes: AtomicU64,
+    shortfall_bytes: AtomicU64,
     is_stopped: AtomicBool,
 }
 
@@ -79,9 +82,14 @@ impl SpaceMonitor {
         self.0.spare_bytes.load(Ordering::Relaxed)
     }
 
-    /// Declares the space that accepted writes have yet to take in the data directory.
+    /// The [shortfall](SpaceLimits::shortfall) of the data directory.
+    pub fn shortfall_bytes(&self) -> u64 {
+        self.0.shortfall_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Declares the size of the accepted writes that have yet to reach the data directory.
     pub fn set_backlog(&self, bytes: u64) {
-        self.0.backlog_bytes.store(bytes, Ordering::Relaxed);
+        self.0.backlog_bytes.store(bytes.saturating_mul(BACKLOG_FACTOR), Ordering::Relaxed);
     }
 
     /// Whether the member is stopping, so that nothing may wait for space.
@@ -100,6 +108,7 @@ impl SpaceMonitor {
                 let mut available = reserve.measure().unwrap_or(before).available_bytes;
                 if number == 0 {
                     available = available.saturating_sub(self.0.backlog_bytes.load(Ordering::Relaxed));
+                    self.0.shortfall_bytes.store(limits.shortfall(available), Ordering::Relaxed);
                     self.0.spare_bytes.store(available.saturating_sub(limits.reserve_bytes), Ordering::Relaxed);
                 }
                 *level = limits.level(available, *level);

@@ -23,6 +23,7 @@
 mod access;
 #[cfg(target_os = "linux")]
 mod direct;
+mod free_space;
 mod overlay;
 mod overwrite;
 mod read_buffer;

@@ -23,6 +23,7 @@ extern crate alloc;
 
 mod candidate;
 mod flusher;
+mod impairment;
 pub mod iteration;
 mod leaderless;
 mod learner_limit;
@@ -44,6 +45,7 @@ mod token_grace;
 mod watchers;
 
 pub use candidate::{Candidate, CandidateKey, Withdrawal};
+pub use impairment::{ImpairmentDetector, Symptoms};
 pub use leaderless::{closes_require_leader_streams, leaderless_timeout};
 pub use learner_limit::LearnerLimit;
 pub use link::{LinkState, SinglePeerLinkTracker};

@@ -4,10 +4,15 @@
 //! |---|---|---|
 //! | Low or fuller | have no quorum with room | raises NOSPACE, so that only deletes and compactions remain |
 //! | Low | have a quorum with room | continues, because an alarm would stop a healthy majority |
-//! | Full or fuller | have a quorum with more room | *suspends*: it still votes, but takes no entries and serves no clients |
+//! | Full | have a quorum with room | *suspends*: it still votes, but takes no entries and serves no clients |
+//! | Exhausted, or full and suspended | have a quorum with more room | suspends, or stays suspended |
 //!
 //! Suspension never costs the quorum. Among the suspended members, take the one with the most room: a quorum has more, and so has no
 //! suspended member. It is no risk to safety either, because Raft tolerates lost appends.
+//!
+//! A suspended member misses the compaction that would free its disk, so it needs the leader's smaller snapshot. If that does not
+//! fit beside its data file, it *discards* the file and continues as a witness, as after corruption. It keeps its log and its vote.
+//! Only a member without room does so, and only while a quorum has room and intact data files.
 
 use alloc::vec::Vec;
 use consensus::Instant;
@@ -22,6 +27,9 @@ const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Less space than this beyond the reserve counts as none.
 const SPARE_BYTES_MIN: u64 = 1 << 20;
 
+/// A snapshot is worth its transfer if it shrinks the data by more than the size divided by this value.
+const RELIEF_DIVISOR: u64 = 8;
+
 /// What a member tells its peers about its storage. Go members and earlier releases have the default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StorageCondition {
@@ -33,6 +41,10 @@ pub struct StorageCondition {
     pub is_suspended: bool,
     /// Whether it lacks its data file or entries of its log.
     pub is_repairing: bool,
+    /// Whether it has an [impairment](replica::Impairment).
+    pub is_impaired: bool,
+    /// Whether it has closed its client ports.
+    pub is_withdrawn: bool,
 }
 
 /// A member's knowledge of the cluster's disks.
@@ -42,6 +54,10 @@ pub struct SpaceView<'a> {
     pub own: StorageCondition,
     /// The space on its disk beyond the reserve.
     pub spare_bytes: u64,
+    /// See [`replica::SpaceLimits::shortfall`].
+    pub shortfall_bytes: u64,
+    /// Whether the last snapshot did not fit on its disk.
+    pub has_failed_transfer: bool,
     /// Whether this member votes.
     pub is_voter: bool,
     /// The other voters. `None` is one that is not connected.
@@ -71,15 +87,25 @@ pub struct TransferBackoff {
 }
 
 impl StorageCondition {
-    /// Whether the member can lead, and counts as healthy in a membership change.
+    /// Whether the member counts as healthy in a membership change.
     pub fn is_fit(self) -> bool {
         !self.is_suspended && !self.is_repairing
+    }
+
+    /// Whether the member may be the target of a leadership transfer.
+    pub fn can_lead(self) -> bool {
+        self.is_fit() && !self.is_withdrawn
+    }
+
+    /// Whether the member could take over the clients of another.
+    pub fn can_serve(self) -> bool {
+        self.is_fit() && !self.is_impaired
     }
 
     /// Whether this member has compacted history that the suspended `peer` still stores. A snapshot then frees the peer's disk,
     /// whereas the log would first fill it further.
     pub fn can_relieve(self, peer: StorageCondition) -> bool {
-        self.data_bytes.zip(peer.data_bytes).is_some_and(|(own, peer)| own < peer / 2)
+        self.data_bytes.zip(peer.data_bytes).is_some_and(|(own, peer)| own < peer - peer / RELIEF_DIVISOR)
     }
 
     /// The inverse of `Display`. Unknown words are ignored, so that later releases can add some.
@@ -90,6 +116,8 @@ impl StorageCondition {
             data_bytes: words().find_map(|word| word.strip_prefix("data=")?.parse().ok()),
             is_suspended: words().any(|word| word == "suspended"),
             is_repairing: words().any(|word| word == "repairing"),
+            is_impaired: words().any(|word| word == "impaired"),
+            is_withdrawn: words().any(|word| word == "withdrawn"),
         }
     }
 }
@@ -98,7 +126,12 @@ impl fmt::Display for StorageCondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.space.name())?;
         self.data_bytes.map_or(Ok(()), |bytes| write!(f, " data={bytes}"))?;
-        let flags = [(self.is_suspended, " suspended"), (self.is_repairing, " repairing")];
+        let flags = [
+            (self.is_suspended, " suspended"),
+            (self.is_repairing, " repairing"),
+            (self.is_impaired, " impaired"),
+            (self.is_withdrawn, " withdrawn"),
+        ];
         flags.into_iter().filter(|(is_set, _)| *is_set).try_for_each(|(_, word)| f.write_str(word))
     }
 }
@@ -115,7 +148,9 @@ impl SpaceView<'_> {
         // the reserve keeps this member's clients served, as Go etcd's preallocated log does.
         let suspends_at =
             if snapshot_helps || self.spare_bytes < SPARE_BYTES_MIN { SpaceLevel::Exhausted } else { SpaceLevel::Full };
-        if own >= suspends_at && self.others_form_quorum(|peer| peer.is_some_and(|peer| peer.space < own)) {
+        // If the others are low too, the alarm stops the writes, and this member must not miss the compaction that follows.
+        let peer_limit = if own == SpaceLevel::Full && !self.own.is_suspended { SpaceLevel::Low } else { own };
+        if own >= suspends_at && self.others_form_quorum(|peer| peer.is_some_and(|peer| peer.space < peer_limit)) {
             return SpaceAction::Suspend;
         }
         // While there is headroom, the restart of a peer is no reason to reject writes.
@@ -126,6 +161,18 @@ impl SpaceView<'_> {
         } else {
             SpaceAction::Proceed
         }
+    }
+
+    /// Whether the leader's snapshot fits only in place of this member's data file, and the cluster can spare that file.
+    pub fn should_discard_data(&self) -> bool {
+        let Some(leader) = self.leader.filter(|_| !self.own.is_repairing) else { return false };
+        // Without a shortfall, the full disk is a separate one for the log.
+        let awaits_relief = self.own.is_suspended && self.shortfall_bytes > 0 && leader.can_relieve(self.own);
+        let is_stuck = awaits_relief || self.has_failed_transfer && self.own.is_withdrawn;
+
+        let freed_bytes = self.own.data_bytes.zip(leader.data_bytes).and_then(|(own, leader)| own.checked_sub(leader));
+        let is_intact = |peer: StorageCondition| peer.can_serve() && peer.space < SpaceLevel::Low;
+        is_stuck && freed_bytes >= Some(self.shortfall_bytes) && self.others_form_quorum(|peer| peer.is_some_and(is_intact))
     }
 
     /// Whether the log may lose the entries that are kept for slow followers. A voter that is down then needs a snapshot, and its disk
@@ -153,6 +200,11 @@ impl TransferBackoff {
         now >= self.retry_at
     }
 
+    /// Whether the last transfer ran out of space.
+    pub fn has_failed(&self) -> bool {
+        !self.pause.is_zero()
+    }
+
     /// Records the end of a transfer.
     pub fn record(&mut self, now: Instant, ran_out_of_space: bool) {
         self.pause =
@@ -173,7 +225,16 @@ mod tests {
     }
 
     fn view(own: StorageCondition, other_voters: &[Option<StorageCondition>]) -> SpaceView<'_> {
-        SpaceView { own, spare_bytes: 50 << 20, is_voter: true, other_voters, is_absence_recent: false, leader: None }
+        SpaceView {
+            own,
+            spare_bytes: 50 << 20,
+            shortfall_bytes: 30 << 20,
+            has_failed_transfer: false,
+            is_voter: true,
+            other_voters,
+            is_absence_recent: false,
+            leader: None,
+        }
     }
 
     /// The actions of the running voters. `None` is a stopped one.
@@ -191,7 +252,7 @@ mod tests {
         assert_eq!(actions(&[Some(Low), Some(Enough), None]), [Proceed, Proceed]);
         assert_eq!(actions(&[Some(Full), Some(Enough), None]), [RaiseAlarm, Proceed]);
         assert_eq!(actions(&[Some(Full), Some(Enough), Some(Enough)]), [Suspend, Proceed, Proceed]);
-        assert_eq!(actions(&[Some(Full), Some(Low), Some(Enough)]), [Suspend, RaiseAlarm, Proceed]);
+        assert_eq!(actions(&[Some(Full), Some(Low), Some(Enough)]), [RaiseAlarm, RaiseAlarm, Proceed]);
     }
 
     #[test]
@@ -224,6 +285,24 @@ mod tests {
     }
 
     #[test]
+    fn data_is_discarded_only_if_that_makes_room_and_a_quorum_is_intact() {
+        let sized = |space, mebibytes: u64| StorageCondition { data_bytes: Some(mebibytes << 20), ..at(space) };
+        let own = StorageCondition { is_suspended: true, ..sized(Full, 100) };
+        let repairing = StorageCondition { is_repairing: true, ..at(Enough) };
+        for (leader, other, expected) in [
+            (sized(Enough, 60), Some(at(Enough)), true),
+            (sized(Enough, 80), Some(at(Enough)), false),
+            (at(Enough), Some(at(Enough)), false),
+            (sized(Enough, 60), Some(at(Low)), false),
+            (sized(Enough, 60), Some(repairing), false),
+            (sized(Enough, 60), None, false),
+        ] {
+            let others = [Some(leader), other];
+            assert_eq!(SpaceView { leader: Some(leader), ..view(own, &others) }.should_discard_data(), expected, "{others:?}");
+        }
+    }
+
+    #[test]
     fn member_whose_disk_another_program_filled_serves_on_half_of_its_reserve() {
         let others = [Some(at(Enough)); 2];
         let action = |space| SpaceView { spare_bytes: 0, ..view(at(space), &others) }.decide();
@@ -249,7 +328,14 @@ mod tests {
 
     #[test]
     fn condition_round_trips_and_ignores_unknown_words() {
-        let condition = StorageCondition { space: Full, data_bytes: Some(7), is_suspended: true, is_repairing: true };
+        let condition = StorageCondition {
+            space: Full,
+            data_bytes: Some(7),
+            is_suspended: true,
+            is_repairing: true,
+            is_impaired: true,
+            is_withdrawn: true,
+        };
         assert_eq!(StorageCondition::parse((condition.to_string() + " later=1").as_bytes()), condition);
         assert_eq!(StorageCondition::parse(b"\xff"), StorageCondition::default());
     }

@@ -9,6 +9,7 @@
 
 use consensus::{NodeId, StateMachine};
 use keyspace::{Keyspace, ValueStore};
+use replica::Impairment;
 
 /// The phase of a member's startup. Phases only advance.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -21,8 +22,8 @@ pub enum StartupState {
     Joining,
     /// All entries committed before the start are applied.
     Serving,
-    /// The disk is full ([`crate::SpaceAction::Suspend`]). This hides the actual phase until the member has caught up again.
-    Suspended,
+    /// The member has [withdrawn](replica::Availability), or its disk is full. This hides the actual phase.
+    Suspended(Impairment),
 }
 
 impl StartupState {
@@ -33,19 +34,19 @@ impl StartupState {
             StartupState::Replaying => "replaying",
             StartupState::Joining => "joining",
             StartupState::Serving => "serving",
-            StartupState::Suspended => "suspended",
+            StartupState::Suspended(_) => "suspended",
         }
     }
 
     /// Returns the reason why the member is not serving clients yet.
     pub fn not_ready_reason(self) -> Option<&'static str> {
         match self {
-            StartupState::Repairing => Some("this member is repairing its data file: it is waiting for a snapshot from a peer"),
+            StartupState::Repairing => Some(Impairment::Repairing.reason()),
             StartupState::Replaying => Some("this member is starting: it is replaying its log"),
             StartupState::Joining => {
                 Some("this member is starting: it has not caught up with a leader yet, which needs a running quorum")
             }
-            StartupState::Suspended => Some("this member's disk was full: it serves again when it has room and has caught up"),
+            StartupState::Suspended(impairment) => Some(impairment.reason()),
             StartupState::Serving => None,
         }
     }

@@ -1,6 +1,7 @@
 //! Cluster-wide operations and the background tasks of a running member.
 
 pub(crate) mod announce;
+pub(crate) mod availability;
 pub(crate) mod backup;
 pub(crate) mod compactor;
 pub(crate) mod corruption;

@@ -107,7 +107,7 @@ fn serve(config: Config, on_failure: impl FnOnce(&StartOrFatalError) -> ExitCode
             tracing::error!("restarting for a repair: {damage}");
             cli::processes::restart()
         }
-        Err(StartOrFatalError::Stop(reason @ FatalError::DataFileReplaced)) => {
+        Err(StartOrFatalError::Stop(reason @ (FatalError::DataFileReplaced | FatalError::DataFileDiscarded))) => {
             tracing::info!("restarting: {reason}");
             cli::processes::restart()
         }
@@ -139,7 +139,7 @@ async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
             tracing::info!("closing etcd server");
             match member.stop().await {
                 Err(FatalError::Damaged(damage)) => tracing::error!("the next start will attempt a repair: {damage}"),
-                Err(FatalError::DataFileReplaced) => {}
+                Err(FatalError::DataFileReplaced | FatalError::DataFileDiscarded) => {}
                 stopped => stopped?,
             }
             tracing::info!("closed etcd server");

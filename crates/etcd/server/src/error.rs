@@ -155,9 +155,12 @@ pub enum FatalError {
     /// A file is corrupt. The damage is recorded, and the next start repairs it where that is safe.
     #[error(transparent)]
     Damaged(#[from] Damage),
-    /// A peer's snapshot has replaced the corrupt data file. Start the member again.
-    #[error("a snapshot from a peer has replaced the corrupt data file")]
+    /// A peer's snapshot has replaced the corrupt or discarded data file. Start the member again.
+    #[error("a snapshot from a peer has replaced the data file")]
     DataFileReplaced,
+    /// The data file was deleted, because a peer's snapshot fits only in its place. Start the member again.
+    #[error("discarded the data file to make room for a smaller snapshot from a peer")]
+    DataFileDiscarded,
     /// A file is corrupt, and a restart would not repair it.
     #[error("{0}")]
     Unrepaired(String),

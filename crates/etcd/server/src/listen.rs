@@ -193,7 +193,9 @@ fn check_certificate(urls: &[Url], acceptor: &PortAcceptor, flags: &'static str)
 }
 
 async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc<ClientThreads>) {
-    let ClientPortListener { listener, apis, schemes } = port;
+    let ClientPortListener { mut listener, apis, schemes } = port;
+    // A metrics port stays open, so that probes learn the reason for a withdrawal.
+    let status = server.services.get().filter(|_| apis != ClientPortApis::MetricsOnly).map(|services| &services.ctx.status);
     let mut closing = server.closing.clone();
     loop {
         let accepting = async {
@@ -201,8 +203,19 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
             let slot = server.slots.acquire(&caller.0).await;
             Ok((caller, slot))
         };
+        let withdrawn = async {
+            status?.withdrawn().await;
+            status
+        };
         let accepted: io::Result<_> = tokio::select! {
             accepted = accepting => accepted,
+            Some(status) = withdrawn => {
+                listener = tokio::select! {
+                    listener = listener.pause(server.config.reuse_port, status.available()) => listener,
+                    () = closed(&mut closing) => return,
+                };
+                continue;
+            }
             () = closed(&mut closing) => return,
         };
         match accepted {

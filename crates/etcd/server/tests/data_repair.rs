@@ -99,6 +99,19 @@ async fn member_with_the_shortest_log_repairs_the_other_two() {
 }
 
 #[tokio::test]
+async fn discarded_data_file_is_replaced_by_a_snapshot_even_if_the_wal_is_complete() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    cluster.client(0).put("key", MARK).await.unwrap();
+    cluster.stop(0).await;
+    let disk = Layout::current(&cluster.configs[0].data_dir).disk(Disk::real);
+    etcd_storage::discard_data_file(&disk).unwrap();
+
+    cluster.run(0).await;
+    assert_repaired(&mut cluster, &[0]).await;
+    assert_eq!(storage::repair::history(&disk), [], "a discarded file does not count as corruption");
+}
+
+#[tokio::test]
 async fn sender_that_finds_corruption_is_repaired_too() {
     let cluster = Cluster::start(3, |_| {}).await;
     // The damage comes after startup and exceeds the cache, so that only sending a snapshot finds it.

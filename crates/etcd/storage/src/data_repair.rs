@@ -21,6 +21,8 @@ use storage::{Disk, DiskError, DiskOperation, DurablePosition, Log, disk_error, 
 /// An empty file that exists while a snapshot is awaited. Startup reads few pages, so it might not find the damage again.
 const AWAITING: &str = "awaiting-snapshot";
 const AWAITING_TEMP: &str = "awaiting-snapshot.tmp";
+/// An empty file that exists while the data file is missing on purpose.
+const DISCARDED: &str = "data-discarded";
 
 /// The inputs of a repair that are not on the disk.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +70,13 @@ pub fn compact_wal(log: &mut Log, upto: u64, covered: &DurablePosition) -> Resul
     log.compact(upto.min(log.hard_state().committed), covered)
 }
 
+/// Deletes the intact data file of a stopped member to make room for a snapshot, which the next start awaits. That start neither
+/// replays the WAL, which would fill the disk again, nor counts toward the limit on repairs.
+pub fn discard_data_file(disk: &Disk) -> Result<(), DiskError> {
+    replace_file(disk, AWAITING_TEMP, DISCARDED, &[])?;
+    disk.remove(data::FILE).map_err(disk_error(disk, DiskOperation::Remove, data::FILE))
+}
+
 /// Fails if the data file is known to be corrupt, even though it can be opened.
 pub fn ensure_no_data_repair(disk: &Disk) -> Result<(), OpenError> {
     known_damage(disk)?.map_or(Ok(()), |damage| Err(OpenError::DataRepairPending(damage)))
@@ -93,25 +102,30 @@ pub(crate) fn recover(
     loaded: Result<Machine, Damage>,
     context: RepairContext,
 ) -> Result<(Machine, Option<AwaitedSnapshot>), OpenError> {
+    if loaded.is_ok() && exists(disk, DISCARDED)? {
+        remove_marker(disk, DISCARDED)?;
+    }
+    let is_discarded = exists(disk, DISCARDED)?;
     let (machine, damage) = match (loaded, known_damage(disk)?) {
         (Ok(machine), None) => {
             repair::finish(disk, Component::DataFile)?;
             return Ok((machine, None));
         }
         (Ok(machine), Some(damage)) => (Some(machine), damage),
+        (Err(_), _) if is_discarded => (None, damage(disk, "was discarded to make room for a snapshot")),
         (Err(damage), _) => (None, damage),
     };
     let membership = MembershipFile::read(disk);
-    let can_replay = log.base() == Position::ZERO;
+    let can_replay = log.base() == Position::ZERO && !is_discarded;
     let is_only_copy = !can_replay && !has_peers(disk, log, membership.as_ref(), context);
     let applied = [machine.as_ref().map(StateMachine::applied), membership.map(|membership| membership.position)];
     // A read error may have been temporary, or an operator may have restored the file. Reading it all takes long, so a member
     // tries its peers first.
-    if (is_only_copy || is_awaiting(disk)?)
+    if (is_only_copy || exists(disk, AWAITING)?)
         && let Some(machine) = machine.filter(|machine| machine.values().file().read_all().is_ok())
     {
         repair::begin(disk, &damage, context.now)?;
-        stop_awaiting(disk)?;
+        remove_marker(disk, AWAITING)?;
         repair::finish(disk, Component::DataFile)?;
         return Ok((machine, None));
     }
@@ -123,7 +137,9 @@ pub(crate) fn recover(
     if log.hard_state().committed < log.base().index {
         return Err(OpenError::UncommittedBase { base: log.base().index, committed: log.hard_state().committed });
     }
-    repair::begin(disk, &damage, context.now)?;
+    if !is_discarded {
+        repair::begin(disk, &damage, context.now)?;
+    }
     let empty = dir.create_empty()?;
     if can_replay {
         set_aside(disk)?;
@@ -138,7 +154,7 @@ pub(crate) fn recover(
 /// Returns the unrepaired damage that an earlier process found.
 fn known_damage(disk: &Disk) -> Result<Option<Damage>, DiskError> {
     let is_data_file = |damage: &Damage| damage.component == Component::DataFile;
-    if !is_awaiting(disk)? {
+    if !exists(disk, AWAITING)? {
         return Ok(repair::reported(disk).into_iter().find(is_data_file));
     }
     let recorded = repair::history(disk).into_iter().map(|record| record.damage).rfind(is_data_file);
@@ -166,16 +182,16 @@ fn preserve_commit(log: &mut Log, applied: Position) -> Result<(), DiskError> {
 /// After a crash from here on, the missing data file resumes the repair.
 fn set_aside(disk: &Disk) -> Result<(), DiskError> {
     repair::set_aside(disk, data::FILE)?;
-    stop_awaiting(disk)
+    remove_marker(disk, AWAITING)
 }
 
-fn stop_awaiting(disk: &Disk) -> Result<(), DiskError> {
-    if is_awaiting(disk)? {
-        disk.remove(AWAITING).map_err(disk_error(disk, DiskOperation::Remove, AWAITING))?;
+fn remove_marker(disk: &Disk, marker: &str) -> Result<(), DiskError> {
+    if exists(disk, marker)? {
+        disk.remove(marker).map_err(disk_error(disk, DiskOperation::Remove, marker))?;
     }
     disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))
 }
 
-fn is_awaiting(disk: &Disk) -> Result<bool, DiskError> {
-    Ok(list_dir(disk, "")?.is_some_and(|names| names.iter().any(|name| name == AWAITING)))
+fn exists(disk: &Disk, marker: &str) -> Result<bool, DiskError> {
+    Ok(list_dir(disk, "")?.is_some_and(|names| names.iter().any(|name| name == marker)))
 }

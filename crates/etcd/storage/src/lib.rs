@@ -49,7 +49,7 @@ pub use data::{
     AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader, DataFileSurvey, DataValues,
     FrozenValues, HistoryReader, LostRows, Machine, ReceiveError, SealedData, SnapshotStream, SurveyedCommit, is_data_file,
 };
-pub use data_repair::{AwaitedSnapshot, RepairContext, compact_wal, ensure_no_data_repair};
+pub use data_repair::{AwaitedSnapshot, RepairContext, compact_wal, discard_data_file, ensure_no_data_repair};
 pub use dir_ids::{DirIdsFile, FILE as DIR_IDS_FILE};
 pub use directory::BlankDir;
 pub use error::OpenError;

@@ -12,6 +12,7 @@
 //!
 //! With multiple threads, the socket lives on one of the [`threads`], and the socket task uses a [`mailbox`] instead.
 
+mod availability;
 mod halves;
 mod kerberos_auth;
 mod listen;
@@ -88,6 +89,9 @@ pub(crate) struct Clients {
     /// Set by `stmk`. Has no effect.
     trace_mask: Cell<i64>,
     serving_since: Cell<Instant>,
+    serving_changed: Notify,
+    /// The reason that the client ports are closed.
+    pub(crate) withdrawal: watch::Sender<Option<replica::Impairment>>,
     stopping: watch::Sender<bool>,
     /// Whether the replica loop has stopped.
     is_aborted: Cell<bool>,
@@ -133,6 +137,8 @@ impl Clients {
             sockets: RefCell::new(ClientSockets::new(published.clone())),
             threads: published.map(|published| SocketThreads::new(config.threads, published, core.clock(), frame_bytes_max)),
             flushing_count: Cell::new(0),
+            serving_changed: Notify::new(),
+            withdrawal: watch::Sender::default(),
             paged_responses: RefCell::default(),
             kerberos_logins: kerberos_auth::KerberosLogins::default(),
             allowed_words: parse_whitelist(&config.four_letter_words, config.read_only_mode),
@@ -255,6 +261,7 @@ impl Clients {
         }
         self.count_relayed();
         self.update_connections(|connections| connections.on_serving(serving));
+        self.serving_changed.notify_one();
     }
 
     /// Called at the end of each loop iteration.

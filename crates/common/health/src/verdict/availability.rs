@@ -92,6 +92,10 @@ impl Judgement<'_> {
                 let mode = if member.facts.as_ref().is_some_and(|facts| facts.is_read_only) { " in read-only mode" } else { "" };
                 (Kind::MemberIsolated, format!("{name} is running{mode}, but does not follow the leader"))
             }
+            // A full disk is reported with the other resources.
+            MemberState::Suspended if member.facts.as_ref().is_some_and(|facts| !facts.is_suspended) => {
+                (Kind::MemberLagging, format!("{name} serves no clients until it has caught up"))
+            }
             MemberState::Up if self.is_lagging(member) => {
                 let distance = match self.lag(member) {
                     Some(1) => " 1 entry".to_owned(),
@@ -113,18 +117,21 @@ impl Judgement<'_> {
             (_, None) if self.leader.is_none() && has_tls_failure(self.cluster, member) => MemberState::Unknown,
             (_, Some(facts)) if facts.sync.is_some_and(|sync| sync.pending_us >= STALLED_SYNC_US) => MemberState::Stalled,
             (_, Some(facts)) if facts.is_repairing => MemberState::Repairing,
+            (_, Some(facts)) if facts.is_suspended => MemberState::Suspended,
             (_, Some(facts)) if facts.leader.is_none() && self.leader.is_some() => MemberState::Isolated,
             // A ZooKeeper observer may be connected to a follower instead.
             _ if (member.is_voter || self.cluster.product == Product::Etcd) && lost_by_leader() => MemberState::Isolated,
+            (_, Some(facts)) if facts.is_withdrawn => MemberState::Suspended,
             _ => MemberState::Up,
         }
     }
 
-    /// A repairing member keeps a quorum alive, but adds no tolerance: the next election may need a member that can lead.
+    /// A repairing or suspended member keeps a quorum alive, but adds no tolerance: the next election may need a member that can lead.
     pub(super) fn tolerated_failures(&self) -> Option<usize> {
         let failures =
             |states: &[MemberState]| failures_to_lose(&self.cluster.members, |member| states.contains(&self.state(member)));
-        let has_quorum = !self.cluster.is_partial && failures(&[MemberState::Up, MemberState::Repairing]) > 0;
+        let has_quorum =
+            !self.cluster.is_partial && failures(&[MemberState::Up, MemberState::Repairing, MemberState::Suspended]) > 0;
         (has_quorum && self.leader.is_some()).then(|| failures(&[MemberState::Up]).saturating_sub(1))
     }
 

@@ -57,6 +57,15 @@ fn tolerance_counts_only_voters_that_could_lead() {
 }
 
 #[test]
+fn member_that_serves_no_clients_adds_no_tolerance() {
+    let mut cluster = cluster(5);
+    facts(&mut cluster, 1).is_withdrawn = true;
+    assert_eq!(outcome(&cluster), (vec![Kind::MemberLagging], Some(1), 1));
+    facts(&mut cluster, 2).is_suspended = true;
+    assert_eq!(judge(&cluster).tolerates, Some(0));
+}
+
+#[test]
 fn followers_of_a_dead_leader_have_no_leader() {
     let mut cluster = cluster(3);
     kill(&mut cluster, 0);

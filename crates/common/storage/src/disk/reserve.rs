@@ -8,6 +8,7 @@
 //! of that slice. A running member leaves some slices for its next start, and then waits for space, as it would for a slow disk.
 //! A failed sync is never repeated.
 
+use super::free_space::{ReportLag, free_and_total};
 use super::{Disk, DiskFile, File, FileSystem, Lock};
 use std::cell::Cell;
 use std::fs::{self, DirBuilder, OpenOptions};
@@ -35,6 +36,7 @@ thread_local! {
 pub struct Reserve {
     root: Arc<Path>,
     state: Arc<Mutex<ReserveState>>,
+    report_lag: Arc<ReportLag>,
 }
 
 /// The space of a reserve's file system.
@@ -73,7 +75,7 @@ impl Reserve {
             blocked_operations: 0,
             phase: Phase::Starting,
         };
-        Reserve { root: root.into(), state: Arc::new(Mutex::new(state)) }
+        Reserve { root: root.into(), state: Arc::new(Mutex::new(state)), report_lag: Arc::default() }
     }
 
     /// Deletes the reserve of a stopped member, if possible.
@@ -98,7 +100,8 @@ impl Reserve {
 
     /// Returns `None` if the file system reports no size.
     pub fn measure(&self) -> Option<AvailableSpace> {
-        let (free_bytes, total_bytes) = self.free_and_total()?;
+        self.report_lag.refresh(&self.root);
+        let (free_bytes, total_bytes) = free_and_total(&self.root)?;
         let state = self.state();
         let available_bytes = state.slices.iter().sum::<u64>() + if state.is_depleted { 0 } else { free_bytes };
         Some(AvailableSpace { available_bytes, total_bytes })
@@ -111,13 +114,16 @@ impl Reserve {
             let mut state = self.state();
             let number = state.slices.len();
             // Under a quota, the file system reports free space. A refill would take back the slice that an operation needs.
-            if state.blocked_operations > 0 || self.free_and_total().is_none_or(|(free_bytes, _)| free_bytes < 2 * slice_bytes) {
+            if state.blocked_operations > 0
+                || free_and_total(&self.root).is_none_or(|(free_bytes, _)| free_bytes < 2 * slice_bytes)
+            {
                 return;
             }
             if number < SLICES {
                 match allocate(&self.root, number, slice_bytes) {
                     Ok(()) => {
                         state.slices.push(slice_bytes);
+                        self.report_lag.record_write(slice_bytes);
                         continue;
                     }
                     Err(error) if is_out_of_space(&error) => return,
@@ -127,12 +133,6 @@ impl Reserve {
             state.is_depleted = false;
             return;
         }
-    }
-
-    fn free_and_total(&self) -> Option<(u64, u64)> {
-        let statistics = rustix::fs::statvfs(&*self.root).ok().filter(|statistics| statistics.f_blocks > 0)?;
-        let free = if rustix::process::geteuid().is_root() { statistics.f_bfree } else { statistics.f_bavail };
-        Some((free.saturating_mul(statistics.f_frsize), statistics.f_blocks.saturating_mul(statistics.f_frsize)))
     }
 
     /// `operation` must be safe to repeat.
@@ -306,10 +306,12 @@ impl DiskFile for Protected<File> {
     }
 
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.reserve.report_lag.record_write(data.len() as u64);
         self.reserve.retry(|| self.inner.write_at(offset, data))
     }
 
     fn write_vectored_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()> {
+        self.reserve.report_lag.record_write(slices.iter().map(|slice| slice.len() as u64).sum());
         self.reserve.retry(|| self.inner.write_vectored_at(offset, slices))
     }
 

@@ -145,6 +145,7 @@ impl Diagnosis {
             is_disk_low: storage.has_reached(SpaceLevel::Scarce),
             is_disk_full: storage.has_reached(SpaceLevel::Low),
             is_suspended: self.transport.shared.own_condition().is_suspended,
+            is_withdrawn: self.transport.shared.own_condition().is_withdrawn,
             certificates: known.certificates.clone(),
             reload_failures: self.transport.shared.metrics.certificates.reload_failures(),
             is_at_connection_limit: recorders.clients.is_at_limit(),

@@ -2,6 +2,8 @@
 //!
 //! Nothing here waits for the replica or a peer, because a full disk may block either.
 
+use super::handles::MemberHandles;
+use crate::disk::SnapshotTransfers;
 use crate::peer::Transport;
 use crate::shared::handle::ReplicaHandle;
 use crate::shared::quota::{self, Quota};
@@ -31,11 +33,14 @@ const DISK_ALARM_MEMORY: Duration = Duration::from_secs(60);
 const ABSENCE_GRACE: Duration = Duration::from_secs(7);
 /// Time from the alarm until the log is trimmed. Followers have caught up by then, and need no snapshot.
 const TRIM_DELAY: Duration = Duration::from_secs(2);
+/// Time for which discarding the data file must be advisable. The leader has flushed its compaction and trimmed its log by then.
+const DISCARD_DELAY: Duration = Duration::from_secs(5);
 
 pub(crate) struct SpaceController {
     handle: ReplicaHandle,
     status: SharedStatus,
     transport: Arc<Transport>,
+    snapshots: Arc<SnapshotTransfers>,
     quota: Arc<Quota>,
     space: SpaceMonitor,
     /// Time for which the usage must be below the quota before the alarm is cleared.
@@ -46,7 +51,7 @@ pub(crate) struct SpaceController {
     abandoned: AbandonedAlarms,
     /// Since when the log has needed a trim, and whether it has had it.
     trim: Option<(Instant, bool)>,
-    /// The leadership transfer before a suspension, or the read that ends one.
+    /// The leadership transfer before a suspension.
     suspension_request: PacedRequest,
 }
 
@@ -72,37 +77,37 @@ struct AbandonedAlarms {
 struct PacedRequest(Option<JoinHandle<()>>);
 
 impl SpaceController {
-    pub(crate) fn new(
-        handle: ReplicaHandle,
-        status: SharedStatus,
-        transport: Arc<Transport>,
-        quota: Arc<Quota>,
-        space: SpaceMonitor,
-        quota_clear_delay: Duration,
-    ) -> SpaceController {
-        let ((alarm, abandoned, trim, suspension_request), connected) = (Default::default(), (0, Instant::now()));
+    pub(crate) fn new(member: &MemberHandles, space: SpaceMonitor, quota_clear_delay: Duration) -> SpaceController {
         SpaceController {
-            handle,
-            status,
-            transport,
-            quota,
+            handle: member.replica.clone(),
+            status: member.status.clone(),
+            transport: member.transport.clone(),
+            snapshots: member.snapshots.clone(),
+            quota: member.quota.clone(),
             space,
             quota_clear_delay,
-            alarm,
-            connected,
-            abandoned,
-            trim,
-            suspension_request,
+            alarm: AlarmState::default(),
+            connected: (0, Instant::now()),
+            abandoned: AbandonedAlarms::default(),
+            trim: None,
+            suspension_request: PacedRequest::default(),
         }
     }
 
+    /// Returns when the member must discard its data file.
     pub(crate) async fn run(mut self) {
+        let mut discard_since = None;
         let mut levels = self.space.subscribe();
         loop {
             let (space, data_bytes) = (*levels.borrow_and_update(), Some(self.quota.used()));
             let own = StorageCondition { space, data_bytes, ..self.transport.shared.own_condition() };
             let other_voters = self.other_voters();
             let view = self.view(own, &other_voters);
+            discard_since = view.should_discard_data().then(|| discard_since.unwrap_or_else(Instant::now));
+            if discard_since.is_some_and(|since| since.elapsed() >= DISCARD_DELAY) {
+                return;
+            }
+
             let action = view.decide();
             let is_suspended = self.update_suspension(action);
             self.update_alarm(&view);
@@ -110,7 +115,7 @@ impl SpaceController {
             // The trim must precede the announcement of the smaller size, on which a suspended peer resumes.
             self.update_trim(&view);
             self.transport.shared.update_condition(|condition| {
-                *condition = StorageCondition { is_suspended, is_repairing: condition.is_repairing, ..own };
+                *condition = StorageCondition { space, data_bytes, is_suspended, ..*condition };
             });
             if is_suspended != own.is_suspended {
                 if is_suspended {
@@ -146,6 +151,8 @@ impl SpaceController {
         SpaceView {
             own,
             spare_bytes: self.space.spare_bytes(),
+            shortfall_bytes: self.space.shortfall_bytes(),
+            has_failed_transfer: self.snapshots.lacks_space(),
             is_voter: self.status.voters().contains(&self.me()),
             other_voters,
             is_absence_recent: self.connected.1.elapsed() < ABSENCE_GRACE,
@@ -153,26 +160,18 @@ impl SpaceController {
         }
     }
 
-    /// Returns whether this member takes no entries. Its clients return only when it has caught up.
+    /// Returns whether this member takes no entries.
     fn update_suspension(&mut self, action: SpaceAction) -> bool {
-        let (handle, status) = (self.handle.clone(), self.status.clone());
         if action != SpaceAction::Suspend {
-            if status.is_suspended() {
-                self.suspension_request.start(async move {
-                    if handle.wait_read_index(0).await.is_ok() {
-                        status.set_suspended(false);
-                    }
-                });
-            }
             false
-        } else if status.term_and_role().role == Role::Leader {
+        } else if self.status.term_and_role().role == Role::Leader {
+            let handle = self.handle.clone();
             self.suspension_request.start(async move {
                 let _ = handle.transfer(None).await;
             });
             false
         } else {
             self.suspension_request.cancel();
-            status.set_suspended(true);
             true
         }
     }
@@ -181,7 +180,7 @@ impl SpaceController {
         let (action, is_serving, is_starting) = (view.decide(), self.status.is_serving(), !self.alarm.has_served);
         self.alarm.has_served |= is_serving;
         // A member that is behind would raise the alarm just when a restarted peer restores the quorum.
-        let is_disk_full = action == SpaceAction::RaiseAlarm && is_serving;
+        let is_disk_full = action == SpaceAction::RaiseAlarm && is_serving && !self.status.is_catching_up();
         self.quota.set_disk_full(is_disk_full);
         let (alarms, me, handle) = (self.quota.alarms(), self.me(), self.handle.clone());
         self.quota.set_raised(alarms.is_raised || alarms.is_corrupt);

@@ -93,6 +93,11 @@ impl SnapshotTransfers {
         self.receiving.available_permits() == 0
     }
 
+    /// Whether the last incoming snapshot did not fit on the disk.
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.backoff.lock().expect("lock poisoned").has_failed()
+    }
+
     /// Replaces the data file that snapshots are read from.
     pub(crate) fn set_file(&self, file: DataFile) {
         *self.file.lock().expect("lock poisoned") = file;

@@ -2,7 +2,7 @@
 
 use crate::error::StartError;
 use etcd_wire::url::{Address, Url, authority};
-use runtime::peer_socket;
+use runtime::{peer_socket, withdrawal};
 use std::fs::{remove_file, symlink_metadata};
 use std::io::{Error, ErrorKind, Result};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -66,6 +66,26 @@ impl Listener {
                 false => address,
             }),
             Listener::Unix(_) => None,
+        }
+    }
+
+    /// Refuses connections until `resumed` completes.
+    pub(crate) async fn pause(self, reuse_port: bool, resumed: impl Future<Output = ()>) -> Listener {
+        match self {
+            Listener::Tcp(listener) => {
+                let address = listener.local_addr().expect("a listener is bound");
+                drop(listener);
+                let reservation = withdrawal::reserve_port(address, reuse_port);
+                resumed.await;
+                drop(reservation);
+                Listener::Tcp(withdrawal::reopen(|| std::future::ready(bind(address, reuse_port))).await)
+            }
+            Listener::Unix(listener) => {
+                let path = listener.path.clone();
+                drop(listener);
+                resumed.await;
+                Listener::Unix(withdrawal::reopen(|| bind_unix(&path)).await)
+            }
         }
     }
 

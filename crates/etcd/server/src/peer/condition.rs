@@ -18,8 +18,8 @@ impl Transport {
 
     pub(super) fn receive_condition(&self, peer: &Peer, headers: &HeaderMap) {
         let condition = headers.get(STORAGE_CONDITION).map(|text| StorageCondition::parse(text.as_bytes())).unwrap_or_default();
-        if peer.condition.send_replace(condition).is_fit() != condition.is_fit() {
-            let _ = self.events.send(PeerEvent::Fitness { peer: peer.id, is_fit: condition.is_fit() });
+        if peer.condition.send_replace(condition).can_lead() != condition.can_lead() {
+            let _ = self.events.send(PeerEvent::Fitness { peer: peer.id, is_fit: condition.can_lead() });
         }
     }
 }

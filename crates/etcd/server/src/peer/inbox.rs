@@ -52,7 +52,7 @@ pub(crate) enum PeerEvent {
         peer: NodeId,
         announcement: Option<PriorityAnnouncement>,
     },
-    /// A peer has become able or unable to lead ([`etcd_member::StorageCondition::is_fit`]).
+    /// A peer has become able or unable to lead ([`etcd_member::StorageCondition::can_lead`]).
     Fitness {
         peer: NodeId,
         is_fit: bool,

@@ -1,6 +1,7 @@
 //! Connects the parts of a member and starts their threads.
 
 use super::running::RunningMemberParts;
+use crate::cluster::availability::AvailabilityMonitor;
 use crate::cluster::backup::{self, BackupSource};
 use crate::cluster::data_repair::DataRepair;
 use crate::cluster::handles::{ClientQueues, MemberHandles};
@@ -142,6 +143,7 @@ fn start(
     let (replica, replica_stopped) = wiring.start_replica(replica, data_repair.is_some(), clients, to_protocol, from_protocol)?;
 
     let Wiring { member, journal, root, .. } = wiring;
+    spawn(member.transport.shared.panic_watch.task(AvailabilityMonitor::new(&member).run(clock)));
     Ok(RunningMemberParts {
         me,
         cluster: cluster_id,
@@ -172,9 +174,7 @@ impl Wiring<'_> {
     fn start_space_monitor(&self) -> io::Result<(SpaceMonitorGuard, SpaceController)> {
         let (member, journal) = (&self.member, self.journal.clone());
         let guard = self.space.start(member.status.integrity().clone(), move |event, text| journal.warn(event, text))?;
-        let (replica, status, transport) = (member.replica.clone(), member.status.clone(), member.transport.clone());
-        let (quota, space) = (member.quota.clone(), self.space.clone());
-        Ok((guard, SpaceController::new(replica, status, transport, quota, space, self.config.alarm_clear_delay)))
+        Ok((guard, SpaceController::new(member, self.space.clone(), self.config.alarm_clear_delay)))
     }
 
     fn start_scrub(&self, mirrors: Vec<Mirror>) -> io::Result<ScrubHandle> {

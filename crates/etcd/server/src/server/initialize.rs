@@ -119,7 +119,11 @@ pub(super) async fn initialize(
         mirrors,
         space,
     };
-    let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
+    let (mut protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
+    // A discarded data file needs a snapshot even if the log is complete.
+    if disk.awaited_snapshot.is_some() {
+        protocol.consensus_mut().become_witness();
+    }
     let status = SharedStatus::new(replica.status(), replica.machine().revision());
     let parts = UnconnectedMemberParts { disk, protocol, replica, cluster, clock, status, shared, audit: audit.clone() };
     connect(config, parts, listeners)

@@ -104,7 +104,7 @@ impl RunningMemberParts {
             spawn(panic_watch.task(version.clone().monitor_downgrade(config.downgrade_check_time)));
         }
         spawn(panic_watch.task(version.monitor_version()));
-        spawn(panic_watch.task(space_controller.run()));
+        let space_controller = tokio::spawn(space_controller.run());
         spawn(panic_watch.task(managed::run(config.clone(), membership.clone())));
         spawn(panic_watch.task(run_auto_promotion(membership, journal.clone())));
         if let Some(retention) = config.auto_compaction {
@@ -118,13 +118,14 @@ impl RunningMemberParts {
         spawn(panic_watch.task(corruption::monitor(handle.clone(), status.clone(), shared.clone(), schedule)));
         let config = Arc::new(config.with_bound_ports(&client_addresses));
         let announcing = spawn(panic_watch.task(announce(handle.clone(), shared.clone(), status.clone(), config.clone(), ready)));
-        let stopped = tokio::select! {
+        let mut stopped = tokio::select! {
             stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
             stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
             () = shared.removed.notified() => Err(FatalError::Removed),
             () = duplicate_cluster(&config, &handle, &shared.rejected_peers) => Err(FatalError::DuplicateCluster),
             Some(error) = async { Some(rke2.as_ref()?.maintain_excerpt(&handle, &status).await) } => Err(error),
             Some(stopped) = async { Some(data_repair?.await) } => Err(stopped.unwrap_or(FatalError::Panicked)),
+            stopped = space_controller => Err(stopped.map_or(FatalError::Panicked, |()| FatalError::DataFileDiscarded)),
             () = panic_watch.panicked() => Err(FatalError::Panicked),
             damage = status.integrity().damaged() => {
                 let (event, text) = integrity::found(&damage);
@@ -155,11 +156,16 @@ impl RunningMemberParts {
         drop(space_guard);
         protocol.abort();
         drop(replica);
+        if matches!(stopped, Err(FatalError::DataFileDiscarded))
+            && let Err(error) = etcd_storage::discard_data_file(&root)
+        {
+            stopped = Err(error.into());
+        }
         // RKE2 may stop a removed member before it exits by itself.
         if let Some(rke2) = rke2.filter(|_| transport.is_removed(me) || matches!(stopped, Err(FatalError::Removed))) {
             rke2.write_tombstone();
         }
-        if let Err(reason @ FatalError::DataFileReplaced) = &stopped {
+        if let Err(reason @ (FatalError::DataFileReplaced | FatalError::DataFileDiscarded)) = &stopped {
             journal.record(journal::Event::StopRequested, format!("restarts: {reason}"));
         } else if let Err(error) = &stopped {
             journal.record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));

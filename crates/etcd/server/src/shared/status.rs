@@ -4,6 +4,7 @@ use arc_swap::ArcSwap;
 use consensus::{NodeId, Role, SmallMap, SmallSet};
 use etcd_member::{LearnerProgress, StartupState};
 use journal::StatusEvent;
+use replica::Impairment;
 use runtime::integrity::Integrity;
 use runtime::page::{LeaderHistory, LeaderPeriod, push_event, wall_ms};
 use std::collections::VecDeque;
@@ -22,6 +23,8 @@ pub(crate) struct SharedStatus {
     term_and_role: Arc<ArcSwap<TermAndRole>>,
     leadership: watch::Sender<Leadership>,
     startup: watch::Sender<StartupState>,
+    /// The reason that the client ports are closed.
+    withdrawal: watch::Sender<Option<Impairment>>,
     /// Whether `startup` is `Serving`. Every request reads it, so it has no lock.
     is_serving: Arc<AtomicBool>,
     /// Set when a reader has requested each member's last log index.
@@ -76,7 +79,7 @@ struct StatusState {
     voters: SmallSet<NodeId>,
     /// The phase that a suspension hides.
     phase: StartupState,
-    is_suspended: bool,
+    impairment: Option<Impairment>,
     /// Whether the log keeps fewer entries for slow followers, to save disk space.
     trims_log: bool,
 }
@@ -95,7 +98,7 @@ impl SharedStatus {
             last_indexes,
             voters: SmallSet::new(),
             phase: StartupState::Replaying,
-            is_suspended: false,
+            impairment: None,
             trims_log: false,
         };
         let term_and_role = Arc::new(ArcSwap::from_pointee(TermAndRole::of(&status)));
@@ -104,6 +107,7 @@ impl SharedStatus {
             term_and_role,
             leadership,
             startup: watch::Sender::new(StartupState::Replaying),
+            withdrawal: watch::Sender::default(),
             is_serving: Arc::default(),
             last_indexes_requested: Arc::default(),
             integrity: Integrity::default(),
@@ -143,27 +147,39 @@ impl SharedStatus {
         self.publish_startup(&inner);
     }
 
-    pub(crate) fn set_suspended(&self, is_suspended: bool) {
+    pub(crate) fn phase(&self) -> StartupState {
+        self.inner().phase
+    }
+
+    pub(crate) fn set_availability(&self, impairment: Option<Impairment>, withdrawal: Option<Impairment>) {
         let mut inner = self.inner();
-        if std::mem::replace(&mut inner.is_suspended, is_suspended) != is_suspended {
+        let has_changed = self.withdrawal.send_if_modified(|current| std::mem::replace(current, withdrawal) != withdrawal);
+        if std::mem::replace(&mut inner.impairment, impairment) != impairment || has_changed {
             self.publish_startup(&inner);
         }
     }
 
-    /// Whether the member was suspended, and has not caught up since.
-    pub(crate) fn is_suspended(&self) -> bool {
-        self.inner().is_suspended
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.inner().impairment == Some(Impairment::CatchingUp)
     }
 
-    /// Waits until a member that serves clients is suspended.
-    pub(crate) async fn suspended(&self) {
-        self.serving().await;
-        let _ = self.startup.subscribe().wait_for(|state| *state == StartupState::Suspended).await;
+    /// Waits until the member has [withdrawn](replica::Availability).
+    pub(crate) async fn withdrawn(&self) {
+        let _ = self.withdrawal.subscribe().wait_for(Option::is_some).await;
+    }
+
+    /// Waits until the member is not withdrawn.
+    pub(crate) async fn available(&self) {
+        let _ = self.withdrawal.subscribe().wait_for(Option::is_none).await;
     }
 
     fn publish_startup(&self, inner: &StatusState) {
-        let state =
-            if inner.is_suspended && inner.phase != StartupState::Repairing { StartupState::Suspended } else { inner.phase };
+        let state = match (inner.phase, *self.withdrawal.borrow()) {
+            (StartupState::Repairing, _) => StartupState::Repairing,
+            _ if inner.impairment == Some(Impairment::DiskFull) => StartupState::Suspended(Impairment::DiskFull),
+            (StartupState::Serving, Some(impairment)) => StartupState::Suspended(impairment),
+            (phase, _) => phase,
+        };
         self.is_serving.store(state == StartupState::Serving, Ordering::Release);
         self.startup.send_replace(state);
     }

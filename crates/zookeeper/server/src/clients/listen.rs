@@ -7,6 +7,7 @@ use crate::net::address::ReservedPort;
 use crate::net::encryption::{ClientStream, ClientTls};
 use runtime::descriptors::ClientDescriptors;
 use runtime::task::spawn_local;
+use runtime::withdrawal::{reopen, reserve_port};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -43,6 +44,7 @@ pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: 
         }
     }
     spawn_local(panic_watch.task(close_idle_connections(clients.clone())));
+    spawn_local(panic_watch.task(super::availability::monitor(clients.clone())));
     spawn_local(panic_watch.task(sweep_watches(clients.clone())));
     spawn_local(panic_watch.task(super::kerberos_auth::dispatch_tokens(clients.clone())));
     Ok(())
@@ -87,7 +89,7 @@ impl Drop for HandshakeCountGuard {
     }
 }
 
-async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encryption) {
+async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Encryption) {
     if let Ok(address) = listener.local_addr() {
         match encryption {
             Encryption::None => info!(%address, "listening for clients"),
@@ -98,10 +100,19 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
     let (encryption, handshake_permits) = (Rc::new(encryption), Arc::new(Semaphore::new(HANDSHAKES_MAX)));
     let (handshakes_per_ip, descriptors) = (Rc::default(), ClientDescriptors::new(0));
     let mut stopping = clients.stopping.subscribe();
+    let mut withdrawal = clients.withdrawal.subscribe();
     loop {
         let accepted = tokio::select! {
             _ = stopping.wait_for(|&stopping| stopping) => return,
-            accepted = listener.accept() => accepted,
+            _ = withdrawal.wait_for(Option::is_some) => None,
+            accepted = listener.accept() => Some(accepted),
+        };
+        let Some(accepted) = accepted else {
+            listener = tokio::select! {
+                _ = stopping.wait_for(|&stopping| stopping) => return,
+                listener = pause(&clients, listener) => listener,
+            };
+            continue;
         };
         match accepted {
             Ok((stream, address)) if !descriptors.admit(&stream) => clients.on_descriptors_exhausted(address, descriptors),
@@ -144,6 +155,16 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
             }
         }
     }
+}
+
+/// Refuses connections while the server is withdrawn.
+async fn pause(clients: &Clients, listener: TcpListener) -> TcpListener {
+    let address = listener.local_addr().expect("a listener is bound");
+    drop(listener);
+    let reservation = reserve_port(address, false);
+    let _ = clients.withdrawal.subscribe().wait_for(Option::is_none).await;
+    drop(reservation);
+    reopen(|| async { ReservedPort::new(address)?.listen(clients.core.config().client_backlog) }).await
 }
 
 /// Performs the TLS handshake on the thread that will own the socket.

@@ -28,6 +28,7 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
     update_windows(core);
     let (status, storage, recorders) = (core.status(), core.shared.integrity().status(), &core.shared.recorders);
     let (hard_quotas_reached, soft_quotas_exceeded) = count_quotas(core);
+    let withdrawal = *clients.withdrawal.borrow();
     MemberFacts {
         leader: core.serving().then(|| status.leader.map(|leader| leader.0.to_string()).unwrap_or_default()),
         term: status.epoch,
@@ -40,6 +41,8 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         disk,
         is_disk_low: storage.has_reached(SpaceLevel::Scarce),
         is_disk_full: storage.has_reached(SpaceLevel::Low),
+        is_suspended: withdrawal == Some(replica::Impairment::DiskFull),
+        is_withdrawn: withdrawal.is_some(),
         certificates,
         reload_failures: monitors(core.config())
             .flat_map(|(port, files)| ReloadFailure::of_port(port, files.unusable_files()))

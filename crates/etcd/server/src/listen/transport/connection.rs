@@ -46,8 +46,8 @@ const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeouts for a client over the connection limit: to send its request, and to receive the response.
 const OVER_LIMIT_TIMEOUT: Duration = Duration::from_millis(250);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for which a suspended member completes calls. It gets no further entries, so its streams would never end.
-const SUSPENSION_DRAIN_TIMEOUT: Duration = Duration::from_millis(250);
+/// Time for which a withdrawn member completes calls. Its streams would never end.
+const WITHDRAWAL_DRAIN_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Serves client connections.
 #[derive(Clone)]
@@ -177,7 +177,7 @@ async fn serve_http1(
     let mut call = pin!(call.run(services, &router.client, &buffered));
     tokio::select! {
         () = &mut call => {}
-        () = router.suspended() => {}
+        () = router.withdrawn() => {}
         // Let a unary call finish, so that the client learns the outcome of its write.
         () = closed(closing) => if is_unary {
             let _ = timeout(DRAIN_TIMEOUT, call).await;
@@ -186,7 +186,7 @@ async fn serve_http1(
     Ok(())
 }
 
-/// Drives a connection. Shuts it down gracefully if the member stops or is suspended, or if the connection is over the limit.
+/// Drives a connection. Shuts it down gracefully if the member stops or withdraws, or if the connection is over the limit.
 async fn drive_connection<E, C: Future<Output = Result<(), E>>>(
     mut connection: Pin<&mut C>,
     shut_down: fn(Pin<&mut C>),
@@ -198,7 +198,7 @@ async fn drive_connection<E, C: Future<Output = Result<(), E>>>(
         // GOAWAY must precede the end of the watch streams, or their clients reopen them on this connection.
         () = closed(closing) => Duration::MAX,
         result = &mut connection => return result,
-        () = router.suspended() => SUSPENSION_DRAIN_TIMEOUT,
+        () = router.withdrawn() => WITHDRAWAL_DRAIN_TIMEOUT,
         // Serve one request, then close the connection.
         first_request = async { timeout(OVER_LIMIT_TIMEOUT, router.request_received.notified()).await }, if router.guards.is_over_limit => {
             if first_request.is_ok() { DRAIN_TIMEOUT } else { OVER_LIMIT_TIMEOUT }

@@ -4,7 +4,7 @@ use super::deadline::{self, Deadline, TIMEOUT};
 use super::gateway::websocket::{self, WebSocketCall};
 use super::grpc::{self, GrpcCall};
 use super::guards::{Guards, Route, is_grpc};
-use super::{access, body_error_status, gateway, http, top};
+use super::{ClientPortApis, access, body_error_status, gateway, http, top};
 use crate::listen::context::ClientServiceContext;
 use crate::listen::limits::requests::CALL_BYTES;
 use crate::listen::limits::responses::CHARGED_RESPONSE_BYTES_MIN;
@@ -72,10 +72,10 @@ impl PerConnectionRouter {
         self.services.get().map(|services| &services.ctx.status).filter(|status| !status.is_serving()).cloned()
     }
 
-    /// Waits until the member is suspended. Its clients must then move to another.
-    pub(super) async fn suspended(&self) {
-        match self.services.get() {
-            Some(services) => services.ctx.status.suspended().await,
+    /// Waits until the member has withdrawn. Its clients must then move to another.
+    pub(super) async fn withdrawn(&self) {
+        match self.services.get().filter(|_| self.guards.apis != ClientPortApis::MetricsOnly) {
+            Some(services) => services.ctx.status.withdrawn().await,
             None => std::future::pending().await,
         }
     }

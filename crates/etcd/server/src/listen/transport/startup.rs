@@ -24,7 +24,7 @@ pub(super) async fn admit(services: &Services, path: &str, streams: &StreamBudge
         if ctx.config.anonymous_cluster_info || has_auth_state(services).await {
             return Ok(());
         }
-    } else if is_watch || ctx.status.startup() != StartupState::Suspended {
+    } else if is_watch || !matches!(ctx.status.startup(), StartupState::Suspended(_)) {
         // Many clients do not reopen a watch after an error.
         let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.status.serving()).await;
     }
