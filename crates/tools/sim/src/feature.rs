@@ -23,11 +23,13 @@ pub(crate) enum Feature {
     SessionUpgrades,
     /// ZooKeeper: `readonlymode.enabled`.
     ReadOnlyMode,
+    /// Both: disks of limited size, and the decisions that depend on their free space.
+    DiskSizes,
 }
 
 impl Feature {
     /// Each feature with its target, and the percentage of seeds that enable it.
-    const ALL: [(Feature, SimTarget, u64); 9] = [
+    const ALL: [(Feature, SimTarget, u64); 11] = [
         (Feature::Auth, SimTarget::Etcd, 50),
         (Feature::Alarms, SimTarget::Etcd, 50),
         (Feature::MembershipChecks, SimTarget::Etcd, 75),
@@ -37,6 +39,8 @@ impl Feature {
         (Feature::LocalSessions, SimTarget::ZooKeeper, 33),
         (Feature::SessionUpgrades, SimTarget::ZooKeeper, 66),
         (Feature::ReadOnlyMode, SimTarget::ZooKeeper, 50),
+        (Feature::DiskSizes, SimTarget::Etcd, 25),
+        (Feature::DiskSizes, SimTarget::ZooKeeper, 25),
     ];
 
     /// Draws a run's features. The recovery scenario has none, because it measures the default settings.

@@ -43,6 +43,7 @@ mod codec;
 mod compound_faults;
 mod describe;
 mod disk;
+mod disk_space;
 mod driver;
 mod event_queue;
 mod fault;

@@ -1,5 +1,6 @@
 //! Simulates a process's disk I/O: snapshot writing, and the log thread with its group commit.
 
+use crate::disk_space::SAMPLE_INTERVAL;
 use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::member::{DiskEvent, LogJob, LogThreadState, Process};
@@ -33,6 +34,10 @@ pub(crate) fn on_disk<P: SystemUnderTest>(world: &mut World<P>, member: usize, i
 
 /// Writes all queued jobs as one batch and starts a sync.
 fn take_jobs<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
+    if world.members[member].space.blocks_log {
+        world.process(member).log_thread = LogThreadState::Waking;
+        return world.schedule_disk_event(member, SAMPLE_INTERVAL, DiskEvent::Wake);
+    }
     let disk = world.members[member].disk.clone();
     let syncs_before = disk.dir_syncs();
     let Process { log_jobs, log_schedule, log_thread, store, .. } = world.process(member);

@@ -3,6 +3,7 @@
 use crate::checked_core::CheckedCore;
 use crate::clock::Clock;
 use crate::disk::SimDisk;
+use crate::disk_space::DiskSpace;
 use crate::member_queues::MemberQueues;
 use crate::system_under_test::{Machine, ReceivedSnapshot, SystemUnderTest};
 use crate::world::SimEvent;
@@ -15,6 +16,7 @@ use storage::LogSchedule;
 /// A running or stopped member.
 pub(crate) struct Member<P: SystemUnderTest> {
     pub(crate) disk: SimDisk,
+    pub(crate) space: DiskSpace,
     pub(crate) clock: Clock,
     pub(crate) process: Option<Process<P>>,
     /// Number of process starts.

@@ -2,6 +2,7 @@
 
 use crate::clock::Clock;
 use crate::disk::SimDisk;
+use crate::disk_space::DiskSpace;
 use crate::member::{Member, Process, RestartPolicy};
 use crate::plan::Plan;
 use crate::system_under_test::SystemUnderTest;
@@ -52,6 +53,7 @@ fn new_member<P: SystemUnderTest>(plan: &Plan<P>, rng: &mut Rng) -> Member<P> {
     let rate = 1_000_000 + rng.below(2 * plan.drift * 1_000 + 1) - plan.drift * 1_000;
     Member {
         disk: SimDisk::new(rng.fork()),
+        space: DiskSpace::default(),
         clock: Clock::new(local, if rng.one_in(1, 2) { rate } else { 1_000_000 }),
         process: None,
         incarnation: 0,

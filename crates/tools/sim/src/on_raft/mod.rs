@@ -316,7 +316,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         configuration: &Configuration,
         now: Instant,
     ) -> raft::Raft {
-        let is_witness = S::HAS_DATA_FILE && state.applied.index < state.base.index;
+        let is_witness = S::HAS_DATA_FILE && state.applied.index < state.base.index || world.members[member].space.has_discarded;
         let recovered = raft::Recovered {
             promise: state.hard_state,
             base: state.base,

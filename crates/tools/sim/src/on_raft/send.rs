@@ -106,6 +106,9 @@ pub(crate) fn on_deliver<S: Stack>(
     if !world.network.can_send(from, to) {
         return;
     }
+    if world.members[to].space.is_suspended && matches!(message.body, Body::Append { .. }) {
+        return;
+    }
     if world.members[from].incarnation != from_incarnation {
         world.trace.faults.count(Fault::LateDelivery);
     }

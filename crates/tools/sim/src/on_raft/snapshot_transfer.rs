@@ -101,7 +101,7 @@ pub(crate) fn on_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, transfe
             let same_link = world.links.current_link(&world.members, from, to) == link;
             let can_post = world.network.can_send(from, to) && world.network.may_dial(from, to);
             let reachable = can_post && same_link && world.members[to].process.is_some();
-            if !reachable || !receive(world, from, to, transfer_id, snapshot, &chunks) {
+            if !reachable || world.members[to].space.is_suspended || !receive(world, from, to, transfer_id, snapshot, &chunks) {
                 return world.schedule_after(Duration::from_millis(200), stage_event(Stage::Finished { delivered: false }));
             }
             let (latency, incarnation) = (world.members.sync_latency(to), world.members[to].incarnation);

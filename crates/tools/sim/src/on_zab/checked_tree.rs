@@ -3,6 +3,8 @@
 //! Registers are children of the root node. They exist from the start, along with one permanent session per server for the
 //! register clients. All other sessions belong to [`super::session_clients`], which connect to [`super::client_ports`].
 
+mod space;
+
 use super::client_ports::ClientPortEvent;
 use super::server_changes::ensemble;
 use super::session_clients::SessionClientsAndPorts;
@@ -67,6 +69,7 @@ impl Stack for ZooKeeperStack {
 
     fn start_clients(world: &mut World<Zab<ZooKeeperStack>>) {
         session_clients::start_session_clients(world);
+        space::schedule_space_sample(world);
     }
 
     fn respond_to_client(
@@ -87,7 +90,10 @@ impl Stack for ZooKeeperStack {
     }
 
     fn on_stack_event(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
-        session_clients::on_session_client(world, client);
+        match client {
+            space::SAMPLER => space::on_space_sample(world),
+            _ => session_clients::on_session_client(world, client),
+        }
     }
 
     fn on_serving(world: &mut World<Zab<ZooKeeperStack>>, member: usize, serving: bool) {

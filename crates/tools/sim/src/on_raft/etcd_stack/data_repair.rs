@@ -76,6 +76,12 @@ pub(super) fn on_data_file_opened(
     }
     checker.borrow_mut().members[member].snapshot = 0;
     let disk = members[member].disk.disk();
+    if members[member].space.has_discarded {
+        let is_missing = disk.open(FILE).is_err();
+        members[member].space.has_discarded = is_missing;
+        members[member].silently_corrupt = is_missing;
+        return;
+    }
     let last = repair::history(&disk).into_iter().rfind(|record| record.damage.component == Component::DataFile);
     if last.is_some_and(|record| record.state == State::Repaired) && disk.open(SET_ASIDE).is_ok() {
         members[member].silently_corrupt = false;

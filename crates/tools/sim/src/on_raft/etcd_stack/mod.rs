@@ -3,7 +3,7 @@
 //! Registers are stored as keys. There are three additional kinds of clients: [`kv_clients`] send transactions and reads,
 //! [`lease_clients`] hold leases, and [`watch_clients`] watch keys. [`server`] runs each member's housekeeping like the real
 //! server, [`views`] serves key reads, and [`keyspace_checker`] checks all results and responses.
-//! Some seeds add [`auth_clients`], [`alarms`] and the server's [`membership`] decisions.
+//! Some seeds add [`auth_clients`], [`alarms`], limited disk [`space`] and the server's [`membership`] decisions.
 
 mod alarms;
 mod auth_clients;
@@ -22,6 +22,7 @@ mod membership;
 mod model;
 mod read_index;
 mod server;
+mod space;
 mod startup;
 mod views;
 mod watch_clients;
@@ -111,6 +112,8 @@ enum Requester {
     LeaseClient(usize),
     /// The member itself, announcing its attributes at startup.
     Startup,
+    /// The member itself, checking whether it can serve.
+    Availability,
     /// A client whose next request does not depend on the response.
     Stateless,
 }
@@ -121,6 +124,7 @@ impl fmt::Display for Requester {
             Requester::KvClient(client) => write!(f, "KvClient({client})"),
             Requester::LeaseClient(client) => write!(f, "LeaseClient({client})"),
             Requester::Stateless => f.write_str("a client"),
+            Requester::Availability => f.write_str("Availability"),
             Requester::Startup => f.write_str("Startup"),
         }
     }
@@ -258,7 +262,7 @@ fn start_etcd_clients(world: &mut EtcdWorld) {
     if world.plan.uses(Feature::Auth) {
         world.clients.schedule_soon(&mut world.time, EtcdEvent::AuthClientActs);
     }
-    if world.plan.uses(Feature::Alarms) {
+    if world.plan.uses(Feature::Alarms) || world.plan.uses(Feature::DiskSizes) {
         world.clients.schedule_soon(&mut world.time, EtcdEvent::AlarmClientActs);
     }
 }
@@ -342,6 +346,7 @@ fn deliver_response(world: &mut EtcdWorld, member: usize, token: u64, outcome: R
         Requester::KvClient(client) => world.clients.on_kv_response(client, token, &outcome),
         Requester::LeaseClient(client) => lease_clients::on_lease_response(world, client, member, token, outcome),
         Requester::Stateless => {}
+        Requester::Availability => world.clients.servers[member].space.has_read |= matches!(outcome, RequestResult::Read(..)),
         Requester::Startup => startup::on_announce_response(world, member, &outcome),
     }
 }
@@ -364,7 +369,11 @@ fn await_clients_served(world: &mut EtcdWorld, core: &[usize]) {
         if has_alarms && world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
             return world.violate(Invariant::Liveness, "the healed core does not disarm its alarms");
         }
-        if !has_alarms && leases.is_empty() && missing.iter().all(Option::is_none) {
+        let withdrawn = core.iter().find(|&&member| space::has_yet_to_return(&world.clients.servers[member]));
+        if let Some(member) = withdrawn.filter(|_| world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT) {
+            return world.violate(Invariant::Liveness, format!("m{} has room, but stays withdrawn", member + 1));
+        }
+        if !has_alarms && withdrawn.is_none() && leases.is_empty() && missing.iter().all(Option::is_none) {
             return;
         }
         if !leases.is_empty() && world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {

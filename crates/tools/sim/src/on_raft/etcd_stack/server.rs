@@ -5,6 +5,7 @@ use super::data_repair::RepairStep;
 use super::flushes::PendingFlush;
 use super::membership::SimMembership;
 use super::read_index::ReadIndexes;
+use super::space::{self, SimSpace};
 use super::startup::SimStartup;
 use super::views::{View, ViewRead};
 use super::{
@@ -51,6 +52,11 @@ pub(super) enum EtcdEvent {
     },
     /// A member samples its links and its learner.
     SampleMembership {
+        member: usize,
+        incarnation: u64,
+    },
+    /// A member samples its disk.
+    SampleSpace {
         member: usize,
         incarnation: u64,
     },
@@ -139,6 +145,7 @@ impl EtcdEvent {
             | EtcdEvent::RepeatRead { member, .. }
             | EtcdEvent::StartReadIndex { member, .. }
             | EtcdEvent::SampleMembership { member, .. }
+            | EtcdEvent::SampleSpace { member, .. }
             | EtcdEvent::Repair { member, .. }
             | EtcdEvent::Housekeeping { member, .. }
             | EtcdEvent::Tick { member, .. }
@@ -161,6 +168,7 @@ pub(super) struct SimEtcdServer {
     pub(super) view: Option<View>,
     pub(super) read_indexes: ReadIndexes,
     pub(super) membership: SimMembership,
+    pub(super) space: SimSpace,
     /// Number of the data file last reported to housekeeping.
     pub(super) file_number: u64,
     /// For each stream: its client, and when its last response arrives.
@@ -206,6 +214,7 @@ impl SimEtcdServer {
             view: None,
             read_indexes: ReadIndexes::new(),
             membership: SimMembership::default(),
+            space: SimSpace::default(),
             file_number: 0,
             streams: SmallMap::new(),
             buffered_bytes: SmallMap::new(),
@@ -296,6 +305,7 @@ impl EtcdWorld {
             self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options);
             startup::begin_startup(self, member);
             membership::schedule_membership_sample(self, member);
+            space::schedule_space_sample(self, member);
             self.clients.servers[member].flushes_hang = self.clients.rng.one_in(1, 3);
         }
         let server = &mut self.clients.servers[member];
@@ -475,6 +485,9 @@ impl EtcdWorld {
             EtcdEvent::SampleMembership { member, incarnation } if self.is_running(member, incarnation) => {
                 membership::on_membership_sample(self, member)
             }
+            EtcdEvent::SampleSpace { member, incarnation } if self.is_running(member, incarnation) => {
+                space::on_space_sample(self, member)
+            }
             EtcdEvent::Renew { client, member, keep_alive } => lease_clients::on_renew(self, client, member, keep_alive),
             EtcdEvent::DeliverResponse { client, stream, response } => self.clients.on_response(client, stream, response),
             EtcdEvent::Housekeeping { member, incarnation } if self.is_running(member, incarnation) => {
@@ -518,6 +531,7 @@ impl EtcdWorld {
             | EtcdEvent::Announce { .. }
             | EtcdEvent::StartReadIndex { .. }
             | EtcdEvent::SampleMembership { .. }
+            | EtcdEvent::SampleSpace { .. }
             | EtcdEvent::Repair { .. }
             | EtcdEvent::ReadView { .. }
             | EtcdEvent::Hash { .. }

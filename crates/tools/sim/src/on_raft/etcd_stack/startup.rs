@@ -19,7 +19,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The startup of one process.
 pub(super) struct SimStartup {
-    machine: Startup,
+    pub(super) machine: Startup,
     /// The cluster's commit index when the process started.
     committed_before: u64,
 }
@@ -76,5 +76,6 @@ pub(super) fn advance_startup(
 pub(super) fn serves_clients(servers: &[SimEtcdServer], members: &Members<Raft<EtcdStack>>, member: usize) -> bool {
     let server = &servers[member];
     members.is_running(member, server.incarnation)
+        && !server.space.condition.is_withdrawn
         && server.startup.as_ref().is_some_and(|startup| startup.machine.state() == StartupState::Serving)
 }
