@@ -59,7 +59,11 @@ fn membership_change_does_not_overtake_queued_writes() {
     member.run_replica(now, Event::Requests(vec![(RequestToken(99), "f".into())]));
     let Some(write @ ProtocolCommand::Propose { leadership, .. }) = member.commands.pop_back() else { panic!("no proposal") };
     member.protocol.on_command(now, write, &mut effects);
-    member.protocol.on_command(now, ProtocolCommand::Reconfigure { leadership, change: "change".into() }, &mut effects);
+    member.protocol.on_command(
+        now,
+        ProtocolCommand::Reconfigure { leadership, change: "change".into(), call: replica::CallHandle::default() },
+        &mut effects,
+    );
     let logged = effects
         .into_iter()
         .filter_map(|effect| if let ProtocolEffect::Persist(persist) = effect { persist.append } else { None });

@@ -38,6 +38,7 @@ mod read_index;
 mod snapshot_search;
 mod space;
 mod startup;
+mod stream_silence;
 mod sweeper;
 #[cfg(test)]
 mod testing;
@@ -59,6 +60,7 @@ pub use read_index::{ReadIndexRequest, SharedReadIndex};
 pub use snapshot_search::{SearchAction, SnapshotSearch};
 pub use space::{SpaceAction, SpaceView, StorageCondition, TransferBackoff};
 pub use startup::{Startup, StartupState};
+pub use stream_silence::{STREAM_IDLE_TIMEOUT, StreamSilence};
 pub use sweeper::{ChecksumScope, HashJob};
 pub use token_grace::TokenGrace;
 pub use watchers::WatchStreamRequest;

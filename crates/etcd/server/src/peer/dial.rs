@@ -10,6 +10,7 @@ use super::{Peer, TransportState, validate};
 use crate::net::address::connect;
 use bytes::Bytes;
 use consensus::NodeId;
+use etcd_member::STREAM_IDLE_TIMEOUT;
 use etcd_wire::Malformed;
 use etcd_wire::peer::ReceivedMessage;
 use etcd_wire::peer::http::{RAFT_TO, Rejection, SERVER_VERSION, StreamType};
@@ -31,8 +32,6 @@ const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// Dial interval after repeated identity check failures, which only an operator can resolve.
 const REJECTED_REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 const REJECTIONS_BEFORE_BACKOFF: u32 = 10;
-/// Idle timeout of a stream: three link heartbeat intervals.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type StreamResponse = Response<StreamReader<Stream>>;
 
@@ -146,9 +145,9 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
     let address = socket.peer_addr().ok();
     let stream = shared.client.wrap_socket(url, socket).await.map_err(DialError::Tls)?;
     let (path, headers) = (kind.path(shared.identity.me), headers(shared, peer, url));
-    let response = timeout(IDLE_TIMEOUT, get(stream, &path, &headers))
+    let response = timeout(STREAM_IDLE_TIMEOUT, get(stream, &path, &headers))
         .await
-        .map_err(|_| DialError::TimedOut(IDLE_TIMEOUT))?
+        .map_err(|_| DialError::TimedOut(STREAM_IDLE_TIMEOUT))?
         .map_err(DialError::Http)?;
     shared.log_response_mismatch(peer.id, url, response.headers());
     let response = check_response(shared, peer, response).await?;
@@ -187,7 +186,7 @@ async fn check_response(shared: &TransportState, peer: &Peer, response: StreamRe
         StatusCode::OK => Ok(response),
         StatusCode::GONE => Err(DialError::Removed),
         status => {
-            let text = timeout(IDLE_TIMEOUT, response.into_body().text()).await.unwrap_or_default();
+            let text = timeout(STREAM_IDLE_TIMEOUT, response.into_body().text()).await.unwrap_or_default();
             Err(if status == DUPLICATE_STATUS {
                 PeerIdentityError::Duplicate(text).into()
             } else {
@@ -208,11 +207,11 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
     let mut rejected = RejectedMessageLog::default();
     // Resetting one timer is cheaper than creating one per frame.
-    let mut idle_timer = pin!(sleep(IDLE_TIMEOUT));
+    let mut idle_timer = pin!(sleep(STREAM_IDLE_TIMEOUT));
     // If the peer has restarted at another address, nothing closes this connection.
     let mut link_lost = pin!(peer.link.next_loss());
     let end = loop {
-        idle_timer.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
+        idle_timer.as_mut().reset(Instant::now() + STREAM_IDLE_TIMEOUT);
         let (count, data) = tokio::select! {
             biased;
             read = body.read(decoder.spare_frame_capacity()) => match read {
@@ -228,6 +227,9 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
             () = &mut idle_timer => break StreamEnd::Abandoned,
         };
         received.inc_by(count as u64);
+        if kind == StreamType::Message {
+            peer.outbox(kind).on_received();
+        }
         match deliver(shared, &stream, &mut decoder, data, &mut body.blocks, &mut rejected).await {
             Ok(true) => {}
             Ok(false) => break StreamEnd::Abandoned,

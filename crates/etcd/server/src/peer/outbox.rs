@@ -4,11 +4,18 @@
 //! always justifies a write and a wake-up. Raft tolerates lost and delayed messages (§5.1), so the queue drops an empty append
 //! that is immediately followed by another append. A repeated acknowledgement is held until the next message, at the latest the
 //! next heartbeat response.
+//!
+//! Nothing repeats a forwarded write, so it is not sent on a stream that the peer [may have abandoned](StreamSilence). That stream
+//! is ended instead, and the write waits until the peer has dialed again.
 
 use super::outgoing::OutgoingMessage;
 use bytes::Bytes;
+use consensus::Instant;
+use etcd_member::{STREAM_IDLE_TIMEOUT, StreamSilence};
 use raft::{Body, Message};
+use runtime::clock::Clock;
 use std::collections::VecDeque;
+use std::mem::take;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
@@ -22,13 +29,19 @@ const BYTES_MAX: usize = 96 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     state: Mutex<State>,
+    clock: Clock,
 }
 
 #[derive(Debug, Default)]
 struct State {
     /// Sequence number of the current connection, or 0 before the first.
     generation: u64,
-    attached: bool,
+    /// Present while a connection is attached.
+    silence: Option<StreamSilence>,
+    /// Set when the connection must end. Until this time, forwarded writes wait for the next one.
+    redial_deadline: Option<Instant>,
+    /// Forwarded writes for the next connection. They count towards the limits.
+    held: VecDeque<OutgoingMessage>,
     queue: VecDeque<OutgoingMessage>,
     bytes: usize,
     waker: Option<Waker>,
@@ -54,14 +67,14 @@ pub(crate) struct QueueReader {
 }
 
 impl Outbox {
-    /// Attaches a new connection and discards the messages queued for the previous one.
+    /// Attaches a new connection and discards the messages queued for the previous one, except forwarded writes.
     pub(crate) fn attach(self: &Arc<Outbox>) -> QueueReader {
         let mut state = self.state();
         state.generation += 1;
-        state.attached = true;
-        state.queue.clear();
-        state.bytes = 0;
-        state.acknowledged = None;
+        state.discard_queue();
+        state.queue = take(&mut state.held);
+        state.silence = Some(StreamSilence::new(self.clock.now()));
+        state.redial_deadline = None;
         if let Some(waker) = state.waker.take() {
             waker.wake();
         }
@@ -69,13 +82,22 @@ impl Outbox {
     }
 
     pub(crate) fn push(&self, outgoing: impl Into<OutgoingMessage>) -> PushResult {
-        let outgoing = outgoing.into();
+        self.push_at(|| self.clock.now(), outgoing.into())
+    }
+
+    fn push_at(&self, now: impl FnOnce() -> Instant, outgoing: OutgoingMessage) -> PushResult {
         let mut state = self.state();
-        if !state.attached {
+        let is_held = outgoing.has_calls() && state.await_redial_if_suspect(now());
+        if state.silence.is_none() && !is_held {
             return PushResult::Detached(outgoing);
         }
-        if state.queue.len() >= MESSAGES_MAX || state.bytes >= BYTES_MAX {
+        if state.queue.len() + state.held.len() >= MESSAGES_MAX || state.bytes >= BYTES_MAX {
             return PushResult::Full;
+        }
+        if is_held {
+            state.bytes += estimated_size(&outgoing.message);
+            state.held.push_back(outgoing);
+            return PushResult::Queued;
         }
 
         let message = &outgoing.message;
@@ -105,13 +127,40 @@ impl Outbox {
         }
     }
 
+    /// Records that data has arrived on the peer's stream of the same type.
+    pub(crate) fn on_received(&self) {
+        if let Some(silence) = &mut self.state().silence {
+            silence.on_received(self.clock.now());
+        }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("lock poisoned")
     }
 }
 
+impl State {
+    /// Ends a connection that the peer may have abandoned. Returns whether a forwarded write must wait for the next one.
+    fn await_redial_if_suspect(&mut self, now: Instant) -> bool {
+        if self.silence.is_some_and(|silence| silence.may_be_abandoned(now)) {
+            self.redial_deadline = Some(now + STREAM_IDLE_TIMEOUT);
+            if let Some(waker) = self.waker.take() {
+                waker.wake();
+            }
+        }
+        self.redial_deadline.is_some_and(|deadline| now < deadline)
+    }
+
+    /// Keeps only the forwarded writes, for the next connection.
+    fn discard_queue(&mut self) {
+        self.held = take(&mut self.queue).into_iter().filter(OutgoingMessage::has_calls).chain(take(&mut self.held)).collect();
+        self.bytes = self.held.iter().map(|outgoing| estimated_size(&outgoing.message)).sum();
+        self.acknowledged = None;
+    }
+}
+
 impl QueueReader {
-    /// Polls for the next message. Returns `None` once another connection has attached.
+    /// Polls for the next message. Returns `None` once another connection has attached, or is awaited.
     pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Message>> {
         let mut state = self.outbox.state();
         if state.generation != self.generation {
@@ -123,6 +172,9 @@ impl QueueReader {
                 return Poll::Ready(Some(message));
             }
         }
+        if state.redial_deadline.is_some() {
+            return Poll::Ready(None);
+        }
         state.waker = Some(cx.waker().clone());
         Poll::Pending
     }
@@ -132,7 +184,8 @@ impl Drop for QueueReader {
     fn drop(&mut self) {
         let mut state = self.outbox.state();
         if state.generation == self.generation {
-            *state = State { generation: self.generation, ..State::default() };
+            state.discard_queue();
+            (state.silence, state.waker) = (None, None);
         }
     }
 }
@@ -259,11 +312,33 @@ mod tests {
 
         let outbox = Arc::new(Outbox::default());
         let reader = outbox.attach();
-        outbox.push(calls.attach_to(propose(&[&first.0])));
-        outbox.push(calls.attach_to(propose(&[&second.0, &awaited.0])));
+        outbox.push_at(|| Instant::ZERO, calls.attach_to(propose(&[&first.0])));
+        outbox.push_at(|| Instant::ZERO, calls.attach_to(propose(&[&second.0, &awaited.0])));
         drop((first, second));
         assert_eq!(reader.poll_next(&mut Context::from_waker(Waker::noop())), Poll::Ready(Some(propose(&[&awaited.0]))));
         assert_eq!(outbox.state().bytes, 0);
+    }
+
+    #[test]
+    fn write_waits_for_a_new_stream_after_a_silence() {
+        let write = |term| {
+            let data = Bytes::from("a");
+            let mut calls = ForwardedCalls::default();
+            calls.insert(&data, &replica::CallHandle::default());
+            calls.attach_to(Message { term, body: Body::Propose { proposals: vec![(EntryKind::Command, data)] } })
+        };
+        let outbox = Arc::new(Outbox::default());
+        let old = outbox.attach();
+        let now = outbox.clock.now() + STREAM_IDLE_TIMEOUT;
+        outbox.push_at(|| now, write(1));
+        outbox.push(message(2));
+        assert_eq!([next(&old), next(&old)], [Some(2), None].map(Poll::Ready));
+
+        drop(old);
+        outbox.push_at(|| now, write(3));
+        assert!(matches!(outbox.push_at(|| now + STREAM_IDLE_TIMEOUT, write(4)), PushResult::Detached(_)));
+        let new = outbox.attach();
+        assert_eq!([next(&new), next(&new), next(&new)], [Poll::Ready(Some(1)), Poll::Ready(Some(3)), Poll::Pending]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub(crate) struct OutgoingMessage {
     pub(super) message: Message,
-    /// The call of each write that the message forwards.
+    /// The call of each write that the message forwards. Empty for writes that are returned to their member.
     calls: Vec<CallHandle>,
 }
 
@@ -21,6 +21,11 @@ pub(crate) struct ForwardedCalls {
 }
 
 impl OutgoingMessage {
+    /// Whether the message forwards writes of this member's clients.
+    pub(super) fn has_calls(&self) -> bool {
+        !self.calls.is_empty()
+    }
+
     /// Removes the writes of ended calls. Returns `None` if no write remains: a Go leader panics on an empty proposal.
     pub(super) fn without_abandoned(mut self) -> Option<Message> {
         if let Body::Propose { proposals } = &mut self.message.body {
@@ -47,8 +52,8 @@ impl ForwardedCalls {
 
     pub(crate) fn attach_to(&mut self, message: Message) -> OutgoingMessage {
         let Body::Propose { proposals } = &message.body else { return message.into() };
-        let calls = proposals.iter().map(|(_, write)| self.by_address.remove(&write.as_ptr().addr()).unwrap_or_default().1);
-        OutgoingMessage { calls: calls.collect(), message }
+        let calls = proposals.iter().map(|(_, write)| self.by_address.remove(&write.as_ptr().addr()).map(|(_, call)| call));
+        OutgoingMessage { calls: calls.collect::<Option<_>>().unwrap_or_default(), message }
     }
 
     pub(crate) fn clear(&mut self) {

@@ -71,7 +71,8 @@ impl Body for StreamBody {
                     let envelope = Envelope { from: this.shared.identity.me, to: this.peer.id, message };
                     this.encoder.encode(&envelope, &mut batch);
                 }
-                // A newer connection has taken over, so this close does not indicate a peer failure.
+                Poll::Ready(None) if batch.written() > 0 => break,
+                // A newer connection takes over, so this close does not indicate a peer failure.
                 Poll::Ready(None) => {
                     this.stream.set_end(StreamEnd::Abandoned);
                     return Poll::Ready(None);
