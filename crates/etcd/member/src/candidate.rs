@@ -5,6 +5,7 @@
 //!
 //! Each call therefore *claims* the key by writing it, and its deletion applies only while that is the key's last write. A call
 //! succeeds only if it has the last claim while the key is the oldest. Calls that find the key in that position never delete it.
+//! So no deletion can follow a success, and a member that remembers one omits the claim, which Go etcd does not write.
 
 use alloc::vec::Vec;
 use alloc::{format, vec};
@@ -27,12 +28,15 @@ pub struct CandidateKey {
 /// The result of [`CandidateKey::enqueue`].
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate {
-    /// The revision of this call's claim.
+    /// The revision of this call's claim, or the current one if it needed none.
     pub claimed: i64,
+    /// The revision that Go etcd reports, which precedes a write to an existing key.
+    pub reported: i64,
     /// The key's create revision.
     pub created: i64,
     /// Whether an older key exists.
     pub must_wait: bool,
+    is_new: bool,
 }
 
 /// The condition for deleting the key of an ended call.
@@ -53,15 +57,23 @@ impl CandidateKey {
         CandidateKey { key, lease, oldest }
     }
 
-    /// Creates or claims the key. Without a `value`, an existing key keeps its own.
-    pub fn enqueue(&self, value: Option<Bytes>) -> TxnRequest {
+    /// Creates or claims the key. Without a `value`, an existing key keeps its own. `granted` is the create revision of a key
+    /// with which a call has succeeded, or 0.
+    pub fn enqueue(&self, value: Option<Bytes>, granted: i64) -> TxnRequest {
         let put = |value| Op::Put(PutRequest { key: self.key.clone(), value, lease: self.lease, ..PutRequest::default() });
+        let unchanged = [Some(CompareFieldAndValue::Create(granted)), value.clone().map(CompareFieldAndValue::Value)];
+        let claim = TxnRequest {
+            compare: unchanged.into_iter().flatten().map(|operand| self.equals(operand)).collect(),
+            success: Vec::new(),
+            failure: vec![value.clone().map_or_else(|| self.touch(), put)],
+        };
+
         let oldest = Op::Range(self.oldest.clone());
         let own = Op::Range(RangeRequest { key: self.key.clone(), ..RangeRequest::default() });
         TxnRequest {
             compare: vec![self.equals(CompareFieldAndValue::Create(0))],
-            success: vec![put(value.clone().unwrap_or_default()), oldest.clone()],
-            failure: vec![value.map_or_else(|| self.touch(), put), oldest, own],
+            success: vec![put(value.unwrap_or_default()), oldest.clone()],
+            failure: vec![Op::Txn(claim), oldest, own],
         }
     }
 
@@ -105,12 +117,14 @@ impl Candidate {
     pub fn new(result: &TxnResult) -> Candidate {
         let created = first_kv(result, 2).map_or(result.revision, |own| own.create_revision);
         let must_wait = first_kv(result, 1).is_some_and(|owner| owner.create_revision != created);
-        Candidate { claimed: result.revision, created, must_wait }
+        let is_rewritten = matches!(result.responses.first(), Some(OpResult::Txn(claim)) if !claim.succeeded);
+        let reported = result.revision - i64::from(is_rewritten);
+        Candidate { claimed: result.revision, reported, created, must_wait, is_new: result.succeeded }
     }
 
     /// Whether the key is deleted unless the call succeeds. Otherwise, the client may hold the lock from an earlier call.
     pub fn needs_withdrawal(&self) -> bool {
-        self.must_wait || self.created == self.claimed
+        self.must_wait || self.is_new
     }
 }
 
@@ -153,7 +167,7 @@ mod tests {
         }
 
         fn enqueue(&mut self, lease: i64) -> Candidate {
-            let KeyspaceResponse::Txn(result) = self.apply(Command::Txn(key(lease).enqueue(None))) else { panic!() };
+            let KeyspaceResponse::Txn(result) = self.apply(Command::Txn(key(lease).enqueue(None, 0))) else { panic!() };
             Candidate::new(&result)
         }
 
@@ -171,6 +185,14 @@ mod tests {
     fn key(lease: i64) -> CandidateKey {
         let all = RangeRequest { key: "a/".into(), range_end: "a0".into(), ..RangeRequest::default() };
         CandidateKey::new(RangeRequest { sort_order: SortOrder::Ascend, sort_target: SortTarget::Create, ..all }, lease)
+    }
+
+    #[test]
+    fn known_holder_locks_again_without_a_write() {
+        let (mut lock, holder, waiter) = Lock::contended();
+        let KeyspaceResponse::Txn(result) = lock.apply(Command::Txn(key(1).enqueue(None, holder.created))) else { panic!() };
+        assert_eq!(result.revision, waiter.created);
+        assert!(!Candidate::new(&result).needs_withdrawal());
     }
 
     #[test]

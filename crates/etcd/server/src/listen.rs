@@ -12,6 +12,7 @@
 
 mod caller;
 mod context;
+mod granted_locks;
 mod limits;
 mod reads;
 mod services;

@@ -1,5 +1,6 @@
 //! Shared state and helpers for client request handlers.
 
+use super::granted_locks::GrantedLocks;
 use super::limits::responses::ClientBudgets;
 use super::limits::retry::{Backoff, overloaded, wait_for_capacity};
 use crate::auth::{Authenticator, PasswordWorkers};
@@ -54,6 +55,7 @@ pub(crate) struct ClientServiceContext {
     pub(super) watches: WatchHandle,
     pub(super) status: SharedStatus,
     pub(super) lessor: LeaseQueryForwarder,
+    pub(super) granted_locks: Arc<GrantedLocks>,
     pub(super) diagnosis: Arc<Diagnosis>,
     pub(super) snapshotting: Arc<SnapshotTransfers>,
     pub(super) metrics: Arc<Metrics>,
@@ -92,6 +94,7 @@ impl ClientServiceContext {
             watches: member.watches.clone(),
             status: member.status.clone(),
             lessor: member.lessor.clone(),
+            granted_locks: Arc::new(GrantedLocks::new()),
             diagnosis: member.diagnosis.clone(),
             snapshotting: member.snapshots.clone(),
             metrics: member.metrics.clone(),

@@ -69,6 +69,7 @@ impl LockOrElectionHandle {
         match self.wait_for_turn(&key, candidate).await {
             Ok(revision) => {
                 guard.keep();
+                self.ctx.granted_locks.insert(&key.key, candidate.created);
                 Ok(revision.map(|revision| Ownership { key: key.key, candidate, revision }))
             }
             Err(status) => {
@@ -83,7 +84,7 @@ impl LockOrElectionHandle {
         let call = CallGuard::begin_tracking_outcome();
         let ctx = self.ctx.bound_to(call.handle());
         let write = tokio::spawn(async move {
-            let candidate = Candidate::new(&txn(&ctx, key.enqueue(value)).await?);
+            let candidate = Candidate::new(&txn(&ctx, key.enqueue(value, ctx.granted_locks.get(&key.key))).await?);
             Ok((candidate, CandidateGuard::new(&ctx, key, candidate)))
         });
 

@@ -54,7 +54,7 @@ impl Election for ElectionService {
         let lease = lease(ctx, &self.ids, requested).await?;
         let ownership = campaign.acquire(lease, Some(value)).await?.ok_or_else(|| unknown("election: not leader"))?;
         let leader = Some(pb::LeaderKey { name, key: ownership.key, rev: ownership.candidate.created, lease });
-        Ok(Response::new(pb::CampaignResponse { header: self.header(ownership.candidate.claimed), leader }))
+        Ok(Response::new(pb::CampaignResponse { header: self.header(ownership.candidate.reported), leader }))
     }
 
     async fn proclaim(&self, request: Request<pb::ProclaimRequest>) -> Result<Response<pb::ProclaimResponse>, Status> {
