@@ -448,10 +448,8 @@ fn slow_command_keeps_leader_and_does_not_block_reads() {
 }
 
 #[test]
-fn snapshot_from_later_term_rejects_pending_writes() {
-    let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
-    cluster.advance(Duration::from_millis(500));
+fn snapshot_from_later_term_rejects_bound_writes() {
+    let (mut cluster, [leader, follower, _]) = resubmit::cluster();
     cluster.isolate(follower);
     let token = cluster.write(follower, "lost");
     let snapshot = Snapshot { position: Position::new(9, 50), configuration: Configuration::of(ids()) };

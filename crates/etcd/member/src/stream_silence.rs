@@ -19,7 +19,7 @@ pub struct StreamSilence {
 impl StreamSilence {
     /// Starts when the peer opens this member's stream.
     pub fn new(now: Instant) -> StreamSilence {
-        StreamSilence { received_at: now, suspect_until: now }
+        StreamSilence { received_at: now, suspect_until: Instant::ZERO }
     }
 
     /// Records that data has arrived on the peer's stream.

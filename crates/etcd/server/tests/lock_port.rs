@@ -155,14 +155,21 @@ async fn waiter_cancelled_during_enqueue_leaves_no_key() {
     with_timeout(lock(&client, 1)).await.unwrap().unwrap();
     let barrier = async || client.put("barrier", "").await.unwrap().header.unwrap().revision;
     for rpc in [LOCK, ("v3electionpb.Election/Campaign", "v3/election/campaign")] {
-        let before = barrier().await;
-        join_all((2..=64).map(|lease| async move {
-            let (request, limit) = (format!(r#"{{"name":"ZG9vcg==","lease":{lease}}}"#), format!("{}u", lease * lease * 10));
-            let outcome = Transport::Grpc.call(address, rpc, &request, &[("grpc-timeout", &limit)]).await;
-            assert_eq!(outcome, Outcome::Failed(Code::DeadlineExceeded));
-        }))
-        .await;
-        assert!(barrier().await > before + 1, "no candidate key was written");
+        // On a busy machine, all calls may end before their writes leave the member.
+        for scale in (0..).map(|attempt| 10 << attempt) {
+            let before = barrier().await;
+            join_all((2..=64).map(|lease| async move {
+                let (request, limit) =
+                    (format!(r#"{{"name":"ZG9vcg==","lease":{lease}}}"#), format!("{}u", lease * lease * scale));
+                let outcome = Transport::Grpc.call(address, rpc, &request, &[("grpc-timeout", &limit)]).await;
+                assert_eq!(outcome, Outcome::Failed(Code::DeadlineExceeded));
+            }))
+            .await;
+            if barrier().await > before + 1 {
+                break;
+            }
+            assert!(scale < 1000, "no candidate key was written");
+        }
         for lease in 2..=64 {
             with_timeout(async { while !client.get(&format!("door/{lease:x}")).await.unwrap().kvs.is_empty() {} }).await;
         }
