@@ -168,7 +168,10 @@ impl SpaceView<'_> {
         let Some(leader) = self.leader.filter(|_| !self.own.is_repairing) else { return false };
         // Without a shortfall, the full disk is a separate one for the log.
         let awaits_relief = self.own.is_suspended && self.shortfall_bytes > 0 && leader.can_relieve(self.own);
-        let is_stuck = awaits_relief || self.has_failed_transfer && self.own.is_withdrawn;
+        // The disk may have grown since the last transfer.
+        let has_room =
+            self.own.space < SpaceLevel::Low && leader.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes);
+        let is_stuck = awaits_relief || self.has_failed_transfer && self.own.is_withdrawn && !has_room;
 
         let freed_bytes = self.own.data_bytes.zip(leader.data_bytes).and_then(|(own, leader)| own.checked_sub(leader));
         let is_intact = |peer: StorageCondition| peer.can_serve() && peer.space < SpaceLevel::Low;
@@ -300,6 +303,18 @@ mod tests {
             let others = [Some(leader), other];
             assert_eq!(SpaceView { leader: Some(leader), ..view(own, &others) }.should_discard_data(), expected, "{others:?}");
         }
+    }
+
+    #[test]
+    fn failed_transfer_discards_no_data_once_the_disk_has_room() {
+        let leader = StorageCondition { data_bytes: Some(400 << 20), ..at(Enough) };
+        let own = StorageCondition { is_withdrawn: true, ..leader };
+        let others = [Some(leader); 2];
+        let discards = |spare_bytes| {
+            SpaceView { leader: Some(leader), has_failed_transfer: true, shortfall_bytes: 0, spare_bytes, ..view(own, &others) }
+                .should_discard_data()
+        };
+        assert_eq!([discards(350 << 20), discards(900 << 20)], [true, false]);
     }
 
     #[test]
