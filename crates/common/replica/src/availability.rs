@@ -48,6 +48,11 @@ pub struct Availability {
 }
 
 impl Impairment {
+    /// Whether a restart would undo the member's progress. Its liveness probes must then pass, or it might never recover.
+    pub fn is_recovery(self) -> bool {
+        matches!(self, Impairment::Repairing | Impairment::CatchingUp)
+    }
+
     /// The explanation for probes, clients and the log.
     pub fn reason(self) -> &'static str {
         match self {

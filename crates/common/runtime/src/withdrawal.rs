@@ -13,8 +13,8 @@ const REOPEN_INTERVAL: Duration = Duration::from_secs(1);
 pub fn log_change(before: Option<Impairment>, after: Option<Impairment>) {
     match after {
         _ if before == after => {}
-        Some(impairment) => warn!("the client ports are closed, so that clients use other members; {}", impairment.reason()),
-        None => info!("reopening the client ports"),
+        Some(impairment) => warn!("disconnecting all clients, so that they use other members; {}", impairment.reason()),
+        None => info!("accepting clients again"),
     }
 }
 

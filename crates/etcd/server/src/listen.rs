@@ -31,6 +31,7 @@ use etcd_storage::layout::Contents;
 use etcd_wire::url::{Address, Url};
 use limits::requests::RequestBudget;
 use limits::streams::StreamBudget;
+use replica::Impairment;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
 use runtime::threads::ClientThreads;
@@ -197,6 +198,10 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
     let ClientPortListener { mut listener, apis, schemes } = port;
     // A metrics port stays open, so that probes learn the reason for a withdrawal.
     let status = server.services.get().filter(|_| apis != ClientPortApis::MetricsOnly).map(|services| &services.ctx.status);
+    // Without one, liveness probes use this port. Its connections are then closed right after they were accepted.
+    let has_metrics_port = !server.config.listen_metrics_urls.is_empty();
+    let closes_port = |withdrawal: Option<Impairment>| withdrawal.is_some_and(|reason| has_metrics_port || !reason.is_recovery());
+
     let mut closing = server.closing.clone();
     loop {
         let accepting = async {
@@ -205,14 +210,15 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
             Ok((caller, slot))
         };
         let withdrawn = async {
-            status?.withdrawn().await;
+            status?.wait_for_withdrawal(closes_port).await;
             status
         };
         let accepted: io::Result<_> = tokio::select! {
             accepted = accepting => accepted,
             Some(status) = withdrawn => {
+                let reopened = status.wait_for_withdrawal(|withdrawal| !closes_port(withdrawal));
                 listener = tokio::select! {
-                    listener = listener.pause(server.config.reuse_port, status.available()) => listener,
+                    listener = listener.pause(server.config.reuse_port, reopened) => listener,
                     () = closed(&mut closing) => return,
                 };
                 continue;

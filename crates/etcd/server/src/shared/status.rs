@@ -168,9 +168,9 @@ impl SharedStatus {
         let _ = self.withdrawal.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// Waits until the member is not withdrawn.
-    pub(crate) async fn available(&self) {
-        let _ = self.withdrawal.subscribe().wait_for(Option::is_none).await;
+    /// Waits until the reason for the member's withdrawal, or its absence, satisfies `condition`.
+    pub(crate) async fn wait_for_withdrawal(&self, condition: impl Fn(Option<Impairment>) -> bool) {
+        let _ = self.withdrawal.subscribe().wait_for(|withdrawal| condition(*withdrawal)).await;
     }
 
     fn publish_startup(&self, inner: &StatusState) {

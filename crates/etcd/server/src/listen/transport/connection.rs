@@ -12,6 +12,7 @@ use crate::listen::services::Services;
 use crate::listen::services::observer::Client;
 use crate::net::acceptor::{PortAcceptor, Schemes};
 use crate::net::connection_slots::{ClientSlot, ClientSlots};
+use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use http2::{ConnectionSettings, KeepAlive, MemoryReservation, PREFACE};
 use hyper::server::conn::http1;
@@ -28,7 +29,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::sync::watch as signal;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::body::Body;
 use tracing::debug;
 
@@ -193,12 +194,20 @@ async fn drive_connection<E, C: Future<Output = Result<(), E>>>(
     router: &PerConnectionRouter,
     closing: &mut signal::Receiver<bool>,
 ) -> Result<(), E> {
+    let withdrawn = async {
+        // A probe that connects during the withdrawal must be able to send its request.
+        if router.withdrawn().now_or_never().is_some() {
+            sleep(WITHDRAWAL_DRAIN_TIMEOUT).await;
+        }
+        router.withdrawn().await;
+    };
+
     let drain_timeout = tokio::select! {
         biased;
         // GOAWAY must precede the end of the watch streams, or their clients reopen them on this connection.
         () = closed(closing) => Duration::MAX,
         result = &mut connection => return result,
-        () = router.withdrawn() => WITHDRAWAL_DRAIN_TIMEOUT,
+        () = withdrawn => WITHDRAWAL_DRAIN_TIMEOUT,
         // Serve one request, then close the connection.
         first_request = async { timeout(OVER_LIMIT_TIMEOUT, router.request_received.notified()).await }, if router.guards.is_over_limit => {
             if first_request.is_ok() { DRAIN_TIMEOUT } else { OVER_LIMIT_TIMEOUT }
