@@ -106,12 +106,12 @@ struct ClientThreadSocket {
     /// Output taken from the mailbox. The first `sent` bytes have been written.
     output: BytesMut,
     sent: usize,
-    /// The write side is shut down: the client gets no more bytes.
+    /// The write side is shut down or has failed: the client gets no more bytes.
     is_shut_down: bool,
 }
 
 impl ClientThreadSocket {
-    /// Ready when the socket has failed or must be closed.
+    /// Ready when a read has failed, or the socket must be closed.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let _ = ready!(self.poll_io(context));
         // Send the TLS `close_notify` or alert on a best-effort basis.
@@ -121,7 +121,7 @@ impl ClientThreadSocket {
 
     fn poll_io(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         for _ in 0..READS_PER_POLL {
-            match self.send(context)? {
+            match self.send(context) {
                 (ServerSideConnectionState::Closed, _) => return Poll::Ready(Ok(())),
                 (ServerSideConnectionState::Reset, _) => return Poll::Ready(self.stream.tcp().set_zero_linger()),
                 (_, false) => return Poll::Pending,
@@ -144,20 +144,17 @@ impl ClientThreadSocket {
     }
 
     /// Writes until the socket would block. Returns the server-side state and whether more input is wanted.
-    fn send(&mut self, context: &mut Context<'_>) -> io::Result<(ServerSideConnectionState, bool)> {
+    fn send(&mut self, context: &mut Context<'_>) -> (ServerSideConnectionState, bool) {
         loop {
             let (server_state, wants_input) = self.mailbox_end.0.exchange(context, &mut self.output);
-            if self.output.is_empty() {
-                self.finish(context, server_state)?;
-                return Ok((server_state, wants_input));
+            // After a write error, the remaining input is still read: it may end with writes and closeSession.
+            if !self.is_shut_down && self.write(context, server_state).is_err() {
+                self.end_output();
             }
-            while self.sent < self.output.len() {
-                match self.stream.poll_write(context, &self.output[self.sent..])? {
-                    Poll::Ready(0) => return Err(ErrorKind::WriteZero.into()),
-                    Poll::Ready(written) => self.sent += written,
-                    Poll::Pending => return Ok((server_state, wants_input)),
-                }
+            if self.output.is_empty() || (self.sent < self.output.len() && !self.is_shut_down) {
+                return (server_state, wants_input);
             }
+
             self.sent = 0;
             self.output.clear();
             if self.output.capacity() > OUTPUT_BYTES_RESERVED {
@@ -166,15 +163,33 @@ impl ClientThreadSocket {
         }
     }
 
+    fn write(&mut self, context: &mut Context<'_>, server_state: ServerSideConnectionState) -> io::Result<()> {
+        if self.output.is_empty() {
+            return self.finish(context, server_state);
+        }
+        while self.sent < self.output.len() {
+            match self.stream.poll_write(context, &self.output[self.sent..])? {
+                Poll::Ready(0) => return Err(ErrorKind::WriteZero.into()),
+                Poll::Ready(written) => self.sent += written,
+                Poll::Pending => break,
+            }
+        }
+        Ok(())
+    }
+
     /// Called when the mailbox is empty. Flushes the TLS buffer, then shuts down the write side if the server has no more output.
     fn finish(&mut self, context: &mut Context<'_>, server_state: ServerSideConnectionState) -> io::Result<()> {
         if server_state == ServerSideConnectionState::Open {
             let _ = self.stream.poll_flush(context)?;
-        } else if !self.is_shut_down && self.stream.poll_shutdown(context)?.is_ready() {
-            self.is_shut_down = true;
-            self.mailbox_end.0.end_output();
+        } else if self.stream.poll_shutdown(context)?.is_ready() {
+            self.end_output();
         }
         Ok(())
+    }
+
+    fn end_output(&mut self) {
+        self.is_shut_down = true;
+        self.mailbox_end.0.end_output();
     }
 }
 
@@ -229,5 +244,70 @@ impl ClientStream {
             ready!(tls_stream.poll_write_ready(context))?;
         }
         Poll::Ready(rustix::net::shutdown(self.tcp(), rustix::net::Shutdown::Write).map_err(io::Error::from))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::assemble::tree_settings;
+    use crate::config::Config;
+    use std::time::Duration;
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
+    use zookeeper_member::{Connections, SendResult, Settings};
+
+    fn published_nodes() -> PublishedNodes {
+        let config = Config::standalone("unused");
+        let settings = Settings {
+            frame_bytes_max: 1024,
+            outstanding_max: 1,
+            window_bytes: 1 << 20,
+            connections_max: 1,
+            connections_per_address_max: 0,
+            election_hold: Duration::ZERO,
+            session_hold_max: Duration::ZERO,
+            session_leases: false,
+            logins: config.logins.clone(),
+            reconfig_enabled: false,
+            tree: tree_settings(&config),
+        };
+        Connections::new(settings, 1, replica::RequestToken(1)).begin_publishing()
+    }
+
+    #[tokio::test]
+    async fn remaining_input_is_read_after_a_write_error() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut socket, _) = listener.accept().await.unwrap();
+        client.write_all(b"x").await.unwrap();
+        // The first write fails with EPIPE, before the first read.
+        socket.writable().await.unwrap();
+        socket.shutdown().await.unwrap();
+
+        let mailbox = Arc::new(Mailbox::default());
+        mailbox.deliver(&mut BytesMut::from("reply"), None);
+        let mut connection = ClientThreadSocket {
+            stream: ClientStream::Plain(socket),
+            mailbox_end: ClientThreadMailboxEnd(mailbox.clone()),
+            published: Arc::new(RwLock::new(published_nodes())),
+            clock: Clock::new(),
+            decoder: WriteDecoder::new(1024),
+            output: BytesMut::new(),
+            sent: 0,
+            is_shut_down: false,
+        };
+
+        let mut input = [0];
+        poll_fn(|context| {
+            assert!(connection.poll(context).is_pending());
+            mailbox.poll_input(context, &mut ReadBuf::new(&mut input))
+        })
+        .await;
+        assert_eq!(&input, b"x");
+        assert_eq!(mailbox.deliver(&mut BytesMut::new(), None), SendResult::Broken);
+
+        mailbox.close();
+        poll_fn(|context| connection.poll(context)).await;
     }
 }
