@@ -16,6 +16,10 @@ impl UnsentResponses {
         UnsentResponses { budget: ByteBudget::new(limit), limit }
     }
 
+    pub(crate) fn limit(&self) -> usize {
+        self.limit
+    }
+
     /// Returns whether large responses may still be built.
     pub(crate) fn has_capacity(&self) -> bool {
         !self.budget.is_exhausted()

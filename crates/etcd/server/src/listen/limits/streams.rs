@@ -1,6 +1,7 @@
 //! Limits the memory of long-lived calls: open streams, their watchers, and unary calls that wait.
 
 use super::retry::overloaded;
+use super::uploads::UploadShare;
 use crate::budget::{BudgetReservation, ByteBudget};
 use runtime::memory_limit::MemoryLimit;
 use tonic::{Extensions, Status};
@@ -16,11 +17,12 @@ pub(crate) const STREAM_BYTES: usize = 12 << 10;
 /// Approximate memory of a watcher, without its keys.
 pub(crate) const WATCHER_BYTES: usize = 512;
 
-/// The stream memory that one connection may use. Clones share it.
+/// The stream memory that one connection may use, and its share of the upload queue. Clones share both.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamBudget {
     member: ByteBudget,
     connection: ByteBudget,
+    pub(crate) uploads: UploadShare,
 }
 
 /// A part of a [`StreamBudget`], released on drop.
@@ -34,12 +36,17 @@ impl StreamBudget {
         StreamBudget {
             member: ByteBudget::new(memory.share(2, MEMBER_BYTES_MAX)),
             connection: ByteBudget::new(memory.share(4, CONNECTION_BYTES_MAX)),
+            uploads: UploadShare::new(memory),
         }
     }
 
     /// The budget of another connection to the same member.
     pub(crate) fn for_new_connection(&self) -> StreamBudget {
-        StreamBudget { member: self.member.clone(), connection: ByteBudget::new(self.connection.limit()) }
+        StreamBudget {
+            member: self.member.clone(),
+            connection: ByteBudget::new(self.connection.limit()),
+            uploads: self.uploads.for_new_connection(),
+        }
     }
 
     /// The budget of the connection that carries a streaming call.

@@ -4,7 +4,7 @@
 //! [streamed](super::streamed) like a large range.
 
 use super::check_read;
-use super::streamed::{CHUNK_BYTES, StartedResponse, incomplete_response, started_response};
+use super::streamed::{StartedResponse, incomplete_response, limit_first_bytes, started_response};
 use crate::listen::caller::CallerContext;
 use crate::listen::limits::retry::overloaded;
 use keyspace::{Command, KeyspaceResponse, TxnRequest};
@@ -50,7 +50,7 @@ async fn write_and_read(ctx: &CallerContext, command: Command, first_bytes: Opti
     let unsent = ctx.budgets.unsent.clone();
     pool.run(move || {
         // The command is already applied and cannot be rejected, so read less ahead under memory pressure.
-        let bytes = first_bytes.map_or(usize::MAX, |bytes| if unsent.has_capacity() { bytes } else { CHUNK_BYTES });
+        let bytes = first_bytes.map_or(usize::MAX, |bytes| limit_first_bytes(bytes, &unsent));
         let (response, cursors) =
             check_read(&view, view.begin_deferred(*deferred, bytes)).map_err(|error| incomplete_response(&error))?;
         drop((reservation, permit));

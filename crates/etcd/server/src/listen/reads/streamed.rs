@@ -1,6 +1,6 @@
 //! Streams a response with any number of keys through a bounded buffer, for reads and writes and on every transport.
 //!
-//! The first 8 MiB of keys are read at once. The rest is read in chunks, on background threads, as the client receives it. A transport
+//! Up to 8 MiB of keys are read at once. The rest is read in chunks, on background threads, as the client receives it. A transport
 //! chooses the [`Format`] and provides the [`ChunkSink`].
 
 mod json;
@@ -22,9 +22,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tonic::Status;
 
-/// Approximate number of bytes read up front. Smaller responses are not streamed.
+/// Approximate maximum of the bytes read up front. Smaller responses are not streamed.
 pub(crate) const FIRST_BYTES: usize = 8 << 20;
-pub(crate) const CHUNK_BYTES: usize = 512 << 10;
+const CHUNK_BYTES: usize = 512 << 10;
 /// Time that a client may take to receive a chunk before its view is released. The call then fails if its revision is compacted
 /// before the client resumes.
 const READ_STALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -98,7 +98,7 @@ pub(crate) async fn begin(ctx: &CallerContext, query: Query, first_bytes: usize)
     let has_identity = matches!(query, Query::AsUser { .. });
     let pool = ctx.workers.for_query(&query);
     let first = ctx.read_on_worker(pool, ctx.view().await?.into_owned(), bytes, move |view, unsent| {
-        let (response, cursors) = check_read(&view, view.begin_chunked(&query, first_bytes))?;
+        let (response, cursors) = check_read(&view, view.begin_chunked(&query, limit_first_bytes(first_bytes, unsent)))?;
         Ok(started_response(response, cursors, view, unsent, false))
     });
     let first = first.await?;
@@ -106,6 +106,11 @@ pub(crate) async fn begin(ctx: &CallerContext, query: Query, first_bytes: usize)
         ctx.reject_if_auth_enabled().await?;
     }
     Ok(first)
+}
+
+/// Lowers the bytes to read up front, so that a few slow clients cannot fill the budget and block small reads.
+pub(super) fn limit_first_bytes(bytes: usize, unsent: &UnsentResponses) -> usize {
+    bytes.min(if unsent.has_capacity() { CHUNK_BYTES.max(unsent.limit() / 16) } else { CHUNK_BYTES })
 }
 
 /// Reserves memory for the keys read so far, and retains the view if more remain.
@@ -240,5 +245,18 @@ impl ResponsePart {
             ResponsePart::Encoded(bytes) => bytes.len(),
             ResponsePart::Keys(cursor) => cursor.bytes(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_readers_leave_room_for_small_reads() {
+        assert_eq!(limit_first_bytes(FIRST_BYTES, &UnsentResponses::new(512 << 20)), FIRST_BYTES);
+        let unsent = UnsentResponses::new(16 << 20);
+        let _unread = [(); 40].map(|()| unsent.reserve(limit_first_bytes(FIRST_BYTES, &unsent)));
+        assert!(!unsent.is_full());
     }
 }

@@ -17,6 +17,7 @@ pub(super) mod websocket;
 use super::deadline::Deadline;
 use crate::listen::limits::requests::CallPermit;
 use crate::listen::limits::streams::StreamBudget;
+use crate::listen::limits::uploads;
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::Format;
 use crate::listen::services::call_metrics::CallMetricsGuard;
@@ -32,6 +33,7 @@ use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMa
 use hyper::{Method, Request, Response, StatusCode};
 use requests::JsonRequestReader;
 use responses::{failure, lines, stream_failure, streamed_body};
+use std::pin::pin;
 use std::sync::Arc;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
@@ -96,12 +98,14 @@ async fn call(
     // Allow for field names and for base64's one-third overhead.
     let reader =
         JsonRequestReader::new(body, &services.request_budget, types.input, method.message_bytes_max.saturating_mul(3) / 2);
-    let mut _upload_permit = None;
+    let mut upload_permit = None;
     let ((first, reservation), rest) = if types.is_client_streaming {
         reader.stream(method.is_subscription()).await?
     } else if uploads.applies_to(bytes_max) && method.is_kv() {
-        let (message, upload_permit) = Box::pin(uploads.receive(bytes_max, reader.single())).await?;
-        _upload_permit = upload_permit;
+        let receive =
+            uploads.receive(&streams.uploads, bytes_max, reader.single(), |(message, _)| message.as_ref().map_or(0, Bytes::len));
+        let (message, admitted) = Box::pin(receive).await?;
+        upload_permit = admitted;
         (message, stream::empty().boxed())
     } else {
         (reader.single().await?, stream::empty().boxed())
@@ -113,7 +117,8 @@ async fn call(
     if method.is_unary() {
         let mut call = CallMetricsGuard::begin(&*method.metrics, services.ctx.config.extensive_metrics);
         let response =
-            call_unary(services, method, streams, client, request.map(|()| first.unwrap_or_default()), types.output).await;
+            pin!(call_unary(services, method, streams, client, request.map(|()| first.unwrap_or_default()), types.output));
+        let response = uploads::execute(upload_permit, response).await;
         let (body, bytes) = response.inspect_err(|status| call.finish(status.code()))?;
         call.succeed(bytes);
         return Ok(json(body));

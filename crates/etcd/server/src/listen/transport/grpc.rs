@@ -10,6 +10,7 @@ use crate::listen::caller::TOKEN_KEYS;
 use crate::listen::context::{API_VERSION, ClientServiceContext, HAS_LEADER};
 use crate::listen::limits::retry::{for_clientv3, overloaded};
 use crate::listen::limits::streams::{STREAM_BYTES, StreamBudget};
+use crate::listen::limits::uploads;
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{ChunkSink, Format, PartialResponse};
 use crate::listen::services::call_metrics::CallMetricsGuard;
@@ -27,6 +28,7 @@ use http2::{EncodedResponseHeaders, Head, RequestBody, Responder};
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use tokio::task::coop::consume_budget;
 use tonic::body::Body;
@@ -142,12 +144,16 @@ impl GrpcCall<'_> {
         let uploads = &self.services.request_budget.uploads;
         let bytes_max =
             if is_compressed { length.saturating_mul(GZIP_RATIO_MAX).min(self.method.message_bytes_max) } else { length };
-        let (message, _permit) = if uploads.applies_to(bytes_max) && self.method.is_kv() {
-            Box::pin(uploads.receive(bytes_max, self.read_message(body, PREFIX_BYTES + length, is_compressed))).await?
+        let (message, permit) = if uploads.applies_to(bytes_max) && self.method.is_kv() {
+            let read = self.read_message(body, PREFIX_BYTES + length, is_compressed);
+            Box::pin(uploads.receive(&self.streams.uploads, bytes_max, read, Bytes::len)).await?
         } else {
             (self.read_message(body, PREFIX_BYTES + length, is_compressed).await?, None)
         };
-        self.services.unary(self.ctx, self.method, self.request(head, message), is_compressed, self.streams, observer).await
+
+        let call =
+            pin!(self.services.unary(self.ctx, self.method, self.request(head, message), is_compressed, self.streams, observer));
+        uploads::execute(permit, call).await
     }
 
     async fn call_streaming(&self, head: Head, body: RequestBody) -> Result<ResponseStream, Status> {
