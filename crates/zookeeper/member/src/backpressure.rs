@@ -24,23 +24,26 @@ pub(crate) const SMALL_BUFFER_BYTES: usize = 64 << 10;
 pub(crate) struct BufferLimits {
     /// Total above which clients with more than a small buffer are disconnected. At least twice `jute.maxbuffer` applies.
     pub(crate) bytes_max: usize,
-    /// Total of the large requests, and of the large replies, above which further ones wait.
+    /// Total of the large requests, and of the large replies, above which further ones wait briefly.
     pub(crate) large_bytes_high: usize,
 }
 
 impl Default for BufferLimits {
     fn default() -> BufferLimits {
-        BufferLimits { bytes_max: 512 << 20, large_bytes_high: 192 << 20 }
+        BufferLimits { bytes_max: 512 << 20, large_bytes_high: usize::MAX }
     }
 }
 
 impl BufferLimits {
     /// The limits for a process that may use `memory_bytes`.
     pub(crate) fn within(self, memory_bytes: usize) -> BufferLimits {
-        BufferLimits {
-            bytes_max: self.bytes_max.min(memory_bytes / 2),
-            large_bytes_high: self.large_bytes_high.min(memory_bytes / 32),
-        }
+        BufferLimits { bytes_max: self.bytes_max.min(memory_bytes / 2), large_bytes_high: memory_bytes / 32 }
+    }
+
+    /// Total of the large requests and replies together above which further ones wait for as long as it takes. The margin to
+    /// `bytes_max` is for small buffers and for input that is read ahead.
+    pub(crate) fn large_bytes_max(self) -> usize {
+        self.bytes_max / 4 * 3
     }
 
     /// Total above which decoded writes are dropped, and little is read ahead. Clients are served without either.

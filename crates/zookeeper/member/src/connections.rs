@@ -125,7 +125,7 @@ impl Connections {
         Connections {
             table: ConnectionTable::default(),
             buffer_limits: BufferLimits::default(),
-            large_buffers: LargeBuffers::new(BufferLimits::default().large_bytes_high),
+            large_buffers: LargeBuffers::new(BufferLimits::default()),
             open_sockets: OpenSockets::default(),
             sessions: Sessions::new(first_session, settings.tree.tick),
             submissions: Submissions::new(
@@ -157,7 +157,7 @@ impl Connections {
     pub fn limit_memory(&mut self, memory_bytes: usize) {
         assert!(self.is_empty(), "the budgets are in use");
         self.buffer_limits = self.buffer_limits.within(memory_bytes);
-        self.large_buffers = LargeBuffers::new(self.buffer_limits.large_bytes_high);
+        self.large_buffers = LargeBuffers::new(self.buffer_limits);
         self.submissions.window = RequestWindow::new(self.settings.window_bytes.min(memory_bytes / 64));
     }
 
@@ -311,6 +311,7 @@ impl Connections {
     pub fn close_idle(&mut self, view: &ServerView<'_>) {
         self.with_view(view, |this| {
             this.touch_waiting(view.now);
+            this.extend_large_budgets();
             this.close_stalled_holders(view.now);
             for session in this.sessions.expire_local(&mut this.table, view.now) {
                 let Some(id) = this.table.of_session(session) else { continue };

@@ -23,6 +23,10 @@ const CONNECT_ATTEMPTS: u32 = 25;
 const READ_ONLY_DELAY_MIN: Duration = Duration::from_secs(2);
 /// Maximum size of a leader's queue of writes. Java's followers limit only the number that they forward: by default 1,000 in total, of 1 MiB each.
 const QUEUED_BYTES_MAX: usize = 1 << 30;
+/// Maximum share of the memory limit for that queue.
+const QUEUED_PERCENT: usize = 50;
+/// Maximum share of the memory limit for a learner's lag. A learner with a stalled disk holds twice as much, which must still fit.
+const INFLIGHT_PERCENT: usize = 40;
 
 pub(crate) fn tree_settings(config: &Config) -> Settings {
     Settings {
@@ -91,8 +95,6 @@ pub(crate) fn member(
 ) -> (ProtocolRunner, Replica) {
     let configuration = config.configuration();
     config.memory_limit.log();
-    // A peer that exceeds one of these budgets is disconnected, so several of the largest transactions must fit.
-    let budget = |divisor, bytes_max| config.memory_limit.share(divisor, bytes_max).max(4 * config.jute_max).min(bytes_max);
 
     let defaults = zab::Config::new(config.me(), configuration.clone());
     let zab_config = zab::Config {
@@ -109,7 +111,7 @@ pub(crate) fn member(
         reconfiguration: reconfiguration(config, &recovered.reconfigs),
         connect_attempts: CONNECT_ATTEMPTS,
         goes_on: recovered.can_resume_epoch,
-        inflight_bytes_max: budget(4, defaults.inflight_bytes_max),
+        inflight_bytes_max: peer_budget(config, INFLIGHT_PERCENT, defaults.inflight_bytes_max),
         uncommitted_bytes_max: config.memory_limit.share(16, defaults.uncommitted_bytes_max),
         ..defaults
     };
@@ -128,7 +130,7 @@ pub(crate) fn member(
     let options = Options {
         // The client's session times out first. Requests forwarded to a lost leader fail when this server stops serving.
         request_timeout: config.max_session_timeout,
-        overload: OverloadPolicy::Backpressure { queued_bytes_max: budget(4, QUEUED_BYTES_MAX) },
+        overload: OverloadPolicy::Backpressure { queued_bytes_max: peer_budget(config, QUEUED_PERCENT, QUEUED_BYTES_MAX) },
         backlog_bytes_max: config.memory_limit.share(8, Options::default().backlog_bytes_max),
         failure_detector: config.failure_detector,
         leader_priority: config.leader_priority,
@@ -154,4 +156,22 @@ pub(crate) fn member(
     let codec = ZooKeeperCodec::new(config.length_max(), config.close_session_txn);
     let replica = Replica::new(config.me(), protocol.state(), tree, codec, configuration, options);
     (protocol, replica)
+}
+
+/// A peer that exceeds such a budget is disconnected, so it is generous, and several of the largest transactions always fit.
+fn peer_budget(config: &Config, percent: usize, bytes_max: usize) -> usize {
+    config.memory_limit.bytes.map_or(bytes_max, |bytes| (bytes / 100 * percent).max(4 * config.jute_max).min(bytes_max))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn burst_that_fits_in_memory_is_within_the_peer_budgets() {
+        let mut config = Config::standalone("unused");
+        config.memory_limit.bytes = Some(256 << 20);
+        assert!(peer_budget(&config, QUEUED_PERCENT, QUEUED_BYTES_MAX) > 127 << 20);
+        assert!((100 << 20..128 << 20).contains(&peer_budget(&config, INFLIGHT_PERCENT, usize::MAX)));
+    }
 }

@@ -2,8 +2,11 @@
 //!
 //! A large request is charged from its length prefix until it is processed, and a reply until the socket has accepted all output.
 //! Each direction has its own budget, because a request can wait for earlier replies. Any size is admitted while there is room.
+//!
+//! A waiter's pings wait too, and a few slow clients can fill a budget. So twice per tick, a budget that has waiters is extended to
+//! [`BufferLimits::large_bytes_max`].
 
-use crate::backpressure::SMALL_BUFFER_BYTES;
+use crate::backpressure::{BufferLimits, SMALL_BUFFER_BYTES};
 use crate::connection::{Connection, WaitingRequest};
 use crate::request::{decode_request, is_for_replica};
 use crate::{ConnectionEventKind, ConnectionId, Connections};
@@ -18,13 +21,14 @@ use zookeeper_wire::client::RequestBody;
 const STALL_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) struct LargeBuffers {
+    limits: BufferLimits,
     requests: Budget,
     replies: Budget,
 }
 
 #[derive(Default)]
 struct Budget {
-    bytes_high: usize,
+    is_extended: bool,
     bytes: usize,
     holders: BTreeMap<ConnectionId, usize>,
     /// Oldest first.
@@ -32,21 +36,34 @@ struct Budget {
 }
 
 impl LargeBuffers {
-    pub(crate) fn new(bytes_high: usize) -> LargeBuffers {
-        let budget = || Budget { bytes_high, ..Budget::default() };
-        LargeBuffers { requests: budget(), replies: budget() }
+    pub(crate) fn new(limits: BufferLimits) -> LargeBuffers {
+        LargeBuffers { limits, requests: Budget::default(), replies: Budget::default() }
+    }
+
+    fn must_requests_wait(&self) -> bool {
+        self.is_full(&self.requests)
+    }
+
+    fn must_replies_wait(&self) -> bool {
+        self.is_full(&self.replies)
+    }
+
+    fn is_full(&self, budget: &Budget) -> bool {
+        budget.bytes > self.limits.large_bytes_high
+            && (!budget.is_extended || self.requests.bytes + self.replies.bytes > self.limits.large_bytes_max())
     }
 }
 
 impl Connections {
     /// Reserves memory for an incomplete frame, or pauses the connection's input until there is some.
     pub(crate) fn admit_frame(&mut self, id: ConnectionId, frame_bytes: usize) {
+        let must_wait = self.large_buffers.must_requests_wait();
         let budget = &mut self.large_buffers.requests;
         if frame_bytes <= SMALL_BUFFER_BYTES || budget.holders.contains_key(&id) {
             return;
         }
         let Some(connection) = self.table.get_mut(id) else { return };
-        if budget.is_full() {
+        if must_wait {
             budget.wait(id, &mut connection.awaits_request_memory);
         } else {
             budget.charge(id, frame_bytes);
@@ -59,7 +76,15 @@ impl Connections {
         if let Some(connection) = self.table.get_mut(id) {
             connection.awaits_request_memory = false;
         }
-        for waiter in self.large_buffers.requests.release(id) {
+        self.large_buffers.requests.release(id);
+        self.resume_requests();
+    }
+
+    fn resume_requests(&mut self) {
+        if self.large_buffers.must_requests_wait() {
+            return;
+        }
+        for waiter in core::mem::take(&mut self.large_buffers.requests.waiters) {
             let Some(connection) = self.table.get_mut(waiter).filter(|it| it.awaits_request_memory) else { continue };
             connection.awaits_request_memory = false;
             // The client has not stalled: the server was not reading.
@@ -72,14 +97,13 @@ impl Connections {
 
     /// Whether the request in `frame` may be served now. If not, the connection is resumed when there is memory for its reply.
     pub(crate) fn admit_reply(&mut self, tree: &Tree, id: ConnectionId, frame: &[u8]) -> bool {
-        let budget = &mut self.large_buffers.replies;
-        if budget.is_full()
+        if self.large_buffers.must_replies_wait()
             && !is_for_replica(frame)
             && let Some(connection) = self.table.get_mut(id)
             && decode_request(frame, self.settings.frame_bytes_max)
                 .is_ok_and(|call| has_large_reply(connection, tree, &call.request))
         {
-            budget.wait(id, &mut connection.awaits_reply_memory);
+            self.large_buffers.replies.wait(id, &mut connection.awaits_reply_memory);
             return false;
         }
         true
@@ -87,13 +111,12 @@ impl Connections {
 
     /// Like [`Self::admit_reply`], for the head of the connection's queue.
     pub(crate) fn admit_queued_reply(&mut self, tree: &Tree, id: ConnectionId) -> bool {
-        let budget = &mut self.large_buffers.replies;
-        if budget.is_full()
+        if self.large_buffers.must_replies_wait()
             && let Some(connection) = self.table.get_mut(id)
             && let Some(WaitingRequest::Local { request, .. }) = connection.queue.front()
             && has_large_reply(connection, tree, &request.request)
         {
-            budget.wait(id, &mut connection.awaits_reply_memory);
+            self.large_buffers.replies.wait(id, &mut connection.awaits_reply_memory);
             return false;
         }
         true
@@ -105,18 +128,36 @@ impl Connections {
         if bytes > SMALL_BUFFER_BYTES {
             self.large_buffers.replies.charge(id, bytes);
         } else if bytes == 0 {
-            for waiter in self.large_buffers.replies.release(id) {
-                let Some(connection) = self.table.get_mut(waiter) else { continue };
-                connection.awaits_reply_memory = false;
-                connection.is_blocked = false;
-                self.table.mark_dirty(waiter);
-            }
+            self.large_buffers.replies.release(id);
+            self.resume_replies();
         }
+    }
+
+    fn resume_replies(&mut self) {
+        if self.large_buffers.must_replies_wait() {
+            return;
+        }
+        for waiter in core::mem::take(&mut self.large_buffers.replies.waiters) {
+            let Some(connection) = self.table.get_mut(waiter) else { continue };
+            connection.awaits_reply_memory = false;
+            connection.is_blocked = false;
+            self.table.mark_dirty(waiter);
+        }
+    }
+
+    /// Extends the budgets that have waiters, and ends the extensions that are no longer used.
+    pub(crate) fn extend_large_budgets(&mut self) {
+        let LargeBuffers { limits, requests, replies } = &mut self.large_buffers;
+        for budget in [requests, replies] {
+            budget.is_extended = budget.bytes > limits.large_bytes_high && (budget.is_extended || !budget.waiters.is_empty());
+        }
+        self.resume_requests();
+        self.resume_replies();
     }
 
     /// Disconnects the clients that make others wait because they have stopped sending or reading. They keep their sessions.
     pub(crate) fn close_stalled_holders(&mut self, now: Instant) {
-        let LargeBuffers { requests, replies } = &self.large_buffers;
+        let LargeBuffers { requests, replies, .. } = &self.large_buffers;
         let contended = Vec::from_iter(requests.contended_holders().chain(replies.contended_holders()));
         for (id, bytes) in contended {
             let Some(connection) = self.table.get(id) else { continue };
@@ -138,10 +179,6 @@ fn has_large_reply(connection: &Connection, tree: &Tree, request: &RequestBody) 
 }
 
 impl Budget {
-    fn is_full(&self) -> bool {
-        self.bytes > self.bytes_high
-    }
-
     fn wait(&mut self, id: ConnectionId, is_waiting: &mut bool) {
         if !core::mem::replace(is_waiting, true) {
             self.waiters.push(id);
@@ -155,10 +192,8 @@ impl Budget {
         *charged = bytes.max(*charged);
     }
 
-    /// Returns the waiters if there is room now.
-    fn release(&mut self, id: ConnectionId) -> Vec<ConnectionId> {
+    fn release(&mut self, id: ConnectionId) {
         self.bytes -= self.holders.remove(&id).unwrap_or(0);
-        if self.is_full() { Vec::new() } else { core::mem::take(&mut self.waiters) }
     }
 
     fn contended_holders(&self) -> impl Iterator<Item = (ConnectionId, usize)> {

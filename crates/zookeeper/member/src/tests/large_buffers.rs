@@ -7,7 +7,7 @@ fn large_write() -> RequestWithHeader {
 }
 
 #[test]
-fn large_requests_wait_in_order_and_displace_a_stalled_sender() {
+fn large_requests_wait_in_order_and_briefly() {
     let mut harness = Harness::new();
     harness.connections.limit_memory(2 << 20);
     let clients = [(); 3].map(|()| harness.client());
@@ -21,7 +21,7 @@ fn large_requests_wait_in_order_and_displace_a_stalled_sender() {
 
     harness.now = harness.now + Duration::from_secs(3);
     harness.with_view(|connections, view| connections.close_idle(view));
-    assert_eq!(clients.map(|id| harness.is_closed(id)), [false, true, false]);
+    assert_eq!(clients.map(|id| harness.is_closed(id)), [false; 3]);
     assert!(harness.connections.wants_input(clients[2]));
 }
 
@@ -49,4 +49,42 @@ fn large_replies_wait_without_delaying_small_ones() {
         harness.with_view(|connections, view| connections.resume(view, next));
         assert_eq!(harness.frames(next).len(), 1);
     }
+}
+
+#[test]
+fn stalled_senders_are_displaced_only_near_a_memory_limit() {
+    for is_limited in [false, true] {
+        let mut harness = Harness::new();
+        if is_limited {
+            harness.connections.limit_memory(400_000);
+        }
+        let clients = [(); 3].map(|()| harness.client());
+        let mut bytes = BytesMut::new();
+        large_write().encode(&mut bytes);
+        clients.iter().for_each(|&id| harness.send(id, &bytes[..100]));
+
+        harness.now = harness.now + Duration::from_secs(3);
+        harness.with_view(|connections, view| connections.close_idle(view));
+        assert_eq!(clients.map(|id| harness.is_closed(id)), [is_limited, false, false]);
+        assert!(harness.connections.wants_input(clients[2]));
+    }
+}
+
+#[test]
+fn large_reply_waits_only_briefly_for_a_slow_reader() {
+    let mut harness = Harness::new();
+    harness.connections.limit_memory(2 << 20);
+    let [slow, healthy] = [(); 2].map(|()| harness.client());
+    let read = RequestWithHeader::read(2, get("/large"), false);
+    harness.call(slow, &large_write());
+    harness.run_iteration();
+    harness.call(slow, &read);
+    harness.run_iteration();
+    harness.call(healthy, &read);
+    assert!(harness.frames(healthy).is_empty());
+
+    harness.with_view(|connections, view| connections.close_idle(view));
+    assert!(harness.connections.has_more(healthy));
+    harness.with_view(|connections, view| connections.resume(view, healthy));
+    assert_eq!(harness.frames(healthy).len(), 1);
 }
