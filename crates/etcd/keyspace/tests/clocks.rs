@@ -230,10 +230,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..120)
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(512))]
-
-    #[test]
+#[test]
 fn lease_expires_if_a_no_op_replaces_its_revocation() {
     let mut machine: Keyspace = Keyspace::new();
     machine.lead(at(0));
@@ -244,7 +241,10 @@ fn lease_expires_if_a_no_op_replaces_its_revocation() {
     assert_eq!(machine.due(at(11)), [Command::LeaseRevoke { id: 7 }]);
 }
 
-#[test]
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(512))]
+
+    #[test]
     fn leases_expire_eventually_but_never_early(steps in steps()) {
         let mut cluster = Cluster::new();
         // The failover extension would mask lost TTL.
