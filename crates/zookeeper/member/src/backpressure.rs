@@ -40,10 +40,11 @@ impl BufferLimits {
         BufferLimits { bytes_max: self.bytes_max.min(memory_bytes / 2), large_bytes_high: memory_bytes / 32 }
     }
 
-    /// Total of the large requests and replies together above which further ones wait for as long as it takes. The margin to
-    /// `bytes_max` is for small buffers and for input that is read ahead.
+    /// Total of the large requests and replies together above which further ones wait for as long as it takes. A buffer can
+    /// allocate twice its charge, and the allocator returns freed ones only after a delay. The margin to `bytes_max` is for small
+    /// buffers and for input that is read ahead.
     pub(crate) fn large_bytes_max(self) -> usize {
-        self.bytes_max / 4 * 3
+        self.large_bytes_high.saturating_mul(4).min(self.bytes_max / 4 * 3)
     }
 
     /// Total above which decoded writes are dropped, and little is read ahead. Clients are served without either.

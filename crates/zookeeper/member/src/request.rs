@@ -1,5 +1,6 @@
 //! Takes a client's input, and routes each request to the tree, the replica or the authenticator.
 
+use crate::backpressure::SMALL_BUFFER_BYTES;
 use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::frames::FrameStart;
 use crate::local::LocalWriteAction;
@@ -10,7 +11,7 @@ use crate::reply::{EncodedReply, ReplyTarget, Responder};
 use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, ServerView, Traffic, TrafficKind};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use consensus::Instant;
 use znodes::{ClientWriteRequest, ErrorCode, Id, OpResponse, Query, QueryOp, Stat, WriteOp};
 use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_header, encode_reply, xid as reserved};
@@ -68,7 +69,9 @@ impl Connections {
         let consumed = self.consume_frames(view, id, &input);
         if let Some(connection) = self.table.get_mut(id).filter(|_| consumed < input.len()) {
             bytes::Buf::advance(&mut input, consumed);
-            connection.input = input;
+            // A few waiting requests must not keep the allocation of a large one, which is no longer charged.
+            let is_remnant = consumed > SMALL_BUFFER_BYTES.max(input.len());
+            connection.input = if is_remnant { BytesMut::from(&input[..]) } else { input };
         }
     }
 

@@ -110,7 +110,8 @@ impl Connections {
             }
             SendResult::Partial => {}
         }
-        if connection.output.is_empty() && connection.output.capacity() > OUTPUT_BYTES_RESERVED {
+        // `capacity` omits the part of the allocation that has been sent.
+        if connection.output.is_empty() && connection.output.try_reclaim(OUTPUT_BYTES_RESERVED + 1) {
             connection.output = BytesMut::new();
         }
         sockets.resume_reading(id, self.has_more(id));

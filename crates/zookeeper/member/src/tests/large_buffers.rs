@@ -56,7 +56,7 @@ fn stalled_senders_are_displaced_only_near_a_memory_limit() {
     for is_limited in [false, true] {
         let mut harness = Harness::new();
         if is_limited {
-            harness.connections.limit_memory(400_000);
+            harness.connections.limit_memory(1_200_000);
         }
         let clients = [(); 3].map(|()| harness.client());
         let mut bytes = BytesMut::new();
@@ -87,4 +87,43 @@ fn large_reply_waits_only_briefly_for_a_slow_reader() {
     assert!(harness.connections.has_more(healthy));
     harness.with_view(|connections, view| connections.resume(view, healthy));
     assert_eq!(harness.frames(healthy).len(), 1);
+}
+
+#[test]
+fn waiting_request_does_not_keep_the_buffer_of_a_large_one() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    let mut bytes = BytesMut::new();
+    large_write().encode(&mut bytes);
+    bytes.extend_from_slice(&[0, 0]);
+    bytes.chunks(60_000).for_each(|chunk| harness.send(id, chunk));
+
+    let input = &mut harness.connections.table.get_mut(id).unwrap().input;
+    assert_eq!(input[..], [0, 0]);
+    assert!(!input.try_reclaim(50_000));
+}
+
+#[test]
+fn idle_connection_does_not_keep_the_buffer_of_a_large_reply() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    let mut sent = BytesMut::zeroed(100_000);
+    bytes::Buf::advance(&mut sent, 100_000);
+    harness.connections.table.get_mut(id).unwrap().output = sent;
+
+    harness.with_view(|connections, view| connections.resume(view, id));
+    assert!(!harness.output(id).try_reclaim(50_000));
+}
+
+#[test]
+fn extended_budgets_take_an_eighth_of_the_memory() {
+    let mut harness = Harness::new();
+    harness.connections.limit_memory(8_000_000);
+    let clients = [(); 40].map(|()| harness.client());
+    let mut bytes = BytesMut::new();
+    large_write().encode(&mut bytes);
+    clients.iter().for_each(|&id| harness.send(id, &bytes[..100]));
+
+    harness.with_view(|connections, view| connections.close_idle(view));
+    assert_eq!(clients.iter().filter(|&&id| harness.connections.wants_input(id)).count(), 10);
 }

@@ -25,6 +25,11 @@ pub fn encode_reply(xid: i32, zxid: i64, op: i32, response: &Response, out: &mut
 
 /// Encodes a getData reply from borrowed data.
 pub fn encode_data(xid: i32, zxid: i64, data: Option<&[u8]>, stat: &Stat, out: &mut BytesMut) {
+    /// Size of the frame length, the header, the data length and the `Stat`.
+    const FIXED_BYTES: usize = 4 + 16 + 4 + 68;
+
+    // Otherwise the `Stat` would double a buffer that has just grown to fit the data.
+    out.reserve(FIXED_BYTES + data.map_or(0, <[u8]>::len));
     reply(xid, zxid, 0, out, |writer| {
         writer.buffer(data);
         writer.stat(stat);
