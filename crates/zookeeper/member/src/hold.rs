@@ -121,6 +121,11 @@ impl ElectionHold {
         }
     }
 
+    /// Whether this server has reached the leader of a new epoch, but does not serve yet.
+    pub(crate) fn is_synchronizing(&self) -> bool {
+        self.is_leaderless && self.timer.is_some_and(|timer| timer.is_synchronizing)
+    }
+
     /// When the hold began, if it has reached the time of an extension.
     pub(crate) fn expired(&self, now: Instant) -> Option<Instant> {
         self.timer.filter(|timer| timer.until <= now).map(|timer| timer.began_at)

@@ -23,6 +23,12 @@ pub fn disk_impairment(is_serving: bool, space: SpaceLevel, sync_age: Duration) 
 }
 
 impl Connections {
+    /// Whether the held sessions wait for this server's disk, although the others have a leader. The driver must then
+    /// [disconnect](Self::withdraw) them, even before the disk counts as stalled.
+    pub fn is_hold_stalled(&self, sync_age: Duration) -> bool {
+        self.hold.is_synchronizing() && sync_age >= self.settings.election_hold
+    }
+
     /// Disconnects the held and the read-only sessions of a withdrawn server. Call this between iterations.
     pub fn withdraw(&mut self, view: &ServerView<'_>) {
         self.abandon_hold();

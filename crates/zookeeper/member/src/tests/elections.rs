@@ -204,6 +204,23 @@ fn hold_allows_once_for_slow_syncs_of_a_new_epoch() {
 }
 
 #[test]
+fn hung_sync_stalls_a_hold_only_once_the_others_have_a_leader() {
+    let (mut harness, _) = Harness::holding(false);
+    let is_stalled = |harness: &Harness| [999, 1_000].map(|ms| harness.connections.is_hold_stalled(Duration::from_millis(ms)));
+    harness.find_leader();
+    harness.lose_leader();
+    assert_eq!(is_stalled(&harness), [false, false]);
+
+    harness.role = Role::Follower { leader: Some(NodeId(2)) };
+    harness.epoch += 1;
+    harness.finish_iteration();
+    assert_eq!(is_stalled(&harness), [false, true]);
+
+    harness.set_serving(true);
+    assert_eq!(is_stalled(&harness), [false, false]);
+}
+
+#[test]
 fn lost_creation_of_a_session_is_submitted_again() {
     let (mut harness, _) = Harness::holding(false);
     let id = harness.connect();

@@ -25,7 +25,7 @@ pub(super) async fn monitor(clients: Rc<Clients>) {
         // The server may have recovered while it waited for its peers.
         let withdrawal = availability.decide(core.clock().now(), impairment(&clients), peers);
         log_change(clients.withdrawal.send_replace(withdrawal), withdrawal);
-        if withdrawal.is_some() {
+        if withdrawal.is_some() || clients.connections().is_hold_stalled(sync_age(&clients)) {
             clients.with_view(Connections::withdraw);
         }
 
@@ -35,10 +35,13 @@ pub(super) async fn monitor(clients: Rc<Clients>) {
 }
 
 fn impairment(clients: &Clients) -> Option<Impairment> {
-    let shared = &clients.core.shared;
-    let storage = shared.integrity().status();
+    let storage = clients.core.shared.integrity().status();
     let space = SpaceLevel::ALL.into_iter().rfind(|&level| storage.has_reached(level)).unwrap_or_default();
-    disk_impairment(clients.core.serving(), space, Duration::from_micros(shared.recorders.sync.facts().pending_us))
+    disk_impairment(clients.core.serving(), space, sync_age(clients))
+}
+
+fn sync_age(clients: &Clients) -> Duration {
+    Duration::from_micros(clients.core.shared.recorders.sync.facts().pending_us)
 }
 
 /// Java reports no facts, but exits if its disk is full.

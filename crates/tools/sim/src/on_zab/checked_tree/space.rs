@@ -60,7 +60,8 @@ fn update_availability(world: &mut ZooKeeperWorld, member: usize) {
     let able_other_voters = voters.iter().map(|&voter| member_index(voter)).filter(is_able).count();
     let peers = PeerAbility { voters: voters.len(), able_other_voters, ..PeerAbility::default() };
     // Without a grace period, the decision does not depend on earlier ones.
-    if Availability::new(Duration::ZERO).decide(now, impairment, peers).is_none() {
+    let withdrawal = Availability::new(Duration::ZERO).decide(now, impairment, peers);
+    if withdrawal.is_none() && !world.port(member).connections.is_hold_stalled(sync_age) {
         return;
     }
 
