@@ -127,20 +127,11 @@ impl ReplicaHandle {
     /// the replica's next iteration share one request. `bytes` is the size of the query that the caller holds while waiting.
     pub(crate) async fn wait_read_index(&self, bytes: usize) -> Result<(), NoResponse> {
         let _permit = self.read_permit(bytes)?;
-        let outcome = self.read_index.lock().unwrap_or_else(PoisonError::into_inner).join(|request| {
-            let ((response_tx, response_rx), reservation) = (oneshot::channel(), ResponseReservation::default());
-            let (operation, permit) = (Operation::ReadIndex(request), self.queued.force_reserve(0));
-            // If the replica has stopped, the response channel closes and reports it.
-            let _ = self.requests.send(ReplicaRequest {
-                operation,
-                response_tx,
-                reservation,
-                permit,
-                origin: None,
-                call: CallHandle::default(),
-            });
-            response_rx.shared()
-        });
+        let outcome = self
+            .read_index
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .join(|request| self.send_unbudgeted(Operation::ReadIndex(request)).shared());
         progress::begin_read_index();
         let outcome = outcome.await;
         progress::end_read_index();
@@ -175,16 +166,21 @@ impl ReplicaHandle {
 
     /// Queues an [`Operation::TrimLog`].
     pub(crate) fn trim_log(&self) {
-        let ((response_tx, _), reservation) = (oneshot::channel(), ResponseReservation::default());
-        let (operation, permit) = (Operation::TrimLog, self.queued.force_reserve(0));
+        drop(self.send_unbudgeted(Operation::TrimLog));
+    }
+
+    /// Queues an operation even if the queue is full. If the replica has stopped, the response channel closes.
+    fn send_unbudgeted(&self, operation: Operation) -> oneshot::Receiver<RequestOutcome> {
+        let (response_tx, response_rx) = oneshot::channel();
         let _ = self.requests.send(ReplicaRequest {
             operation,
             response_tx,
-            reservation,
-            permit,
+            reservation: ResponseReservation::default(),
+            permit: self.queued.force_reserve(0),
             origin: None,
             call: CallHandle::default(),
         });
+        response_rx
     }
 
     /// Flushes all applied entries to the data file.
