@@ -25,9 +25,13 @@ const CERTIFICATE_WARNING_SECONDS: i64 = 14 * 24 * 3600;
 
 impl Judgement<'_> {
     pub(super) fn check_resources(&mut self) {
+        // Go etcd reports no disk.
+        let has_quorate_leader =
+            reports(self.cluster).any(|(member, facts)| Some(&*member.id) == self.leader && facts.disk.is_some());
         for (member, facts) in reports(self.cluster) {
             let name = self.name(member);
-            let disk = [facts.sync.and_then(|sync| sync_problem(&name, sync)), space_problem(&name, self.cluster.product, facts)];
+            let space = space_problem(&name, self.cluster.product, facts, has_quorate_leader);
+            let disk = [facts.sync.and_then(|sync| sync_problem(&name, sync)), space];
             let others = integrity_problems(&name, facts).into_iter().chain(client_problems(&name, facts));
             for (kind, severity, text) in disk.into_iter().chain(others).flatten() {
                 self.report(kind, severity, &[member], text);
@@ -180,7 +184,7 @@ fn sync_problem(name: &str, sync: SyncFacts) -> Finding {
     Some((Kind::SlowDisk, Warning, format!("slow disk on {name}: {detail}")))
 }
 
-fn space_problem(name: &str, product: Product, facts: &MemberFacts) -> Finding {
+fn space_problem(name: &str, product: Product, facts: &MemberFacts, has_quorate_leader: bool) -> Finding {
     let DiskSpace { free_bytes, total_bytes } = facts.disk?;
     let (kind, severity) = match (free_bytes, percent(free_bytes, total_bytes)) {
         _ if facts.is_disk_full => (Kind::DiskFull, Critical),
@@ -192,6 +196,10 @@ fn space_problem(name: &str, product: Product, facts: &MemberFacts) -> Finding {
     let effect = if facts.is_suspended { ", so it takes no entries and serves no clients" } else { "" };
     let is_main_user = |bytes: &u64| bytes.saturating_mul(DISK_TO_DATA_RATIO_MAX) >= total_bytes.saturating_sub(free_bytes);
     let remedy = match (product, facts.size_bytes.filter(is_main_user)) {
+        (Product::Etcd, Some(bytes)) if facts.is_suspended && !has_quorate_leader => format!(
+            "keys and their history take {}: enlarge the disk, or compact the history and then replace the member",
+            size(bytes)
+        ),
         (Product::Etcd, Some(bytes)) => {
             format!("keys and their history take {}: compact the history, or enlarge the disk", size(bytes))
         }

@@ -57,6 +57,19 @@ fn tolerance_counts_only_voters_that_could_lead() {
 }
 
 #[test]
+fn compaction_alone_is_advised_only_if_the_leader_can_pass_it_on() {
+    let mut cluster = cluster(3);
+    let full = facts(&mut cluster, 1);
+    full.is_suspended = true;
+    full.disk = Some(DiskSpace { free_bytes: 0, total_bytes: 20 });
+    let advises_replacement = |cluster: &ClusterFacts| format!("{:?}", judge(cluster).problems).contains("replace the member");
+    assert!(!advises_replacement(&cluster));
+
+    facts(&mut cluster, 0).disk = None;
+    assert!(advises_replacement(&cluster));
+}
+
+#[test]
 fn member_that_serves_no_clients_adds_no_tolerance() {
     let mut cluster = cluster(5);
     facts(&mut cluster, 1).is_withdrawn = true;

@@ -133,7 +133,12 @@ impl Policy {
     /// The error for a request that no endpoint served. `failures` has one "URL: reason" entry per endpoint.
     pub(crate) fn unavailable(&self, failures: &[String]) -> Error {
         let all_refused = failures.iter().all(|failure| failure.ends_with(CONNECTION_REFUSED));
-        let hint = if all_refused { "\nIs the cluster running? Start one with `quorate dev`, or set --endpoints." } else { "" };
+        let hint = if all_refused {
+            "\nIs the cluster running? Start one with `quorate dev`, or set --endpoints.\n\
+             A member that cannot serve refuses connections, too. For the reason, run `quorate status` with another member's endpoint."
+        } else {
+            ""
+        };
         let (message, cause) = match self.dialect {
             Dialect::Quorate => (format!("no member is available\n  {}{hint}", failures.join("\n  ")), None),
             Dialect::Etcdctl => (DEADLINE_EXCEEDED.to_owned(), Some(failures.join("; "))),
