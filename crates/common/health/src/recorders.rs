@@ -28,6 +28,8 @@ const TICKS_MAX: usize = 121;
 #[derive(Clone, Debug, Default)]
 pub struct Recorders {
     pub sync: SyncRecorder,
+    /// The writes to etcd's data directory, which may be on another disk than the log.
+    pub data_sync: SyncRecorder,
     pub clients: ClientRecorder,
     pub tls: TlsFailures,
     links: Arc<Mutex<BTreeMap<u64, LinkRecorder>>>,
@@ -62,6 +64,15 @@ struct Tick {
 }
 
 impl Recorders {
+    /// The syncs of the log. A pending write to the data directory counts only if it may be the reason for a withdrawal.
+    pub fn sync_facts(&self, is_withdrawn: bool) -> crate::SyncFacts {
+        let mut facts = self.sync.facts();
+        if is_withdrawn {
+            facts.pending_us = facts.pending_us.max(self.data_sync.facts().pending_us);
+        }
+        facts
+    }
+
     /// Returns the recorder for a member. Do not pass unverified ids.
     pub fn link(&self, peer: u64) -> LinkRecorder {
         lock(&self.links).entry(peer).or_default().clone()

@@ -10,6 +10,9 @@ use replica::{Impairment, SUSPECT_SYNC_AGE};
 /// The grace period before a withdrawal, in election timeouts, and its minimum.
 const GRACE_TIMEOUTS: u32 = 3;
 const GRACE_MIN: Duration = Duration::from_secs(3);
+/// Age of a pending write to the data directory from which reads prove nothing: the backlog blocks writes long before it blocks
+/// reads. It exceeds the largest flush on a slow disk.
+const HUNG_DATA_SYNC_AGE: Duration = Duration::from_secs(30);
 
 /// One sample of a member's state.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +23,8 @@ pub struct Symptoms {
     pub is_suspended: bool,
     /// The age of the pending sync of the log.
     pub sync_age: Duration,
+    /// The age of the pending write to the data directory.
+    pub data_sync_age: Duration,
     pub needs_snapshot: bool,
     /// Whether the member's own read has completed since the last sample.
     pub has_read: bool,
@@ -40,7 +45,7 @@ impl ImpairmentDetector {
     pub fn sample(&mut self, symptoms: Symptoms) -> Option<Impairment> {
         let confirmed = self.suspicion.filter(|_| !symptoms.has_read);
         let is_behind = symptoms.is_suspended || symptoms.needs_snapshot || confirmed.is_some();
-        self.suspicion = if symptoms.sync_age >= SUSPECT_SYNC_AGE {
+        self.suspicion = if symptoms.sync_age.max(symptoms.data_sync_age) >= SUSPECT_SYNC_AGE {
             Some(Impairment::DiskStalled)
         } else {
             is_behind.then_some(Impairment::CatchingUp)
@@ -50,6 +55,7 @@ impl ImpairmentDetector {
             _ if symptoms.is_removed => Some(Impairment::Removed),
             _ if symptoms.is_suspended => Some(Impairment::DiskFull),
             StartupState::Repairing => Some(Impairment::Repairing),
+            StartupState::Serving if symptoms.data_sync_age >= HUNG_DATA_SYNC_AGE => Some(Impairment::DiskStalled),
             StartupState::Serving => confirmed,
             _ => Some(Impairment::CatchingUp),
         }
@@ -71,6 +77,7 @@ mod tests {
         is_removed: false,
         is_suspended: false,
         sync_age: Duration::ZERO,
+        data_sync_age: Duration::ZERO,
         needs_snapshot: false,
         has_read: false,
     };
@@ -80,6 +87,14 @@ mod tests {
         let mut detector = ImpairmentDetector::default();
         let sample = |has_read| detector.sample(Symptoms { sync_age: SUSPECT_SYNC_AGE, has_read, ..HEALTHY });
         assert_eq!([false, true, false, true].map(sample), [None, None, Some(DiskStalled), None]);
+    }
+
+    #[test]
+    fn stalled_data_disk_impairs_a_member_if_its_reads_hang_or_the_stall_lasts() {
+        let mut detector = ImpairmentDetector::default();
+        let sample = |(age, has_read)| detector.sample(Symptoms { data_sync_age: Duration::from_secs(age), has_read, ..HEALTHY });
+        let samples = [(1, false), (2, false), (29, true), (30, true), (0, true)];
+        assert_eq!(samples.map(sample), [None, Some(DiskStalled), None, Some(DiskStalled), None]);
     }
 
     #[test]

@@ -61,11 +61,13 @@ impl AvailabilityMonitor {
 
     fn symptoms(&self, has_read: bool) -> Symptoms {
         let shared = &self.transport.shared;
+        let recorders = &shared.metrics.recorders;
         Symptoms {
             phase: self.status.phase(),
             is_removed: self.transport.is_removed(shared.identity.me),
             is_suspended: shared.own_condition().is_suspended,
-            sync_age: Duration::from_micros(shared.metrics.recorders.sync.facts().pending_us),
+            sync_age: Duration::from_micros(recorders.sync.facts().pending_us),
+            data_sync_age: Duration::from_micros(recorders.data_sync.facts().pending_us),
             needs_snapshot: self.snapshots.is_receiving() || self.snapshots.lacks_space(),
             has_read,
         }

@@ -134,7 +134,7 @@ impl Diagnosis {
             applied: has_data.then_some(status.applied.index),
             committed_earlier: recorders.committed_earlier(),
             election_timeout_ms: self.config.election_timeout.as_millis().try_into().ok(),
-            sync: Some(recorders.sync.facts()),
+            sync: Some(recorders.sync_facts(self.transport.shared.own_condition().is_withdrawn)),
             links,
             alarms: alarms
                 .map(|alarm| Alarm { alarm: alarm_name(alarm.alarm).to_owned(), member: NodeId(alarm.member).to_string() })

@@ -63,7 +63,9 @@ fn run(
 ) -> Result<(), FatalError> {
     let mut pending = VecDeque::new();
     loop {
-        match pending.pop_front().map_or_else(|| journal.next_before(commands, release.deadline()), Ok) {
+        let command = pending.pop_front().map_or_else(|| journal.next_before(commands, release.deadline()), Ok);
+        let _pending_sync = metrics.recorders.data_sync.start();
+        match command {
             Ok(DataCommand::Flush { file, data, flush }) => {
                 let started_at = Instant::now();
                 let durable = data.write(&flush)?;

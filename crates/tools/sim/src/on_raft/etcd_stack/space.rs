@@ -102,6 +102,7 @@ fn update_availability(world: &mut EtcdWorld, member: usize, view: &SpaceView<'_
         is_removed: false,
         is_suspended: state.condition.is_suspended,
         sync_age: Duration::ZERO,
+        data_sync_age: Duration::ZERO,
         needs_snapshot: false,
         has_read: std::mem::take(&mut state.has_read),
     });
