@@ -467,7 +467,9 @@ impl Election<'_> {
             joins = self.ensemble.lists.may_join(leader, ElectionVotes::agree(&election.decided, &notification))
                 && is_leading(&election.decided);
         }
-        joins |= election.is_withdrawn && is_eligible_leader;
+        // In a partial partition, only the winner may see its quorum. Java's voters then keep looking until it gives up.
+        let has_elected_sender = notification.round == round && notification.vote == election.proposal;
+        joins |= is_eligible_leader && (election.is_withdrawn || has_elected_sender);
         // A suspicion has no valid zxid, and must not be passed on.
         let zxid = if notification.is_suspicion() { 0 } else { notification.vote.zxid };
         let vote = Vote { zxid, ..notification.vote };
