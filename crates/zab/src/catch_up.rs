@@ -193,7 +193,7 @@ impl Follower<'_> {
 
     /// Handles NEWLEADER: the leader has sent its entire history.
     pub(crate) fn on_new_leader(&mut self, epoch: u64) -> Result<(), LeaveReason> {
-        self.ensemble.record_announced_membership(self.log);
+        self.ensemble.record_announced_membership(self.log, self.end_of_history());
         if self.following.stage != Stage::CatchingUp || epoch != self.following.epoch {
             return Err(LeaveReason::Nonsense { what: "unexpected NEWLEADER" });
         }

@@ -298,7 +298,7 @@ impl Leader<'_> {
         // `None` (-1 on the wire) means that the epoch was already accepted, which does not count toward the quorum.
         if let Some(current) = current {
             let theirs = (current, last.unwrap_or(Position::ZERO));
-            if is_ahead(theirs, mine) && !last.is_some_and(|last| self.ensemble.votes_only_after(from, last)) {
+            if is_ahead(theirs, mine) && !last.is_some_and(|last| self.ensemble.votes_only_after(self.log, from, last)) {
                 // A follower with newer data should lead. Java only disconnects it and waits for others, which times out if the
                 // quorum needs that follower.
                 if voter {

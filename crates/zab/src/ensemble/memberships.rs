@@ -71,6 +71,8 @@ pub(crate) struct Memberships {
     announced: Position,
     /// The epoch of that NEWLEADER.
     announced_in: u64,
+    /// The end of the history that preceded that NEWLEADER.
+    announced_after: Position,
     /// Pending configurations that other voters reported during the election.
     peer_pending: SmallMap<NodeId, Vec<Configuration>>,
     /// The last reconfig that this server committed or relayed to observers, and its designated leader.
@@ -97,6 +99,7 @@ impl Memberships {
             received,
             announced,
             announced_in: 0,
+            announced_after: Position::ZERO,
             peer_pending: SmallMap::new(),
             designated: None,
         };
@@ -202,13 +205,15 @@ impl Ensemble {
     /// Whether a server has a vote only through logged reconfigs after its `last` transaction. It has then acknowledged nothing
     /// in those memberships, and a later epoch of the active one would show at a quorum of that. So its currentEpoch does not
     /// disqualify this leader. It must not, because the server is unaware of its vote, and would never campaign.
-    pub(crate) fn votes_only_after(&self, id: NodeId, last: Position) -> bool {
+    pub(crate) fn votes_only_after(&self, log: &Log, id: NodeId, last: Position) -> bool {
         let Some(memberships) = &self.memberships else { return false };
         let mut with_vote =
             memberships.pending.iter().filter(|pending| pending.membership.configuration.weight(id) > 0).peekable();
+        // `is_logged` would miss a reconfig that precedes the recovered tail, or is part of a snapshot.
+        let is_in_history = |version: Position| version.index > 0 && version <= log.last();
         memberships.present.configuration.weight(id) == 0
             && with_vote.peek().is_some()
-            && with_vote.all(|pending| pending.is_logged && pending.membership.version > last)
+            && with_vote.all(|pending| is_in_history(pending.membership.version) && pending.membership.version > last)
     }
 
     /// Updates the pending memberships for an appended entry.
@@ -261,7 +266,9 @@ impl Ensemble {
             return;
         };
         let (announced, epoch) = (memberships.announced, epoch.min(memberships.announced_in));
-        let is_replaced = |version: Position| version.index > 0 && version > announced && version.epoch < epoch;
+        // An initial version is not a transaction, and may be newer than the leader's whole history.
+        let newest_kept = if announced.index == 0 { announced.min(memberships.announced_after) } else { announced };
+        let is_replaced = |version: Position| version.index > 0 && version > newest_kept && version.epoch < epoch;
         memberships.pending.retain(|pending| !is_replaced(pending.membership.version) || !is_selected(pending));
         self.update_quorum_config(log);
     }
@@ -346,13 +353,14 @@ impl Ensemble {
         }
     }
 
-    /// Records the membership announced in NEWLEADER.
-    pub(crate) fn record_announced_membership(&mut self, log: &Log) {
+    /// Records the membership announced in NEWLEADER, by a leader whose history ends at `history_end`.
+    pub(crate) fn record_announced_membership(&mut self, log: &Log, history_end: Position) {
         let Some(memberships) = &mut self.memberships else { return };
         memberships.announced = Position::ZERO;
         let Some(membership) = memberships.received.membership.take() else { return };
         memberships.announced = membership.version;
         memberships.announced_in = log.accepted();
+        memberships.announced_after = history_end;
         if !membership.configuration.voters.is_empty() && memberships.add(membership, false) {
             self.update_quorum_config(log);
         }

@@ -82,8 +82,8 @@ impl Protocol for Zab {
             promise: log.hard_state,
             snapshot: state.applied,
             last: log.last(),
-            tail: log.entries.clone(),
-            before: log.base,
+            tail: if settings.loads_tail { log.entries.clone() } else { Vec::new() },
+            before: if settings.loads_tail { log.base } else { log.last() },
             trusted: true,
         };
         let config = settings.config_for(state.id, &state.members.new, state.extra_state);

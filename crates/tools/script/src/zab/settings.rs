@@ -19,12 +19,24 @@ pub struct Settings {
     hierarchy: Option<Hierarchy>,
     /// Whether dynamic reconfiguration is enabled.
     reconfig: bool,
+    /// Whether a server starts with its log in memory. A real one loads only the end.
+    pub(super) loads_tail: bool,
+    /// Whether a server has saved its memberships. A real one can crash before it saves the initial version.
+    has_saved_memberships: bool,
 }
 
 impl Default for Settings {
     fn default() -> Settings {
         let config = Config::new(NodeId(0), Configuration::default());
-        Settings { config, observers: 0, observer_config: ObserverConfig::default(), hierarchy: None, reconfig: false }
+        Settings {
+            config,
+            observers: 0,
+            observer_config: ObserverConfig::default(),
+            hierarchy: None,
+            reconfig: false,
+            loads_tail: true,
+            has_saved_memberships: true,
+        }
     }
 }
 
@@ -40,6 +52,8 @@ impl Settings {
             "early" => config.early_finalize = args::switch(value)?,
             "history" => config.history_bytes_max = args::number(value)?,
             "reconfig" => self.reconfig = args::switch(value)?,
+            "tail" => self.loads_tail = args::switch(value)?,
+            "saved" => self.has_saved_memberships = args::switch(value)?,
             "observers" => self.observers = args::number(value)?,
             "masters" => self.observer_config.masters = args::switch(value)?,
             _ => {
@@ -74,6 +88,7 @@ impl Settings {
     }
 
     pub(super) fn config_for(&self, id: NodeId, configuration: &Configuration, persisted: &[Membership]) -> Config {
+        let persisted = if self.has_saved_memberships { persisted } else { &[] };
         let reconfiguration = self.reconfig.then(|| memberships::reconfiguration(configuration, persisted));
         Config { id, configuration: configuration.clone(), reconfiguration, ..self.config.clone() }
     }
