@@ -172,11 +172,7 @@ fn catch_up<P: SystemUnderTest>(world: &mut World<P>, leader: usize, rejoining: 
         let checker = world.checker.borrow();
         rejoining.iter().map(|&member| checker.members[member].applied).min().unwrap_or(goal)
     };
-    let installs = |world: &World<P>| {
-        let checker = world.checker.borrow();
-        rejoining.iter().map(|&member| checker.members[member].installs).collect::<Vec<_>>()
-    };
-    let installs_before = installs(world);
+    let mut catch_ups: Vec<CatchUp> = rejoining.iter().map(|&member| CatchUp::new(&world.checker, member)).collect();
     let (mut reached, mut tries, mut write) = (applied(world), 0, None);
     while reached < goal {
         for _ in 0..ATTEMPTS_PER_TIMEOUT {
@@ -188,6 +184,7 @@ fn catch_up<P: SystemUnderTest>(world: &mut World<P>, leader: usize, rejoining: 
             if !world.run_until(world.time.now() + world.plan.liveness_timeout() / ATTEMPTS_PER_TIMEOUT) {
                 return false;
             }
+            catch_ups.iter_mut().for_each(|catch_up| catch_up.sample(&world.checker, goal));
         }
         tries = if applied(world) > reached { 0 } else { tries + 1 };
         reached = applied(world);
@@ -196,7 +193,7 @@ fn catch_up<P: SystemUnderTest>(world: &mut World<P>, leader: usize, rejoining: 
             world.violate(Invariant::Liveness, detail);
             return false;
         }
-        let snapshots = installs(world).iter().zip(&installs_before).map(|(now, before)| now - before).max().unwrap_or(0);
+        let snapshots = catch_ups.iter().map(|catch_up| catch_up.snapshots).max().unwrap_or(0);
         if snapshots > SNAPSHOTS_MAX && P::outruns_writers(&world.plan.config) {
             let detail = format!("rejoining member needed {snapshots} snapshots: the log was compacted before it caught up");
             world.violate(Invariant::Liveness, detail);
@@ -204,6 +201,34 @@ fn catch_up<P: SystemUnderTest>(world: &mut World<P>, leader: usize, rejoining: 
         }
     }
     true
+}
+
+/// Counts the snapshots that a rejoining member installs until it follows the log. Like any follower, it may fall behind a very
+/// short log again afterwards.
+struct CatchUp {
+    member: usize,
+    installs: u64,
+    applied: u64,
+    snapshots: u64,
+    follows_log: bool,
+}
+
+impl CatchUp {
+    fn new<P: SystemUnderTest>(checker: &SharedChecker<P>, member: usize) -> CatchUp {
+        let record = &checker.borrow().members[member];
+        CatchUp { member, installs: record.installs, applied: record.applied, snapshots: 0, follows_log: false }
+    }
+
+    fn sample<P: SystemUnderTest>(&mut self, checker: &SharedChecker<P>, goal: u64) {
+        if self.follows_log {
+            return;
+        }
+        let record = &checker.borrow().members[self.member];
+        self.follows_log = record.installs == self.installs && record.applied > self.applied.max(goal);
+        self.snapshots += record.installs - self.installs;
+        self.installs = record.installs;
+        self.applied = record.applied;
+    }
 }
 
 /// Waits for the core to converge without new writes, which would mask a missed commit notification. The wait is extended as

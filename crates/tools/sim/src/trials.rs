@@ -77,6 +77,9 @@ fn is_quorum<P: SystemUnderTest>(world: &World<P>, members: &[usize]) -> bool {
 fn keep_leader_busy<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
     let Some(leader) = world.members.agreed_leader(&world.checker, core) else { return true };
     let changes = world.checker.borrow().leader_changes;
+    // A former ZooKeeper voter may win under a list that some server has kept, and then transfers its leadership.
+    let voters = P::final_configuration(world).voters;
+    let has_former_voters = P::SESSIONS && P::configurations_in_use(world).iter().any(|list| list.voters != voters);
     world.trace.record(world.time.now(), 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
     liveness::probe_core(world, core);
     let delay = world.rng.between(Duration::ZERO, Duration::from_millis(2));
@@ -90,7 +93,8 @@ fn keep_leader_busy<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) ->
         return false;
     }
     let changed = world.checker.borrow().leader_changes - changes;
-    let changes_max = u64::from(P::SESSIONS || BUSY_DURATION > P::election_timeout(&world.plan.config));
+    let changes_max =
+        u64::from(P::SESSIONS || BUSY_DURATION > P::election_timeout(&world.plan.config)) + u64::from(has_former_voters);
     let may_be_unstable = world.plan.isolated_members_disrupt || world.plan.has_slow_network();
     if world.members.agreed_leader(&world.checker, core).is_none() || changed > changes_max && !may_be_unstable {
         let detail =

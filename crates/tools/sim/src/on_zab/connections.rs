@@ -64,6 +64,8 @@ pub(super) struct ConnectionEnd {
     pub(super) delivery_scheduled: bool,
     /// A snapshot from this connection is being synced. All later messages wait.
     pub(super) syncing_snapshot: bool,
+    /// A reset has dropped payloads. TCP delivers nothing that follows a gap.
+    pub(super) has_gap: bool,
 }
 
 /// The state of a connection at one end.
@@ -200,6 +202,7 @@ impl ServerConnections {
             last_arrival: Instant::ZERO,
             delivery_scheduled: false,
             syncing_snapshot: false,
+            has_gap: false,
         };
         self.connections.push(ElectionOrQuorumConnection { link, ends: [end(from, EndState::Up), end(to, EndState::Pending)] });
         self.connections.len() - 1

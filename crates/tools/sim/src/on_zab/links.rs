@@ -243,6 +243,9 @@ pub(super) fn transmit<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: us
     }
     let arrival = world.time.now() + delay + tail + extra + world.network.retransmission_delay(from, to);
     let endpoint = world.links.end_mut(conn, 1 - end);
+    if endpoint.has_gap {
+        return;
+    }
     endpoint.last_arrival = endpoint.last_arrival.max(arrival);
     let arrival = endpoint.last_arrival;
     endpoint.inbox.push_back((arrival, payload));
@@ -410,7 +413,9 @@ pub(super) fn reset_between<S: Stack>(world: &mut World<Zab<S>>, one: usize, oth
 /// Resets `member`'s end of a connection.
 pub(super) fn reset_link<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, link: LinkKind) {
     let Some((conn, end)) = world.links.slot(member, peer, link) else { return };
-    world.links.end_mut(conn, end).inbox.clear();
+    let endpoint = world.links.end_mut(conn, end);
+    endpoint.has_gap |= !endpoint.inbox.is_empty();
+    endpoint.inbox.clear();
     let delay = world.network.delay(peer, member);
     world.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost: true }));
 }
