@@ -315,8 +315,13 @@ impl Raft {
     }
 
     pub(crate) fn campaign(&mut self, reason: CampaignReason) {
+        let has_granted_lease = self.config.lease_reads && self.now < self.vote_lease_until;
         if !self.is_promotable() || !self.check_eligibility() {
             self.become_follower(None);
+        } else if has_granted_lease && let Some(following) = self.role.following_mut() {
+            // A read lease also rules out this member's vote for itself (thesis §6.4.1). Even a sole voter may have granted
+            // one, to a leader that has not applied its own removal yet.
+            following.election_at = self.vote_lease_until;
         } else if self.has_unapplied_change() {
             self.defer_campaign(reason, false);
         } else if self.config.pre_vote {

@@ -306,7 +306,7 @@ impl Raft {
         };
         raft.become_follower(None);
         if raft.is_sole_voter() {
-            // A sole voter has no leader to wait for and no lease to honor.
+            // A sole voter has no leader to wait for.
             raft.expire_election_timer();
         }
         raft.reported_role = (raft.term, raft.role.public());
