@@ -124,8 +124,8 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) corrupt: bool,
     /// Entries synced, and possibly acknowledged, before the corruption. A leader unaware of the corruption may still count them.
     pub(crate) lost_entries: Vec<EntryRecord>,
-    /// Number of committed entries when the member restarted after the corruption.
-    pub(crate) committed_at_start: u64,
+    /// Number of committed entries at the member's first start after the corruption. It has lost none that it acknowledged later.
+    pub(crate) committed_at_start: Option<u64>,
     /// Protocol-specific state.
     pub(crate) protocol: P::ProtocolMemberRecord,
 }
@@ -163,7 +163,7 @@ impl<P: SystemUnderTest> MemberRecord<P> {
             disk_lost: false,
             corrupt: false,
             lost_entries: Vec::new(),
-            committed_at_start: 0,
+            committed_at_start: None,
             protocol: P::protocol_member_record(members),
         }
     }

@@ -87,6 +87,7 @@ impl<P: SystemUnderTest> Checker<P> {
             record.lost_entries.truncate(record.synced as usize);
         }
         record.corrupt = true;
+        record.committed_at_start = None;
         record.synced = 0;
         record.hard_state = HardState::default();
     }
@@ -99,12 +100,12 @@ impl<P: SystemUnderTest> Checker<P> {
         }
         record.corrupt = false;
         record.lost_entries = Vec::new();
-        if record.synced < record.committed_at_start {
+        if let Some(committed) = record.committed_at_start.filter(|&committed| record.synced < committed) {
             let detail = format!(
                 "member {} resumed voting with {} entries, but {} were committed when it started",
                 member + 1,
                 record.synced,
-                record.committed_at_start
+                committed
             );
             self.violate(Invariant::AbstainAfterDataLoss, detail);
         }
@@ -137,7 +138,7 @@ impl<P: SystemUnderTest> Checker<P> {
         record.synced = synced;
         (record.hard_state, record.hard_state_synced) = (recovered.hard_state, recovered.hard_state);
         record.pending.clear();
-        record.committed_at_start = committed_at_start;
+        record.committed_at_start.get_or_insert(committed_at_start);
         P::on_start(self, member, recovered);
     }
 

@@ -37,6 +37,10 @@ impl<S: Stack> Checker<Raft<S>> {
                     self.check_appended_changes(member, persist);
                 }
                 Output::Explain(Decision::Stood { .. }) => self.check_changes_applied(member),
+                // Reordered rejections can look like a loss. Forgetting a match is safe: it can only delay a commit.
+                Output::Explain(Decision::FollowerLostEntries { follower, .. }) => {
+                    self.members[member].protocol.matched[follower.0 as usize - 1] = 0;
+                }
                 Output::Send { to, message } => self.on_send(member, *to, message),
                 Output::ChangeRole { epoch, role } => self.on_role(member, now, *epoch, *role),
                 Output::ReadReady { id } if matches!(input_record, InputSummary::Read(requested) if requested == *id) => {

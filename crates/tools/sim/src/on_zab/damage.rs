@@ -117,7 +117,7 @@ impl<S: Stack> Checker<Zab<S>> {
                 self.violate(Invariant::AbstainAfterDataLoss, format!("member {} leads or serves during its repair", member + 1));
             }
         } else if record.pending.iter().all(|pending| pending.hard_state.is_none()) {
-            record.committed_at_start = lost.committed;
+            record.committed_at_start = Some(lost.committed);
             self.protocol.lost.remove(&member);
             self.protocol.repairs += 1;
             self.check_abstention(member, false);
