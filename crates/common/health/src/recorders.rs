@@ -28,7 +28,7 @@ const TICKS_MAX: usize = 121;
 #[derive(Clone, Debug, Default)]
 pub struct Recorders {
     pub sync: SyncRecorder,
-    /// The writes to etcd's data directory, which may be on another disk than the log.
+    /// The flushes to etcd's data file, which may be on another disk than the log.
     pub data_sync: SyncRecorder,
     pub clients: ClientRecorder,
     pub tls: TlsFailures,
@@ -64,7 +64,7 @@ struct Tick {
 }
 
 impl Recorders {
-    /// The syncs of the log. A pending write to the data directory counts only if it may be the reason for a withdrawal.
+    /// The syncs of the log. A pending flush counts only if it may be the reason for a withdrawal.
     pub fn sync_facts(&self, is_withdrawn: bool) -> crate::SyncFacts {
         let mut facts = self.sync.facts();
         if is_withdrawn {

@@ -10,8 +10,8 @@ use replica::{Impairment, SUSPECT_SYNC_AGE};
 /// The grace period before a withdrawal, in election timeouts, and its minimum.
 const GRACE_TIMEOUTS: u32 = 3;
 const GRACE_MIN: Duration = Duration::from_secs(3);
-/// Age of a pending write to the data directory from which reads prove nothing: the backlog blocks writes long before it blocks
-/// reads. It exceeds the largest flush on a slow disk.
+/// Age of a pending flush from which the disk counts as stalled even if reads succeed: the backlog blocks writes long before it
+/// blocks reads. It exceeds the largest flush on a slow disk.
 const HUNG_DATA_SYNC_AGE: Duration = Duration::from_secs(30);
 
 /// One sample of a member's state.
@@ -23,7 +23,7 @@ pub struct Symptoms {
     pub is_suspended: bool,
     /// The age of the pending sync of the log.
     pub sync_age: Duration,
-    /// The age of the pending write to the data directory.
+    /// The age of the pending flush to the data file.
     pub data_sync_age: Duration,
     pub needs_snapshot: bool,
     /// Whether the member's own read has completed since the last sample.

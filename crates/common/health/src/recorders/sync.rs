@@ -19,7 +19,7 @@ pub struct SyncRecorder(Arc<Mutex<Syncs>>);
 /// A sync in progress, which ends when this guard is dropped.
 #[must_use]
 #[derive(Debug)]
-pub struct PendingSync<'a>(&'a SyncRecorder);
+pub struct PendingSync(SyncRecorder);
 
 #[derive(Debug, Default)]
 struct Syncs {
@@ -30,9 +30,9 @@ struct Syncs {
 }
 
 impl SyncRecorder {
-    pub fn start(&self) -> PendingSync<'_> {
+    pub fn start(&self) -> PendingSync {
         lock(&self.0).pending_since = Some(Instant::now());
-        PendingSync(self)
+        PendingSync(self.clone())
     }
 
     pub fn facts(&self) -> SyncFacts {
@@ -40,7 +40,7 @@ impl SyncRecorder {
     }
 }
 
-impl Drop for PendingSync<'_> {
+impl Drop for PendingSync {
     fn drop(&mut self) {
         lock(&self.0.0).finish(Instant::now());
     }

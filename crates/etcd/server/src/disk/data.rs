@@ -6,6 +6,7 @@ use crate::error::FatalError;
 use crate::metrics::Metrics;
 use etcd_member::DataFileId;
 use etcd_storage::{DataFile, MembershipFile};
+use health::PendingSync;
 use journal::Journal;
 use keyspace::FlushBatch;
 use runtime::disk_thread::DiskThread;
@@ -20,8 +21,8 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the data thread. Commands run in order.
 pub(crate) enum DataCommand {
-    /// Write the state machine's changes to the data file.
-    Flush { file: DataFileId, data: DataFile, flush: FlushBatch },
+    /// Write the state machine's changes to the data file. `timer` includes the wait for earlier commands, which can hang too.
+    Flush { file: DataFileId, data: DataFile, flush: FlushBatch, timer: PendingSync },
     /// Return the data file's free space to the file system.
     ReleaseSpace(DataFile),
     /// Update the second copy of the member list.
@@ -63,12 +64,11 @@ fn run(
 ) -> Result<(), FatalError> {
     let mut pending = VecDeque::new();
     loop {
-        let command = pending.pop_front().map_or_else(|| journal.next_before(commands, release.deadline()), Ok);
-        let _pending_sync = metrics.recorders.data_sync.start();
-        match command {
-            Ok(DataCommand::Flush { file, data, flush }) => {
+        match pending.pop_front().map_or_else(|| journal.next_before(commands, release.deadline()), Ok) {
+            Ok(DataCommand::Flush { file, data, flush, timer }) => {
                 let started_at = Instant::now();
                 let durable = data.write(&flush)?;
+                drop(timer);
                 metrics.backend_committed(started_at.elapsed());
                 // Drop the changes before notifying the replica, which would have to copy them if they were still shared.
                 drop(flush.changes);

@@ -635,7 +635,8 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
                 self.outputs.protocol.send(MessageFromReplica::Command(ProtocolCommand::AwaitSync(position)), false);
             }
             HousekeepingEffect::Flush(file, flush) => {
-                let _ = self.outputs.data.send(DataCommand::Flush { file, data: machine.values().file().clone(), flush });
+                let timer = self.outputs.metrics.recorders.data_sync.start();
+                let _ = self.outputs.data.send(DataCommand::Flush { file, data: machine.values().file().clone(), flush, timer });
             }
         }
     }
