@@ -44,7 +44,7 @@ impl BufferLimits {
     /// allocate twice its charge, and the allocator returns freed ones only after a delay. The margin to `bytes_max` is for small
     /// buffers and for input that is read ahead.
     pub(crate) fn large_bytes_max(self) -> usize {
-        self.large_bytes_high.saturating_mul(4).min(self.bytes_max / 4 * 3)
+        self.large_bytes_high.saturating_mul(8).min(self.bytes_max / 4 * 3)
     }
 
     /// Total above which decoded writes are dropped, and little is read ahead. Clients are served without either.

@@ -56,7 +56,7 @@ fn stalled_senders_are_displaced_only_near_a_memory_limit() {
     for is_limited in [false, true] {
         let mut harness = Harness::new();
         if is_limited {
-            harness.connections.limit_memory(1_200_000);
+            harness.connections.limit_memory(600_000);
         }
         let clients = [(); 3].map(|()| harness.client());
         let mut bytes = BytesMut::new();
@@ -116,9 +116,9 @@ fn idle_connection_does_not_keep_the_buffer_of_a_large_reply() {
 }
 
 #[test]
-fn extended_budgets_take_an_eighth_of_the_memory() {
+fn extended_budgets_take_a_quarter_of_the_memory() {
     let mut harness = Harness::new();
-    harness.connections.limit_memory(8_000_000);
+    harness.connections.limit_memory(4_000_000);
     let clients = [(); 40].map(|()| harness.client());
     let mut bytes = BytesMut::new();
     large_write().encode(&mut bytes);
