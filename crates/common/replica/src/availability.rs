@@ -65,6 +65,13 @@ impl Impairment {
     }
 }
 
+impl PeerAbility {
+    /// Whether the able voters form a quorum without this member.
+    pub fn has_quorum(self) -> bool {
+        self.able_other_voters > self.voters / 2
+    }
+}
+
 impl Availability {
     /// `grace` is the time for which clients wait for the end of a stall or a catch-up.
     pub fn new(grace: Duration) -> Availability {
@@ -73,7 +80,7 @@ impl Availability {
 
     /// Returns the reason for which the member is withdrawn, if it is. Call this periodically.
     pub fn decide(&mut self, now: Instant, impairment: Option<Impairment>, peers: PeerAbility) -> Option<Impairment> {
-        let has_quorum = peers.able_other_voters > peers.voters / 2;
+        let has_quorum = peers.has_quorum();
         let (others_can_serve, grace) = match impairment {
             None => (false, Duration::ZERO),
             Some(Impairment::Removed) => (true, REMOVAL_GRACE),

@@ -23,8 +23,8 @@ pub fn disk_impairment(is_serving: bool, space: SpaceLevel, sync_age: Duration) 
 }
 
 impl Connections {
-    /// Whether the held sessions wait for this server's disk, although the others have a leader. The driver must then
-    /// [disconnect](Self::withdraw) them, even before the disk counts as stalled.
+    /// Whether the held sessions wait for this server's disk, although there is a leader. If the others
+    /// [have a quorum](replica::PeerAbility::has_quorum), the driver must [disconnect](Self::withdraw) the sessions.
     pub fn is_hold_stalled(&self, sync_age: Duration) -> bool {
         self.hold.is_synchronizing() && sync_age >= self.settings.election_hold
     }

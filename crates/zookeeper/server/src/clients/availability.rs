@@ -16,16 +16,17 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) async fn monitor(clients: Rc<Clients>) {
     let core = &clients.core;
     let mut availability = Availability::new(Duration::ZERO);
+    let is_hold_stalled = || clients.connections().is_hold_stalled(sync_age(&clients));
     loop {
         let mut peers = PeerAbility::default();
-        if impairment(&clients).is_some() {
+        if impairment(&clients).is_some() || is_hold_stalled() {
             peers = peer_ability(&core.health.ensemble.get(SAMPLE_INTERVAL).await.cluster, &core.config().id.to_string());
         }
 
         // The server may have recovered while it waited for its peers.
         let withdrawal = availability.decide(core.clock().now(), impairment(&clients), peers);
         log_change(clients.withdrawal.send_replace(withdrawal), withdrawal);
-        if withdrawal.is_some() || clients.connections().is_hold_stalled(sync_age(&clients)) {
+        if withdrawal.is_some() || peers.has_quorum() && is_hold_stalled() {
             clients.with_view(Connections::withdraw);
         }
 

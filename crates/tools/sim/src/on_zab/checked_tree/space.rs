@@ -61,7 +61,8 @@ fn update_availability(world: &mut ZooKeeperWorld, member: usize) {
     let peers = PeerAbility { voters: voters.len(), able_other_voters, ..PeerAbility::default() };
     // Without a grace period, the decision does not depend on earlier ones.
     let withdrawal = Availability::new(Duration::ZERO).decide(now, impairment, peers);
-    if withdrawal.is_none() && !world.port(member).connections.is_hold_stalled(sync_age) {
+    let ends_hold = peers.has_quorum() && world.port(member).connections.is_hold_stalled(sync_age);
+    if withdrawal.is_none() && !ends_hold {
         return;
     }
 
