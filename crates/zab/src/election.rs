@@ -467,8 +467,10 @@ impl Election<'_> {
             joins = self.ensemble.lists.may_join(leader, ElectionVotes::agree(&election.decided, &notification))
                 && is_leading(&election.decided);
         }
-        // In a partial partition, only the winner may see its quorum. Java's voters then keep looking until it gives up.
-        let has_elected_sender = notification.round == round && notification.vote == election.proposal;
+        // In a partial partition, only the winner may see its quorum. A Java winner, which sends no polls, is not joined
+        // in this way: if its other voters change their votes, it waits for them until initLimit.
+        let has_elected_sender =
+            notification.round == round && notification.vote == election.proposal && self.polls.sends_polls(from);
         joins |= is_eligible_leader && (election.is_withdrawn || has_elected_sender);
         // A suspicion has no valid zxid, and must not be passed on.
         let zxid = if notification.is_suspicion() { 0 } else { notification.vote.zxid };
