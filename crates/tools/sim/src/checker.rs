@@ -124,7 +124,7 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) corrupt: bool,
     /// Entries synced, and possibly acknowledged, before the corruption. A leader unaware of the corruption may still count them.
     pub(crate) lost_entries: Vec<EntryRecord>,
-    /// Number of committed entries at the member's first start after the corruption. It has lost none that it acknowledged later.
+    /// Number of committed entries at the member's first start after the corruption. Entries acknowledged later are intact.
     pub(crate) committed_at_start: Option<u64>,
     /// Protocol-specific state.
     pub(crate) protocol: P::ProtocolMemberRecord,

@@ -224,7 +224,7 @@ impl CatchUp {
             return;
         }
         let record = &checker.borrow().members[self.member];
-        self.follows_log = record.installs == self.installs && record.applied > self.applied.max(goal);
+        self.follows_log = record.installs == self.installs && record.applied > self.applied.max(goal).max(record.restored);
         self.snapshots += record.installs - self.installs;
         self.installs = record.installs;
         self.applied = record.applied;

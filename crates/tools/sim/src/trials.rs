@@ -79,7 +79,8 @@ fn keep_leader_busy<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) ->
     let changes = world.checker.borrow().leader_changes;
     // A former ZooKeeper voter may win under a list that some server has kept, and then transfers its leadership.
     let voters = P::final_configuration(world).voters;
-    let has_former_voters = P::SESSIONS && P::configurations_in_use(world).iter().any(|list| list.voters != voters);
+    let has_former_voters =
+        P::SESSIONS && P::configurations_in_use(world).iter().flat_map(|list| &list.voters).any(|id| !voters.contains(id));
     world.trace.record(world.time.now(), 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
     liveness::probe_core(world, core);
     let delay = world.rng.between(Duration::ZERO, Duration::from_millis(2));

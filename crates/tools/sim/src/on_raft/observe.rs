@@ -37,9 +37,13 @@ impl<S: Stack> Checker<Raft<S>> {
                     self.check_appended_changes(member, persist);
                 }
                 Output::Explain(Decision::Stood { .. }) => self.check_changes_applied(member),
-                // Reordered rejections can look like a loss. Forgetting a match is safe: it can only delay a commit.
+                // If a peer reports no restarts, reordered rejections look like a loss. Forgetting a match only delays commits.
                 Output::Explain(Decision::FollowerLostEntries { follower, .. }) => {
-                    self.members[member].protocol.matched[follower.0 as usize - 1] = 0;
+                    let record = &mut self.members[member].protocol;
+                    let peer = follower.0 as usize - 1;
+                    if record.linked_incarnations[peer] == 0 {
+                        record.matched[peer] = 0;
+                    }
                 }
                 Output::Send { to, message } => self.on_send(member, *to, message),
                 Output::ChangeRole { epoch, role } => self.on_role(member, now, *epoch, *role),
