@@ -28,6 +28,8 @@ pub(crate) struct Reachability {
     has_failed_to_connect: bool,
     /// Whether a leadership of this server has ended before a quorum connected.
     was_unreached: bool,
+    /// Whether this server has withdrawn for that reason.
+    has_withdrawn: bool,
     /// The voters that followed this server without connecting, in the second half of its first attempt to lead.
     stalled_voters: SmallSet<NodeId>,
     /// Number of polls until this server campaigns again.
@@ -67,7 +69,9 @@ impl Reachability {
         polls: &Polls,
         now: Instant,
     ) -> Result<(), StepDownReason> {
-        if !self.is_first_attempt() || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS / 2 {
+        // A leadership that ended in a split vote has not tested the port, so it does not use up the short timeout.
+        let has_seen_failure = self.has_failed_to_connect || self.has_withdrawn;
+        if has_seen_failure || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS / 2 {
             return Ok(());
         }
         let me = ensemble.id();
@@ -94,11 +98,12 @@ impl Reachability {
             StepDownReason::VoterLooksElsewhere { voter, .. } => self.was_unreached || stalled_voters.contains(voter),
             _ => return,
         };
-        if !self.was_unreached {
+        if !self.has_withdrawn {
             self.stalled_voters = stalled_voters;
         }
         self.was_unreached = true;
         if withdraws {
+            self.has_withdrawn = true;
             (self.withdrawn_polls, self.connects_end_at) = (WITHDRAWN_POLLS, now + ensemble.config.init_timeout());
         }
     }
