@@ -32,7 +32,7 @@ mod truncate;
 pub(crate) use bound::upper_bound;
 pub use purge::purge_unlocked;
 pub use reader::LogReader;
-pub(crate) use recovery::{file_zxids, has_log_files};
+pub(crate) use recovery::{file_zxids, has_log_files, has_only_java_files};
 pub use scrub::ScrubTarget;
 pub use set_aside::SetAsideData;
 pub use survey::{CorruptRange, LogSurvey};

@@ -10,7 +10,7 @@ use crate::damage::damage;
 use crate::directory::{self, ACCEPT_LOSS, INITIALIZE, VERSION_DIR};
 use crate::epochs::{Epochs, RepairMarker, StoredEpochs};
 use crate::error::{LogError, OpenError, Warning};
-use crate::log::{Log, RecoveredContents, file_zxids, has_log_files, upper_bound};
+use crate::log::{Log, RecoveredContents, file_zxids, has_log_files, has_only_java_files, upper_bound};
 use crate::membership::{read_servers, servers_damage};
 use crate::options::Options;
 use crate::snapshot::{PublishedSnapshot, SnapshotSearch, Snapshots};
@@ -124,7 +124,9 @@ impl<'a> Startup<'a> {
             }
         }
         let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
-        if evidence.has_lost_links && !options.standalone {
+        // Java writes no witness. Beside a log of ours, a missing one may have been lost.
+        let may_have_lost_witness = || evidence.head.is_none() && snapshot > Position::ZERO && !has_only_java_files(disk);
+        if !options.standalone && (evidence.has_lost_links || may_have_lost_witness()) {
             evidence.assume_gaps(&file_zxids(disk)?, snapshot);
         }
         let (mut log, mut contents) = match Log::open(data, disk, options, snapshots.clone(), snapshot, &evidence) {

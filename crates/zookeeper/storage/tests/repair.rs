@@ -117,6 +117,8 @@ fn covered_gap_stays_out_of_the_log_after_its_link_is_lost() {
     assert_eq!(base(), Position::new(2, 0));
     disk.corrupt("version-2/quorate.synced", |bytes| bytes.fill(0));
     assert_eq!([base(), base()], [Position::new(2, 0); 2]);
+    disk.remove("version-2/quorate.synced").unwrap();
+    assert_eq!([base(), base()], [Position::new(2, 0); 2]);
 }
 
 #[test]

@@ -116,6 +116,11 @@ pub(crate) fn has_log_files(disk: &Disk) -> Result<bool, DiskError> {
     Ok(!file_zxids(disk)?.is_empty())
 }
 
+/// Whether all log files are known to be Java's. [`recover`] reports a file that cannot be read.
+pub(crate) fn has_only_java_files(disk: &Disk) -> bool {
+    list(disk).is_ok_and(|files| files.iter().all(|file| file.written_by != Some(WrittenBy::Quorate)))
+}
+
 /// Recovers the log and repairs the effects of a crash. `newest` is the newest valid one of `snapshots`.
 pub(super) fn recover(
     disk: &Disk,
