@@ -542,6 +542,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         protocol.round = None;
         protocol.before_snapshot = None;
         protocol.linked_incarnations.fill(0);
+        protocol.written_commit = state.hard_state.committed;
         protocol.exited_incarnations.fill(0);
         protocol.received_incarnations.fill(0);
         protocol.vote_requests.fill([(0, Position::ZERO); 2]);

@@ -71,6 +71,8 @@ pub(crate) struct RaftMemberCheckerState {
     pub(super) matched: Vec<u64>,
     /// The incarnation of each connected peer.
     pub(super) linked_incarnations: Vec<u64>,
+    /// The commit index on disk. After a torn write it can exceed the log, and then covers entries that are appended again.
+    pub(super) written_commit: u64,
     /// Per peer: the last incarnation reported as exited, and the last from which a message was received.
     pub(super) exited_incarnations: Vec<u64>,
     pub(super) received_incarnations: Vec<u64>,
@@ -174,6 +176,7 @@ impl RaftMemberCheckerState {
             resumed_at: Instant::ZERO,
             round: None,
             matched: vec![0; members],
+            written_commit: 0,
             linked_incarnations: vec![0; members],
             exited_incarnations: vec![0; members],
             received_incarnations: vec![0; members],

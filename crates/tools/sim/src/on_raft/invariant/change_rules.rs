@@ -18,6 +18,10 @@ impl<S: Stack> Checker<Raft<S>> {
 
     /// Records and checks the membership changes in a write that is already in the member's record.
     pub(crate) fn check_appended_changes(&mut self, member: usize, persist: &Persist) {
+        if let Some(hard_state) = persist.promise {
+            self.members[member].protocol.written_commit = hard_state.committed;
+        }
+
         let entries = persist.append.iter().flat_map(|append| &append.entries);
         for position in entries.filter(|entry| entry.kind == EntryKind::Configuration).map(|entry| entry.position) {
             let changes = &mut self.protocol.change_positions;
@@ -31,7 +35,7 @@ impl<S: Stack> Checker<Raft<S>> {
                 "before committing an entry of its term"
             } else if record.is_leader() && follows_change(record.protocol.reported_applied) {
                 "before applying the previous change"
-            } else if !record.corrupt && follows_change(record.hard_state.committed.max(record.snapshot)) {
+            } else if !record.corrupt && follows_change(record.protocol.written_commit.max(record.snapshot)) {
                 "without persisting that the previous change is committed"
             } else {
                 continue;
