@@ -113,12 +113,19 @@ impl Connections {
 
     /// Asks the leader to move a global session to this connection.
     pub(crate) fn claim_session(&mut self, id: ConnectionId) {
-        self.submissions.queued.notes.extend(self.table.get_mut(id).map(Connection::claim_session));
+        if let Some(connection) = self.table.get_mut(id) {
+            self.submissions.submit_revalidation(connection.claim_session());
+        }
     }
 
     /// Handles the leader's response to a session revalidation.
     pub(crate) fn on_revalidated(&mut self, note: SessionNote) {
         let SessionNote::Revalidated { session, valid } = note else { return };
+        self.submissions.revalidations.on_response(session);
+        if self.submissions.revalidations.contains(session) {
+            return;
+        }
+
         let Some(id) = self.table.of_session(session) else { return };
         let is_waiting = |connection: &Connection| connection.stage == ConnectionStage::Opening && connection.queue.is_empty();
         match self.table.get(id) {

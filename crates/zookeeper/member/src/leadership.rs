@@ -40,7 +40,8 @@ impl Connections {
         let is_urgent = view.serving && self.hold.begin_sync(&mut self.submissions);
         if self.confirmations.check(view, self.table.all().filter_map(|connection| connection.lease), is_urgent) {
             let touches = self.report_touches(view.is_leader(), view.now);
-            self.submissions.queued.notes.extend(touches.into_iter().chain([self.confirmations.begin(view.now)]));
+            self.submissions.queued.notes.extend(touches);
+            self.submissions.submit_revalidation(self.confirmations.begin(view.now));
             for Connection { lease, last_active, .. } in self.table.all_mut() {
                 lease.iter_mut().for_each(|lease| lease.on_confirmation_began(*last_active));
             }
@@ -87,6 +88,7 @@ impl Connections {
 
     /// Handles the leader's reply to a confirmation.
     pub(crate) fn complete_confirmation(&mut self, now: Instant, session: i64, has_quorum: bool) {
+        self.submissions.revalidations.on_response(session);
         if !has_quorum && self.hold.needs_confirming_leader() {
             self.abandon_hold();
         }
@@ -114,6 +116,7 @@ impl Connections {
 
     pub(crate) fn on_stopped_serving(&mut self, now: Instant) {
         self.hold.on_stopped_serving();
+        self.submissions.revalidations.clear();
         if !self.confirmations.has_confirming_leader() && !self.hold.was_leader() {
             self.table.doubt_ownership();
         }

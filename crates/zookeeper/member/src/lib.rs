@@ -67,6 +67,7 @@ mod replica_queue;
 mod reply;
 mod request;
 pub mod restore;
+mod revalidations;
 mod send;
 mod session;
 mod stats;

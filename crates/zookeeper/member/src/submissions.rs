@@ -3,6 +3,7 @@
 use crate::connection::ConnectionStage;
 use crate::cxid::CxidGenerator;
 use crate::overtake::OvertakingWrites;
+use crate::revalidations::PendingRevalidations;
 use crate::table::ConnectionTable;
 use crate::trace::Trace;
 use crate::window::RequestWindow;
@@ -10,6 +11,7 @@ use crate::{ConnectionId, QueuedReplicaRequests};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use consensus::SessionNote;
 use replica::RequestToken;
 use znodes::{ClientWriteRequest, Query, QueryOp};
 
@@ -21,6 +23,7 @@ pub(crate) struct Submissions {
     in_flight: BTreeSet<(i64, i32)>,
     cxids: CxidGenerator,
     pub(crate) overtaking: OvertakingWrites,
+    pub(crate) revalidations: PendingRevalidations,
     pub(crate) window: RequestWindow,
     pub(crate) queued: QueuedReplicaRequests,
 }
@@ -53,9 +56,16 @@ impl Submissions {
             in_flight: BTreeSet::new(),
             cxids,
             overtaking: OvertakingWrites::default(),
+            revalidations: PendingRevalidations::default(),
             window: RequestWindow::new(window_bytes),
             queued: QueuedReplicaRequests::default(),
         }
+    }
+
+    /// Queues a session's revalidation, or a confirmation, for the leader.
+    pub(crate) fn submit_revalidation(&mut self, note: SessionNote) {
+        self.revalidations.on_request(&note);
+        self.queued.notes.push(note);
     }
 
     pub(crate) fn token(&mut self) -> RequestToken {

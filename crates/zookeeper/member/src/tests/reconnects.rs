@@ -44,6 +44,37 @@ impl Harness {
 }
 
 #[test]
+fn revalidation_of_an_earlier_connection_does_not_open_a_later_one() {
+    let (mut harness, old) = Harness::holding(false);
+    let session = harness.session(old);
+    let [_, latest] = [(); 2].map(|()| {
+        let id = harness.connect();
+        harness.send(id, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
+        id
+    });
+
+    for responses in [0, 1] {
+        harness.connections.on_session(SessionNote::Revalidated { session, valid: true });
+        harness.finish_iteration();
+        assert_eq!(harness.frames(latest).len(), responses);
+    }
+}
+
+#[test]
+fn lost_revalidation_does_not_block_its_session_after_a_confirmation() {
+    let (mut harness, old) = Harness::holding(false);
+    let session = harness.session(old);
+    let abandoned = harness.connect();
+    harness.send(abandoned, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
+    harness.connections.take_requests();
+
+    harness.advance(1_500);
+    harness.run_iteration();
+    let resumed = harness.resume(session);
+    assert!(harness.can_write(resumed));
+}
+
+#[test]
 fn requests_wait_for_the_writes_of_the_previous_connection() {
     for local_sessions in [false, true] {
         let (mut harness, old) = Harness::holding(local_sessions);
