@@ -126,6 +126,8 @@ pub(crate) struct MemberRecord<P: SystemUnderTest> {
     pub(crate) lost_entries: Vec<EntryRecord>,
     /// Number of committed entries at the member's first start after the corruption. Entries acknowledged later are intact.
     pub(crate) committed_at_start: Option<u64>,
+    /// The start and the injected latency of the last Raft snapshot transfer to this member.
+    pub(crate) snapshot_transfer: Option<(Instant, std::time::Duration)>,
     /// Protocol-specific state.
     pub(crate) protocol: P::ProtocolMemberRecord,
 }
@@ -164,6 +166,7 @@ impl<P: SystemUnderTest> MemberRecord<P> {
             corrupt: false,
             lost_entries: Vec::new(),
             committed_at_start: None,
+            snapshot_transfer: None,
             protocol: P::protocol_member_record(members),
         }
     }

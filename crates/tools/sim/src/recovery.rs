@@ -14,7 +14,7 @@ use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths, shuffle};
 use crate::world::World;
 use crate::{chaos, hosts, liveness};
-use consensus::Role;
+use consensus::{Instant, Role};
 use std::time::Duration;
 
 /// Maximum time to replace a dead or unreachable leader if all members run the failure detector.
@@ -159,7 +159,10 @@ pub(crate) fn await_writes<P: SystemUnderTest>(
     let is_fast_failover = bound == FAILOVER_MAX;
     let (started, bound) = (world.time.now(), bound + world.plan.round() * ROUNDS_MAX);
     let mut waiting: Vec<(usize, Vec<u64>)> = (0..world.members.len()).map(|member| (member, Vec::new())).collect();
-    for _ in 0..ATTEMPTS {
+    for attempt in 0.. {
+        if attempt >= ATTEMPTS && !waiting.iter().any(|&(member, _)| is_delayed_by_snapshot(world, member, started, bound)) {
+            break;
+        }
         for (member, writes) in &mut waiting {
             let write = world.workload.probe_write(world.time.now());
             writes.push(write.op());
@@ -180,6 +183,12 @@ pub(crate) fn await_writes<P: SystemUnderTest>(
     let detail = format!("no write succeeded within {} ms after {cause}: {}", bound.as_millis(), states.join("; "));
     world.violate(Invariant::RecoveryTime, detail);
     None
+}
+
+/// The simulator chooses how long a snapshot is in transit, and no protocol can shorten that. So one transfer extends the bound.
+fn is_delayed_by_snapshot<P: SystemUnderTest>(world: &World<P>, member: usize, started: Instant, bound: Duration) -> bool {
+    let transfer = world.checker.borrow().members[member].snapshot_transfer;
+    transfer.is_some_and(|(sent_at, latency)| sent_at >= started && world.time.now() < started + bound + latency)
 }
 
 /// Two Raft members can win their pre-votes within one message delay. The next election then waits for a timeout, as in Go etcd.
