@@ -47,6 +47,11 @@ impl BufferLimits {
         self.large_bytes_high.saturating_mul(8).min(self.bytes_max / 4 * 3)
     }
 
+    /// The part of [`Self::large_bytes_max`] that each direction reserves for overtaking slow clients.
+    pub(crate) fn large_reserve_bytes(self) -> usize {
+        self.large_bytes_max() / 16
+    }
+
     /// Total above which decoded writes are dropped, and little is read ahead. Clients are served without either.
     pub(crate) fn optional_bytes_max(self) -> usize {
         self.bytes_max / 8

@@ -106,6 +106,8 @@ pub(crate) struct Connection {
     pub(crate) is_blocked: bool,
     /// Whether the connection is waiting for capacity in the [window](crate::window).
     pub(crate) awaits_window: bool,
+    /// When the length of the large frame in `input` was parsed.
+    pub(crate) large_frame_began_at: Option<Instant>,
     /// Whether the incomplete frame in `input` waits for [memory](crate::backpressure::LargeBuffers).
     pub(crate) awaits_request_memory: bool,
     /// Whether the next read waits for memory.
@@ -168,6 +170,7 @@ impl Connection {
             summary: QueueSummary::default(),
             is_blocked: false,
             awaits_window: false,
+            large_frame_began_at: None,
             awaits_request_memory: false,
             awaits_reply_memory: false,
             output: BytesMut::new(),

@@ -116,7 +116,7 @@ impl Connections {
                 return bytes.len();
             }
             let Some(frame) = rest[4..].get(..frame_len) else {
-                self.admit_frame(id, frame_len);
+                self.admit_frame(id, frame_len, rest.len());
                 return consumed;
             };
             let frame_end = connection.received_bytes - (rest.len() - 4 - frame_len) as u64;
