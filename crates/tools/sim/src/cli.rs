@@ -2,7 +2,7 @@
 
 use crate::options::SimOptions;
 use crate::run::{Outcome, run};
-use crate::search::search;
+use crate::search::{Summary, search};
 use std::io::{self, IsTerminal, Write};
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
@@ -35,9 +35,9 @@ pub fn report(outcome: &Outcome) -> ExitCode {
     if outcome.violation.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Runs a range of seeds and prints the violations and a summary. Fails if an invariant was violated. No seed starts after
-/// `time_limit`; after twice that time, all running seeds except the first are aborted. With `requires_coverage`, also fails if
-/// no fault hit one of the rare states.
+/// Runs a range of seeds and prints the violations and a summary. Fails if an invariant was violated, or if no seed checked an
+/// operation. No seed starts after `time_limit`; after twice that time, all running seeds except the first are aborted. With
+/// `requires_coverage`, also fails if no fault hit one of the rare states.
 pub fn run_many(
     seeds: RangeInclusive<u64>,
     time_limit: Option<Duration>,
@@ -65,6 +65,16 @@ pub fn run_many(
         eprintln!();
     }
     println!("{summary}");
+    verdict(&summary, requires_coverage)
+}
+
+/// Returns the exit code of a search, and explains any failure other than a violation.
+fn verdict(summary: &Summary, requires_coverage: bool) -> ExitCode {
+    if summary.operations == 0 && summary.violations.is_empty() {
+        eprintln!("quorate sim: no seed checked an operation for linearizability. Run more seeds, or raise --seconds");
+        return ExitCode::FAILURE;
+    }
+
     let missing: Vec<&str> = summary.coverage.missing().into_iter().map(|state| state.name()).collect();
     if requires_coverage && !missing.is_empty() {
         eprintln!(
@@ -74,4 +84,16 @@ pub fn run_many(
         return ExitCode::FAILURE;
     }
     if summary.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_fails_unless_a_seed_checks_an_operation() {
+        let summary = Summary { seeds: 1, seeds_without_operations: vec![1], ..Summary::default() };
+        assert_eq!(verdict(&summary, false), ExitCode::FAILURE);
+        assert_eq!(verdict(&Summary { seeds: 2, operations: 1, ..summary }, false), ExitCode::SUCCESS);
+    }
 }

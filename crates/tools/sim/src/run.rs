@@ -86,13 +86,18 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
         let until = world.plan.chaos_until;
         if options.measures_recovery() {
             if recovery::check_recovery(&mut world).is_some() {
-                let other_operations = P::completed_operations(&world);
-                operations = world.workload.check(&mut world.checker.borrow_mut(), other_operations);
+                operations = check_history(&world);
             }
-        } else if world.run_until(until) && !P::interrupts_run(&mut world, options) && liveness::check_liveness(&mut world) {
-            let other_operations = P::completed_operations(&world);
-            operations = world.workload.check(&mut world.checker.borrow_mut(), other_operations);
-            P::after_run(&mut world, options);
+        } else if world.run_until(until) {
+            if P::interrupts_run(&mut world, options) {
+                // Every prefix of a linearizable history is linearizable, so the cluster need not have recovered.
+                if world.checker.violation().is_none() {
+                    operations = check_history(&world);
+                }
+            } else if liveness::check_liveness(&mut world) {
+                operations = check_history(&world);
+                P::after_run(&mut world, options);
+            }
         }
     }));
     if let Err(panic) = result {
@@ -131,4 +136,10 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
         events: world.time.handled(),
         recorded_steps,
     }
+}
+
+/// Checks that the operations so far are linearizable, and returns their number.
+fn check_history<P: SystemUnderTest>(world: &World<P>) -> u64 {
+    let other_operations = P::completed_operations(world);
+    world.workload.check(&mut world.checker.borrow_mut(), other_operations)
 }

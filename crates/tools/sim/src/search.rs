@@ -13,6 +13,9 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+/// Maximum number of seeds without operations that the summary line names.
+const LISTED_SEEDS_MAX: usize = 5;
+
 /// The results of many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
@@ -34,6 +37,8 @@ pub struct Summary {
     pub leader_changes: u64,
     /// Number of operations checked for linearizability.
     pub operations: u64,
+    /// The seeds that passed without checking any operation, sorted.
+    pub seeds_without_operations: Vec<u64>,
     /// Number of times each additional check ran.
     pub checks: SmallMap<&'static str, u64>,
     /// The violations, ordered by seed.
@@ -54,6 +59,10 @@ impl Summary {
         self.faults_per_seed.push(outcome.faults.total());
         self.leader_changes += outcome.leader_changes;
         self.operations += outcome.operations;
+        if outcome.operations == 0 && outcome.violation.is_none() {
+            let index = self.seeds_without_operations.partition_point(|&seed| seed < outcome.seed);
+            self.seeds_without_operations.insert(index, outcome.seed);
+        }
         for (name, count) in &outcome.checks {
             *self.checks.get_or_default(name) += count;
         }
@@ -87,7 +96,14 @@ impl fmt::Display for Summary {
             let checks: Vec<String> = self.checks.iter().map(|(name, count)| format!("{name} {count}")).collect();
             write!(f, "; checks: {}", checks.join(", "))?;
         }
-        write!(f, "; {}", self.coverage)
+        write!(f, "; {}", self.coverage)?;
+
+        if !self.seeds_without_operations.is_empty() {
+            let count = self.seeds_without_operations.len();
+            let first: Vec<String> = self.seeds_without_operations.iter().take(LISTED_SEEDS_MAX).map(u64::to_string).collect();
+            write!(f, "; {count} of {seeds} seeds checked no operation (first: {})", first.join(", "))?;
+        }
+        Ok(())
     }
 }
 
@@ -162,4 +178,23 @@ pub fn search(
     summary.violations.sort_by_key(|violation| violation.seed);
     summary.faults_per_seed.sort_unstable();
     summary
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::Scenario;
+
+    #[test]
+    fn summary_names_the_first_seeds_without_operations() {
+        let outcome = run(&SimOptions { members: 1, scenario: Some(Scenario::Recovery), ..SimOptions::new(1) });
+        let mut summary = Summary::default();
+        summary.add(&outcome, Duration::ZERO);
+        assert!(!summary.to_string().contains("no operation"), "{summary}");
+
+        for seed in [7, 3, 2, 6, 4, 5] {
+            summary.add(&Outcome { seed, operations: 0, ..outcome.clone() }, Duration::ZERO);
+        }
+        assert!(summary.to_string().ends_with("; 6 of 7 seeds checked no operation (first: 2, 3, 4, 5, 6)"), "{summary}");
+    }
 }

@@ -115,6 +115,15 @@ fn search_fails_if_required_coverage_is_missing() {
     assert_eq!(sim::cli::run_many(1..=1, None, true, &options), ExitCode::FAILURE);
 }
 
+/// Seed 8 replaces the disks of a quorum at the end of the chaos phase, and so skips the liveness check.
+#[test]
+fn history_is_checked_after_a_rebootstrap() {
+    let outcome = run(&SimOptions { seconds: 4, scenario: Some(Scenario::Chaos), ..SimOptions::new(8) });
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.faults.of(Fault::ClusterRecreated) > 0, "the seed no longer re-bootstraps: choose another");
+    assert!(outcome.operations > 0);
+}
+
 /// A leader without a quorum keeps its last follower from voting.
 #[test]
 fn partial_partition_causes_an_outage_without_check_quorum() {

@@ -69,10 +69,6 @@ pub(super) fn recreate_cluster<S: Stack>(world: &mut World<Raft<S>>, options: &S
         let other_operations = S::completed_operations(&other);
         other.workload.check(&mut other.checker.borrow_mut(), other_operations);
     }
-    if in_chaos && world.checker.violation().is_none() {
-        let other_operations = S::completed_operations(world);
-        world.workload.check(&mut world.checker.borrow_mut(), other_operations);
-    }
     check_history_preserved(world, &loss);
     world.trace.record(world.time.now(), other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
     if let Some(violation) = other.checker.violation() {
