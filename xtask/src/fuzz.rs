@@ -1,40 +1,168 @@
-//! Runs libFuzzer on all targets in `fuzz/`.
+//! Runs libFuzzer on each target in `fuzz/`.
 //!
 //! cargo-fuzz is built into `target/tools` and builds into `target/fuzz`, so nothing is installed globally. With a nightly
 //! compiler it also detects memory errors, which adds little because the parsers are safe Rust.
+//!
+//! ```text
+//!   target/fuzz/examples/NAME/    the target's examples, rewritten by every run
+//!   target/fuzz/corpus/NAME/      the inputs that reached new code, kept between runs
+//!   target/fuzz/output/NAME/      the last run's log, and the inputs that failed
+//! ```
 
-use crate::shell::{exists, root, run, run_quiet};
-use std::path::PathBuf;
-use std::process::Command;
+use crate::shell::{exists, read, root, run, run_quiet};
+use std::num::NonZero;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc;
+use std::time::Duration;
+use std::{fs, io, thread};
 
-/// Default duration, overridden by `QUORATE_FUZZ_SECONDS`.
-const DEFAULT_SECONDS: u32 = 180;
+/// Duration per target, unless `QUORATE_FUZZ_SECONDS` sets the total.
+const DEFAULT_DURATION: Duration = Duration::from_secs(60);
 
-pub(crate) fn fuzz() -> Result<(), String> {
-    let seconds = match std::env::var("QUORATE_FUZZ_SECONDS") {
-        Ok(text) => text.parse().map_err(|_| format!("invalid QUORATE_FUZZ_SECONDS {text:?}: expected an integer"))?,
-        Err(_) => DEFAULT_SECONDS,
-    };
+/// Maximum input size of a target whose examples are small.
+const DEFAULT_INPUT_BYTES_MAX: u64 = 4096;
+
+/// The variables that `fuzz/fuzz_targets/any.rs` reads.
+const TARGET_ENV: &str = "QUORATE_FUZZ_TARGET";
+const EXPORT_ENV: &str = "QUORATE_FUZZ_EXPORT";
+
+/// Runs `cargo xtask fuzz`.
+pub(crate) fn command() -> Result<(), String> {
+    let Ok(text) = std::env::var("QUORATE_FUZZ_SECONDS") else { return fuzz(DEFAULT_DURATION) };
+    let seconds = text.parse().map_err(|_| format!("invalid QUORATE_FUZZ_SECONDS {text:?}: expected an integer"))?;
+    fuzz_for(Duration::from_secs(seconds))
+}
+
+/// Fuzzes each target for `per_target`.
+pub(crate) fn fuzz(per_target: Duration) -> Result<(), String> {
+    Fuzzer::prepare()?.run_all(per_target)
+}
+
+/// Divides `total` evenly among the targets. They run in parallel, so more cores finish sooner.
+pub(crate) fn fuzz_for(total: Duration) -> Result<(), String> {
+    let fuzzer = Fuzzer::prepare()?;
+    fuzzer.run_all(total / fuzzer.targets.len() as u32)
+}
+
+/// The libFuzzer binary and the names of its targets.
+struct Fuzzer {
+    program: PathBuf,
+    targets: Vec<String>,
+}
+
+impl Fuzzer {
+    /// Builds the binary and exports its examples.
+    fn prepare() -> Result<Fuzzer, String> {
+        let program = build()?;
+        let examples = work_dir().join("examples");
+        let _ = fs::remove_dir_all(&examples);
+        run_quiet(Command::new(&program).env(EXPORT_ENV, &examples))?;
+
+        let mut targets: Vec<String> =
+            list(&examples)?.iter().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+        targets.sort();
+        Ok(Fuzzer { program, targets })
+    }
+
+    /// Runs one target per core, continuing after failures.
+    fn run_all(&self, per_target: Duration) -> Result<(), String> {
+        // libFuzzer takes whole seconds, and 0 means no limit.
+        let seconds = per_target.as_secs().max(1);
+        let jobs = thread::available_parallelism().map_or(1, NonZero::get).min(self.targets.len());
+        eprintln!("xtask: fuzzing {} targets for {seconds} s each, {jobs} at a time", self.targets.len());
+
+        let next = AtomicUsize::new(0);
+        let (failure_tx, failures) = mpsc::channel();
+        thread::scope(|scope| {
+            for _ in 0..jobs {
+                scope.spawn(|| {
+                    while let Some(target) = self.targets.get(next.fetch_add(1, Ordering::Relaxed)) {
+                        if let Err(error) = self.run_target(target, seconds) {
+                            let failure = format!("fuzz target {target}: {error}");
+                            eprintln!("xtask: {failure}");
+                            failure_tx.send(failure).expect("the receiver outlives the scope");
+                        }
+                    }
+                });
+            }
+        });
+
+        let failures: Vec<String> = failures.try_iter().collect();
+        if failures.is_empty() { Ok(()) } else { Err(failures.join("\n    ")) }
+    }
+
+    fn run_target(&self, target: &str, seconds: u64) -> Result<(), String> {
+        let examples = work_dir().join("examples").join(target);
+        let corpus = work_dir().join("corpus").join(target);
+        let output = work_dir().join("output").join(target);
+        for dir in [&corpus, &output] {
+            fs::create_dir_all(dir).map_err(failed("create", dir))?;
+        }
+        let log_path = output.join("log");
+        let log_file = fs::File::create(&log_path).map_err(failed("create", &log_path))?;
+
+        let mut command = Command::new(&self.program);
+        command.env(TARGET_ENV, target).args(["-timeout=20", "-rss_limit_mb=3000"]);
+        command.arg(format!("-max_total_time={seconds}")).arg(format!("-max_len={}", input_bytes_max(&examples)?));
+        command.arg(format!("-artifact_prefix={}/", output.display()));
+        // libFuzzer reads both directories, and adds new inputs to the first.
+        command.arg(&corpus).arg(&examples);
+        let status = command.stdin(Stdio::null()).stderr(log_file).status().map_err(failed("run", &self.program))?;
+
+        let log = fs::read(&log_path).map_err(failed("read", &log_path))?;
+        let log = String::from_utf8_lossy(&log);
+        if status.success() {
+            eprintln!("xtask: fuzz target {target}: {}", log.lines().last().unwrap_or_default());
+            return Ok(());
+        }
+        let failure = format!("failed ({status}); see {}", log_path.display());
+        Err(match failing_input(&log) {
+            Some(input) => format!("{failure}; replay the input with `{TARGET_ENV}={target} {} {input}`", self.program.display()),
+            None => failure,
+        })
+    }
+}
+
+/// Returns a size that lets the largest example grow. libFuzzer truncates larger inputs.
+fn input_bytes_max(examples: &Path) -> Result<u64, String> {
+    let mut bytes_max = DEFAULT_INPUT_BYTES_MAX;
+    for example in list(examples)? {
+        bytes_max = bytes_max.max(2 * example.metadata().map_err(failed("read", examples))?.len());
+    }
+    Ok(bytes_max)
+}
+
+/// Returns the path of the input that ended the run. libFuzzer also saves slow inputs, but continues after them.
+fn failing_input(log: &str) -> Option<&str> {
+    let mut saved = log.lines().filter_map(|line| Some(line.split_once("Test unit written to ")?.1));
+    saved.find(|path| !path.contains("/slow-unit-"))
+}
+
+/// Builds the libFuzzer binary, and returns its path.
+fn build() -> Result<PathBuf, String> {
     if !["c++", "g++", "clang++"].iter().any(|compiler| exists(compiler)) {
         return Err("libFuzzer requires a C++ compiler: install g++ or clang".to_owned());
     }
-    let tools = install()?;
-    let mut path = std::ffi::OsString::from(tools.join("bin"));
+    let mut path = std::ffi::OsString::from(install()?.join("bin"));
     if let Some(inherited) = std::env::var_os("PATH") {
         path.push(":");
         path.push(inherited);
     }
-    let mut fuzzing = Command::new("cargo");
+    let host = read(Command::new("rustc").args(["--print", "host-tuple"]).current_dir(root()))?;
+
+    let mut build = Command::new("cargo");
     // The inherited `CARGO` selects the parent's toolchain, which may not be the one needed here.
-    fuzzing.env_remove("CARGO").env("PATH", path).current_dir(root());
-    fuzzing.args(["fuzz", "run", "--fuzz-dir", "fuzz", "--target-dir", "target/fuzz", "--features", "libfuzzer"]);
+    build.env_remove("CARGO").env("PATH", path).current_dir(root());
+    build.args(["fuzz", "build", "--fuzz-dir", "fuzz", "--features", "libfuzzer", "--target", host.trim()]);
     if run_quiet(Command::new("cargo").args(["+nightly", "--version"])).is_ok() {
-        fuzzing.env("RUSTUP_TOOLCHAIN", "nightly");
+        build.env("RUSTUP_TOOLCHAIN", "nightly");
     } else {
-        fuzzing.args(["--sanitizer", "none"]);
+        build.args(["--sanitizer", "none"]);
     }
-    let limit = format!("-max_total_time={seconds}");
-    run(fuzzing.args(["any", "--", &limit, "-max_len=4096", "-timeout=20", "-rss_limit_mb=3000", "-verbosity=0"]))
+    run(build.arg("--target-dir").arg(work_dir()).arg("any"))?;
+    Ok(work_dir().join(host.trim()).join("release/any"))
 }
 
 /// Builds cargo-fuzz if it is missing.
@@ -46,4 +174,29 @@ fn install() -> Result<PathBuf, String> {
         run(install.arg("--target-dir").arg(root().join("target/tools/build")))?;
     }
     Ok(tools)
+}
+
+fn work_dir() -> PathBuf {
+    root().join("target/fuzz")
+}
+
+fn list(dir: &Path) -> Result<Vec<fs::DirEntry>, String> {
+    fs::read_dir(dir).and_then(|entries| entries.collect()).map_err(failed("list", dir))
+}
+
+fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> String {
+    move |error| format!("cannot {action} {}: {error}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_input_is_not_reported_as_the_failure() {
+        let slow = "artifact_prefix='jwt/'; Test unit written to jwt/slow-unit-1f\n";
+        let crash = "artifact_prefix='jwt/'; Test unit written to jwt/crash-2e\nBase64: AA==\n";
+        assert_eq!(failing_input(slow), None);
+        assert_eq!(failing_input(&[slow, crash].concat()), Some("jwt/crash-2e"));
+    }
 }
