@@ -25,7 +25,7 @@ mod tools;
 mod training;
 
 use crate::release::{Architecture, Release};
-use crate::shell::{root, run, run_quiet};
+use crate::shell::{exists, is_root, root, run, run_quiet};
 use crate::{image, peers};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -45,12 +45,13 @@ pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
         ["--profdata", file] => build_release(true, Some(Path::new(file))),
         ["--native", "--profdata", file] | ["--profdata", file, "--native"] => build_release(false, Some(Path::new(file))),
         ["--check"] => check_release(&Release::from_head()?),
-        ["--quick"] => check_package(),
+        ["--quick"] => build_and_check_package(),
         _ => Err(USAGE.to_owned()),
     }
 }
 
-/// Packages the existing test binary and tests replacing etcd and ZooKeeper with it. Compiles nothing.
+/// Packages the existing test binary and tests replacing etcd and ZooKeeper with it. The caller must have fetched the
+/// peers and built the tests.
 pub(crate) fn check_package() -> Result<(), String> {
     install_test::check_test_package(&Release::from_head()?)
 }
@@ -76,9 +77,26 @@ pub(crate) fn verify_checksums() -> Result<(), String> {
     run(Command::new("sha256sum").args(["--check", "--strict", "--quiet", "SHA256SUMS"]).current_dir(dist_dir()))
 }
 
-fn check_release(release: &Release) -> Result<(), String> {
-    verify_checksums()?;
+fn build_and_check_package() -> Result<(), String> {
+    if !is_root() {
+        return Err("the package installation test requires root".to_owned());
+    }
     peers::fetch()?;
+    crate::test::build()?;
+    check_package()
+}
+
+/// Tests the release in `target/dist`. If there is none, builds one for the host's architecture.
+fn check_release(release: &Release) -> Result<(), String> {
+    if !(is_root() && exists("mmdebstrap")) {
+        return Err("the package installation test requires root and the Debian package mmdebstrap".to_owned());
+    }
+    peers::fetch()?;
+    if !dist_dir().is_dir() {
+        build_release(false, None)?;
+    }
+
+    verify_checksums()?;
     install_test::release(release)?;
     image::check(&dist_dir().join(release.image()), &[])
 }

@@ -15,25 +15,37 @@ mod oci;
 mod root;
 mod smoke_test;
 
-use crate::dist::dist_dir;
+use crate::dist::{self, dist_dir};
+use crate::peers;
 use crate::release::{Architecture, Release};
-use crate::shell::root as tree;
+use crate::shell::{is_root, root as tree};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Builds the image from the release binary or a given one. `--check` runs the image.
+/// Builds the image from the release binary or a given one. `--check` runs the image, and builds it if it is missing.
 pub(crate) fn image(arguments: &[String]) -> Result<(), String> {
     let release = Release::from_head()?;
     match arguments {
         [] => build(&release, &released_binary(&release)?).map(|_| ()),
-        [flag, extra_files @ ..] if flag == "--check" => check(&archive(&release), extra_files),
+        [flag, extra_files @ ..] if flag == "--check" => {
+            if !is_root() {
+                return Err("running containers without an engine requires root".to_owned());
+            }
+            if !archive(&release).is_file() {
+                build(&release, &released_binary(&release)?)?;
+            }
+            check(&archive(&release), extra_files)
+        }
         [binary] if !binary.starts_with('-') => build(&release, Path::new(binary)).map(|_| ()),
         _ => Err("usage: cargo xtask image [BINARY | --check [COMPOSE_FILE]...]".to_owned()),
     }
 }
 
-/// Runs the image in several configurations, including the compose files in `docs/deploy` and any given ones.
+/// Runs the image in several configurations, including the compose files in `docs/deploy` and any given ones. Requires root.
 pub(crate) fn check(archive: &Path, extra_files: &[String]) -> Result<(), String> {
+    // docker-compose parses the files.
+    peers::python::fetch()?;
+
     let bundled = ["etcd", "zookeeper"].map(|name| tree().join(format!("docs/deploy/{name}-compose.yaml")));
     let files: Vec<PathBuf> = bundled.into_iter().chain(extra_files.iter().map(PathBuf::from)).collect();
     smoke_test::check(archive, &files)
@@ -57,14 +69,11 @@ pub(crate) fn combine(release: &Release, dir: &Path) -> Result<(), String> {
     oci::combine(release, &images, &dir.join(release.multi_architecture_image()))
 }
 
-/// Extracts the binary from the release archive.
+/// Extracts the binary from the release archive. Without an archive, builds the release binary of HEAD.
 fn released_binary(release: &Release) -> Result<PathBuf, String> {
     let archive = dist_dir().join(release.archive());
     if !archive.is_file() {
-        let path = archive.display();
-        return Err(format!(
-            "{path} is missing: run `cargo xtask dist` first, or specify a binary with `cargo xtask image PATH`"
-        ));
+        return dist::binary_for(release.architecture);
     }
     let dir = empty_dir("released")?;
     oci::extract(&archive, &dir)?;

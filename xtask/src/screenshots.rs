@@ -1,7 +1,7 @@
 //! Takes the screenshots of Quorate's web pages for README.md and the manuals.
 
-use crate::shell::{PROFILE, built, cargo, root, run};
-use crate::{lint, peers};
+use crate::peers;
+use crate::shell::{built, root, run};
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -21,8 +21,11 @@ const BYTES_MAX: u64 = 150_000;
 /// Writes all screenshots to `docs/screenshots`.
 pub(crate) fn take() -> Result<(), String> {
     peers::fetch()?;
-    // Build as `test --all` does, to reuse its artifacts.
-    run(cargo("build").args(PROFILE).args(["--bin", "quorate"]).envs(lint::clippy_env()?))?;
+    if !peers::peer_dir("chromium").is_file() {
+        return Err("the screenshots need a browser: install Chromium, or set CHROMIUM to its path".to_owned());
+    }
+    crate::test::build()?;
+
     let program = built("quorate")?;
     let dir = root().join("docs/screenshots");
     fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;

@@ -7,7 +7,7 @@
 use super::{Release, archive, copy, dist_dir, empty_dir, package};
 use crate::peers;
 use crate::release::Architecture;
-use crate::shell::{built, exists, is_ci, is_root, root, run};
+use crate::shell::{built, is_ci, is_root, root, run};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -61,9 +61,6 @@ pub(super) fn release(release: &Release) -> Result<(), String> {
     let package = dist_dir().join(release.package());
     if !package.is_file() {
         return Err(format!("{} is missing: run `cargo xtask dist` first", package.display()));
-    }
-    if !(is_root() && exists("mmdebstrap")) {
-        return Err("the package installation test requires root and the Debian package mmdebstrap".to_owned());
     }
     let test_dir = prepare(&package)?;
     SUITES.iter().try_for_each(|suite| run_in_sandbox(&bootstrap_debian(suite)?, &test_dir, "apt"))

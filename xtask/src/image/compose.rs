@@ -47,7 +47,7 @@ pub(super) fn check(engine: &Engine, file: &Path) -> Result<(), String> {
     let mut python = Command::new("sh");
     python.args(["-c", PARSE_SCRIPT, "sh"]).arg(file).env("PYTHONPATH", root().join("target/peers/docker-compose"));
     let services: Vec<Value> = serde_json::from_str(&read(&mut python)?)
-        .map_err(|error| format!("cannot parse the file with docker-compose (installed by `cargo xtask peers`): {error}"))?;
+        .map_err(|error| format!("cannot parse the file with docker-compose: {error}"))?;
     let hub = NetNamespace::new("ip link add bridge type bridge && ip link set bridge up")?;
     let names: Vec<&str> = services.iter().map(|service| text(&service["name"])).collect();
     let hosts = (1..).zip(&services).map(|(i, service)| {

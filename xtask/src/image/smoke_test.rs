@@ -4,7 +4,7 @@
 use super::{compose, empty_dir, oci};
 use crate::peers;
 use crate::release::Architecture;
-use crate::shell::{is_root, read, run_quiet};
+use crate::shell::{read, run_quiet};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -115,12 +115,6 @@ pub(super) struct Engine {
 
 /// Runs all [`CASES`] and the given compose files.
 pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<(), String> {
-    if !is_root() {
-        return Err("running containers without an engine requires root".to_owned());
-    }
-    if !archive.is_file() {
-        return Err(format!("{} is missing: run `cargo xtask image` first", archive.display()));
-    }
     let engine = Engine::of(archive)?;
     for case in &CASES {
         engine.run_case(case).map_err(|error| format!("{}: {error}", case.name))?;
