@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The released commits, and whether each opens the data directories of this one without a conversion.
-const RELEASES: [(&str, bool); 3] = [("25df464", false), ("4d11ca59", false), ("b7e96573", true)];
+const RELEASES: [(&str, bool); 4] = [("25df464", false), ("4d11ca59", false), ("b7e96573", true), ("75898aa7", true)];
 
 /// Upgrades clusters of each earlier release.
 pub(crate) fn upgrades(options: &[String]) -> Stages {
