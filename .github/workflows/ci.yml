@@ -28,12 +28,34 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      # Helm comes from conda-forge.
+      # Helm and cargo-deny come from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       - name: Install tools
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
-          apt-get install --yes --no-install-recommends python3-pip
-          cargo install --locked cargo-deny
+          apt-get install --yes --no-install-recommends python3-pip zstd
+          echo "RUSTC_RELEASE=$(rustc --version | cut -d ' ' -f 2)" >>"$GITHUB_ENV"
+      # No restore-keys: cargo never deletes outdated artifacts, so the cache would grow with each update.
+      - name: Cache the registry and the compiled dependencies
+        uses: actions/cache@v4
+        with:
+          path: |
+            /usr/local/cargo/registry
+            target/debug/.fingerprint
+            target/debug/build
+            target/debug/deps
+          key: cargo-${{ runner.arch }}-${{ env.RUSTC_RELEASE }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml') }}
+      # No restore-keys: xtask takes some directories as current, whichever version they hold.
+      - name: Cache the original servers, their clients and cargo-deny
+        uses: actions/cache@v4
+        with:
+          path: |
+            target/peers/*
+            !target/peers/.apt
+            target/tools/cargo-deny
+          key: peers-${{ runner.arch }}-${{ hashFiles('xtask/src/peers.rs', 'xtask/src/peers/**', 'xtask/src/deny.rs', 'xtask/src/script_lint.rs', 'tests/**/package*.json', '.ci/**/package*.json', 'tests/standalone/Cargo.lock') }}
       - run: .ci/run
+      # A new checkout rebuilds them anyway.
+      - name: Keep the workspace's crates out of the cache
+        run: cargo clean --workspace
