@@ -44,9 +44,11 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
     Ok(())
 }
 
-/// The directory below `crates/`, or an empty string for a path outside of it.
+/// The directory below `crates/`, or the top-level directory of any other crate. Empty for a path outside the workspace.
 fn layer(path: &str) -> &str {
-    Path::new(path).strip_prefix(root().join("crates")).ok().and_then(|path| path.iter().next()?.to_str()).unwrap_or_default()
+    let path = Path::new(path);
+    let relative = path.strip_prefix(root().join("crates")).or_else(|_| path.strip_prefix(root()));
+    relative.ok().and_then(|path| path.iter().next()?.to_str()).unwrap_or_default()
 }
 
 fn may_depend(from: &str, to: &str) -> bool {
@@ -55,7 +57,8 @@ fn may_depend(from: &str, to: &str) -> bool {
         "common" => ["consensus", "raft", "zab", "common"].contains(&to),
         "etcd" => ["consensus", "raft", "common", "etcd"].contains(&to),
         "zookeeper" => ["consensus", "zab", "common", "zookeeper"].contains(&to),
-        "tools" | "quorate" | "" => true,
+        "operations" => ["consensus", "raft", "zab", "common", "etcd", "zookeeper", "operations"].contains(&to),
+        "tools" | "quorate" | "fuzz" | "xtask" => true,
         _ => false,
     }
 }
@@ -78,13 +81,36 @@ mod tests {
 
     #[test]
     fn products_are_independent_and_common_code_depends_on_neither() {
-        let allows = |from: &str, to: &str| {
-            let [from, to] = [from, to].map(|path| root().join("crates").join(path).display().to_string());
-            may_depend(layer(&from), layer(&to))
-        };
+        let allows = |from: &str, to: &str| allows_path(&format!("crates/{from}"), &format!("crates/{to}"));
         assert!(allows("etcd/server", "common/tls") && allows("tools/dev", "zookeeper/client"));
         assert!(!allows("common/runtime", "etcd/wire"));
         assert!(!allows("zookeeper/server", "etcd/server") && !allows("etcd/server", "zab"));
         assert!(!allows("etcd/client", "tools/dev") && !allows("raft", "common/storage"));
+    }
+
+    #[test]
+    fn operations_depend_only_on_production_code() {
+        for to in ["crates/raft", "crates/common/tls", "crates/etcd/server", "crates/zookeeper/client", "crates/operations/why"] {
+            assert!(allows_path("crates/operations/pod", to), "{to}");
+        }
+        for to in ["crates/tools/sim", "crates/quorate", "fuzz", "xtask"] {
+            assert!(!allows_path("crates/operations/pod", to), "{to}");
+        }
+        assert!(!allows_path("crates/etcd/server", "crates/operations/backup"));
+    }
+
+    #[test]
+    fn only_the_binary_and_development_code_depend_on_tools() {
+        for from in ["crates/tools/lab", "crates/quorate", "fuzz", "xtask"] {
+            assert!(allows_path(from, "crates/tools/sim"), "{from}");
+        }
+        for from in ["crates/consensus", "crates/zab", "crates/common/cli", "crates/zookeeper/server", "crates/new", "new"] {
+            assert!(!allows_path(from, "crates/tools/sim"), "{from}");
+        }
+    }
+
+    fn allows_path(from: &str, to: &str) -> bool {
+        let absolute = |path: &str| root().join(path).display().to_string();
+        may_depend(layer(&absolute(from)), layer(&absolute(to)))
     }
 }
