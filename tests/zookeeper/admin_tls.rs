@@ -3,7 +3,7 @@
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
 use crate::support::zookeeper::client::{Client, acl};
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
-use crate::support::{free_ports, quorate_binary, stderr_text};
+use crate::support::{free_ports, http_get, quorate_binary, stderr_text};
 use std::fs;
 use std::net::TcpStream;
 use std::process::Command;
@@ -33,9 +33,8 @@ fn metrics_port_has_no_status_page_if_https_is_required() {
     let address = format!("metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort={port}");
     let _admin = AdminServer::start(Kind::Quorate, &format!("admin.forceHttps=true\n{provider}\n{address}"));
     for (path, status) in [("metrics", "200"), ("quorate/", "404")] {
-        let mut curl = Command::new("curl");
-        curl.args(["-s", "--noproxy", "*", "-o", "/dev/null", "-w", "%{http_code}", &format!("http://127.0.0.1:{port}/{path}")]);
-        assert_eq!(String::from_utf8_lossy(&curl.output().expect("run curl").stdout), status, "{path}");
+        let response = http_get(&format!("http://127.0.0.1:{port}"), &format!("/{path}")).expect("metrics port responds");
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
     }
 }
 
@@ -110,13 +109,19 @@ impl AdminServer {
 
     /// Runs a command, optionally with a new certificate. Returns the response in lower case, or nothing if the connection fails.
     fn get(&self, scheme: &str, command: &str, certificate: Option<(&Pki, &str)>) -> String {
-        let mut curl = Command::new("curl");
-        curl.args(["-si", "--noproxy", "*", "-H", "Authorization: x509", "--cacert"]).arg(self.servers.path("ca.crt"));
-        if let Some((ca, name)) = certificate {
+        let address = format!("127.0.0.1:{}", self.ensemble.servers[0].admin);
+        let path = format!("/commands/{command}");
+        let certificate = certificate.map(|(ca, name)| {
             ca.issue(name, name, CLIENT, "90");
-            curl.arg("--cert").arg(ca.path(&format!("{name}.crt"))).arg("--key").arg(ca.path(&format!("{name}.key")));
-        }
-        curl.arg(format!("{scheme}://127.0.0.1:{}/commands/{command}", self.ensemble.servers[0].admin));
-        String::from_utf8_lossy(&curl.output().expect("run curl").stdout).to_lowercase()
+            ca.path(&format!("{name}.crt"))
+        });
+
+        let response = if scheme == "https" {
+            self.servers.get(&address, &path, "Authorization: x509\r\n", certificate.as_deref()).ok()
+        } else {
+            // A TLS port may respond to plaintext with an alert.
+            http_get(&format!("http://{address}"), &path).filter(|response| response.starts_with("HTTP/"))
+        };
+        response.unwrap_or_default().to_lowercase()
     }
 }

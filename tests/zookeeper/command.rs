@@ -1,7 +1,10 @@
 //! Black-box tests of `quorate zookeeper`: configuration errors, exit codes and alternative program names.
 
 use crate::support::{free_ports, quorate_binary, signal, stderr_text, wait};
+use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;
+use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
@@ -258,10 +261,29 @@ fn node_data_is_escaped_on_a_terminal_and_exact_in_a_pipe() {
     let zk = |arguments: &str| format!("'{}' zk {arguments} --servers 127.0.0.1:{port}", quorate_binary().display());
     let created = Command::new("sh").args(["-c", &zk("create /a '\x1b[2J'")]).output();
     let piped = Command::new("sh").args(["-c", &zk("get /a")]).output();
-    let on_terminal = Command::new("script").args(["-qc", &zk("get /a"), "/dev/null"]).env("SHELL", "/bin/sh").output();
+    let (screen, mut terminal) = open_terminal().expect("open a pseudoterminal");
+    let on_terminal =
+        Command::new("sh").args(["-c", &zk("get /a")]).stdout(terminal.try_clone().expect("clone terminal")).output();
     server.kill().and_then(|()| server.wait()).expect("kill server");
 
     assert_eq!(piped.expect("run shell").stdout, b"\x1b[2J\n", "{created:?}");
-    let shown = String::from_utf8(on_terminal.expect("script from util-linux is installed").stdout).expect("UTF-8");
+    assert!(on_terminal.as_ref().is_ok_and(|output| output.status.success()), "{on_terminal:?}");
+
+    // A terminal has no portable end of file, so a NUL byte marks the end of the output.
+    terminal.write_all(b"\0").expect("write to the terminal");
+    let mut shown = Vec::new();
+    BufReader::new(screen).read_until(0, &mut shown).expect("read from the terminal");
+    let shown = String::from_utf8(shown).expect("UTF-8");
     assert!(shown.contains("\\u001b[2J") && !shown.contains('\x1b'), "{shown:?}");
+}
+
+/// Opens a pseudoterminal. Returns the emulator's side and the program's side.
+fn open_terminal() -> std::io::Result<(File, File)> {
+    let screen = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY)?;
+    grantpt(&screen)?;
+    unlockpt(&screen)?;
+
+    let path = ptsname(&screen, Vec::new())?;
+    let terminal = rustix::fs::open(path, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty())?;
+    Ok((screen.into(), terminal.into()))
 }

@@ -104,11 +104,11 @@ fn kubeadm_setup_requires_client_certificates() {
         .expect("run quorate");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && stderr.contains("server requires a client certificate"), "{stderr}");
-    let members = |client_cert: Option<&Path>| pki.get(address(&addresses[0].peer), "/members", client_cert);
-    let with_cert = members(Some(&pki.path("peer.crt")));
-    assert!(String::from_utf8_lossy(&with_cert.stdout).contains("peerURLs"), "{}", String::from_utf8_lossy(&with_cert.stderr));
-    let without_cert = members(None);
-    assert!(without_cert.stdout.is_empty() && String::from_utf8_lossy(&without_cert.stderr).contains("certificate required"));
+    let members = |client_cert: Option<&Path>| pki.get(address(&addresses[0].peer), "/members", "", client_cert);
+    let with_cert = members(Some(&pki.path("peer.crt"))).expect("peer certificate is accepted");
+    assert!(with_cert.contains("peerURLs"), "{with_cert}");
+    let without_cert = members(None).expect_err("a certificate is required");
+    assert!(without_cert.to_string().contains("certificate required"), "{without_cert}");
     // The handshake thread notifies the client before the rejection is logged.
     for message in ["rejected connection on client endpoint", "rejected connection on peer endpoint"] {
         wait(message, || cluster.members[0].log_contains(&[message]));
@@ -211,13 +211,9 @@ fn mixed_tls_cluster_accepts_same_certificates() {
         (None, false),
     ] {
         for (kind, endpoint) in [("Go", &endpoints[0]), ("Quorate", &endpoints[1])] {
-            let response = pki.get(address(endpoint), "/version", client_cert.as_deref());
-            let (response, stderr) = (String::from_utf8_lossy(&response.stdout), String::from_utf8_lossy(&response.stderr));
-            assert_eq!(
-                response.contains("etcdserver"),
-                is_valid,
-                "{kind} with certificate {client_cert:?}: {response}\n{stderr}"
-            );
+            let response = pki.get(address(endpoint), "/version", "", client_cert.as_deref());
+            let is_accepted = response.as_ref().is_ok_and(|response| response.contains("etcdserver"));
+            assert_eq!(is_accepted, is_valid, "{kind} with certificate {client_cert:?}: {response:?}");
         }
     }
 }

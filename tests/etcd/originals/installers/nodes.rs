@@ -3,7 +3,7 @@
 //! Node `N` has the name `nN`, the address `$IP`, a working directory, and the data directory `$DATA`. All nodes share the
 //! parent directory. `etcd`, `etcdctl` and `etcdutl` are Quorate's; `go-etcd` and `go-etcdctl` are the originals.
 
-use crate::support::certificates::{CLIENT, Pki};
+use crate::support::certificates::{CLIENT, KeyType, Pki};
 use crate::support::{network, peer, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub(super) struct Nodes {
 }
 
 /// Runs `test` in its own network. With a key type, `$PKI` holds certificates, and clients use them.
-pub(super) fn run(key_type: Option<&'static [&'static str]>, test: impl FnOnce(&mut Nodes)) {
+pub(super) fn run(key_type: Option<KeyType>, test: impl FnOnce(&mut Nodes)) {
     let (Some(etcd), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
     network::run(&["n1", "n2", "n3"], || {
         let root = tempfile::tempdir().expect("create temp dir");
