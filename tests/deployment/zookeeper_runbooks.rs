@@ -5,8 +5,9 @@
 use super::manual::is_skipped;
 use crate::support::certificates::write_with_separate_cas;
 use crate::support::pages::{Shell, commands, file, page, runbooks};
-use crate::support::wait;
+use crate::support::{skip, wait};
 use regex::{Captures, Regex};
+use std::process::Command;
 
 /// Additions to the guide's configuration files, in which `secureClientPort` replaces `clientPort`.
 const HARDENING: &str = "\
@@ -44,16 +45,16 @@ fn backup_runbook_works_on_a_hardened_ensemble() {
     let mut operator = Operator::bootstrap("");
     let lines = commands(&page("zookeeper/backup.md"));
     let mut restores = 0;
-    for line in &lines {
+    for line in lines.iter().filter(|line| !uses_curl(line)) {
         match line.as_str() {
             line if line.contains("snapshot save") => {
                 let denied = operator.shell.try_run(&as_user("app", line));
                 assert!(denied.is_err(), "a client without permissions on / saved a snapshot");
                 operator.shell.run(&as_user("operator", line));
             }
-            line if line.contains("snapshot restore snapshot --servers") || line.ends_with("/commands/restore") => {
+            line if line.contains("snapshot restore snapshot --servers") => {
                 operator.change_data();
-                operator.shell.run(&if line.starts_with("curl") { line.to_owned() } else { as_user("operator", line) });
+                operator.shell.run(&as_user("operator", line));
                 operator.check(&[1, 2, 3], line);
                 restores += 1;
             }
@@ -84,9 +85,25 @@ fn backup_runbook_works_on_a_hardened_ensemble() {
             line => drop(operator.shell.run(line)),
         }
     }
-    assert_eq!(restores, 4, "has the page's format changed? {lines:#?}");
+    assert_eq!(restores, 3, "has the page's format changed? {lines:#?}");
     operator.start(&[1, 2, 3]);
     operator.check(&[1, 2, 3], "the restore of a directory copy");
+}
+
+#[test]
+fn backup_with_curl_works_on_a_hardened_ensemble() {
+    if Command::new("curl").arg("--version").output().is_err() {
+        return skip("curl is not installed");
+    }
+    let mut lines = commands(&page("zookeeper/backup.md"));
+    lines.retain(|line| uses_curl(line));
+    let [save, restore] = lines.as_slice() else { panic!("has the page's format changed? {lines:#?}") };
+
+    let mut operator = Operator::bootstrap("");
+    operator.shell.run(save);
+    operator.change_data();
+    operator.shell.run(restore);
+    operator.check(&[1, 2, 3], restore);
 }
 
 /// The page's steps are prose, or link to the commands for directory copies.
@@ -161,6 +178,10 @@ pub fn config(shell: &Shell, server: u16) -> String {
         format!("{}{}", &captures[1], shell.port(captures[2].parse::<u16>().expect("numeric port") + server_offset))
     });
     text.replace("dataDir=z1", &format!("dataDir=z{server}"))
+}
+
+fn uses_curl(line: &str) -> bool {
+    line.starts_with("curl ")
 }
 
 /// Adds a client certificate to a `quorate zk` command.

@@ -233,8 +233,17 @@ fn wait_for_settled_views(urls: &[String]) -> Vec<Value> {
 
 #[test]
 fn status_page_shows_cluster_but_no_keys() {
-    // Include a Go member if Go etcd is installed.
-    let third = if peer("etcd-3.5.16/etcd").is_some() { Kind::Go } else { Kind::Quorate };
+    check_status_page(Kind::Quorate);
+}
+
+#[test]
+fn status_page_shows_go_member() {
+    if peer("etcd-3.5.16/etcd").is_some() {
+        check_status_page(Kind::Go);
+    }
+}
+
+fn check_status_page(third: Kind) {
     let cluster = Cluster::start_with(&[Kind::Quorate, Kind::Quorate, third], &[], &[]);
     let put = Command::new(quorate_binary())
         .args(["put", "secret-key", "secret-value", "--endpoints", &cluster.members[0].client])

@@ -124,9 +124,8 @@ fn standalone_data_is_preserved_when_joining_ensemble() {
     ensemble.servers[0].set_membership(&lines);
     ensemble.servers[0].spawn();
     ensemble.servers[0].wait_serving();
-    if zk(&ensemble, 1, &["get", "/orders"]).is_ok() {
-        return; // The standalone server's history won the election.
-    }
+    assert!(zk(&ensemble, 1, &["get", "/orders"]).is_err(), "the ensemble's history must replace the standalone server's");
+
     // The log names the directory with the preserved data, which a standalone server can serve.
     let log = ensemble.servers[0].log();
     let dir = log.split("quorate.set-aside.").nth(1).expect("log names the directory");

@@ -1,7 +1,7 @@
 //! `etcdutl` on the data directories of Quorate and Go etcd.
 
 use super::Shell;
-use crate::support::{Cluster, Kind, signal, wait};
+use crate::support::{Cluster, Kind, signal, skip, wait};
 use rustix::process::Signal;
 
 #[test]
@@ -25,9 +25,7 @@ fn offline_commands_preserve_the_data_of_both_formats() {
     assert_eq!(offline(), hash);
 
     shell.run("quorate to-etcd d && chmod 640 d/member/snap/db");
-    // Only root can choose any group. Other users take their last supplementary group.
-    shell.run("chgrp 1 d/member/snap/db || chgrp $(id -G | grep -o '[0-9]*$') d/member/snap/db");
-    let files = || shell.run("stat -c '%n %g %a %s' d/member/snap/*");
+    let files = || shell.run("stat -c '%n %a %s' d/member/snap/*");
     let dense = files();
     shell.assert_fails("flock d/member/snap/db etcdutl --timeout 1ms defrag --data-dir d", "in use");
     shell.run("truncate -s +1M d/member/snap/db && etcdutl defrag --data-dir d");
@@ -41,4 +39,24 @@ fn offline_commands_preserve_the_data_of_both_formats() {
     member.spawn();
     member.wait_healthy();
     assert_eq!(online(), hash);
+}
+
+#[test]
+fn defrag_preserves_the_group_of_the_file() {
+    if !rustix::process::geteuid().is_root() {
+        return skip("changing a file's group needs root");
+    }
+    let mut cluster = Cluster::start(&[Kind::Quorate]);
+    let shell = Shell::new(&cluster.endpoints());
+    let member = &mut cluster.members[0];
+    std::os::unix::fs::symlink(member.data_dir(), shell.dir.path().join("d")).expect("create symlink");
+    shell.run("etcdctl put a 1");
+    signal(member.pid(), Signal::TERM);
+    wait("the member to exit", || member.has_exited());
+
+    shell.run("quorate to-etcd d && chgrp 1 d/member/snap/db");
+    let group_and_size = || shell.run("stat -c '%g %s' d/member/snap/db");
+    let dense = group_and_size();
+    shell.run("truncate -s +1M d/member/snap/db && etcdutl defrag --data-dir d");
+    assert_eq!(group_and_size(), dense);
 }

@@ -111,6 +111,8 @@ pub fn endpoints_file_path(kind: Product) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::skip::skip;
+    use std::os::unix::fs::{PermissionsExt, chown, symlink};
 
     #[test]
     fn file_is_valid_while_supervisor_runs() {
@@ -127,19 +129,28 @@ mod tests {
 
     #[test]
     fn file_writable_by_other_users_is_ignored() {
-        use std::os::unix::fs::{PermissionsExt, chown, symlink};
         let root = tempfile::tempdir().unwrap();
         let (path, link) = (root.path().join("note"), root.path().join("link"));
         let state = DevEndpointsFile { pid: std::process::id(), endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
         write_file(&path, &state).unwrap();
         symlink(&path, &link).unwrap();
-        assert_eq!((read_dev(&path), read_dev(&link)), (Some(state.clone()), None));
+        assert_eq!((read_dev(&path), read_dev(&link)), (Some(state), None));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).unwrap();
         assert_eq!(read_dev(&path), None);
+    }
+
+    #[test]
+    fn file_of_another_user_is_ignored() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("note");
+        let state = DevEndpointsFile { pid: std::process::id(), endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
         write_file(&path, &state).unwrap();
-        // Only root can change a file's owner.
-        let owner_changed = chown(&path, Some(geteuid().as_raw() + 1), None).is_ok();
-        assert_eq!(read_dev(&path).is_none(), owner_changed);
+        assert_eq!(read_dev(&path), Some(state));
+
+        if let Err(error) = chown(&path, Some(geteuid().as_raw() + 1), None) {
+            return skip(&format!("changing a file's owner needs root: {error}"));
+        }
+        assert_eq!(read_dev(&path), None);
     }
 
     #[test]

@@ -39,3 +39,8 @@ pub mod table;
 pub mod text;
 pub mod units;
 pub mod version;
+
+#[cfg(test)]
+#[allow(unreachable_pub, reason = "shared with other test crates")]
+#[path = "../../../../tests/support/skip.rs"]
+mod skip;

@@ -38,3 +38,8 @@ pub use wal::{
     DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogScrub, LogStep, LogSurvey,
     RecoveredLogMetadata, RecoveryError, remove_segments,
 };
+
+#[cfg(test)]
+#[allow(unreachable_pub, reason = "shared with other test crates")]
+#[path = "../../../../tests/support/skip.rs"]
+mod skip;

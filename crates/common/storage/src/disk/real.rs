@@ -314,18 +314,26 @@ mod tests {
     }
 
     #[test]
+    fn next_data_range_is_empty_at_the_end_of_the_file() {
+        let file = tempfile::tempfile().expect("create temp file");
+        DiskFile::write_at(&file, 0, b"head").expect("write");
+        assert_eq!(file.next_data_range(0).expect("find data range"), 0..4);
+        assert!(file.next_data_range(4).expect("find data range").is_empty());
+    }
+
+    #[test]
     fn next_data_range_skips_holes() {
         let file = tempfile::tempfile().expect("create temp file");
         DiskFile::write_at(&file, 0, b"head").and_then(|()| DiskFile::write_at(&file, (8 << 20) - 1, b"end")).expect("write");
         let length = (8 << 20) + 2;
-        // A file system without sparse files reports a single range.
         let head = file.next_data_range(0).expect("find data range");
         assert!(head.start == 0 && (4..=length).contains(&head.end), "{head:?}");
-        if head.end < length {
-            let end = file.next_data_range(head.end).expect("find data range");
-            assert!((head.end..8 << 20).contains(&end.start) && end.end == length, "{end:?}");
+        if head.end == length {
+            return crate::skip::skip("the file system of the temporary directory reports no holes");
         }
-        assert!(file.next_data_range(length).expect("find data range").is_empty());
+
+        let end = file.next_data_range(head.end).expect("find data range");
+        assert!((head.end..8 << 20).contains(&end.start) && end.end == length, "{end:?}");
     }
 
     #[test]

@@ -3,3 +3,11 @@
 mod corruption;
 mod originals;
 mod round_trip;
+
+#[allow(unreachable_pub, reason = "shared with other test crates")]
+#[path = "../../../../../tests/support/originals.rs"]
+mod peers;
+
+#[allow(unreachable_pub, reason = "shared with other test crates")]
+#[path = "../../../../../tests/support/skip.rs"]
+mod skip;

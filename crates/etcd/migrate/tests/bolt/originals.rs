@@ -1,18 +1,12 @@
 //! Validates written files with `etcdutl snapshot status`, which makes the same checks as `bbolt check`.
 
+use super::peers::peer;
 use super::round_trip::{Buckets, write};
-use std::path::Path;
 use std::process::Command;
 
 #[test]
 fn etcdutl_accepts_written_files() {
-    let dir =
-        std::env::var_os("QUORATE_PEERS").unwrap_or_else(|| concat!(env!("CARGO_MANIFEST_DIR"), "/../../../target/peers").into());
-    let etcdutl = Path::new(&dir).join("etcd-3.5.16/usr/bin/etcdutl");
-    if !etcdutl.exists() {
-        assert!(std::env::var_os("CI").is_none(), "{} is missing: run `cargo xtask peers`", etcdutl.display());
-        return;
-    }
+    let Some(etcdutl) = peer("etcd-3.5.16/usr/bin/etcdutl") else { return };
     for (number, (rows, value)) in [(0, 0), (3, 20), (700, 3_000), (20_000, 100), (9, 100_000)].into_iter().enumerate() {
         // etcd keys its rows by revision.
         let row = |main: u64| ([&main.to_be_bytes()[..], b"_", &[0; 8]].concat(), vec![0x0a; value]);

@@ -15,6 +15,10 @@ mod ports;
 #[path = "../../../../../tests/support/originals.rs"]
 mod originals;
 
+#[allow(unreachable_pub, reason = "shared with other test crates")]
+#[path = "../../../../../tests/support/skip.rs"]
+mod skip;
+
 use originals::peer;
 
 /// One version of Java ZooKeeper.
