@@ -1,19 +1,12 @@
-//! Runs the commands in README.md and docs/commands.md, and checks that every command mentioned in the docs exists. Commands that
-//! need the upstream clients are tested in `originals`.
+//! Runs the commands in README.md and docs/commands.md, and checks that every command mentioned in the docs exists.
 
 use crate::support::pages::{Shell, commands, page, pages};
-use crate::support::{free_base_port, quorate_binary, stderr_text, wait};
+use crate::support::{free_base_port, network, quorate_binary, stderr_text, wait};
 use regex::Regex;
-use serde_json::Value;
 use std::process::Command;
 
 /// Prefixes of the README.md commands to skip, with reasons.
-const SKIPPED: [(&str, &str); 4] = [
-    ("cargo xtask test", "runs this test"),
-    ("export ETCDCTL_ENDPOINTS", "is for etcdctl, which is tested in `originals`"),
-    ("etcdctl", "is tested in `originals`"),
-    ("zkCli.sh", "is tested in `originals`"),
-];
+const SKIPPED: [(&str, &str); 1] = [("cargo xtask test", "runs this test")];
 
 /// Returns whether `line` is on the skip list, and prints the reason if so.
 pub fn is_skipped(page: &str, line: &str, reasons: &[(&str, &str)]) -> bool {
@@ -31,48 +24,42 @@ fn wait_for_watch_event(shell: &mut Shell, change: &str) {
 
 #[test]
 fn readme_commands_work() {
-    let text = page("README.md");
-    let mut shell = Shell::open(&text);
-    shell.replace("target/debug/quorate", "quorate");
+    run_readme(Shell::open(&page("README.md")));
+}
+
+/// Runs the README's commands in order, so that each command sees the files and variables of the earlier ones.
+pub fn run_readme(mut shell: Shell) {
     // The binary is already built.
-    let port = |shell: &Shell, address: &str| shell.substituted(address).replace("127.0.0.1:", "");
-    let (etcd, zookeeper) = (port(&shell, "127.0.0.1:2379"), port(&shell, "127.0.0.1:2181"));
-    shell.replace("cargo run -- dev --zookeeper", &format!("quorate dev --json --zookeeper --base-port {zookeeper}"));
-    shell.replace("cargo run -- dev", &format!("quorate dev --json --base-port {etcd}"));
-    let (mut ran, mut watched) = (0, false);
-    for line in commands(&text).iter().filter(|line| !is_skipped("README.md", line, &SKIPPED)) {
-        ran += 1;
-        match line.as_str() {
-            "cargo run -- dev" => {
-                shell.spawn("dev", line);
-                let output = shell.wait_for("dev", "\n");
-                let ready: Value = serde_json::from_str(output.lines().next().expect("first output line")).expect("valid JSON");
-                let members = ready["members"].as_array().expect("`members` is an array");
-                let leader = members.iter().find(|member| member["name"] == ready["leader"]).expect("leader is a member");
-                // The README uses a placeholder for the PID.
-                shell.replace("PID_OF_THE_LEADER", &leader["pid"].to_string());
-            }
-            "cargo run -- dev --zookeeper" => {
-                shell.stop("dev");
-                shell.spawn("zookeeper", line);
-                shell.wait_for("zookeeper", "\"ready\":true");
-            }
-            line if line.contains(" watch ") => {
-                shell.spawn("watch", line);
-                wait_for_watch_event(&mut shell, "put greeting seen");
-                watched = true;
-            }
-            line => {
-                let output = shell.run(line);
-                assert!(!line.ends_with("get greeting") || output.contains("hello"), "{line}: {output}");
-                // The watch must continue even if an earlier command killed its member.
-                if watched && line.contains(" put ") {
-                    shell.wait_for("watch", line.rsplit(' ').next().expect("put has a value"));
-                }
+    std::fs::create_dir_all(shell.path("target/debug")).expect("create directory");
+    std::os::unix::fs::symlink(quorate_binary(), shell.path("target/debug/quorate")).expect("create symlink");
+    shell.replace("cargo run --", "target/debug/quorate");
+
+    let leader_pid = Regex::new(r"pid (\d+) +leader").expect("valid regex");
+    let lines = commands(&page("README.md"));
+    let mut is_watching = false;
+    for line in lines.iter().filter(|line| !is_skipped("README.md", line, &SKIPPED)) {
+        if line.starts_with("cargo run -- dev") {
+            let (name, port) = if line.ends_with("--zookeeper") { ("zookeeper", 2181) } else { ("etcd", 2379) };
+            let base_port = shell.port(port);
+            shell.spawn(name, &format!("{line} --base-port {base_port}"));
+            let output = shell.wait_for(name, "web UI: ");
+            shell.replace("PID_OF_THE_LEADER", &leader_pid.captures(&output).expect("`dev` shows the leader's pid")[1]);
+        } else if line.contains(" watch ") {
+            shell.spawn("watch", line);
+            wait_for_watch_event(&mut shell, "put greeting seen");
+            is_watching = true;
+        } else {
+            let output = shell.run(line);
+            assert!(!line.contains(" get ") || output.contains("hello"), "{line}: {output}");
+            // Without the killed member's journal, `why` cannot name the cause.
+            assert!(!output.contains("lacks journals"), "{line}: {output}");
+            // The watch must continue even if an earlier command killed its member.
+            if is_watching && line.contains(" put ") {
+                shell.wait_for("watch", line.rsplit(' ').next().expect("put has a value"));
             }
         }
     }
-    assert!(ran >= 9 && watched, "found {ran} testable commands; has the page's format changed?");
+    assert!(lines.len() >= 15 && is_watching, "has the page's format changed? {lines:#?}");
 }
 
 #[test]
@@ -81,7 +68,7 @@ fn command_reference_examples_work() {
     let mut shell = Shell::open(&text);
     let ports = free_base_port(&[0, 1, 100, 101, 200, 201, 707, 807, 907, 1707, 1807, 1907]);
     let mut ran = 0;
-    for line in commands(&text) {
+    for line in commands(&text).into_iter().filter(|line| !needs_root(line)) {
         ran += 1;
         if line.contains(" watch ") {
             let (dev, create, change) = if line.contains("zk") {
@@ -101,6 +88,27 @@ fn command_reference_examples_work() {
         }
     }
     assert!(ran >= 6, "found only {ran} commands; has the page's format changed?");
+}
+
+#[test]
+fn command_reference_examples_for_root_work() {
+    if !network::is_supported() {
+        return;
+    }
+    let text = page("commands.md");
+    let mut lines = commands(&text);
+    lines.retain(|line| needs_root(line));
+    assert!(!lines.is_empty(), "found no commands; has the page's format changed?");
+
+    let mut shell = Shell::open(&text);
+    for line in &lines {
+        shell.run(line);
+    }
+}
+
+/// Whether the command creates network namespaces.
+fn needs_root(line: &str) -> bool {
+    line.contains(" --hosts")
 }
 
 /// Checks the subcommands and flags of every inline `quorate …` code span.

@@ -2,11 +2,11 @@
 //!
 //! The runbooks are in `etcd_runbooks` and `zookeeper_runbooks`.
 
-use crate::deployment::manual::is_skipped;
+use crate::deployment::manual::{is_skipped, run_readme};
 use crate::deployment::zookeeper_runbooks::config;
 use crate::support::pages::{Shell, commands, file, guide, page};
 use crate::support::zookeeper::{Ensemble, Kind as Server, java, peers, succeeded};
-use crate::support::{Cluster, Kind, Member, http_get, peer, quorate_binary, wait};
+use crate::support::{Cluster, Kind, http_get, peer, quorate_binary, wait};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::{PutRequest, RangeRequest};
 use std::os::unix::fs::PermissionsExt;
@@ -179,27 +179,10 @@ fn readme_commands_for_upstream_clients_work() {
     if !peers() {
         return;
     }
-    let text = page("README.md");
-    let mut shell = Shell::open(&text);
+    let shell = Shell::open(&page("README.md"));
     shell.program("etcdctl", &etcdctl);
     install_zk_cli(&shell);
-    let cluster = Cluster::start(&[Kind::Quorate; 3]);
-    let ensemble = Ensemble::start(&[Server::Quorate; 3]);
-    let strip_scheme = |url: &str| url.replace("http://", "");
-    for (member, port) in cluster.members.iter().map(|member: &Member| strip_scheme(&member.client)).zip(["2379", "2479", "2579"])
-    {
-        let page = shell.substituted(&format!("127.0.0.1:{port}"));
-        shell.replace(&page, &member);
-    }
-    for (server, port) in ensemble.servers.iter().map(|server| server.address()).zip(["2181", "2281", "2381"]) {
-        let page = shell.substituted(&format!("127.0.0.1:{port}"));
-        shell.replace(&page, &server);
-    }
-    let originals = ["export ETCDCTL_ENDPOINTS", "etcdctl", "zkCli.sh"];
-    let lines: Vec<String> =
-        commands(&text).into_iter().filter(|line| originals.iter().any(|prefix| line.starts_with(prefix))).collect();
-    assert!(lines.len() >= 4, "{lines:?}");
-    lines.iter().for_each(|line| drop(shell.run(line)));
+    run_readme(shell);
 }
 
 /// Installs a `zkCli.sh` that runs the Java client.
