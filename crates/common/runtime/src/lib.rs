@@ -9,6 +9,7 @@ pub mod cuts;
 pub mod descriptors;
 pub mod disk_thread;
 pub mod host_probe;
+pub mod http_client;
 pub mod integrity;
 pub mod journal_queue;
 pub mod management;

@@ -1,14 +1,14 @@
 //! A client for the public routes under `/quorate/` of either product.
 
+use crate::http_client;
 use crate::page::LinkState;
 use health::{ClusterFacts, RequestPoint};
-use http_body_util::{BodyExt, Empty};
+use http_body_util::Empty;
 use hyper::body::Bytes;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use journal::StatusEvent;
 use serde::Deserialize;
-use std::error::Error;
 use std::time::Duration;
 use tls::{Connector, HttpConnector};
 
@@ -127,19 +127,9 @@ impl StatusClient {
     }
 
     async fn try_get(&self, client_url: &str, path: &str, timeout: Duration) -> Result<Bytes, String> {
-        let uri = format!("{client_url}{path}").parse::<hyper::Uri>().map_err(|error| root_cause(&error))?;
-        let request = async {
-            let response = self.client.get(uri).await.map_err(|error| root_cause(&error))?;
-            if !response.status().is_success() {
-                return Err(format!("HTTP status {}", response.status()));
-            }
-            Ok(response.into_body().collect().await.map_err(|error| root_cause(&error))?.to_bytes())
-        };
-        tokio::time::timeout(timeout, request).await.unwrap_or_else(|_| Err("timed out".to_owned()))
+        let url = format!("{client_url}{path}");
+        let request = http_client::get(&self.client, &url, usize::MAX);
+        let result = tokio::time::timeout(timeout, request).await.map_err(|_| "timed out".to_owned())?;
+        result.map_err(|error| error.to_string())
     }
-}
-
-/// The outer errors only say that a connection failed.
-fn root_cause(error: &(dyn Error + 'static)) -> String {
-    error.source().map_or_else(|| error.to_string(), root_cause)
 }

@@ -3,17 +3,13 @@
 use crate::args::SetArgs;
 use crate::sizes;
 use dns_lookup::{LookupErrorKind, getaddrinfo};
-use futures_util::future::{join_all, select_ok};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::Request;
-use hyper::body::Bytes;
-use hyper::header::HOST;
-use hyper_util::rt::TokioIo;
+use futures_util::future::join_all;
 use reconciler::{PodNames, Poll, Probe, Report, SIZE_MAX};
+use runtime::http_client::get_once;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tls::{Connector, Settings, Stream};
-use tokio::net::{TcpStream, lookup_host};
+use tls::{Connector, Settings};
+use tokio::net::lookup_host;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -66,21 +62,9 @@ impl Poller {
 
     /// Uses a new connection, because an old one could lead to a pod that has been replaced.
     async fn fetch(&self, host: &str, addresses: Vec<SocketAddr>) -> Result<Report, Error> {
-        let (socket, _) = select_ok(addresses.into_iter().map(|address| Box::pin(TcpStream::connect(address)))).await?;
-        socket.set_nodelay(true)?;
-        let stream = match self.tls.as_ref().map_err(String::clone)? {
-            Some(tls) => tls.connect(socket, host).await?,
-            None => Stream::plain(socket),
-        };
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let request = Request::get(REPORT_PATH).header(HOST, host).body(Empty::<Bytes>::new())?;
-        let exchange = async move {
-            let body = sender.send_request(request).await?.into_body();
-            Ok::<_, Error>(Limited::new(body, REPORT_BYTES_MAX).collect().await?.to_bytes())
-        };
-        // The connection ends when the exchange drops its sender.
-        let (body, _) = tokio::join!(exchange, connection);
-        Ok(serde_json::from_slice(&body?).map_err(|error| format!("invalid report: {error}"))?)
+        let tls = self.tls.clone()?;
+        let body = get_once(host, addresses, tls, REPORT_PATH, REPORT_BYTES_MAX).await?;
+        Ok(serde_json::from_slice(&body).map_err(|error| format!("invalid report: {error}"))?)
     }
 
     /// Returns no address only if DNS denies that the name exists.
