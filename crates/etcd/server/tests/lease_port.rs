@@ -1,5 +1,6 @@
 //! Lease keep-alive streams from clients, and lease requests from peers.
 
+use crate::membership::until;
 use crate::support::{Client, Cluster};
 use bytes::Bytes;
 use etcd_wire::grpc::Streaming;
@@ -8,10 +9,11 @@ use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::{
-    AlarmRequest, AlarmType, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse, PutRequest,
+    AlarmRequest, AlarmType, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest,
 };
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
+use futures_util::future::try_join_all;
 use prost::Message;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -140,6 +142,7 @@ async fn peer_lease_endpoints_match_etcd() {
     let ttl_request =
         |id, keys| LeaseInternalRequest { lease_time_to_live_request: Some(LeaseTimeToLiveRequest { id, keys }) }.encode_to_vec();
 
+    let renewed_at = Instant::now();
     let (status, body) = post(&cluster, leader, "/leases", &keep_alive(7)).await;
     assert_eq!(
         (status, LeaseKeepAliveResponse::decode(&body[..]).unwrap()),
@@ -149,7 +152,8 @@ async fn peer_lease_endpoints_match_etcd() {
     let actual = LeaseInternalResponse::decode(&body[..]).unwrap().lease_time_to_live_response.unwrap();
     let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = actual;
     assert_eq!((status, header.is_some(), id, granted_ttl, keys), (200, true, 7, 60, vec![Bytes::from("a"), Bytes::from("b")]));
-    assert!((58..=60).contains(&ttl), "{ttl}");
+    let ttl_min = 58 - renewed_at.elapsed().as_secs() as i64;
+    assert!((ttl_min..=60).contains(&ttl), "{ttl}");
 
     assert_eq!(post(&cluster, leader, "/leases/batch", &batch(&[7, 8, 7])).await, (200, batch(&[60, 0, 60])));
 
@@ -180,31 +184,46 @@ async fn expired_leases_do_not_block_renewals_through_follower() {
     let cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let client = cluster.client((leader + 1) % 3);
-    for id in 1..=EXPIRED {
-        grant(&client, id, 1).await.unwrap();
-    }
-    grant(&client, HEALTHY, 60).await.unwrap();
+    let leases = || LeaseClient::new(client.channel.clone());
     let alarm = |action: AlarmAction| {
         let request = AlarmRequest { action: action.into(), member_id: 1, alarm: AlarmType::Corrupt.into() };
         let mut maintenance = MaintenanceClient::new(client.channel.clone());
         async move { maintenance.alarm(request).await.unwrap() }
     };
+
+    grant(&client, HEALTHY, 60).await.unwrap();
+    // The grants are concurrent, because the alarm must be active within the minimum TTL of 2 s.
+    try_join_all((1..=EXPIRED).map(|id| grant(&client, id, 1))).await.unwrap();
     alarm(AlarmAction::Activate).await;
-    // The minimum TTL in this configuration is 2 s.
-    sleep(Duration::from_secs(4)).await;
+    for id in 1..=EXPIRED {
+        until("lease did not expire", async || {
+            leases().lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await.unwrap().into_inner().ttl < 0
+        })
+        .await;
+    }
     assert_eq!(post(&cluster, leader, "/leases/batch", &batch(&[EXPIRED, HEALTHY])).await, (200, batch(&[-1, 60])));
+
+    // These renewals fail after the request timeout of 7 s, so the loop has a duration instead of a number of iterations.
+    let mut healthy = KeepAlive::open(&client, false).await.unwrap();
     let mut expired = KeepAlive::open(&client, false).await.unwrap();
     for id in 1..=EXPIRED {
         expired.renew(id);
     }
-    let mut healthy = KeepAlive::open(&client, false).await.unwrap();
-    for _ in 0..20 {
+    let pending_since = Instant::now();
+    while pending_since.elapsed() < Duration::from_secs(2) {
         let start = Instant::now();
         healthy.renew(HEALTHY);
         assert_eq!(healthy.next().await.unwrap(), Some((HEALTHY, 60)));
         assert!(start.elapsed() < Duration::from_secs(2), "renewal took {:?}", start.elapsed());
         sleep(Duration::from_millis(100)).await;
     }
+
+    // The leader retries a revocation only every 3 s, which could outlast the pending renewal.
     alarm(AlarmAction::Deactivate).await;
-    assert_eq!(expired.next().await.unwrap(), Some((1, 0)), "the expired lease must now be revoked");
+    let revoked = leases().lease_revoke(LeaseRevokeRequest { id: 1 }).await.map_err(|status| status.code());
+    assert!(matches!(revoked, Ok(_) | Err(Code::NotFound)), "{revoked:?}");
+    assert_eq!(expired.next().await.unwrap(), Some((1, 0)), "the revocation must complete the pending renewal");
+
+    healthy.renew(EXPIRED);
+    assert_eq!(healthy.next().await.unwrap(), Some((EXPIRED, 0)), "the leader must now revoke the expired leases");
 }
