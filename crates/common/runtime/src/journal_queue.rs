@@ -216,8 +216,12 @@ mod tests {
         let (commands, received) = channel();
         let (contents, next) = std::thread::scope(|scope| {
             let next = scope.spawn(move || writer.next::<u8>(&received));
-            std::thread::sleep(SYNC_DELAY + Duration::from_secs(1));
-            let contents = std::fs::read_to_string(dir.path().join("journal")).unwrap_or_default();
+            let deadline = Instant::now() + SYNC_DELAY + Duration::from_secs(30);
+            let mut contents = String::new();
+            while !contents.contains("m1 led") && Instant::now() < deadline {
+                std::thread::sleep(Duration::from_millis(20));
+                contents = std::fs::read_to_string(dir.path().join("journal")).unwrap_or_default();
+            }
             commands.send(7).expect("receiver is alive");
             (contents, next.join().expect("join thread"))
         });

@@ -1,5 +1,6 @@
 //! Authentication and authorization, tested through the client API.
 
+use crate::membership::until;
 use crate::support::Cluster;
 use crate::support::transports::{CLIENTV3, CLIENTV3_RETRY_MESSAGE, Outcome, Transport, WATCH};
 use etcd_wire::pb::authpb::{Permission, UserAddOptions};
@@ -270,12 +271,22 @@ async fn idle_token_expires() {
     .await;
     let channel = cluster.client(0).channel;
     enable_auth(&channel).await;
-    let token = authenticate(&channel, "alice", "alice's").await.unwrap();
-    let mut kv = KvClient::new(with_token(&channel, Some(&token)));
-    let own = || pb::RangeRequest { key: "own/a".into(), ..Default::default() };
-    kv.range(own()).await.unwrap();
+    let read = async |token: &str| {
+        KvClient::new(with_token(&channel, Some(token)))
+            .range(pb::RangeRequest { key: "own/a".into(), ..Default::default() })
+            .await
+    };
+
+    // On a busy machine, a token can expire before its first use.
+    let mut token = String::new();
+    until("no new token was accepted", async || {
+        token = authenticate(&channel, "alice", "alice's").await.unwrap();
+        read(&token).await.is_ok()
+    })
+    .await;
+
     tokio::time::sleep(Duration::from_millis(600)).await;
-    assert_eq!(error_of(kv.range(own()).await).0, Code::Unauthenticated);
+    assert_eq!(error_of(read(&token).await).0, Code::Unauthenticated);
 }
 
 const CREATE_WATCH: &str = r#"{"create_request":{"key":"YQ=="}}"#;

@@ -1,5 +1,6 @@
 //! Fault tolerance of an in-process cluster, with real sockets and a real disk.
 
+use crate::membership::until;
 use crate::support::{Client, Cluster, local};
 use etcd_server::{Config, FatalError};
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
@@ -31,7 +32,14 @@ async fn all_three_members_serve_requests() {
 
 #[tokio::test]
 async fn killed_leader_is_replaced_immediately() {
-    let mut cluster = Cluster::start(3, |_| {}).await;
+    const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+    // The first member keeps the default timeout, so that the first election is quick.
+    let mut cluster = Cluster::start(3, |config| {
+        if config.name != "m1" {
+            config.election_timeout = ELECTION_TIMEOUT;
+        }
+    })
+    .await;
     let leader = cluster.leader().await;
     let survivor = cluster.client((leader + 1) % 3);
     survivor.put("before", "1").await.unwrap();
@@ -43,8 +51,8 @@ async fn killed_leader_is_replaced_immediately() {
         attempts += 1;
     }
     let elapsed = killed.elapsed();
-    // Timeout-based failure detection alone would take one to two election timeouts of 1 s each.
-    assert!(elapsed < Duration::from_millis(800), "the first put after the kill took {elapsed:?} and {attempts} attempts");
+    // Timeout-based failure detection alone would take one to two election timeouts.
+    assert!(elapsed < ELECTION_TIMEOUT / 2, "the first put after the kill took {elapsed:?} and {attempts} attempts");
     assert_eq!(survivor.value("before").await, "1");
 
     cluster.run(leader).await;
@@ -257,12 +265,22 @@ async fn nospace_alarm_clears_after_delay() {
         let cluster = Cluster::start(1, adjust).await;
         let client = cluster.client(0);
         let member_id = client.put("a", "1").await.unwrap().header.unwrap().member_id;
-        let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm: AlarmType::Nospace.into() };
-        MaintenanceClient::new(client.channel.clone()).alarm(request).await.unwrap();
-        assert_eq!(client.put("a", "2").await.unwrap_err().message(), "etcdserver: mvcc: database space exceeded");
-        // The member rechecks its alarm every second.
-        tokio::time::sleep(Duration::from_millis(2500)).await;
-        assert_eq!(client.put("a", "3").await.is_ok(), clears, "{delay:?}");
+
+        // Without a delay, the member can clear the alarm before the put arrives.
+        until("the alarm did not reject a put", async || {
+            let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm: AlarmType::Nospace.into() };
+            MaintenanceClient::new(client.channel.clone()).alarm(request).await.unwrap();
+            client.put("a", "2").await.is_err_and(|error| error.message() == "etcdserver: mvcc: database space exceeded")
+        })
+        .await;
+
+        if clears {
+            until("the alarm was not cleared", async || client.put("a", "3").await.is_ok()).await;
+        } else {
+            // The member rechecks its alarm every second.
+            tokio::time::sleep(Duration::from_millis(2500)).await;
+            client.put("a", "3").await.expect_err("the alarm must persist during the delay");
+        }
     }
 }
 

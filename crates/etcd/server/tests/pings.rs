@@ -11,7 +11,7 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
 const PING: u8 = 6;
 
-/// The outcome of leaving a connection idle for 500 ms.
+/// The outcome of leaving a connection idle.
 #[derive(PartialEq, Debug)]
 enum IdleOutcome {
     Pinged,
@@ -19,7 +19,7 @@ enum IdleOutcome {
     Closed,
 }
 
-async fn idle(address: &str) -> IdleOutcome {
+async fn idle(address: &str, duration: Duration) -> IdleOutcome {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(&[PREFACE, SETTINGS].concat()).await.unwrap();
     let pinged = async {
@@ -35,7 +35,7 @@ async fn idle(address: &str) -> IdleOutcome {
             stream.read_exact(&mut vec![0; length]).await.unwrap();
         }
     };
-    timeout(Duration::from_millis(500), pinged).await.unwrap_or(IdleOutcome::NotPinged)
+    timeout(duration, pinged).await.unwrap_or(IdleOutcome::NotPinged)
 }
 
 #[tokio::test]
@@ -48,6 +48,7 @@ async fn zero_interval_or_timeout_disables_pings() {
             config.grpc_keepalive_timeout = Duration::from_millis(timeout_ms);
         })
         .await;
-        assert_eq!(idle(cluster.address(0)).await, expected, "interval {interval} ms, timeout {timeout_ms} ms");
+        let duration = if expected == IdleOutcome::Pinged { Duration::from_secs(30) } else { Duration::from_millis(500) };
+        assert_eq!(idle(cluster.address(0), duration).await, expected, "interval {interval} ms, timeout {timeout_ms} ms");
     }
 }

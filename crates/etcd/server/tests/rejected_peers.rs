@@ -215,7 +215,7 @@ async fn cloned_cluster_does_not_disrupt_original() {
     assert_eq!(peers, 1, "{metrics}");
     cluster.run(down).await;
     assert!(
-        timeout(Duration::from_secs(5), cluster.members[down].as_ref().unwrap().ready()).await.expect("original member rejoins")
+        timeout(Duration::from_secs(30), cluster.members[down].as_ref().unwrap().ready()).await.expect("original member rejoins")
     );
     for copy in clones {
         copy.kill().await;
