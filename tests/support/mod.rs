@@ -14,6 +14,7 @@ mod ports;
 pub mod prometheus;
 pub mod random;
 pub mod realm;
+mod skip;
 pub mod small_disk;
 pub mod watching;
 pub mod zookeeper;
@@ -31,6 +32,7 @@ use std::time::{Duration, Instant};
 pub use originals::peer;
 pub use port_layout::free_base_port;
 pub use ports::free_ports;
+pub use skip::skip;
 
 /// The default number of threads of servers under test. Every machine with three or more cores runs this mode.
 pub const THREADS: usize = 4;
