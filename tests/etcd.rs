@@ -2,7 +2,6 @@
 
 pub mod connection_limit;
 pub mod data_directory;
-pub mod durability;
 pub mod failover;
 pub mod file_permissions;
 pub mod hosts;

@@ -6,6 +6,8 @@
 
 mod deployment;
 mod etcd;
+mod harness;
+mod scenarios;
 mod support;
 mod tools;
 mod zookeeper;

@@ -1,4 +1,3 @@
 //! Tests that need the original servers or third-party clients.
 
-pub mod incidents;
 pub mod own_clients;

@@ -2,7 +2,7 @@
 
 use crate::support::zookeeper::client::{Client, PERSISTENT, create};
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
-use crate::tools::incidents::fault_injector::FaultInjector;
+use crate::scenarios::incidents::fault_injector::FaultInjector;
 use std::time::Duration;
 use zookeeper_wire::client::RequestWithHeader;
 

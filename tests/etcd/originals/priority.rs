@@ -2,7 +2,7 @@
 
 use crate::etcd::priority::restart_with_priority;
 use crate::support::{Cluster, Kind, peer, wait};
-use crate::tools::incidents::etcd::try_move_leader;
+use crate::scenarios::incidents::etcd::try_move_leader;
 
 #[test]
 fn member_of_low_priority_transfers_leadership_to_go() {

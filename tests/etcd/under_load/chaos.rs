@@ -26,14 +26,11 @@
 
 pub mod checker_tests;
 pub mod context;
-pub mod executor;
 pub mod faults;
 pub mod holders;
 pub mod lease_histories;
 pub mod linearizability;
 pub mod model;
-pub mod proxy;
-pub mod sockets;
 pub mod verify;
 pub mod watch_histories;
 pub mod watchers;
@@ -41,11 +38,11 @@ pub mod wire;
 pub mod workload;
 
 use self::context::TestContext;
-use self::executor::Executor;
+use crate::harness::executor::Executor;
 use self::faults::FaultInjector;
 use self::holders::{FIRST_KEY, KeyAllocator, LAST_KEY};
 use self::model::Key;
-use self::proxy::{MEMBERS, Network, Route};
+use crate::harness::proxy::{MEMBERS, Network, Route};
 use self::watch_histories::WatchHistory;
 use self::workload::KEYS;
 use crate::etcd::under_load::LoadPermit;

@@ -1,7 +1,7 @@
 //! Fault injection: crashes, partitions, network delays and pauses.
 
 use crate::etcd::under_load::chaos::context::{Rng, TestContext};
-use crate::etcd::under_load::chaos::proxy::{CLIENTS, Flow, Flows, MEMBERS, Network, OPEN};
+use crate::harness::proxy::{CLIENTS, Flow, Flows, MEMBERS, Network, OPEN};
 use crate::support::Cluster;
 use etcd_wire::pb::etcdserverpb::StatusRequest;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;

@@ -16,7 +16,7 @@ pub struct FaultInjector {
 impl FaultInjector {
     pub fn new() -> FaultInjector {
         let dir = tempfile::tempdir().expect("create temp dir");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools/incidents/saboteur.c");
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/harness/saboteur.c");
         let compiler = std::env::var_os("CC").unwrap_or_else(|| "cc".into());
         let library = dir.path().join("saboteur.so");
         let compiled = Command::new(compiler).args(["-O1", "-shared", "-fPIC", "-o"]).arg(&library).arg(source).status();

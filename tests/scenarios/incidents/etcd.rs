@@ -4,7 +4,7 @@ use super::fault_injector::FaultInjector;
 use super::network::{self, Direction, partition};
 use super::variation::{BackgroundWrites, choose};
 use super::{Cause, assert_causes, assert_leader_loss_causes, assert_subsets_consistent, hold_fault, run_why};
-use crate::etcd::under_load::chaos::proxy::{Flow, MEMBERS, OPEN};
+use crate::harness::proxy::{Flow, MEMBERS, OPEN};
 use crate::support::{Cluster, Kind, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::fs;

@@ -17,6 +17,7 @@
 pub mod etcd;
 pub mod fault_injector;
 pub mod network;
+pub mod originals;
 pub mod variation;
 pub mod zookeeper;
 

@@ -5,7 +5,7 @@ use super::fault_injector::FaultInjector;
 use super::network::{self, Direction, partition};
 use super::variation::{BackgroundWrites, choose};
 use super::{Cause, assert_causes, assert_leader_loss_causes, assert_subsets_consistent, hold_fault, run_why};
-use crate::etcd::under_load::chaos::proxy::OPEN;
+use crate::harness::proxy::OPEN;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
 use crate::support::{quorate_binary, wait};
 use std::path::PathBuf;

@@ -1,10 +1,10 @@
 //! A cluster under observation by its status command and its status page.
 
 use super::products::{PREFIX, Product};
-use crate::deployment::corruption::trial::Client;
+use crate::scenarios::corruption::trial::Client;
 use crate::support::{http_get, network, stderr_text};
 use crate::tools::dev_page::view_at;
-use crate::tools::incidents::fault_injector::FaultInjector;
+use crate::scenarios::incidents::fault_injector::FaultInjector;
 use serde_json::Value;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};

@@ -1,6 +1,6 @@
 //! The differences between etcd and ZooKeeper.
 
-use crate::deployment::corruption::trial::{Client, Members};
+use crate::scenarios::corruption::trial::{Client, Members};
 use crate::support::zookeeper::{self, Ensemble, Setup, succeeded};
 use crate::support::{Addresses, Cluster, Kind, quorate_binary, wait};
 use std::fs;

@@ -8,8 +8,9 @@
 //! Faults apply per direction, as in a real network. Blocking 1 → 2 also blocks data that 1 sends on connections opened by 2, and
 //! does not affect 2 → 1.
 
-use crate::etcd::under_load::chaos::executor::Executor;
-use crate::etcd::under_load::chaos::sockets;
+mod sockets;
+
+use crate::harness::executor::Executor;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,12 +1,12 @@
 //! Incidents in clusters that include Go etcd or Java ZooKeeper servers. Those servers keep no journal, so their failures are
 //! inferred from the Quorate members' journals.
 
-use crate::etcd::under_load::chaos::proxy::OPEN;
+use crate::harness::proxy::OPEN;
 use crate::support::zookeeper::{Ensemble, Kind as Server, peers};
 use crate::support::{Cluster, Kind, peer, signal, wait};
-use crate::tools::incidents::etcd::{self, journal_dirs, pause, try_move_leader};
-use crate::tools::incidents::network::{self, Direction, partition};
-use crate::tools::incidents::{Cause, assert_leader_loss_causes, hold_fault, zookeeper};
+use crate::scenarios::incidents::etcd::{self, journal_dirs, pause, try_move_leader};
+use crate::scenarios::incidents::network::{self, Direction, partition};
+use crate::scenarios::incidents::{Cause, assert_leader_loss_causes, hold_fault, zookeeper};
 use rustix::process::Signal;
 
 /// Starts a cluster led by the member at index `leader`.

@@ -18,7 +18,6 @@
 mod etcd;
 mod history;
 mod inject;
-pub mod process;
 mod report;
 mod round;
 mod schedule;
@@ -26,7 +25,7 @@ mod verdict;
 mod zookeeper;
 
 use crate::support::{self, count, network};
-use process::Process;
+use crate::harness::process::Process;
 use report::Report;
 use round::{Product, Side};
 use schedule::FAULTS;

@@ -1,6 +1,6 @@
 //! Clusters whose peer traffic passes through the test proxy.
 
-use crate::etcd::under_load::chaos::proxy::{Flow, Flows, MEMBERS, Network, OPEN, Route};
+use crate::harness::proxy::{Flow, Flows, MEMBERS, Network, OPEN, Route};
 use crate::support::zookeeper::{Ensemble, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, zookeeper};
 use std::net::TcpListener;

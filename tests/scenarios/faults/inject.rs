@@ -1,7 +1,7 @@
 //! Injects faults from outside the process, so that they affect Quorate, Go and Java alike.
 
 use super::history::Harm;
-use super::process::Process;
+use crate::harness::process::Process;
 use super::publish;
 use super::report::Outcome;
 use super::round::{Product, Testbed};

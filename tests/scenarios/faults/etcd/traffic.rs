@@ -1,7 +1,7 @@
 //! A writer that knows all members, and a reader that asks one after the other.
 
 use super::etcdctl::{Etcdctl, revision};
-use crate::deployment::faults::history::Operation;
+use crate::scenarios::faults::history::Operation;
 use crate::support::wait;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;

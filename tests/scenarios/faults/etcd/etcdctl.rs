@@ -1,6 +1,6 @@
 //! Runs Go's etcdctl against one member, or against all if the member is `None`.
 
-use crate::deployment::faults::process::Process;
+use crate::harness::process::Process;
 use crate::support::{peer, wait};
 use std::path::PathBuf;
 use std::process::Command;

@@ -2,14 +2,13 @@
 //!
 //! A seed determines the choices of a trial. Timing still varies the contents of the files, so a rerun may hit another block.
 
-mod damage;
 mod etcd;
 mod history;
 pub mod trial;
 mod zookeeper;
 
 use crate::support::{self, count};
-use damage::Files;
+use crate::harness::damage::Files;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -6,7 +6,7 @@
 //!
 //! The restart exposes damage that a cache has hidden. A member that exits is restarted once, as a service manager would.
 
-use super::damage::{self, Damage, Files};
+use crate::harness::damage::{self, Damage, Files};
 use super::history::{Contents, History};
 use crate::support::{quorate_binary, wait};
 use consensus::Rng;

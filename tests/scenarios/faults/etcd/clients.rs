@@ -5,10 +5,10 @@
 
 use super::etcdctl::{Etcdctl, revision};
 use super::traffic::Traffic;
-use crate::deployment::faults::history::{History, Hold};
-use crate::deployment::faults::process::Process;
-use crate::deployment::faults::report::Outcome;
-use crate::deployment::faults::schedule::Load;
+use crate::scenarios::faults::history::{History, Hold};
+use crate::harness::process::Process;
+use crate::scenarios::faults::report::Outcome;
+use crate::scenarios::faults::schedule::Load;
 use crate::support::wait;
 use std::thread;
 use std::time::{Duration, Instant};

@@ -15,7 +15,7 @@
 
 use super::history::{History, Hold, Operation};
 use super::inject::Certificates;
-use super::process::Program;
+use crate::harness::process::Program;
 use super::report::Outcome;
 use super::round::{Product, Side};
 use super::schedule::Load;
@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/deployment/faults/zookeeper");
+const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scenarios/faults/zookeeper");
 /// Time for all servers to join a quorum. On a busy machine, three JVMs with TLS can need more than a minute.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 

@@ -7,7 +7,7 @@
 //!   check            waits until every writer has completed a new write, and prints the errors, suspensions and duplicates
 //! ```
 
-use super::faults::process::Program;
+use crate::harness::process::Program;
 use crate::support::zookeeper::{self, Ensemble, Server, Setup, java, python};
 use crate::support::{Addresses, Cluster, Kind, count, network, peer, signal, wait};
 use rustix::process::Signal;
@@ -15,7 +15,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/deployment/elections");
+const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/scenarios/elections");
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Failure {

@@ -1,0 +1,13 @@
+//! Clusters of both products under faults.
+
+pub mod backup;
+pub mod corruption;
+pub mod dead_host;
+pub mod diagnosis;
+pub mod durability;
+pub mod elections;
+pub mod faults;
+pub mod full_disks;
+pub mod incidents;
+pub mod other_builds;
+pub mod sites;
