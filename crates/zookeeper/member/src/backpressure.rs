@@ -47,7 +47,7 @@ impl BufferLimits {
         self.large_bytes_high.saturating_mul(8).min(self.bytes_max / 4 * 3)
     }
 
-    /// The part of [`Self::large_bytes_max`] that each direction reserves for overtaking slow clients.
+    /// The memory beyond [`Self::large_bytes_max`] that each direction reserves for overtaking slow clients.
     pub(crate) fn large_reserve_bytes(self) -> usize {
         self.large_bytes_max() / 16
     }

@@ -86,7 +86,10 @@ impl Connections {
                 ConnectionStage::FourLetterWord | ConnectionStage::Closing => return bytes.len(),
                 _ if connection.ignores_input => return bytes.len(),
                 ConnectionStage::Opening => return consumed,
-                ConnectionStage::Open if self.backpressure().is_throttled(connection) => return consumed,
+                ConnectionStage::Open if self.backpressure().is_throttled(connection) => {
+                    self.restart_speed_probe(id);
+                    return consumed;
+                }
                 ConnectionStage::Open if view.work.is_over_budget() => {
                     self.table.mark_dirty(id);
                     return consumed;

@@ -82,7 +82,8 @@ impl LargeBuffers {
         let claim = Claim { id, bytes: connection.estimate_reply(tree, op) + connection.output.len(), is_slow: false };
         let is_admitted = claim.bytes <= SMALL_BUFFER_BYTES || self.has_room(&self.replies, claim);
         if !is_admitted && !connection.awaits_reply_memory {
-            self.replies.waiters.push(claim);
+            // The earlier output drains while the reply waits.
+            self.replies.waiters.push(Claim { bytes: claim.bytes - connection.output.len(), ..claim });
         }
         is_admitted
     }
@@ -98,7 +99,7 @@ impl LargeBuffers {
 
     /// Whether only the reserve is left.
     fn is_full(&self, budget: &Budget) -> bool {
-        let total_bytes = self.requests.main.bytes + self.replies.main.bytes + 2 * self.limits.large_reserve_bytes();
+        let total_bytes = self.requests.main.bytes + self.replies.main.bytes;
         budget.main.bytes > self.limits.large_bytes_high && (!budget.is_extended || total_bytes > self.limits.large_bytes_max())
     }
 }
@@ -115,6 +116,13 @@ impl Connections {
         if received_bytes >= PROBE_BYTES {
             let claim = Claim { id, bytes: frame_bytes, is_slow: self.now.since(began_at) > PROBE_TIME_MAX };
             connection.awaits_request_memory = !self.large_buffers.admit_request(claim);
+        }
+    }
+
+    /// Forgets when a large frame began. Time in which the server does not read says nothing about the client's speed.
+    pub(crate) fn restart_speed_probe(&mut self, id: ConnectionId) {
+        if let Some(connection) = self.table.get_mut(id) {
+            connection.large_frame_began_at = None;
         }
     }
 

@@ -128,7 +128,7 @@ fn extended_budgets_take_at_most_a_quarter_of_the_memory() {
     clients.iter().for_each(|&id| harness.send(id, &bytes[..HEAD_BYTES]));
 
     harness.with_view(|connections, view| connections.close_idle(view));
-    assert_eq!(clients.iter().filter(|&&id| harness.connections.wants_input(id)).count(), 9);
+    assert_eq!(clients.iter().filter(|&&id| harness.connections.wants_input(id)).count(), 10);
 }
 
 fn encoded_write(data_bytes: usize) -> BytesMut {
@@ -205,6 +205,7 @@ fn slow_readers_leave_room_for_a_smaller_reply() {
     let healthy = harness.client();
     assert_served(&mut harness, healthy, &encoded_write(1_000_000));
     harness.call(healthy, &RequestWithHeader::write(2, create("/medium", "x".repeat(200_000).leak())));
+    harness.call(healthy, &RequestWithHeader::write(2, create("/larger", "x".repeat(450_000).leak())));
     harness.run_iteration();
     harness.frames(healthy);
 
@@ -213,8 +214,14 @@ fn slow_readers_leave_room_for_a_smaller_reply() {
     harness.with_view(|connections, view| connections.close_idle(view));
     slow.iter().for_each(|&id| harness.with_view(|connections, view| connections.resume(view, id)));
     let buffered_bytes: usize = slow.iter().map(|&id| harness.connections.table.output_len(id)).sum();
-    assert!((56 << 20..60 << 20).contains(&buffered_bytes), "{buffered_bytes}");
+    assert!((64 << 20..68 << 20).contains(&buffered_bytes), "{buffered_bytes}");
 
     harness.call(healthy, &RequestWithHeader::read(3, get("/medium"), false));
     assert!(harness.output(healthy).len() > 200_000);
+
+    // This reply fits only once the earlier one has been read.
+    harness.call(healthy, &RequestWithHeader::read(4, get("/larger"), false));
+    assert_eq!(harness.frames(healthy).len(), 1);
+    harness.connections.account_replies(healthy);
+    assert!(harness.connections.has_more(healthy));
 }
