@@ -1,6 +1,52 @@
-//! The fault harness.
+//! The fault harness. A scenario is a cluster, workloads, faults and checkers, and any of them combine.
+//!
+//! ```text
+//!   Spec ─▶ Cluster    etcd or ZooKeeper; Quorate, originals or both; network, disks, memory limit, TLS, backup
+//!   Workload           writers that are pinned, impatient or behind a balancer; etcdctl; kazoo and Curator
+//!   Fault              of processes, disks, clocks, links, certificates and the archive
+//!   Checker            acknowledged writes, hashes, files, the backup, certificates
+//! ```
+//!
+//! [`Scenario`] runs them in rounds. A test with a plot of its own calls [`Cluster`] and the checkers directly. Either way, the
+//! cluster's ledger records every write of a [`Writer`].
 
+pub mod checkers;
+mod client;
+mod cluster;
 pub mod damage;
 pub mod executor;
+mod fault;
+mod history;
+pub mod ledger;
 pub mod process;
 pub mod proxy;
+pub mod report;
+mod scenario;
+pub mod workload;
+
+pub use client::Client;
+pub use cluster::{ArchiveKind, Cluster, Disk, FileSystem, Network, Product, SAMPLE_TIMEOUTS, Spec};
+pub use fault::{Cut, Fault, Injected};
+pub use scenario::{Round, Scenario, Surge, Target};
+pub use workload::writers::{Keys, Load, Route, Writer, Writers, Writes};
+
+/// Defines the tests `NAME::etcd` and `NAME::zookeeper` for each function `NAME(Product)`.
+macro_rules! for_both_products {
+    ($($(#[$attribute:meta])* $name:ident),* $(,)?) => {$(
+        mod $name {
+            #[test]
+            $(#[$attribute])*
+            fn etcd() {
+                super::$name($crate::harness::Product::Etcd);
+            }
+
+            #[test]
+            $(#[$attribute])*
+            fn zookeeper() {
+                super::$name($crate::harness::Product::ZooKeeper);
+            }
+        }
+    )*};
+}
+
+pub(crate) use for_both_products;

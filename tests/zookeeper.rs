@@ -21,6 +21,7 @@ pub mod scripts;
 pub mod secure;
 pub mod sessions;
 pub mod slow_disk;
+pub mod snapshots;
 pub mod threads;
 pub mod unleased;
 pub mod watch;

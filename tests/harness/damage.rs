@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 const BLOCK: usize = 4096;
 
 /// The files that may be damaged.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Files {
     All,
     /// Logs, snapshots and data files. They are most of a directory's bytes, but few of its files.

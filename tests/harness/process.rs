@@ -95,6 +95,12 @@ impl Program {
     }
 }
 
+/// Replaces a file atomically, because another process may read it at any time.
+pub fn publish(path: &std::path::Path, text: &str) {
+    let temporary = path.with_extension("new");
+    fs::write(&temporary, text).and_then(|()| fs::rename(&temporary, path)).expect("write file");
+}
+
 fn read(file: &NamedTempFile) -> String {
     String::from_utf8_lossy(&fs::read(file.path()).expect("read output file")).into_owned()
 }

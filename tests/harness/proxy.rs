@@ -12,7 +12,7 @@ mod sockets;
 
 use crate::harness::executor::Executor;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -41,51 +41,67 @@ pub enum Flow {
 }
 
 /// Link states, indexed by `[source][target]`.
-pub type Flows = [[Flow; NODES]; NODES];
+type Flows = [[Flow; NODES]; NODES];
 
-pub const OPEN: Flows = [[Flow::Open; NODES]; NODES];
-
-/// Handle for changing the link states.
-pub struct Network {
+pub struct Proxy {
     flows: watch::Sender<Flows>,
-    forwarded_bytes: Arc<AtomicU64>,
-    _executor: Executor,
+    /// The members' current process ids, which identify the origin of a peer connection.
+    pids: Arc<[AtomicU32; MEMBERS]>,
+    executor: Executor,
 }
 
 /// A proxy listener and its upstream.
-pub struct Route {
-    /// Listens on the advertised port.
-    pub listener: std::net::TcpListener,
+struct Route {
+    listener: std::net::TcpListener,
     /// The member's real port.
-    pub port: u16,
-    pub member: usize,
-    /// Whether the route carries peer traffic rather than client traffic.
-    pub is_peer: bool,
+    port: u16,
+    member: usize,
+    is_peer: bool,
 }
 
-impl Network {
-    /// Starts proxying `routes`. `pids` holds the members' current process ids, which change on restart.
-    pub fn open(routes: Vec<Route>, pids: &Arc<[AtomicU32; MEMBERS]>) -> Network {
-        let executor = Executor::start("network");
-        let (flows, _) = watch::channel(OPEN);
-        let forwarded_bytes = Arc::new(AtomicU64::new(0));
-        for route in routes {
-            route.listener.set_nonblocking(true).expect("set nonblocking");
-            executor.handle().spawn(accept(route, flows.subscribe(), pids.clone(), forwarded_bytes.clone()));
+impl Proxy {
+    pub fn new() -> Proxy {
+        Proxy {
+            flows: watch::Sender::new([[Flow::Open; NODES]; NODES]),
+            pids: Arc::default(),
+            executor: Executor::start("proxy"),
         }
-        Network { flows, forwarded_bytes, _executor: executor }
     }
 
-    pub fn set(&self, flows: Flows) {
-        self.flows.send_replace(flows);
+    /// Returns the port through which peers reach a member's port.
+    pub fn route_peers(&self, member: usize, port: u16) -> u16 {
+        self.route(member, port, true)
     }
 
-    pub fn forwarded_bytes(&self) -> u64 {
-        self.forwarded_bytes.load(Ordering::Relaxed)
+    /// Returns the address through which clients reach a member's address.
+    pub fn route_clients(&self, member: usize, address: &str) -> String {
+        let address: std::net::SocketAddr = address.parse().expect("a loopback address");
+        format!("127.0.0.1:{}", self.route(member, address.port(), false))
+    }
+
+    fn route(&self, member: usize, port: u16, is_peer: bool) -> u16 {
+        let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).expect("bind listener");
+        listener.set_nonblocking(true).expect("set nonblocking");
+        let proxy_port = listener.local_addr().expect("get local address").port();
+        self.executor.handle().spawn(accept(
+            Route { listener, port, member, is_peer },
+            self.flows.subscribe(),
+            self.pids.clone(),
+        ));
+        proxy_port
+    }
+
+    pub fn set_pid(&self, member: usize, pid: u32) {
+        self.pids[member].store(pid, Ordering::SeqCst);
+    }
+
+    /// Sets the state of the links between these senders and receivers.
+    pub fn set(&self, links: &[(usize, usize)], flow: Flow) {
+        self.flows.send_modify(|flows| links.iter().for_each(|&(from, to)| flows[from][to] = flow));
     }
 }
 
-async fn accept(route: Route, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU32; MEMBERS]>, forwarded_bytes: Arc<AtomicU64>) {
+async fn accept(route: Route, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU32; MEMBERS]>) {
     let proxy_port = route.listener.local_addr().expect("get local address").port();
     let listener = TcpListener::from_std(route.listener).expect("register listener");
     let is_lost = |flows: &Flows| {
@@ -113,19 +129,12 @@ async fn accept(route: Route, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU3
         let dialer = if route.is_peer { sockets::owner(from.port(), proxy_port, &pids[..]) } else { Some(CLIENTS) };
         // The dialing process has already exited.
         let Some(dialer) = dialer else { continue };
-        tokio::spawn(forward(downstream, dialer, route.member, route.port, flows.clone(), forwarded_bytes.clone()));
+        tokio::spawn(forward(downstream, dialer, route.member, route.port, flows.clone()));
     }
 }
 
 /// Forwards both directions until either end closes the connection or the link is closed.
-async fn forward(
-    downstream: TcpStream,
-    dialer: usize,
-    member: usize,
-    port: u16,
-    flows: watch::Receiver<Flows>,
-    forwarded_bytes: Arc<AtomicU64>,
-) {
+async fn forward(downstream: TcpStream, dialer: usize, member: usize, port: u16, flows: watch::Receiver<Flows>) {
     let is_closed = |flows: &Flows| flows[dialer][member] == Flow::Closed || flows[member][dialer] == Flow::Closed;
     if is_closed(&flows.borrow()) {
         return;
@@ -134,8 +143,8 @@ async fn forward(
     let _ = downstream.set_nodelay(true);
     let _ = upstream.set_nodelay(true);
     let ((downstream_read, downstream_write), (upstream_read, upstream_write)) = (downstream.into_split(), upstream.into_split());
-    let to_member = pump(downstream_read, upstream_write, (dialer, member), flows.clone(), &forwarded_bytes);
-    let to_dialer = pump(upstream_read, downstream_write, (member, dialer), flows.clone(), &forwarded_bytes);
+    let to_member = pump(downstream_read, upstream_write, (dialer, member), flows.clone());
+    let to_dialer = pump(upstream_read, downstream_write, (member, dialer), flows.clone());
     let mut changes = flows.clone();
     tokio::select! {
         () = to_member => {}
@@ -149,7 +158,6 @@ async fn pump(
     mut to: OwnedWriteHalf,
     (source, target): (usize, usize),
     mut flows: watch::Receiver<Flows>,
-    forwarded_bytes: &AtomicU64,
 ) {
     let mut chunk = vec![0; CHUNK_BYTES];
     while let Ok(size) = from.read(&mut chunk).await {
@@ -169,6 +177,5 @@ async fn pump(
         if to.write_all(&chunk[..size]).await.is_err() {
             break;
         }
-        forwarded_bytes.fetch_add(size as u64, Ordering::Relaxed);
     }
 }

@@ -2,29 +2,21 @@
 //!
 //! A seed determines the choices of a trial. Timing still varies the contents of the files, so a rerun may hit another block.
 
-mod etcd;
-mod history;
-pub mod trial;
-mod zookeeper;
+mod trial;
 
-use crate::support::{self, count};
 use crate::harness::damage::Files;
+use crate::harness::{Cluster, Product, Spec, for_both_products};
+use crate::support::count;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 use trial::{Outcome, TrialResult};
 
-#[test]
-fn etcd_cluster_survives_a_corrupt_member() {
-    assert_all_serve("etcd");
-}
+for_both_products!(cluster_survives_a_corrupt_member);
 
-#[test]
-fn zookeeper_ensemble_survives_a_corrupt_server() {
-    assert_all_serve("zookeeper");
-}
-
-fn assert_all_serve(server: &str) {
+fn cluster_survives_a_corrupt_member(product: Product) {
+    let server = product.select("etcd", "zookeeper");
     std::thread::scope(|scope| {
         // The first seed damages a stopped member, and the second a running one.
         for trial in [1, 7].map(|seed| scope.spawn(move || run(server, seed, Files::Data))) {
@@ -70,13 +62,24 @@ fn run_all(server: &str) -> Vec<TrialResult> {
 }
 
 fn run(server: &str, seed: u64, files: Files) -> TrialResult {
-    match server {
-        "etcd" => trial::run(etcd::start(support::Kind::Quorate, seed), seed, files),
-        "go-etcd" => trial::run(etcd::start(support::Kind::Go, seed), seed, files),
-        "zookeeper" => trial::run(zookeeper::start(support::zookeeper::Kind::Quorate), seed, files),
-        "java-zookeeper" => trial::run(zookeeper::start(support::zookeeper::Kind::Java393), seed, files),
+    let product = if server.ends_with("etcd") { Product::Etcd } else { Product::ZooKeeper };
+    let flags = &["--snapshot-count=50", "--experimental-snapshot-catchup-entries=10", "--scrub-interval=1s", "--threads=1"];
+    let settings = &["snapCount=100", "autopurge.purgeInterval=1", "quorate.scrub.intervalMs=1000", "threads=1"];
+    let cluster = Cluster::start(match server {
+        "etcd" | "zookeeper" => Spec { flags, settings, ..Spec::new(product) },
+        "go-etcd" | "java-zookeeper" => Spec { flags: &flags[..1], settings, originals: &[0, 1, 2], ..Spec::new(product) },
         _ => panic!("unknown server {server:?}: expected etcd, zookeeper, go-etcd or java-zookeeper"),
+    });
+
+    // Fill a WAL segment, so that compaction removes a file. This is too expensive for every trial.
+    if product == Product::Etcd && seed.is_multiple_of(15) {
+        let mut client = cluster.client(0, Duration::from_secs(60));
+        // The deletion of a missing key takes space only in the WAL.
+        let is_segment = |entry: &std::fs::DirEntry| entry.path().extension().is_none_or(|extension| extension != "tmp");
+        let segments = || cluster.members.dir(0).join("member/wal").read_dir().unwrap().flatten().filter(is_segment).count();
+        assert!((0..200).map(|_| client.write(&"x".repeat(1 << 20), None)).any(|_| segments() > 1));
     }
+    trial::run(cluster, seed, files)
 }
 
 fn print_table(server: &str, results: &[TrialResult]) {

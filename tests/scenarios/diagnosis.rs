@@ -1,153 +1,147 @@
 //! Stages incidents on three hosts, and checks that the status command and the status page name their causes.
 //!
 //! Faults affect one follower or the leader, and only the other follower is queried.
-//! `cargo xtask prove diagnosis` runs these tests.
 
-mod products;
 mod scene;
 
-use super::corruption::trial::Client;
+use crate::harness::{Cut, Fault, Keys, Load, Product, Writers, for_both_products};
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
-use crate::support::zookeeper::Ensemble;
-use crate::support::{Cluster, network, wait};
-use products::{PREFIX, Product};
-use scene::{Load, Scene};
+use crate::support::{network, wait};
+use scene::{PREFIX, Scene};
 use std::fs;
 use std::time::Duration;
 
 /// A disk or a link must be in use to be measured.
-const LIGHT_LOAD: Load = Load { value_bytes: 100, interval: Duration::from_millis(100) };
+const LIGHT_LOAD: Load = Load { keys: Keys::Shared(PREFIX), value_bytes: 100, ..Load::LIGHT };
 
-macro_rules! for_both_products {
-    ($($incident:ident),*) => {$(
-        mod $incident {
-            use super::*;
-
-            #[test]
-            #[ignore = "slow: run by `cargo xtask prove`"]
-            fn etcd() {
-                network::run(&Cluster::HOSTS, || $incident(&mut Scene::<Cluster>::start()));
-            }
-
-            #[test]
-            #[ignore = "slow: run by `cargo xtask prove`"]
-            fn zookeeper() {
-                network::run(&Ensemble::HOSTS, || $incident(&mut Scene::<Ensemble>::start()));
-            }
+macro_rules! incidents {
+    ($($name:ident),*) => {
+        mod staged {
+            $(fn $name(product: super::Product) { super::Scene::run(product, super::$name) })*
+            super::for_both_products!($(#[ignore = "run by `cargo xtask prove diagnosis`"] $name),*);
         }
-    )*};
+    };
 }
 
-for_both_products!(
-    healthy,
-    slow_disk,
-    full_quota,
-    lagging_member,
-    dead_member,
-    failing_leader,
-    expiring_certificate,
-    lossy_link,
-    noisy_client,
-    huge_prefix
-);
+incidents! {
+    healthy, slow_disk, full_quota, lagging_member, dead_member, failing_leader, expiring_certificate, lossy_link,
+    noisy_client, huge_prefix
+}
 
-fn healthy<P: Product>(scene: &mut Scene<P>) {
+fn healthy(scene: &mut Scene) {
     scene.assert_stays_healthy();
-    scene.with_load(&[0, 0, 1, 1, 2, 2], LIGHT_LOAD, || scene.assert_stays_healthy());
+    let _writers = Writers::start(&scene.cluster, &[0, 0, 1, 1, 2, 2], LIGHT_LOAD);
+    scene.assert_stays_healthy();
 }
 
-fn slow_disk<P: Product>(scene: &mut Scene<P>) {
-    scene.with_load(&[scene.leader], LIGHT_LOAD, || {
-        scene.injector.slow_disk(scene.cluster.pid(scene.victim), Duration::from_millis(150));
-        scene.wait_for_cause("slow_disk", &P::name(scene.victim), 1, &[]);
-        scene.injector.release_disks();
-        scene.wait_until_healthy();
-    });
+fn slow_disk(scene: &mut Scene) {
+    let _writers = Writers::start(&scene.cluster, &[scene.leader], LIGHT_LOAD);
+    let fault = scene.inject(Fault::SlowDisk(150));
+    scene.wait_for_cause("slow_disk", &scene.victim_name(), 1, &[]);
+    scene.repair(fault);
 }
 
-fn full_quota<P: Product>(scene: &mut Scene<P>) {
-    let mut client = scene.cluster.client(scene.leader);
+fn full_quota(scene: &mut Scene) {
+    let cluster = &mut scene.cluster;
+    let mut client = cluster.client(scene.leader, LIGHT_LOAD.timeout);
     wait("the first write", || client.put(PREFIX, Vec::new()));
-    scene.cluster.set_quota(2_000_000);
+    if cluster.product == Product::Etcd {
+        cluster.kill(&cluster.all());
+        (0..3).for_each(|member| cluster.members.configure(member, "--quota-backend-bytes", "2000000"));
+        cluster.start_all();
+    } else {
+        cluster.run(scene.leader, &format!("quota set --hard-bytes 2000000 {PREFIX}"));
+    }
+
     let accepted = (0..40).filter(|number| client.put(&format!("{PREFIX}/{number}"), vec![7; 100_000])).count();
     assert!(accepted < 30, "the quota is not enforced");
-    scene.wait_for_cause("quota_full", "rejects writes", P::FULL_QUOTA_EXIT_CODE, &["huge_prefix"]);
-    scene.cluster.free_space();
-    scene.wait_until_healthy();
+    scene.wait_for_cause("quota_full", "rejects writes", scene.cluster.product.select(2, 1), &["huge_prefix"]);
+    free_space(scene);
 }
 
-fn lagging_member<P: Product>(scene: &mut Scene<P>) {
-    network::set_rate_limit(scene.victim, Some("1mbit"));
-    scene.with_load(&[scene.leader], Load { value_bytes: 50_000, ..LIGHT_LOAD }, || {
-        // The saturated link also delays and drops packets.
-        scene.wait_for_cause("member_lagging", &P::name(scene.victim), 1, &["slow_link", "lossy_link", "huge_prefix"]);
-    });
-    network::set_rate_limit(scene.victim, None);
-    scene.cluster.free_space();
-    scene.wait_until_healthy();
+fn lagging_member(scene: &mut Scene) {
+    let fault = scene.inject(Fault::Lag);
+    let writers = Writers::start(&scene.cluster, &[scene.leader], Load { value_bytes: 50_000, ..LIGHT_LOAD });
+    // The saturated link also delays and drops packets.
+    scene.wait_for_cause("member_lagging", &scene.victim_name(), 1, &["slow_link", "lossy_link", "huge_prefix"]);
+    writers.finish();
+    fault.repair(&mut scene.cluster);
+    free_space(scene);
 }
 
-fn dead_member<P: Product>(scene: &mut Scene<P>) {
-    let headline = format!("{} is down. Tolerates no more failures.", P::name(scene.victim));
-    scene.cluster.kill(scene.victim);
-    let observation = scene.wait_for_cause("member_down", &P::name(scene.victim), 1, &[]);
-    assert!(observation.status.contains(&headline), "{observation}");
-    scene.cluster.spawn(scene.victim);
-    scene.wait_until_healthy();
-
-    // A dead host closes no connection.
-    network::set_attached(scene.victim, false);
-    scene.wait_for_cause("member_down", &P::name(scene.victim), 1, &[]);
-    network::set_attached(scene.victim, true);
-    scene.wait_until_healthy();
+fn dead_member(scene: &mut Scene) {
+    for fault in [Fault::Kill, Fault::Drop(Cut::Isolation)] {
+        let fault = scene.inject(fault);
+        let observation = scene.wait_for_cause("member_down", &scene.victim_name(), 1, &[]);
+        let headline = format!("{} is down. Tolerates no more failures.", scene.victim_name());
+        assert!(observation.status.contains(&headline), "{observation}");
+        scene.repair(fault);
+    }
 }
 
-fn failing_leader<P: Product>(scene: &mut Scene<P>) {
+fn failing_leader(scene: &mut Scene) {
     scene.victim = scene.leader;
     slow_disk(scene);
     dead_member(scene);
 }
 
-fn expiring_certificate<P: Product>(scene: &mut Scene<P>) {
+fn expiring_certificate(scene: &mut Scene) {
     let pki = Pki::new("authority", ECDSA);
-    let restart_with_certificate = |scene: &mut Scene<P>, days| {
-        scene.cluster.kill(scene.victim);
+    let file = &pki.path("own.pem").display().to_string()[..];
+    let restart_with_certificate = |scene: &mut Scene, days| {
+        scene.cluster.kill(&[scene.victim]);
         pki.issue("own", "own", MEMBER, days);
-        let pair = ["own.key", "own.crt"].map(|name| fs::read(pki.path(name)).expect("read key pair"));
-        fs::write(pki.path("own.pem"), pair.concat()).expect("write own.pem");
-        scene.cluster.spawn(scene.victim);
+        fs::write(file, ["own.key", "own.crt"].map(|name| fs::read(pki.path(name)).unwrap()).concat()).unwrap();
+        scene.cluster.spawn(&[scene.victim]);
     };
-    scene.cluster.add_tls_port(scene.victim, &pki.path("own.pem"));
+    for (name, value) in scene.cluster.product.select(
+        [("--listen-client-urls", "http://0.0.0.0:2379,https://0.0.0.0:2479"), ("--cert-file", file), ("--key-file", file)],
+        [("secureClientPort", "2281"), ("ssl.clientAuth", "none"), ("ssl.keyStore.location", file)],
+    ) {
+        scene.cluster.members.configure(scene.victim, name, value);
+    }
+
     restart_with_certificate(scene, "3");
-    scene.wait_for_cause("certificate_expiring", &format!("{} expires in 3 days", P::name(scene.victim)), 1, &[]);
+    scene.wait_for_cause("certificate_expiring", &format!("{} expires in 3 days", scene.victim_name()), 1, &[]);
     restart_with_certificate(scene, "90");
     scene.wait_until_healthy();
 }
 
-fn lossy_link<P: Product>(scene: &mut Scene<P>) {
-    scene.with_load(&[scene.leader], LIGHT_LOAD, || {
-        network::set_loss([scene.leader, scene.victim], 10);
-        scene.wait_for_cause("lossy_link", &format!("{} and {}", P::name(scene.victim), P::name(scene.leader)), 1, &[]);
-        network::set_loss([scene.leader, scene.victim], 0);
-        scene.wait_until_healthy();
-    });
+fn lossy_link(scene: &mut Scene) {
+    let _writers = Writers::start(&scene.cluster, &[scene.leader], LIGHT_LOAD);
+    let fault = Fault::PacketLoss(10).inject(&mut scene.cluster, &[scene.leader, scene.victim]);
+    scene.wait_for_cause("lossy_link", &format!("{} and {}", scene.victim_name(), scene.cluster.name(scene.leader)), 1, &[]);
+    scene.repair(fault);
 }
 
-fn noisy_client<P: Product>(scene: &mut Scene<P>) {
-    scene.with_load(&[0, 1, 2], LIGHT_LOAD, || {
-        // On a slow machine, a single connection would not reach a noisy rate.
-        scene.with_load(&[scene.victim; 32], Load { interval: Duration::from_millis(50), ..LIGHT_LOAD }, || {
-            scene.wait_for_cause("noisy_client", &network::client_ip(), 0, &[]);
-        });
-        scene.wait_until_healthy();
-    });
+fn noisy_client(scene: &mut Scene) {
+    let _writers = Writers::start(&scene.cluster, &[0, 1, 2], LIGHT_LOAD);
+    // On a slow machine, a single connection would not reach a noisy rate.
+    let noise = Writers::start(&scene.cluster, &[scene.victim; 32], Load { interval: Duration::from_millis(50), ..LIGHT_LOAD });
+    scene.wait_for_cause("noisy_client", &network::client_ip(), 0, &[]);
+    noise.finish();
+    scene.wait_until_healthy();
 }
 
-fn huge_prefix<P: Product>(scene: &mut Scene<P>) {
-    let mut client = scene.cluster.client(scene.leader);
+fn huge_prefix(scene: &mut Scene) {
+    let mut client = scene.cluster.client(scene.leader, LIGHT_LOAD.timeout);
     let keys = ["/other", PREFIX].map(str::to_owned).into_iter().chain((0..60).map(|number| format!("{PREFIX}/{number}")));
     keys.for_each(|key| wait("a large write", || client.put(&key, vec![7; 400_000])));
     scene.wait_for_cause("huge_prefix", PREFIX, 0, &[]);
-    scene.cluster.free_space();
+    free_space(scene);
+}
+
+/// Deletes [`PREFIX`], makes its space available, and waits until the cluster is healthy.
+fn free_space(scene: &Scene) {
+    let cluster = &scene.cluster;
+    let leader = cluster.leader();
+    cluster.run(leader, &format!("{} {PREFIX}", cluster.product.select("del --prefix", "rm --recursive --timeout=120")));
+    if cluster.product == Product::Etcd {
+        cluster.compact(leader);
+        wait("writes to succeed", || {
+            cluster.run(leader, "alarm disarm");
+            cluster.client(leader, LIGHT_LOAD.timeout).put("/other", Vec::new())
+        });
+    }
     scene.wait_until_healthy();
 }

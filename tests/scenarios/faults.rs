@@ -15,20 +15,16 @@
 //! | `QUORATE_FAULTS_SECONDS` | time after which no new fault starts | 3,600 |
 //! | `QUORATE_FAULTS_ONLY` | comma-separated parts of the names of the faults to run | all |
 
-mod etcd;
-mod history;
-mod inject;
-mod report;
-mod round;
-mod schedule;
+pub mod schedule;
+mod side;
 mod verdict;
-mod zookeeper;
 
-use crate::support::{self, count, network};
-use crate::harness::process::Process;
-use report::Report;
-use round::{Product, Side};
+use crate::harness::process::{Process, publish};
+use crate::harness::report::Report;
+use crate::harness::{Product, for_both_products};
+use crate::support::{self, network};
 use schedule::FAULTS;
+use side::Side;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -43,39 +39,25 @@ const DIRECTORY: &str = "QUORATE_FAULTS_DIRECTORY";
 const COORDINATOR: &str = "QUORATE_FAULTS_COORDINATOR";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-#[test]
-#[ignore = "run by `cargo xtask prove faults`"]
-fn etcd_clients_fare_no_worse_than_on_the_original() {
-    if support::peer("etcd-3.5.16/etcd").is_some() && support::etcdctls().is_some() {
-        run::<etcd::Etcd>();
-    }
+for_both_products! {
+    #[ignore = "run by `cargo xtask prove faults`"]
+    clients_fare_no_worse_than_on_the_original,
 }
 
-#[test]
-#[ignore = "run by `cargo xtask prove faults`"]
-fn zookeeper_clients_fare_no_worse_than_on_the_original() {
-    if support::zookeeper::peers() && support::peer("curator-5.7.1").is_some() {
-        run::<zookeeper::ZooKeeper>();
-    }
-}
-
-fn run<P: Product>() {
+fn clients_fare_no_worse_than_on_the_original(product: Product) {
     if let Some(side) = Side::ALL.into_iter().find(|side| env::var(SIDE).is_ok_and(|name| name == side.name())) {
-        network::run(&P::HOSTS, || follow_orders::<P>(side));
-    } else if network::is_supported() {
-        coordinate(P::NAME);
+        side.spec(product).enter(|| follow_orders(product, side));
+    } else if product.has_original() && network::is_supported() {
+        coordinate(product.select("etcd", "ZooKeeper"));
     }
 }
 
 fn coordinate(product: &str) {
-    let seed = count("QUORATE_FAULTS_SEED", 1);
-    let duration = Duration::from_secs(count("QUORATE_FAULTS_SECONDS", 3_600).into());
-    let schedule = schedule::generate(seed, &env::var("QUORATE_FAULTS_ONLY").unwrap_or_default());
     let directory = tempfile::Builder::new().prefix("quorate-faults-").tempdir().expect("create temp dir").keep();
-    println!("{product}: seed {seed}, logs in {}", directory.display());
+    println!("{product}: logs in {}", directory.display());
     let mut clusters = Side::ALL.map(|side| spawn_cluster(side, &directory));
     let (start, mut rounds) = (Instant::now(), Vec::new());
-    for index in schedule.take_while(|_| start.elapsed() < duration) {
+    for index in schedule::from_environment(&FAULTS, 3_600) {
         let first = rounds.len();
         while rounds.len() == first || verdict::needs_repetition(&rounds, first) {
             let number = rounds.len();
@@ -89,9 +71,9 @@ fn coordinate(product: &str) {
     publish(&order_path(&directory, rounds.len()), "stop");
     support::wait("the clusters to stop", || clusters.iter_mut().all(Process::has_exited));
     let Verdict { failures, unconfirmed } = verdict::judge(&rounds);
-    println!("\n{product}, seed {seed}, {} rounds\n{}", rounds.len(), verdict::table(&rounds));
+    println!("\n{product}, {} rounds\n{}", rounds.len(), verdict::table(&rounds));
     unconfirmed.iter().for_each(|harm| println!("{product}: unconfirmed: {harm}"));
-    assert!(failures.is_empty(), "{product}, seed {seed}, logs in {}:\n{}", directory.display(), failures.join("\n"));
+    assert!(failures.is_empty(), "{product}, logs in {}:\n{}", directory.display(), failures.join("\n"));
     if unconfirmed.is_empty() {
         fs::remove_dir_all(directory).expect("remove logs");
     }
@@ -123,17 +105,19 @@ fn await_report(directory: &Path, side: Side, number: usize, cluster: &mut Proce
     }
 }
 
-fn follow_orders<P: Product>(side: Side) {
+fn follow_orders(product: Product, side: Side) {
     let directory = PathBuf::from(env::var_os(DIRECTORY).expect("the coordinator sets the directory"));
     let coordinator = Path::new("/proc").join(env::var(COORDINATOR).expect("the coordinator sets its id"));
-    let mut runner = round::Runner::<P>::new(side, directory.clone());
+    let mut scenario = None;
     for number in 0.. {
         let path = order_path(&directory, number);
         while !path.exists() && coordinator.exists() {
             thread::sleep(POLL_INTERVAL);
         }
         let Some(index) = fs::read_to_string(path).ok().and_then(|order| order.parse::<usize>().ok()) else { return };
-        publish(&report_path(&directory, side, number), &runner.run(number, FAULTS[index]).encode());
+        let log_prefix = format!("{}/{number}-{}", directory.display(), side.name());
+        let report = side::run_round(side.spec(product), &mut scenario, FAULTS[index], &log_prefix);
+        publish(&report_path(&directory, side, number), &report.encode());
     }
 }
 
@@ -143,10 +127,4 @@ fn order_path(directory: &Path, number: usize) -> PathBuf {
 
 fn report_path(directory: &Path, side: Side, number: usize) -> PathBuf {
     directory.join(format!("{number}-{}-report", side.name()))
-}
-
-/// Replaces a file atomically, because another process may read it at any time.
-fn publish(path: &Path, text: &str) {
-    let temporary = path.with_extension("new");
-    fs::write(&temporary, text).and_then(|()| fs::rename(&temporary, path)).expect("write file");
 }

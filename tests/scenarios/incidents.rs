@@ -1,201 +1,260 @@
 //! Injects faults into real clusters and checks that `quorate why` reports exactly the injected cause.
 //!
-//! Each test injects one fault, then reads the journals of all members that keep one. The fastest tests run by default, and
-//! `cargo xtask prove` runs the rest. Mixed-cluster tests are in `originals::incidents`.
-//!
-//! | Fault | etcd | ZooKeeper | With Go or Java servers |
-//! |---|---|---|---|
-//! | kill, graceful stop, pause | x | x | x |
-//! | disk stall, clock jump | x | x | |
-//! | symmetric partition | x | x | x |
-//! | one-way partition, flapping link | x | x | |
-//! | manual leadership transfer, corrupt WAL, slow network | x | | |
-//! | quorum loss | x | x | x |
-//! | all members killed | x | x | |
-//! | full disk, leader removal | x | | |
+//! `QUORATE_INCIDENTS_SEED` varies the affected member and the durations, and adds load in half of the tests.
 
-pub mod etcd;
-pub mod fault_injector;
-pub mod network;
 pub mod originals;
-pub mod variation;
-pub mod zookeeper;
+pub mod why;
 
-use crate::support::{quorate_binary, stderr_text, wait};
-use std::fs::File;
-use std::io::Write;
-use std::path::PathBuf;
-use std::process::Command;
-use std::time::{Duration, Instant};
+use crate::harness::{Cluster, Cut, Fault, Load, Network, Product, Route, Spec, Writer, Writers, for_both_products};
+use crate::support::wait;
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::thread::sleep;
+use std::time::Duration;
+use why::{Cause, assert_causes, assert_leader_loss_causes, assert_subsets_consistent, journal_dirs, run_why};
 
-/// A cause that `quorate why` can report, independent of the affected member.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Cause {
-    Killed,
-    /// Killed, stopped or behind a rejecting firewall. Only the member's own journal distinguishes them.
-    Disconnected,
-    Stopped,
-    ManualTransfer,
-    /// A graceful stop or a manual transfer. Only the member's own journal distinguishes the two.
-    LeadershipTransferred,
-    Paused,
-    HungDisk,
-    /// Traffic was blocked in both directions.
-    Partitioned,
-    OutboundBlocked,
-    InboundBlocked,
-    Flapping,
-    ClockJump,
-    LostQuorum,
-    Corrupt,
-    SlowNetwork,
-    FullDisk,
-    Removed,
-    AllStopped,
+for_both_products! {
+    leader_killed,
+    leader_stopped,
+    clock_jump_keeps_leader,
+    #[ignore = "run by `cargo xtask prove incidents`"]
+    leader_inbound_blocked,
+    #[ignore = "run by `cargo xtask prove incidents`"]
+    leader_partitioned,
+    #[ignore = "run by `cargo xtask prove incidents`"]
+    leader_link_flapping,
+    #[ignore = "run by `cargo xtask prove incidents`"]
+    leader_paused,
+    #[ignore = "run by `cargo xtask prove incidents`"]
+    quorum_lost,
+    #[ignore = "run by `cargo xtask prove incidents`"]
+    all_members_killed_at_once,
 }
 
-impl Cause {
-    /// Whether this cause may be reported as `other` when journals are missing.
-    fn may_appear_as(self, other: Cause) -> bool {
-        match other {
-            Cause::LeadershipTransferred => {
-                matches!(self, Cause::Stopped | Cause::ManualTransfer | Cause::HungDisk | Cause::FullDisk | Cause::Removed)
-            }
-            // A one-way partition is still a partition.
-            Cause::Partitioned => matches!(self, Cause::OutboundBlocked | Cause::InboundBlocked | Cause::Flapping),
-            Cause::Killed => self == Cause::AllStopped,
-            // A ZooKeeper leader also closes its connections when it steps down.
-            Cause::Disconnected => matches!(
-                self,
-                Cause::Killed | Cause::Stopped | Cause::AllStopped | Cause::HungDisk | Cause::InboundBlocked | Cause::Removed
-            ),
-            _ => false,
-        }
-    }
+#[test]
+fn etcd_leader_disk_stalled() {
+    leader_disk_stalled(Product::Etcd);
 }
 
-/// Phrases that each identify one cause in the output. A bare "was shut down" or "was paused" would also match diagnoses that
-/// list several possible causes.
-const CAUSE_PHRASES: [(Cause, &str); 20] = [
-    (Cause::Killed, "process died"),
-    (Cause::Disconnected, "were closed or refused"),
-    (Cause::Stopped, "was shut down and transferred leadership"),
-    (Cause::Stopped, "was shut down with no member"),
-    (Cause::ManualTransfer, "leadership was transferred from"),
-    (Cause::LeadershipTransferred, "transferred leadership: "),
-    (Cause::Paused, "was paused for"),
-    (Cause::Paused, "appears to have been paused"),
-    (Cause::HungDisk, "disk stalled"),
-    (Cause::Partitioned, "was partitioned"),
-    (Cause::OutboundBlocked, "outbound messages were lost"),
-    (Cause::InboundBlocked, "inbound messages were lost"),
-    (Cause::Flapping, "was flapping"),
-    (Cause::ClockJump, "clock jumped"),
-    (Cause::LostQuorum, "quorum was lost"),
-    (Cause::Corrupt, "has been failing to start"),
-    (Cause::SlowNetwork, "too short for this network"),
-    (Cause::FullDisk, "disk was full"),
-    (Cause::Removed, "was removed from the cluster"),
-    (Cause::AllStopped, "all members stopped"),
-];
-
-/// Derives the incident's name from the current test's name.
-fn incident_name() -> String {
-    let thread = std::thread::current();
-    let name =
-        thread.name().unwrap_or("?").replace("tools::", "").replace("originals::incidents", "mixed").replace("incidents::", "");
-    name.replace("::", ": ").replace('_', " ")
+#[test]
+#[ignore = "its syncLimit needs an idle machine: run by `cargo xtask prove incidents`"]
+fn zookeeper_leader_disk_stalled() {
+    leader_disk_stalled(Product::ZooKeeper);
 }
 
-/// Returns the output of `quorate why --all` for `dirs`.
-pub fn run_why(dirs: &[PathBuf]) -> String {
-    let output = Command::new(quorate_binary()).args(["why", "--all"]).args(dirs).output().expect("run quorate");
-    assert!(output.status.success(), "{}", stderr_text(&output));
-    String::from_utf8(output.stdout).expect("UTF-8 output")
+#[test]
+fn etcd_leader_outbound_blocked() {
+    leader_outbound_blocked(Product::Etcd);
 }
 
-/// Asserts that `leader`'s latest loss of leadership is attributed to `causes`. A busy machine may have caused earlier leader
-/// changes.
-///
-/// A member that was paused or whose disk stalled writes its journal late. Until then, the explanation may be incomplete but not
-/// incorrect.
-pub fn assert_leader_loss_causes(causes: &[Cause], leader: &str, dirs: &[PathBuf]) {
-    let mut found = None;
-    wait(&format!("{leader}'s loss of leadership to be reported"), || {
-        found = last_leader_loss(leader, dirs);
-        found.is_some()
+#[test]
+#[ignore = "its syncLimit needs an idle machine: run by `cargo xtask prove incidents`"]
+fn zookeeper_leader_outbound_blocked() {
+    leader_outbound_blocked(Product::ZooKeeper);
+}
+
+fn leader_killed(product: Product) {
+    check(Spec::new(product), &[Cause::Killed], |cluster, leader| cluster.kill(&[leader]));
+}
+
+fn leader_stopped(product: Product) {
+    check(Spec::new(product), &[Cause::Stopped], |cluster, leader| drop(Fault::Restart.inject(cluster, &[leader])));
+}
+
+fn leader_paused(product: Product) {
+    check(quick(product), &[Cause::Paused], lasting(Fault::Pause, 5));
+}
+
+fn leader_disk_stalled(product: Product) {
+    check(Spec { has_shim: true, ..quick(product) }, &[Cause::HungDisk], |cluster, leader| {
+        let fault = Fault::HungDisk.inject(cluster, &[leader]);
+        // The stall is detected only on a write. An etcd leader then serves from its followers' disks for 10 election timeouts.
+        let is_written = cluster.client((leader + 1) % 3, Duration::from_secs(5)).put("/key", Vec::new());
+        assert!(is_written || product == Product::ZooKeeper);
+        sleep(vary(product.select(12, 5)));
+        fault.repair(cluster);
     });
-    let (mut explanation, started) = (found.expect("leader change is reported"), Instant::now());
-    wait("all journals to be written", || {
-        explanation = last_leader_loss(leader, dirs).expect("leader change is reported");
-        let (_, reported) = reported(&explanation);
-        reported == causes || !is_consistent(&reported, causes) || started.elapsed() > Duration::from_secs(20)
-    });
-    assert_causes(causes, &explanation, dirs);
 }
 
-/// Whether every reported cause was injected, or is a less specific form of one that was.
-fn is_consistent(reported: &[Cause], causes: &[Cause]) -> bool {
-    reported.iter().all(|reported| causes.contains(reported) || causes.iter().any(|cause| cause.may_appear_as(*reported)))
+fn clock_jump_keeps_leader(product: Product) {
+    let mut cluster = Cluster::start(Spec { has_shim: true, ..Spec::new(product) });
+    let leader = cluster.leader();
+    let dirs = journal_dirs(&cluster);
+    let _step = Fault::ClockStep(product.select(3_600, -3_600)).inject(&mut cluster, &[leader]);
+    wait("the clock jump to be reported", || run_why(&dirs).contains("clock jumped"));
+    assert_eq!(cluster.leader(), leader);
+    assert_latest_cause(&cluster, Cause::ClockJump);
+
+    // The other members' clocks date the event.
+    cluster.kill(&[leader]);
+    assert_leader_loss_causes(&[Cause::Killed], &cluster.name(leader), &dirs);
 }
 
-fn last_leader_loss(leader: &str, dirs: &[PathBuf]) -> Option<String> {
-    let all = run_why(dirs);
-    all.split("\n\n").filter(|explanation| explanation.contains(&format!("Previous leader: {leader}"))).last().map(str::to_owned)
+fn leader_partitioned(product: Product) {
+    check(proxied(product), &[Cause::Partitioned], lasting(Fault::Drop(Cut::Partition), 5));
 }
 
-/// Extracts the reason lines and the causes that they mention.
-fn reported(explanation: &str) -> (String, Vec<Cause>) {
-    let reason: Vec<&str> = explanation.lines().filter(|line| line.starts_with("Why: ") || line.starts_with("Also: ")).collect();
-    let reason = reason.join(" ");
-    let reported = CAUSE_PHRASES.iter().filter(|(_, phrase)| reason.contains(phrase)).map(|(cause, _)| *cause).collect();
-    (reason, reported)
+fn leader_outbound_blocked(product: Product) {
+    check(proxied(product), &[Cause::OutboundBlocked], lasting(Fault::Drop(Cut::OutboundLoss), 5));
 }
 
-/// Asserts that `explanation` reports exactly `causes`.
-pub fn assert_causes(causes: &[Cause], explanation: &str, dirs: &[PathBuf]) {
-    let (reason, reported) = reported(explanation);
-    report(causes, &reason, reported == causes);
-    if reported != causes {
-        dump_journals(dirs);
-        panic!("injected {causes:?}, but reported {reported:?}:\n{explanation}");
-    }
-    eprintln!("{causes:?}: {explanation}");
+fn leader_inbound_blocked(product: Product) {
+    check(proxied(product), &[Cause::InboundBlocked], lasting(Fault::Drop(Cut::InboundLoss), 5));
 }
 
-/// Asserts that no proper subset of the journals yields an incorrect cause.
-pub fn assert_subsets_consistent(causes: &[Cause], leader: &str, dirs: &[PathBuf]) {
-    for mask in 1..(1_usize << dirs.len()) - 1 {
-        let subset: Vec<PathBuf> =
-            dirs.iter().enumerate().filter(|(index, _)| mask >> index & 1 == 1).map(|(_, dir)| dir.clone()).collect();
-        let Some(explanation) = last_leader_loss(leader, &subset) else { continue };
-        let (reason, reported) = reported(&explanation);
-        eprintln!("{causes:?}, from {} of {}: {reason}", subset.len(), dirs.len());
-        if !is_consistent(&reported, causes) {
-            report(causes, &format!("from {subset:?}: {reason}"), false);
-            dump_journals(dirs);
-            panic!("injected {causes:?}, but reported {reported:?} from {subset:?}:\n{explanation}");
+fn leader_link_flapping(product: Product) {
+    check(proxied(product), &[Cause::Flapping], |cluster, leader| {
+        for _ in 0..4 {
+            Fault::Drop(Cut::Partition).endure(cluster, &[leader], vary(3));
+            sleep(vary(product.select(2, 3)));
         }
-    }
+    });
 }
 
-fn dump_journals(dirs: &[PathBuf]) {
-    for dir in dirs {
-        let journal =
-            ["member/journal", "quorate.journal"].map(|name| std::fs::read_to_string(dir.join(name)).unwrap_or_default());
-        eprintln!("--- {}\n{}", dir.display(), journal.concat());
-    }
+fn quorum_lost(product: Product) {
+    let mut cluster = Cluster::start(quick(product));
+    let leader = cluster.leader();
+    cluster.kill(&cluster.all_but(&[leader]));
+    sleep(vary(4));
+    assert_latest_cause(&cluster, Cause::LostQuorum);
+
+    cluster.start_all();
+    assert_leader_loss_causes(&[Cause::LostQuorum], &cluster.name(leader), &journal_dirs(&cluster));
 }
 
-/// Appends a row to the summary table of `cargo xtask prove`: incident, injected causes, verdict and reported reason.
-fn report(causes: &[Cause], reason: &str, is_correct: bool) {
-    let Some(path) = std::env::var_os("QUORATE_INCIDENTS_REPORT") else { return };
-    let row = format!("{}\t{causes:?}\t{}\t{reason}\n", incident_name(), if is_correct { "right" } else { "WRONG" });
-    let file = File::options().create(true).append(true).open(path);
-    file.and_then(|mut file| file.write_all(row.as_bytes())).expect("write report");
+fn all_members_killed_at_once(product: Product) {
+    check(Spec::new(product), &[Cause::AllStopped], |cluster, _| {
+        cluster.kill(&cluster.all());
+        cluster.start_all();
+    });
 }
 
-/// Keeps a fault active for one to two times `seconds`, depending on the variation.
-pub fn hold_fault(seconds: u64) {
-    std::thread::sleep(Duration::from_secs(seconds) + Duration::from_secs(seconds) * variation::choose("length", 5) as u32 / 4);
+#[test]
+fn leadership_transferred_manually() {
+    check(Spec::new(Product::Etcd), &[Cause::ManualTransfer], |cluster, leader| {
+        cluster.run(leader, &format!("move-leader {}", member_id(cluster, (leader + 1) % 3)));
+    });
+}
+
+#[test]
+#[ignore = "run by `cargo xtask prove incidents`"]
+fn leader_removed() {
+    check(Spec::new(Product::Etcd), &[Cause::Removed], |cluster, leader| {
+        let command = format!("member remove {}", member_id(cluster, leader));
+        // As in etcd, removal requires all members to have been connected for 5 s.
+        wait("the leader to be removed", || cluster.try_run(&[(leader + 1) % 3], &command).status.success());
+    });
+}
+
+#[test]
+#[ignore = "run by `cargo xtask prove incidents`"]
+fn leader_disk_full() {
+    check(Spec { has_shim: true, ..Spec::new(Product::Etcd) }, &[Cause::FullDisk], |cluster, leader| {
+        let fault = Fault::FullDisk.inject(cluster, &[leader]);
+        // The shim intercepts libc's `pwrite64`. Entries of 4 KiB or more bypass it through a raw `pwritev`.
+        wait("the leader to run out of disk space", || {
+            cluster.run((leader + 1) % 3, &format!("put key {}", "x".repeat(4_000)));
+            cluster.log(leader).contains("has a full disk")
+        });
+        wait("the suspension", || cluster.log(leader).contains("taking no entries"));
+        // As under a quota, the file system still reports free space.
+        assert!(!cluster.log(leader).contains("has disk space again"));
+
+        // The shim denies even the reserve, so the journal is written only now.
+        fault.repair(cluster);
+        wait("the end of the suspension", || cluster.log(leader).contains("taking entries again"));
+    });
+}
+
+#[test]
+#[ignore = "run by `cargo xtask prove incidents`"]
+fn leader_killed_with_corrupt_wal() {
+    check(Spec::new(Product::Etcd), &[Cause::Killed, Cause::Corrupt], |cluster, leader| {
+        Writer::new(cluster, leader, Load::LIGHT).write(2);
+        cluster.kill(&[leader]);
+
+        // Without its vote, the member cannot repair itself.
+        let dir = cluster.members.dir(leader).join("member");
+        let segment = fs::read_dir(dir.join("wal")).unwrap().next().unwrap().unwrap().path();
+        for file in [segment, dir.join("wal-summary")] {
+            fs::write(file, "garbage").unwrap();
+        }
+        cluster.spawn(&[leader]);
+        cluster.wait_for_exit(&[leader]);
+    });
+}
+
+#[test]
+#[ignore = "run by `cargo xtask prove incidents`"]
+fn election_timeout_too_short_for_network() {
+    let spec = Spec { flags: &["--election-timeout=500", "--heartbeat-interval=50"], ..proxied(Product::Etcd) };
+    check(spec, &[Cause::SlowNetwork], |cluster, _| Fault::Delay(700).endure(cluster, &[0, 1, 2], vary(12)));
+}
+
+/// ZooKeeper's followers time out after one second without a message from the leader.
+fn quick(product: Product) -> Spec<'static> {
+    Spec { settings: &["syncLimit=5"], ..Spec::new(product) }
+}
+
+fn proxied(product: Product) -> Spec<'static> {
+    Spec { network: Network::Proxy, ..quick(product) }
+}
+
+fn lasting(fault: Fault, seconds: u64) -> impl FnOnce(&mut Cluster, usize) {
+    move |cluster, leader| fault.endure(cluster, &[leader], vary(seconds))
+}
+
+/// Applies `incident` to the leader and checks that `quorate why` reports `causes`. In a mixed cluster, the last member leads.
+fn check(spec: Spec<'_>, causes: &[Cause], incident: impl FnOnce(&mut Cluster, usize)) {
+    spec.run(|mut cluster| {
+        // In ZooKeeper, the lowest id wins no election.
+        let varied = spec.product.select(choose("leader", 3), choose("leader", 2).map(|choice| choice + 1));
+        if let Some(leader) = if spec.originals.is_empty() { varied } else { Some(2) } {
+            move_leader(&mut cluster, leader);
+        }
+        let leader = cluster.wait_until_serving();
+        let load = Load { route: Route::Roaming, ..Load::LIGHT };
+        let writers = (choose("writes", 2) == Some(1)).then(|| Writers::start(&cluster, &[0], load));
+
+        incident(&mut cluster, leader);
+        assert_leader_loss_causes(causes, &cluster.name(leader), &journal_dirs(&cluster));
+        drop(writers);
+        assert_subsets_consistent(causes, &cluster.name(leader), &journal_dirs(&cluster));
+    });
+}
+
+fn assert_latest_cause(cluster: &Cluster, cause: Cause) {
+    let dirs = journal_dirs(cluster);
+    assert_causes(&[cause], run_why(&dirs).split("\n\n").last().expect("output has an explanation"), &dirs);
+}
+
+fn move_leader(cluster: &mut Cluster, target: usize) {
+    wait("the leadership to move", || {
+        let leader = cluster.leader();
+        if leader != target && cluster.product == Product::Etcd {
+            cluster.try_run(&[leader], &format!("move-leader {}", member_id(cluster, target)));
+        } else if leader != target {
+            let stop = Fault::Restart.inject(cluster, &[leader]);
+            cluster.leader();
+            stop.repair(cluster);
+            cluster.wait_until_serving();
+        }
+        leader == target
+    });
+}
+
+fn member_id(cluster: &Cluster, member: usize) -> String {
+    format!("{:x}", cluster.members.etcd().members[member].status().expect("member reports status").id)
+}
+
+/// One to two times `seconds`.
+fn vary(seconds: u64) -> Duration {
+    Duration::from_secs(seconds) * (4 + choose("length", 5).unwrap_or(0) as u32) / 4
+}
+
+/// A number below `bound` that depends on the seed and the test, or `None` without a seed.
+fn choose(label: &str, bound: u64) -> Option<usize> {
+    let mut hasher = DefaultHasher::new();
+    (std::env::var("QUORATE_INCIDENTS_SEED").ok()?, std::thread::current().name(), label).hash(&mut hasher);
+    Some((hasher.finish() % bound) as usize)
 }

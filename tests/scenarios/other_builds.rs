@@ -4,117 +4,101 @@
 mod etcd;
 mod zookeeper;
 
+use crate::harness::{Cluster, Fault, Product, Spec, for_both_products};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// `None` is the binary under test.
 type Build = Option<PathBuf>;
 
-/// Three members that have not started yet.
-trait Members {
-    fn new() -> Self;
-    fn start(&mut self, index: usize, build: &Build);
-    /// Waits until all running members serve.
-    fn wait_serving(&self);
-    fn stop(&mut self, index: usize);
-    fn kill_all(&mut self);
-    /// Writes every kind of state through one member, in more transactions than the members keep after a snapshot.
-    fn write(&self, index: usize, round: usize);
-    /// Returns all state that one member serves.
-    fn dump(&self, index: usize) -> String;
-    /// Makes the running members drop the start of their logs.
-    fn trim_logs(&mut self) {}
-    fn has_installed_snapshot(&self, index: usize) -> bool;
+for_both_products! {
+    #[ignore = "run by `cargo xtask prove upgrades`"]
+    from_the_other_build,
+    #[ignore = "run by `cargo xtask prove upgrades`"]
+    to_the_other_build,
+}
+
+fn from_the_other_build(product: Product) {
+    keeps_all_state(product, &other_build(), &None);
+}
+
+fn to_the_other_build(product: Product) {
+    keeps_all_state(product, &None, &other_build());
 }
 
 fn other_build() -> Build {
     Some(std::env::var_os("QUORATE_OTHER_BINARY").expect("QUORATE_OTHER_BINARY names another build").into())
 }
 
-fn start_all(members: &mut impl Members, build: &Build) {
-    (0..3).for_each(|index| members.start(index, build));
-    members.wait_serving();
-}
-
-fn assert_all_serve(members: &impl Members, expected: &str) {
-    (0..3).for_each(|index| assert_eq!(members.dump(index), expected, "member {index}"));
+fn keeps_all_state(product: Product, from: &Build, to: &Build) {
+    let flags = &["--snapshot-count=20", "--experimental-snapshot-catchup-entries=10"];
+    let spec = Spec { flags, settings: &["snapCount=100", "autopurge.purgeInterval=1"], ..Spec::new(product) };
+    for scenario in [data_opens_whole_after_a_kill, members_are_replaced_one_at_a_time, a_late_member_installs_a_snapshot] {
+        let mut cluster = Cluster::prepare(spec);
+        if product == Product::ZooKeeper {
+            zookeeper::remove_threads_setting(&cluster);
+        }
+        scenario(&mut cluster, from, to);
+    }
 }
 
 /// No member of the first build is left to supply the data.
-fn data_opens_whole_after_a_kill<M: Members>(from: &Build, to: &Build) {
-    let mut members = M::new();
-    start_all(&mut members, from);
-    members.write(0, 0);
-    let written = members.dump(0);
-    assert_all_serve(&members, &written);
-    members.kill_all();
-    start_all(&mut members, to);
-    assert_all_serve(&members, &written);
-    members.write(1, 1);
-    assert_ne!(members.dump(2), written);
+fn data_opens_whole_after_a_kill(cluster: &mut Cluster, from: &Build, to: &Build) {
+    start(cluster, &[0, 1, 2], from);
+    write(cluster, 0, 0);
+    let written = dump(cluster, 0);
+    assert_all_serve(cluster, &written);
+
+    cluster.kill(&[0, 1, 2]);
+    start(cluster, &[0, 1, 2], to);
+    assert_all_serve(cluster, &written);
+    write(cluster, 1, 1);
+    assert_ne!(dump(cluster, 2), written);
 }
 
-fn members_are_replaced_one_at_a_time<M: Members>(from: &Build, to: &Build) {
-    let mut members = M::new();
-    start_all(&mut members, from);
-    members.write(0, 3);
-    for index in 0..3 {
-        let written = members.dump(index);
-        members.stop(index);
-        members.start(index, to);
-        members.wait_serving();
-        assert_all_serve(&members, &written);
-        members.write(index, index);
+fn members_are_replaced_one_at_a_time(cluster: &mut Cluster, from: &Build, to: &Build) {
+    start(cluster, &[0, 1, 2], from);
+    write(cluster, 0, 3);
+    for member in 0..3 {
+        let written = dump(cluster, member);
+        cluster.members.set_build(member, to.clone());
+        Fault::Restart.endure(cluster, &[member], Duration::ZERO);
+        cluster.wait_until_serving();
+        assert_all_serve(cluster, &written);
+        write(cluster, member, member);
     }
-    assert_all_serve(&members, &members.dump(0));
+    assert_all_serve(cluster, &dump(cluster, 0));
 }
 
-fn a_late_member_installs_a_snapshot<M: Members>(from: &Build, to: &Build) {
-    let mut members = M::new();
-    (0..2).for_each(|index| members.start(index, from));
-    members.wait_serving();
-    members.write(0, 0);
-    members.trim_logs();
-    let written = members.dump(0);
-    members.start(2, to);
-    members.wait_serving();
-    assert_all_serve(&members, &written);
-    assert!(members.has_installed_snapshot(2));
+fn a_late_member_installs_a_snapshot(cluster: &mut Cluster, from: &Build, to: &Build) {
+    start(cluster, &[0, 1], from);
+    write(cluster, 0, 0);
+    if cluster.product == Product::ZooKeeper {
+        zookeeper::trim_logs(cluster);
+    }
+    let written = dump(cluster, 0);
+
+    start(cluster, &[2], to);
+    assert_all_serve(cluster, &written);
+    assert!(cluster.log(2).contains(cluster.product.select("installed a snapshot", "installed the leader's snapshot")));
 }
 
-fn all_scenarios<M: Members>(from: &Build, to: &Build) {
-    data_opens_whole_after_a_kill::<M>(from, to);
-    members_are_replaced_one_at_a_time::<M>(from, to);
-    a_late_member_installs_a_snapshot::<M>(from, to);
+fn start(cluster: &mut Cluster, members: &[usize], build: &Build) {
+    members.iter().for_each(|&member| cluster.members.set_build(member, build.clone()));
+    cluster.spawn(members);
+    cluster.wait_until_serving();
 }
 
-mod from_the_other_build {
-    use super::*;
-
-    #[test]
-    #[ignore = "run by `cargo xtask prove`"]
-    fn etcd_keeps_all_state() {
-        all_scenarios::<etcd::Etcd>(&other_build(), &None);
-    }
-
-    #[test]
-    #[ignore = "run by `cargo xtask prove`"]
-    fn zookeeper_keeps_all_state() {
-        all_scenarios::<zookeeper::ZooKeeper>(&other_build(), &None);
-    }
+/// Writes every kind of state through one member, in more transactions than the members keep after a snapshot.
+fn write(cluster: &Cluster, member: usize, round: usize) {
+    cluster.product.select::<fn(&str, usize)>(etcd::write, zookeeper::write)(&cluster.addresses[member], round);
 }
 
-mod to_the_other_build {
-    use super::*;
+/// Returns all state that one member serves.
+fn dump(cluster: &Cluster, member: usize) -> String {
+    cluster.product.select::<fn(&str) -> String>(etcd::dump, zookeeper::dump)(&cluster.addresses[member])
+}
 
-    #[test]
-    #[ignore = "run by `cargo xtask prove`"]
-    fn etcd_keeps_all_state() {
-        all_scenarios::<etcd::Etcd>(&None, &other_build());
-    }
-
-    #[test]
-    #[ignore = "run by `cargo xtask prove`"]
-    fn zookeeper_keeps_all_state() {
-        all_scenarios::<zookeeper::ZooKeeper>(&None, &other_build());
-    }
+fn assert_all_serve(cluster: &Cluster, expected: &str) {
+    (0..3).for_each(|member| assert_eq!(dump(cluster, member), expected, "member {member}"));
 }

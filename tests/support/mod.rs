@@ -15,7 +15,6 @@ pub mod prometheus;
 pub mod random;
 pub mod realm;
 mod skip;
-pub mod small_disk;
 pub mod watching;
 pub mod zookeeper;
 
@@ -58,6 +57,14 @@ pub fn server_binary(environment: &[(String, String)]) -> PathBuf {
     if needs_hooks { env!("CARGO_BIN_EXE_quorate").into() } else { quorate_binary() }
 }
 
+/// Builds a command that runs on a member's host and in its cgroup. The process id is that of `program`.
+fn server_command(member: &str, cgroup: Option<&Path>, program: &std::ffi::OsStr) -> Command {
+    let Some(cgroup) = cgroup else { return network::command(member, program) };
+    let mut command = network::command(member, "sh");
+    command.args(["-ec", r#"echo $$ >"$0/cgroup.procs"; exec "$@""#]).arg(cgroup).arg(program);
+    command
+}
+
 /// Version and path of both etcdctl binaries.
 pub fn etcdctls() -> Option<[(&'static str, PathBuf); 2]> {
     Some([("3.5.16", peer("etcdctl-3.5.16/etcdctl")?), ("3.4.23", peer("etcdctl-3.4.23/etcdctl")?)])
@@ -77,8 +84,10 @@ pub struct Member {
     /// Another build of Quorate for the next start.
     pub build: Option<PathBuf>,
     pub environment: Vec<(String, String)>,
+    /// The cgroup for the next start.
+    pub cgroup: Option<PathBuf>,
     flags: Vec<String>,
-    process: MemberProcess,
+    pub process: MemberProcess,
 }
 
 /// A member's listen and advertise URLs.
@@ -144,6 +153,7 @@ impl Cluster {
                 peer: urls.listen_peer.replace("0.0.0.0", network::host(&name)),
                 name,
                 build: None,
+                cgroup: None,
                 flags,
                 environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
             });
@@ -159,7 +169,17 @@ impl Cluster {
         let mut flags = etcd_flags(self._root.path(), &name, [&client, &client], [&peer, &peer]);
         flags.push("--initial-cluster-state=existing".into());
         let process = MemberProcess::new(self._root.path(), &name);
-        self.members.push(Member { kind, name, client, peer, build: None, flags, environment: Vec::new(), process });
+        self.members.push(Member {
+            kind,
+            name,
+            client,
+            peer,
+            build: None,
+            cgroup: None,
+            flags,
+            environment: Vec::new(),
+            process,
+        });
         self.members.len() - 1
     }
 
@@ -253,7 +273,7 @@ impl Member {
                 .expect("Go etcd is available"),
             Kind::OldGo => peer("etcd-3.4.23/etcd").expect("Go etcd 3.4.23 is available"),
         };
-        let mut command = network::command(&self.name, program);
+        let mut command = server_command(&self.name, self.cgroup.as_deref(), program.as_os_str());
         if self.kind == Kind::Quorate {
             command.arg("etcd").envs(self.environment.iter().map(|(key, value)| (key, value)));
             // Not every release has the flag.
@@ -322,7 +342,7 @@ pub fn wait(what: &str, condition: impl FnMut() -> bool) {
     wait_with_timeout(what, Duration::from_secs(60), condition);
 }
 
-fn wait_with_timeout(what: &str, timeout: Duration, mut condition: impl FnMut() -> bool) {
+pub fn wait_with_timeout(what: &str, timeout: Duration, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < timeout, "timed out after {timeout:?} waiting for {what}");

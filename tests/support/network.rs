@@ -10,10 +10,11 @@
 //!
 //! With [`run_ipv6`], or if `QUORATE_TEST_IPV6` is set, the hosts have only IPv6 addresses.
 
+use super::skip;
 use cli::processes::namespaces::{self, execute, isolate};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
@@ -28,9 +29,13 @@ static IS_IPV6: OnceLock<bool> = OnceLock::new();
 /// The file of each host's namespace.
 static HOSTS: OnceLock<BTreeMap<String, PathBuf>> = OnceLock::new();
 
+thread_local! {
+    static USES_HOSTS: Cell<bool> = const { Cell::new(true) };
+}
+
 /// Runs `test` on a network with these hosts. Call it as the only statement of a test.
 ///
-/// Without root or iproute2 the test is skipped with a message, or fails if `CI` is set.
+/// Without root or iproute2 the test is skipped.
 pub fn run(hosts: &[&str], test: impl FnOnce()) {
     run_on(env::var_os("QUORATE_TEST_IPV6").is_some(), hosts, test);
 }
@@ -40,7 +45,7 @@ pub fn run_ipv6(hosts: &[&str], test: impl FnOnce()) {
     if Path::new("/proc/net/if_inet6").exists() {
         run_on(true, hosts, test);
     } else {
-        let _ = writeln!(std::io::stderr(), "skipped: {}: this kernel has no IPv6", test_name());
+        skip("this kernel has no IPv6");
     }
 }
 
@@ -66,29 +71,24 @@ fn run_on(is_ipv6: bool, hosts: &[&str], test: impl FnOnce()) {
 
 /// Builds a command that runs in the member's network namespace, if the test is isolated. The process id is that of `program`.
 pub fn command(member: &str, program: impl AsRef<OsStr>) -> Command {
-    let Some(hosts) = HOSTS.get() else { return Command::new(program) };
+    let Some(hosts) = HOSTS.get().filter(|_| is_isolated()) else { return Command::new(program) };
     let namespace = hosts.get(member).unwrap_or_else(|| panic!("the network has no host {member}"));
     let mut command = Command::new("nsenter");
     command.arg(format!("--net={}", namespace.display())).arg("--").arg(program);
     command
 }
 
-/// Attaches the host with this index to the bridge, or detaches it. A detached host loses all packets, and nobody is notified.
-pub fn set_attached(index: usize, is_attached: bool) {
-    assert!(is_isolated(), "only for use inside `run`");
-    shell(&format!("ip link set veth{} {}", index + 1, if is_attached { "master bridge0" } else { "nomaster" }));
+/// The bridge's end of the link to the host with this index.
+pub fn link(index: usize) -> String {
+    format!("veth{}", index + 1)
 }
 
-/// Drops this share of the packets between two hosts, and no others. Needs nftables, because many kernels lack netem.
-pub fn set_loss(indexes: [usize; 2], percent: u8) {
-    assert!(is_isolated(), "only for use inside `run`");
-    let hosts = indexes.map(|index| ip(index as u8 + 1)).join(", ");
-    let family = if is_ipv6() { "ip6" } else { "ip" };
-    shell(&format!(
-        "nft 'add table bridge faults; add chain bridge faults loss {{ type filter hook forward priority 0; }}; \
-         flush chain bridge faults loss; \
-         add rule bridge faults loss {family} saddr {{ {hosts} }} {family} daddr {{ {hosts} }} numgen random mod 100 < {percent} drop'"
-    ));
+/// Runs `action` as if there were no hosts, so that it can start other servers on loopback.
+pub fn on_loopback<T>(action: impl FnOnce() -> T) -> T {
+    USES_HOSTS.set(false);
+    let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(action));
+    USES_HOSTS.set(true);
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// Makes a host drop all traffic of the connections that it accepted on `port`. Connections that it opened keep working.
@@ -96,15 +96,6 @@ pub fn block_port(host: &str, port: u16) {
     assert!(is_isolated(), "only for use inside `run`");
     let rule = format!("-{} rule add ipproto tcp sport {port} blackhole", if is_ipv6() { 6 } else { 4 });
     execute(command(host, "ip").args(rule.split(' ')), "").unwrap_or_else(|error| panic!("ip {rule}: {error}"));
-}
-
-/// Limits the traffic to a host to a rate such as "1mbit", or removes the limit.
-pub fn set_rate_limit(index: usize, rate: Option<&str>) {
-    assert!(is_isolated(), "only for use inside `run`");
-    shell(&match rate {
-        Some(rate) => format!("tc qdisc add dev veth{} root tbf rate {rate} burst 10k latency 100ms", index + 1),
-        None => format!("tc qdisc delete dev veth{} root", index + 1),
-    });
 }
 
 /// The address from which the test connects to the hosts.
@@ -117,7 +108,7 @@ fn is_ipv6() -> bool {
 }
 
 /// Both ranges are reserved for documentation (RFC 5737, RFC 3849).
-fn ip(number: u8) -> String {
+pub fn ip(number: u8) -> String {
     format!("{}{number}", if is_ipv6() { "2001:db8::" } else { "192.0.2." })
 }
 
@@ -135,17 +126,14 @@ pub fn host(member: &str) -> &str {
 
 /// Whether the caller is inside [`run`].
 pub fn is_isolated() -> bool {
-    HOSTS.get().is_some()
+    HOSTS.get().is_some() && USES_HOSTS.get()
 }
 
-/// Whether the test can create network namespaces. If not, reports it as skipped, or fails if `CI` is set.
+/// Whether the test can create network namespaces. If not, reports it as skipped.
 pub fn is_supported() -> bool {
     let script = "nsenter --version; ip link add type bridge; ip link add type veth";
     if let Err(error) = execute(isolate(Command::new("unshare")).args(["sh", "-ec", script]), "") {
-        let reason = format!("network namespaces need root, util-linux and iproute2: {error}");
-        assert!(env::var_os("CI").is_none(), "{reason}");
-        // The harness would hide the output of eprintln!.
-        let _ = writeln!(std::io::stderr(), "skipped: {}: {reason}", test_name());
+        skip(&format!("network namespaces need root, util-linux and iproute2: {error}"));
         return false;
     }
     true
@@ -178,8 +166,4 @@ fn run_isolated() {
         println!("| {line}");
     }
     assert!(status.success() && directory.path().join("passed").exists(), "{test} failed in its network namespace ({status})");
-}
-
-fn shell(script: &str) {
-    execute(Command::new("sh").args(["-ec", script]), "").unwrap_or_else(|error| panic!("{script}: {error}"));
 }

@@ -11,7 +11,7 @@ const ETCD_CA: [&str; 2] = ["pki/etcd/ca.crt", "pki/etcd/ca.key"];
 const CONTROL_PLANE_PHASES: [&str; 3] = ["certs all", "kubeconfig all", "control-plane all"];
 
 #[test]
-#[ignore = "needs Kubernetes; run by `cargo xtask prove`"]
+#[ignore = "needs Kubernetes; run by `cargo xtask prove kubernetes`"]
 fn kubernetes_runs_on_stacked_etcd() {
     let hosts = ["n1", "n2", "n3"];
     network::run(&hosts, || {
@@ -53,7 +53,7 @@ fn kubernetes_runs_on_stacked_etcd() {
 }
 
 #[test]
-#[ignore = "needs Kubernetes; run by `cargo xtask prove`"]
+#[ignore = "needs Kubernetes; run by `cargo xtask prove kubernetes`"]
 fn kubernetes_runs_on_external_etcd() {
     let hosts = ["control", "e1", "e2", "e3"];
     network::run(&hosts, || {

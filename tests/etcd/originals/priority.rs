@@ -1,8 +1,8 @@
 //! Go members count as having the default leader priority.
 
 use crate::etcd::priority::restart_with_priority;
-use crate::support::{Cluster, Kind, peer, wait};
-use crate::scenarios::incidents::etcd::try_move_leader;
+use crate::support::{Cluster, Kind, peer, quorate_binary, wait};
+use std::process::Command;
 
 #[test]
 fn member_of_low_priority_transfers_leadership_to_go() {
@@ -15,7 +15,9 @@ fn member_of_low_priority_transfers_leadership_to_go() {
         let leader = cluster.leader();
         let has_transferred = cluster.members[0].log_contains(&["leader priority of 50 is higher than 0"]);
         if leader != 0 && !has_transferred {
-            try_move_leader(&cluster, leader, 0);
+            let id = format!("{:x}", cluster.members[0].status().expect("member reports status").id);
+            let arguments = ["move-leader", &id, "--endpoints", &cluster.members[leader].client];
+            Command::new(quorate_binary()).args(arguments).output().expect("run quorate");
         }
         has_transferred
     });

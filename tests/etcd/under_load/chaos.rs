@@ -38,16 +38,14 @@ pub mod wire;
 pub mod workload;
 
 use self::context::TestContext;
-use crate::harness::executor::Executor;
-use self::faults::FaultInjector;
 use self::holders::{FIRST_KEY, KeyAllocator, LAST_KEY};
 use self::model::Key;
-use crate::harness::proxy::{MEMBERS, Network, Route};
 use self::watch_histories::WatchHistory;
 use self::workload::KEYS;
 use crate::etcd::under_load::LoadPermit;
-use crate::support::{Addresses, Cluster, Kind, count, free_ports, peer};
-use std::net::TcpListener;
+use crate::harness::executor::Executor;
+use crate::harness::{Cluster, Network, Product, Spec};
+use crate::support::{Kind, count, peer};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -75,45 +73,21 @@ fn chaos(kind: Kind, operations: u64, kills: u32, partitions: u32) {
     let default_seed = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after the Unix epoch").subsec_nanos();
     let seed = u64::from(count("QUORATE_CHAOS_SEED", default_seed));
     eprintln!("chaos: {kind:?}, {operations} operations, {kills} kills, {partitions} partitions, QUORATE_CHAOS_SEED={seed}");
-    let (mut faults, endpoints) = start_cluster(kind, seed);
+
+    let mut cluster = Cluster::start(Spec {
+        originals: if kind == Kind::Go { &[0, 1, 2] } else { &[] },
+        network: Network::Proxy,
+        // With the lossy disk, a kill discards unsynced writes. Only the test build has it.
+        environment: if std::env::var_os("QUORATE_TEST_BINARY").is_some() { &[] } else { &[("QUORATE_TEST_DISK", "lossy")] },
+        ..Spec::new(Product::Etcd)
+    });
+    let endpoints = cluster.addresses.iter().map(|address| format!("http://{address}")).collect();
     let context = Arc::new(TestContext::new(endpoints, seed, operations));
     let clients = Clients::start(&context);
-    faults.run(kills, partitions, &context);
-    clients.finish(&mut faults, &context);
-    let summary = verify::check(&context, &faults);
+    faults::inject(&mut cluster, kills, partitions, &context);
+    clients.finish(&context);
+    let summary = verify::check(&context);
     eprintln!("{}", summary.unwrap_or_else(|violation| panic!("QUORATE_CHAOS_SEED={seed}: {violation}")));
-}
-
-/// Starts a cluster behind the test proxy.
-fn start_cluster(kind: Kind, seed: u64) -> (FaultInjector, Vec<String>) {
-    let ports = free_ports(2 * MEMBERS);
-    let pids: Arc<[AtomicU32; MEMBERS]> = Arc::default();
-    let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let mut routes = Vec::new();
-    let mut add_route = |member: usize, port: u16, is_peer: bool| {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).expect("bind listener");
-        let proxy_port = listener.local_addr().expect("get local address").port();
-        routes.push(Route { listener, port, member, is_peer });
-        url(proxy_port)
-    };
-    let addresses: Vec<Addresses> = (0..MEMBERS)
-        .map(|member| Addresses {
-            listen_client: url(ports[2 * member]),
-            listen_peer: url(ports[2 * member + 1]),
-            client: add_route(member, ports[2 * member], false),
-            peer: add_route(member, ports[2 * member + 1], true),
-        })
-        .collect();
-    let endpoints = addresses.iter().map(|addresses| addresses.client.clone()).collect();
-    let network = Network::open(routes, &pids);
-    // With the lossy disk, a kill discards unsynced writes.
-    let mut cluster = Cluster::assemble(&[kind; MEMBERS], &addresses, &[], &[("QUORATE_TEST_DISK", "lossy")]);
-    for (member, pid) in cluster.members.iter_mut().zip(pids.iter()) {
-        member.spawn();
-        pid.store(member.pid(), Ordering::SeqCst);
-    }
-    cluster.wait_healthy();
-    (FaultInjector::new(cluster, network, pids, seed), endpoints)
 }
 
 /// The client tasks, which run on a dedicated thread.
@@ -157,7 +131,7 @@ impl Clients {
     }
 
     /// Waits for the workload to finish, stops the other clients, and lets the watchers catch up.
-    fn finish(self, faults: &mut FaultInjector, context: &Arc<TestContext>) {
+    fn finish(self, context: &Arc<TestContext>) {
         let Clients { executor, workload, holders, watchers, compactor } = self;
         let runtime = executor.handle();
         let join = |name: &str, tasks: Vec<JoinHandle<()>>, seconds: u64| {
@@ -172,7 +146,6 @@ impl Clients {
             });
         };
         join("clients", workload, 600);
-        faults.heal();
         context.stopping.store(true, Ordering::SeqCst);
         join("lease holders", holders, 60);
         join("the compactor", vec![compactor], 60);

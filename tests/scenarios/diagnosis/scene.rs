@@ -1,12 +1,9 @@
 //! A cluster under observation by its status command and its status page.
 
-use super::products::{PREFIX, Product};
-use crate::scenarios::corruption::trial::Client;
+use crate::harness::{Cluster, Fault, Injected, Product, Spec};
 use crate::support::{http_get, network, stderr_text};
 use crate::tools::dev_page::view_at;
-use crate::scenarios::incidents::fault_injector::FaultInjector;
 use serde_json::Value;
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{fmt, thread};
 
@@ -16,21 +13,16 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Number of observations that cover the members' measurement window.
 const HEALTHY_OBSERVATIONS: usize = 20;
 
-pub struct Scene<P> {
-    pub cluster: P,
-    pub injector: FaultInjector,
+/// The prefix of the clients' keys, which only an administrator may see.
+pub const PREFIX: &str = "/payroll";
+
+pub struct Scene {
+    pub cluster: Cluster,
     pub leader: usize,
     /// The member that a fault affects.
     pub victim: usize,
     /// The follower that is queried.
     endpoint: usize,
-}
-
-/// The writes of one client.
-#[derive(Clone, Copy)]
-pub struct Load {
-    pub value_bytes: usize,
-    pub interval: Duration,
 }
 
 pub struct Observation {
@@ -40,32 +32,33 @@ pub struct Observation {
     page: Value,
 }
 
-impl<P: Product> Scene<P> {
-    /// Starts a cluster and waits until it reports no problem.
-    pub fn start() -> Scene<P> {
-        let injector = FaultInjector::new();
-        let (cluster, leader) =
-            P::start_on_hosts(&injector.environment().each_ref().map(|(name, value)| (&name[..], &value[..])));
-        let scene = Scene { cluster, injector, leader, victim: (leader + 1) % 3, endpoint: (leader + 2) % 3 };
-        scene.wait_until_healthy();
-        scene
+impl Scene {
+    /// Runs `incident` on a new cluster that reports no problem.
+    pub fn run(product: Product, incident: fn(&mut Scene)) {
+        let settings = &["admin.serverAddress=0.0.0.0", "tickTime=2000"];
+        Spec { settings, has_shim: true, ..Spec::on_hosts(product) }.run(|cluster| {
+            let leader = cluster.leader();
+            let mut scene = Scene { cluster, leader, victim: (leader + 1) % 3, endpoint: (leader + 2) % 3 };
+            scene.wait_until_healthy();
+            incident(&mut scene);
+        });
     }
 
-    /// Runs `test` while one client writes to each of `members`.
-    pub fn with_load(&self, members: &[usize], load: Load, test: impl FnOnce()) {
-        thread::scope(|scope| {
-            let mut stop_on_drop = Vec::new();
-            for &member in members {
-                let (mut client, (stop, stopped)) = (self.cluster.client(member), mpsc::channel::<()>());
-                stop_on_drop.push(stop);
-                scope.spawn(move || {
-                    while stopped.recv_timeout(load.interval) == Err(RecvTimeoutError::Timeout) {
-                        client.put(PREFIX, vec![7; load.value_bytes]);
-                    }
-                });
-            }
-            test();
-        });
+    pub fn inject(&mut self, fault: Fault) -> Injected {
+        fault.inject(&mut self.cluster, &[self.victim])
+    }
+
+    pub fn repair(&mut self, fault: Injected) {
+        fault.repair(&mut self.cluster);
+        self.wait_until_healthy();
+    }
+
+    pub fn victim_name(&self) -> String {
+        self.cluster.name(self.victim)
+    }
+
+    fn page_url(&self) -> String {
+        format!("http://{}:{}", self.cluster.members.host(self.endpoint), self.cluster.product.select(2379, 8080))
     }
 
     /// Waits until the command and the page report `kind`, and nothing else but `side_effects`. The command's text for the
@@ -82,7 +75,7 @@ impl<P: Product> Scene<P> {
         });
         assert_eq!(observation.exit_code, Some(exit_code), "{observation}");
         for path in ["/quorate/events", "/quorate/facts", "/quorate/status", "/quorate/journal"] {
-            let public = http_get(&P::page_url(self.endpoint), path).expect("member responds");
+            let public = http_get(&self.page_url(), path).expect("member responds");
             assert!(public.starts_with("HTTP/1.1 200"), "{path}: {public}");
             assert!(
                 !public.contains(&PREFIX[1..]) && !public.contains(&network::client_ip()),
@@ -118,11 +111,11 @@ impl<P: Product> Scene<P> {
     }
 
     fn observe(&self) -> Observation {
-        let output = P::command(self.endpoint, &["status", "--check"]);
+        let output = self.cluster.try_run(&[self.endpoint], "status --check");
         Observation {
             status: String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_text(&output),
             exit_code: output.status.code(),
-            page: view_at(&P::page_url(self.endpoint)).unwrap_or_default(),
+            page: view_at(&self.page_url()).unwrap_or_default(),
         }
     }
 }

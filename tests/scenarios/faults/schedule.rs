@@ -1,122 +1,76 @@
-//! The faults, and their seeded order.
+//! The rounds of the comparison, and a seeded order for any list of rounds.
 
-use crate::support::random::RequestRng;
-use Kind::*;
-use Load::{Herd, Light, Pipelines};
-use Target::{All, Follower, Leader};
-use std::fmt;
+use crate::harness::Cut::{InboundLoss, OutboundLoss, Partition};
+use crate::harness::Fault::*;
+use crate::harness::Round;
+use crate::harness::Surge::{Herd, Pipelines};
+use crate::harness::Target::{All, Follower, Leader};
+use crate::support::count;
+use consensus::Rng;
+use std::time::{Duration, Instant};
 
 /// Leases and sessions last 10 s. Durations stay well below or above that, so that chance does not decide the outcome.
-pub const FAULTS: [Fault; 28] = [
-    fault(Kill, Leader, 3, Light),
-    fault(Kill, Leader, 20, Light),
-    fault(Kill, Follower, 3, Light),
-    fault(Kill, All, 1, Light),
-    fault(Kill, Leader, 1, Herd),
-    fault(Restart, Leader, 0, Light),
-    fault(Restart, Follower, 0, Light),
-    fault(Restart, Follower, 0, Herd),
-    fault(Pause, Leader, 3, Light),
-    fault(Pause, Leader, 20, Light),
-    fault(Pause, Follower, 3, Light),
-    fault(SlowDisk { sync_ms: 500 }, Leader, 20, Light),
-    fault(SlowDisk { sync_ms: 30 }, All, 25, Pipelines),
-    fault(FullDisk, Leader, 20, Light),
-    fault(FullDisk, Follower, 20, Light),
-    fault(DroppedPeerPort, Leader, 20, Light),
-    fault(DroppedPeerPort, Follower, 20, Light),
-    fault(DroppedClientPort, Follower, 3, Light),
-    fault(InboundLoss, Leader, 20, Light),
-    fault(InboundLoss, Follower, 20, Light),
-    fault(OutboundLoss, Leader, 20, Light),
-    fault(Partition, Leader, 3, Light),
-    fault(Partition, Leader, 20, Light),
-    fault(Partition, Follower, 3, Light),
-    fault(Partition, Follower, 20, Light),
-    fault(SlowLink, Follower, 25, Pipelines),
-    fault(SlowLink, Leader, 25, Pipelines),
-    fault(CertificateRotation, Follower, 3, Light),
+pub const FAULTS: [Round; 32] = [
+    Round::new(Kill, Leader, 3),
+    Round::new(Kill, Leader, 20),
+    Round::new(Kill, Follower, 3),
+    Round::new(Kill, All, 1),
+    Round::new(Kill, Leader, 1).with(Herd),
+    Round::new(Restart, Leader, 0),
+    Round::new(Restart, Follower, 0),
+    Round::new(Restart, Follower, 0).with(Herd),
+    Round::new(Pause, Leader, 3),
+    Round::new(Pause, Leader, 20),
+    Round::new(Pause, Follower, 3),
+    Round::new(SlowDisk(500), Leader, 20),
+    Round::new(SlowDisk(30), All, 25).with(Pipelines),
+    Round::new(FullDisk, Leader, 20),
+    Round::new(FullDisk, Follower, 20),
+    Round::new(DroppedPeerPort, Leader, 20),
+    Round::new(DroppedPeerPort, Follower, 20),
+    Round::new(DroppedClientPort, Follower, 3),
+    Round::new(Drop(InboundLoss), Leader, 20),
+    Round::new(Drop(InboundLoss), Follower, 20),
+    Round::new(Drop(OutboundLoss), Leader, 20),
+    Round::new(Drop(Partition), Leader, 3),
+    Round::new(Drop(Partition), Leader, 20),
+    Round::new(Drop(Partition), Follower, 3),
+    Round::new(Drop(Partition), Follower, 20),
+    Round::new(SlowLink, Follower, 25).with(Pipelines),
+    Round::new(SlowLink, Leader, 25).with(Pipelines),
+    // After the restart, the peers have to use the new certificates.
+    Round::new(CertificateRotation, Follower, 6).and(Restart, Follower),
+    Round::new(Lag, Follower, 20),
+    Round::new(Lag, Follower, 6).and(Kill, Leader),
+    Round::new(FullDisk, Follower, 6).and(Kill, Leader),
+    Round::new(SlowDisk(500), Follower, 20).and(DeadHost, Leader),
 ];
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Fault {
-    pub kind: Kind,
-    pub target: Target,
-    pub seconds: u64,
-    pub load: Load,
+/// Yields indexes into `rounds`, as the `QUORATE_FAULTS_` variables select them.
+pub fn from_environment(rounds: &[Round], default_seconds: u32) -> impl Iterator<Item = usize> + use<> {
+    let seed = count("QUORATE_FAULTS_SEED", 1);
+    println!("QUORATE_FAULTS_SEED={seed}");
+    let end = Instant::now() + Duration::from_secs(count("QUORATE_FAULTS_SECONDS", default_seconds).into());
+    generate(rounds, seed, &std::env::var("QUORATE_FAULTS_ONLY").unwrap_or_default()).take_while(move |_| Instant::now() < end)
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Kind {
-    Kill,
-    /// SIGTERM, and a start as soon as the process has exited.
-    Restart,
-    Pause,
-    SlowDisk {
-        sync_ms: u64,
-    },
-    /// Another program takes all free space.
-    FullDisk,
-    /// Connections to the member's replication port lose all packets. Those that it opened keep working.
-    DroppedPeerPort,
-    DroppedClientPort,
-    /// The member receives nothing from its peers.
-    InboundLoss,
-    /// The peers receive nothing from the member.
-    OutboundLoss,
-    /// The member reaches its clients, but no peer.
-    Partition,
-    /// The member sends 2 MB/s.
-    SlowLink,
-    /// All members get a new key and certificate. Then the target restarts, so that its peers have to use them.
-    CertificateRotation,
-}
+/// Yields indexes forever, one shuffled pass after the other. `only` has comma-separated parts of the rounds' names.
+fn generate(rounds: &[Round], seed: u32, only: &str) -> impl Iterator<Item = usize> + use<> {
+    let is_selected = |index: &usize| only.split(',').any(|part| rounds[*index].to_string().contains(part));
+    let mut indexes: Vec<usize> = (0..rounds.len()).filter(is_selected).collect();
+    assert!(!indexes.is_empty(), "no round matches {only:?}: expected a part of a name such as {}", rounds[0]);
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Target {
-    Leader,
-    Follower,
-    All,
-}
-
-/// Clients in addition to those of every round.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Load {
-    Light,
-    /// 250 idle clients with a watch each.
-    Herd,
-    /// Clients that send hundreds of requests at once to the faulty member.
-    Pipelines,
-}
-
-const fn fault(kind: Kind, target: Target, seconds: u64, load: Load) -> Fault {
-    Fault { kind, target, seconds, load }
-}
-
-/// Yields indexes into [`FAULTS`] forever, one shuffled pass after the other. `only` has comma-separated parts of their names.
-pub fn generate(seed: u32, only: &str) -> impl Iterator<Item = usize> + use<> {
-    let is_selected = |index: &usize| only.split(',').any(|part| FAULTS[*index].to_string().contains(part));
-    let mut indexes: Vec<usize> = (0..FAULTS.len()).filter(is_selected).collect();
-    assert!(!indexes.is_empty(), "no fault matches {only:?}: expected a part of {:?}", FAULTS.map(|fault| fault.to_string()));
-    let mut rng = RequestRng(0x9e37_79b9 * (u64::from(seed) + 1));
+    let mut rng = Rng::new(seed.into());
     let shuffle = move || {
-        (1..indexes.len()).rev().for_each(|last| indexes.swap(last, rng.below(last as u64 + 1) as usize));
+        indexes.sort_by_cached_key(|_| rng.draw());
         indexes.clone()
     };
     std::iter::repeat_with(shuffle).flatten()
 }
 
-impl fmt::Display for Fault {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Fault { kind, target, seconds, load } = self;
-        let kind = if let SlowDisk { sync_ms } = kind { format!("SlowDisk{sync_ms}ms") } else { format!("{kind:?}") };
-        write!(formatter, "{kind}/{target:?}/{seconds}s/{load:?}")
-    }
-}
-
 #[test]
 fn seed_determines_the_order_of_a_pass_over_all_faults() {
-    let pass = |seed| generate(seed, "").take(FAULTS.len()).collect::<Vec<_>>();
+    let pass = |seed| generate(&FAULTS, seed, "").take(FAULTS.len()).collect::<Vec<_>>();
     assert_eq!(pass(1), pass(1));
     assert_ne!(pass(1), pass(2));
     assert!((0..FAULTS.len()).all(|index| pass(1).contains(&index)));

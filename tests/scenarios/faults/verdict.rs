@@ -3,9 +3,9 @@
 //! A broken guarantee fails at once, whatever the original does. Harm fails if it recurs under a fault that never causes it on the
 //! original. Much harm depends on a race or on a busy machine, so a fault with such harm is repeated.
 
-use super::report::{FAULTY_MEMBER, FAULTY_ORIGINAL, Finding, Outcome, Report};
-use super::round::Side;
-use super::schedule::{Fault, Kind};
+use super::side::Side;
+use crate::harness::report::{FAULTY_MEMBER, FAULTY_ORIGINAL, Finding, Outcome, Report};
+use crate::harness::{Fault, Round};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -20,7 +20,7 @@ const CURATOR_PATIENCE_MS: u64 = 16_000;
 
 /// One round on all three clusters.
 pub struct Comparison {
-    pub fault: Fault,
+    pub fault: Round,
     /// Indexed by [`Side`].
     pub reports: [Report; 3],
 }
@@ -64,8 +64,8 @@ pub fn needs_repetition(rounds: &[Comparison], first: usize) -> bool {
 }
 
 /// Returns the findings that the original does not excuse, with the numbers of their rounds.
-fn suspects(rounds: &[Comparison]) -> BTreeMap<(Fault, Side, &Finding), Vec<usize>> {
-    let on_original: BTreeSet<(Fault, &Finding)> =
+fn suspects(rounds: &[Comparison]) -> BTreeMap<(Round, Side, &Finding), Vec<usize>> {
+    let on_original: BTreeSet<(Round, &Finding)> =
         rounds.iter().flat_map(|round| round.findings(Side::Original).map(|finding| (round.fault, finding))).collect();
     let mut suspects: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (number, round) in rounds.iter().enumerate() {
@@ -104,7 +104,7 @@ pub fn table(rounds: &[Comparison]) -> String {
     text
 }
 
-fn faults(rounds: &[Comparison]) -> BTreeSet<Fault> {
+fn faults(rounds: &[Comparison]) -> BTreeSet<Round> {
     rounds.iter().map(|round| round.fault).collect()
 }
 
@@ -128,8 +128,8 @@ impl Comparison {
     /// A client that knows only a member without peers must lose its session, or its locks would never be released. The original
     /// spares it only if it has no leader for the whole fault.
     fn is_expiry_due(&self, side: Side, finding: &Finding) -> bool {
-        let Fault { kind, seconds, .. } = self.fault;
-        let is_cut_off = matches!(kind, Kind::Partition | Kind::InboundLoss | Kind::OutboundLoss) && seconds > SESSION_SECONDS;
+        let Round { fault, seconds, .. } = self.fault;
+        let is_cut_off = matches!(fault, Fault::Drop(_)) && seconds > SESSION_SECONDS;
         let has_outage = |side: Side| self.reports[side as usize].stall_ms > seconds * 1000;
         let is_pinned_expiry = finding.outcome == Outcome::Expiry && finding.subject.ends_with(FAULTY_MEMBER);
         is_cut_off && is_pinned_expiry && has_outage(Side::Original) && !has_outage(side)
@@ -144,8 +144,7 @@ impl fmt::Display for Comparison {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}", self.fault)?;
         for (side, report) in Side::ALL.iter().zip(&self.reports) {
-            write!(formatter, "\n    {:8} {} writes, stall {} s", side.name(), report.writes, seconds(report.stall_ms))?;
-            report.findings.iter().try_for_each(|(finding, count)| write!(formatter, "; {count} × {finding}"))?;
+            write!(formatter, "\n    {:8} {report}", side.name())?;
         }
         Ok(())
     }

@@ -8,7 +8,6 @@ use bench::relay::{self, Impairment};
 use cli::processes::namespaces::execute;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::ops::Range;
 use std::time::Duration;
 
 const NEARBY_ROUND_TRIP: Duration = Duration::from_millis(2);
@@ -32,8 +31,8 @@ impl Layout {
     }
 
     /// The members of site 0 or 1.
-    pub fn members(self, site: usize) -> Range<usize> {
-        site * self.members_per_site..(site + 1) * self.members_per_site
+    pub fn members(self, site: usize) -> Vec<usize> {
+        (site * self.members_per_site..(site + 1) * self.members_per_site).collect()
     }
 
     pub fn connect(self, hosts: &[String]) {
@@ -64,19 +63,12 @@ impl Layout {
     }
 }
 
-/// Sets a member's link `up` or `down`. Detaching it from the bridge would not stop the relay from capturing its packets.
-pub fn set_link(member: usize, state: &str) {
-    execute(std::process::Command::new("ip").args(["link", "set", &format!("veth{}", member + 1), state]), "")
-        .expect("set the link's state");
-}
-
 fn route(hosts: &[String], links: &[(usize, usize)], gateway: &str) {
     links.iter().for_each(|&(from, to)| ip(&hosts[from], &format!("route replace {} via {gateway}", address(to))));
 }
 
 fn address(member: usize) -> Ipv4Addr {
-    let [a, b, c, _] = network::client_ip().parse::<Ipv4Addr>().expect("the relay needs IPv4").octets();
-    Ipv4Addr::new(a, b, c, member as u8 + 1)
+    network::ip(member as u8 + 1).parse().expect("the relay needs IPv4")
 }
 
 fn ip(host: &str, command: &str) {

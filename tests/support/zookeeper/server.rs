@@ -46,7 +46,9 @@ pub struct Server {
     pub environment: Vec<(String, String)>,
     /// Another build of Quorate for the next start.
     pub build: Option<PathBuf>,
-    pub(super) process: MemberProcess,
+    /// The cgroup for the next start.
+    pub cgroup: Option<PathBuf>,
+    pub process: MemberProcess,
     /// Number of times the server has been started.
     pub starts: u32,
 }
@@ -87,6 +89,7 @@ impl Server {
             process: MemberProcess::new(root, &name),
             environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
             build: None,
+            cgroup: None,
             starts: 0,
             name,
         }
@@ -111,7 +114,7 @@ impl Server {
             }
             Kind::Java380 => java("zookeeper-3.8.0", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
         };
-        let mut on_host = network::command(&self.name, command.get_program());
+        let mut on_host = support::server_command(&self.name, self.cgroup.as_deref(), command.get_program());
         on_host.args(command.get_args()).envs(self.environment.iter().map(|(key, value)| (key, value))).arg(&self.config);
         self.process.spawn(&mut on_host).expect("start server");
     }

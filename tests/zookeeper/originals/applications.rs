@@ -2,67 +2,53 @@
 //!
 //! The drivers in `tests/zookeeper/applications` run the applications and check their state.
 
-use crate::support::zookeeper::{Ensemble, Kind, Setup, assert_equal_trees, python};
-use crate::support::{network, peer, signal, wait};
-use rustix::process::Signal;
+use crate::harness::{Cluster, Fault, Product, SAMPLE_TIMEOUTS, Spec};
+use crate::support::zookeeper::{Ensemble, assert_equal_trees, python};
+use crate::support::{peer, wait};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Stdio};
 
 #[test]
 #[ignore = "run by `cargo xtask prove`"]
 fn clickhouse_replicas_have_every_acknowledged_row_exactly_once() {
-    network::run(&HOSTS, || run_through_leader_failures("clickhouse", &["clickhouse-18.16.1"]));
+    spec().run(|cluster| run_through_leader_failures(cluster, "clickhouse", &["clickhouse-18.16.1"]));
 }
 
 #[test]
 #[ignore = "run by `cargo xtask prove`"]
 fn flink_keeps_checkpointing_and_a_standby_recovers_the_job() {
-    network::run(&HOSTS, || run_through_leader_failures("flink", &["flink-2.3.0", "java"]));
+    spec().run(|cluster| run_through_leader_failures(cluster, "flink", &["flink-2.3.0", "java"]));
 }
 
-const HOSTS: [&str; 3] = ["z1", "z2", "z3"];
-
-#[derive(Clone, Copy, Debug)]
-enum Fault {
-    Kill,
-    Pause,
-    Stop,
+fn spec() -> Spec<'static> {
+    Spec { settings: SAMPLE_TIMEOUTS, ..Spec::on_hosts(Product::ZooKeeper) }
 }
 
 /// Injects each fault twice: alone, and together with a crash of the application's own leader.
-fn run_through_leader_failures(application: &str, peers: &[&str]) {
-    let setup = Setup { settings: &["tickTime=2000", "initLimit=10", "syncLimit=5"], ..Setup::default() };
-    let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &setup);
-    let mut driver = Driver::start(application, peers, &ensemble);
+fn run_through_leader_failures(mut cluster: Cluster, application: &str, peers: &[&str]) {
+    let mut driver = Driver::start(application, peers, cluster.members.zookeeper());
     driver.execute("progress");
     for with_failover in [false, true] {
-        for fault in [Fault::Kill, Fault::Pause, Fault::Stop] {
-            let leader = ensemble.leader();
-            let server = &mut ensemble.servers[leader];
-            println!("{fault:?} {}", server.name);
-            match fault {
-                Fault::Kill => server.kill(),
-                Fault::Pause => server.pause(),
-                Fault::Stop => server.terminate(),
-            }
+        for fault in [Fault::Kill, Fault::Pause, Fault::Restart] {
+            let leader = cluster.leader();
+            println!("{fault} of {}", cluster.name(leader));
+            let injected = fault.inject(&mut cluster, &[leader]);
             if with_failover {
                 driver.execute("failover");
             }
             driver.execute("progress");
-            match fault {
-                Fault::Kill | Fault::Stop => server.spawn(),
-                Fault::Pause => signal(server.pid(), Signal::CONT),
-            }
-            wait("the old leader to follow", || server.mode().as_deref() == Some("follower"));
-            ensemble.wait_serving();
+            injected.repair(&mut cluster);
+            wait("the old leader to follow", || cluster.members.serves(leader) && !cluster.members.leads(leader));
+            cluster.wait_until_serving();
             driver.execute("progress");
         }
     }
     driver.execute("verify");
     drop(driver);
+    let ensemble = cluster.members.zookeeper();
     let leader = &ensemble.servers[ensemble.leader()];
     wait("the application's sessions to expire", || leader.metric("zk_ephemerals_count").as_deref() == Some("0"));
-    assert_equal_trees(&ensemble);
+    assert_equal_trees(ensemble);
 }
 
 struct Driver(Child);

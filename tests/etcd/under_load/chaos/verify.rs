@@ -1,7 +1,6 @@
 //! Final reads and checks, after all faults are healed.
 
 use crate::etcd::under_load::chaos::context::{Record, Rng, TestContext};
-use crate::etcd::under_load::chaos::faults::FaultInjector;
 use crate::etcd::under_load::chaos::holders::{FIRST_KEY, LAST_KEY};
 use crate::etcd::under_load::chaos::linearizability::{self, Log, ObservedChange};
 use crate::etcd::under_load::chaos::model::{Call, Key, Operation, Step, StepResult};
@@ -75,7 +74,7 @@ async fn execute(context: &TestContext, member: usize, call: Call) -> CallResult
 }
 
 /// Runs all checkers. Returns a summary or the first violation.
-pub fn check(context: &TestContext, faults: &FaultInjector) -> Result<String, String> {
+pub fn check(context: &TestContext) -> Result<String, String> {
     let elapsed = Duration::from_nanos(context.now());
     let record = std::mem::take(&mut *context.record());
     if let Some(violation) = record.violations.first() {
@@ -85,7 +84,7 @@ pub fn check(context: &TestContext, faults: &FaultInjector) -> Result<String, St
     let log = linearizability::check(&record.operations, &audit_log(audit)?)?;
     record.watches.iter().try_for_each(|history| watch_histories::check(&log, history, &record.compactions))?;
     let expired = lease_histories::check(&log, &record.leases, &deletion_times(&record.watches))?;
-    Ok(summary(context, faults, &record, &log, expired, elapsed))
+    Ok(summary(context, &record, &log, expired, elapsed))
 }
 
 /// Groups the audit watcher's events by revision.
@@ -118,7 +117,7 @@ fn deletion_times(history: &[WatchHistory]) -> HashMap<Key, u64> {
     deletion_times
 }
 
-fn summary(context: &TestContext, faults: &FaultInjector, record: &Record, log: &Log, expired: u32, elapsed: Duration) -> String {
+fn summary(context: &TestContext, record: &Record, log: &Log, expired: u32, elapsed: Duration) -> String {
     let completed = record.operations.iter().filter(|operation| operation.response.is_some()).count();
     let mut kinds: BTreeMap<&str, u32> = BTreeMap::new();
     for operation in &record.operations {
@@ -138,11 +137,10 @@ fn summary(context: &TestContext, faults: &FaultInjector, record: &Record, log: 
     let notification = |wanted: fn(&Notification) -> bool| {
         record.watches.iter().flat_map(|history| &history.notifications).filter(|notification| wanted(notification)).count()
     };
-    let counts = &faults.counts;
     let revoked = record.leases.iter().filter(|lease| lease.revoked_at.is_some()).count();
     format!(
         "chaos: {} operations in {:.0} s: {completed} responses checked, {} indeterminate writes resolved ({})\nchaos: {} \
-         revisions, {} compactions; {} kills of {} processes, {} partitions, {} pauses, {} slowdowns; {} MB proxied\nchaos: \
+         revisions, {} compactions\nchaos: \
          {} watchers received {} events and {} bookmarks on {} streams; {} resumed after a compaction\nchaos: {} leases, \
          renewed {} times; {expired} expired, none early; {revoked} revoked\nchaos: linearizable, nothing lost or \
          duplicated, all members consistent",
@@ -152,12 +150,6 @@ fn summary(context: &TestContext, faults: &FaultInjector, record: &Record, log: 
         kinds.join(", "),
         log.head(),
         context.compactions.load(Ordering::Relaxed),
-        counts.kills,
-        counts.killed_processes,
-        counts.partitions,
-        counts.pauses,
-        counts.slowdowns,
-        faults.network.forwarded_bytes() >> 20,
         record.watches.len(),
         notification(|notification| matches!(notification, Notification::Event { .. })),
         notification(|notification| matches!(notification, Notification::Bookmark { .. })),

@@ -1,0 +1,254 @@
+//! A cluster of either product, with the equipment that faults act on.
+
+mod archive;
+mod certificates;
+mod cgroup;
+mod members;
+mod shim;
+mod spec;
+mod volume;
+
+use super::client::{Client, ROOT_PASSWORD};
+use super::damage::Damage;
+use super::ledger::Ledger;
+use super::proxy::Proxy;
+use crate::support::zookeeper::succeeded;
+use crate::support::{quorate_binary, stderr_text, wait, wait_with_timeout};
+use archive::Archive;
+use certificates::Certificates;
+use cgroup::Cgroup;
+use members::Members;
+use rustix::process::Signal;
+use serde_json::Value;
+use shim::Shim;
+use std::process::{Command, Output};
+use std::sync::Arc;
+use std::time::Duration;
+use volume::Volume;
+
+pub use archive::ArchiveKind;
+
+pub use spec::{Disk, Network, Product, SAMPLE_TIMEOUTS, Spec};
+pub use volume::FileSystem;
+
+/// Time for all members to serve. On a busy machine, three JVMs with TLS can need more than a minute.
+const START_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Members are numbered from 0. Methods panic if the cluster stays unresponsive.
+pub struct Cluster {
+    pub product: Product,
+    pub originals: Vec<usize>,
+    /// The host and port at which clients reach each member.
+    pub addresses: Vec<String>,
+    /// Unmounted before `members` removes their mount points.
+    pub(super) volumes: Vec<Volume>,
+    pub members: Members,
+    pub(super) shims: Vec<Shim>,
+    cgroups: Vec<Cgroup>,
+    pub(super) proxy: Option<Proxy>,
+    pub(super) certificates: Option<Certificates>,
+    pub archive: Option<Archive>,
+    pub ledger: Arc<Ledger>,
+    /// The members that a fault found already dead. A test that expects some must clear this.
+    pub exits: Vec<usize>,
+    /// What [`Fault::Corruption`](super::Fault::Corruption) has done.
+    pub damage: Vec<Damage>,
+}
+
+impl Cluster {
+    pub fn start(spec: Spec<'_>) -> Cluster {
+        let mut cluster = Cluster::prepare(spec);
+        cluster.start_all();
+        if spec.is_secure && spec.product == Product::Etcd {
+            for command in [&format!("user add root:{ROOT_PASSWORD}"), "user grant-role root root", "auth enable"] {
+                cluster.run(0, command);
+            }
+        }
+        cluster
+    }
+
+    /// Configures the members without starting them.
+    pub fn prepare(spec: Spec<'_>) -> Cluster {
+        let proxy = (spec.network == Network::Proxy).then(Proxy::new);
+        let certificates = spec.is_secure.then(|| Certificates::new(spec));
+        let members = Members::prepare(spec, proxy.as_ref(), certificates.as_ref());
+        let address = |member| match &proxy {
+            Some(proxy) => proxy.route_clients(member, &members.address(member)),
+            None => members.address(member),
+        };
+        let mut cluster = Cluster {
+            product: spec.product,
+            originals: spec.originals.to_vec(),
+            addresses: (0..spec.size).map(address).collect(),
+            volumes: Vec::new(),
+            members,
+            shims: Vec::new(),
+            cgroups: Vec::new(),
+            proxy,
+            certificates,
+            archive: spec.archive.map(Archive::start),
+            ledger: Arc::default(),
+            exits: Vec::new(),
+            damage: Vec::new(),
+        };
+        (0..spec.size).for_each(|member| cluster.equip(spec, member));
+        cluster
+    }
+
+    fn equip(&mut self, spec: Spec<'_>, member: usize) {
+        if let Disk::Volumes { file_systems, mebibytes } = spec.disk
+            && let Some(&file_system) = file_systems.get(member)
+        {
+            self.volumes.push(Volume::create(self.members.dir(member), file_system, mebibytes));
+        }
+        if spec.has_shim {
+            self.shims.push(Shim::new());
+            self.members.environment(member).extend(self.shims[member].environment());
+        }
+        if let Some(mebibytes) = spec.memory_mebibytes {
+            self.cgroups.push(Cgroup::create(mebibytes).expect("create a cgroup"));
+            self.members.set_cgroup(member, &self.cgroups[member].0);
+        }
+        if let Some(archive) = self.archive.as_ref().filter(|_| !spec.originals.contains(&member)) {
+            let prefix = spec.product.select("--backup-", "quorate.backup.");
+            self.members.configure(member, &format!("{prefix}url"), &archive.url);
+            self.members.configure(member, &format!("{prefix}interval"), "1s");
+            self.members.environment(member).extend(archive.environment());
+        }
+    }
+
+    pub fn all(&self) -> Vec<usize> {
+        (0..self.addresses.len()).collect()
+    }
+
+    pub fn all_but(&self, excluded: &[usize]) -> Vec<usize> {
+        self.all().into_iter().filter(|member| !excluded.contains(member)).collect()
+    }
+
+    pub fn running(&self) -> Vec<usize> {
+        self.all().into_iter().filter(|&member| self.members.process(member).pid().is_some()).collect()
+    }
+
+    /// The member's name in the output of `quorate status` and `quorate why`.
+    pub fn name(&self, member: usize) -> String {
+        format!("{}{}", self.product.select("m", "server "), member + 1)
+    }
+
+    /// Starts those of `members` that are not running.
+    pub fn spawn(&mut self, members: &[usize]) {
+        for member in self.all_but(&self.running()).into_iter().filter(|member| members.contains(member)) {
+            self.members.spawn(member);
+            if let Some(proxy) = &self.proxy {
+                proxy.set_pid(member, self.members.process(member).pid().expect("the member has started"));
+            }
+        }
+    }
+
+    /// Starts the members that are not running, and returns the leader once all serve.
+    pub fn start_all(&mut self) -> usize {
+        self.spawn(&self.all());
+        self.wait_until_serving()
+    }
+
+    pub fn signal(&mut self, members: &[usize], signal: Signal) {
+        for &member in members {
+            if self.running().contains(&member) && self.members.has_exited(member) {
+                self.exits.push(member);
+            }
+            self.members.process(member).signal(signal);
+        }
+    }
+
+    pub fn wait_for_exit(&mut self, members: &[usize]) {
+        wait("the members to exit", || members.iter().all(|&member| self.members.has_exited(member)));
+    }
+
+    /// Kills the members at once.
+    pub fn kill(&mut self, members: &[usize]) {
+        self.signal(members, Signal::KILL);
+        self.wait_for_exit(members);
+    }
+
+    /// Waits until all running members serve, and returns the leader.
+    pub fn wait_until_serving(&self) -> usize {
+        for member in self.running() {
+            wait_with_timeout(&format!("{} to serve", self.name(member)), START_TIMEOUT, || {
+                let stat =
+                    std::fs::read_to_string(format!("/proc/{}/stat", self.members.process(member).pid().expect("running")));
+                assert!(!stat.is_ok_and(|stat| stat.contains(") Z ")), "{} has exited", self.name(member));
+                self.members.serves(member)
+            });
+        }
+        self.leader()
+    }
+
+    /// Waits until exactly one running member claims to lead.
+    pub fn leader(&self) -> usize {
+        let mut leaders = Vec::new();
+        wait("one leader", || {
+            leaders = self.running().into_iter().filter(|&member| self.members.leads(member)).collect();
+            leaders.len() == 1
+        });
+        leaders[0]
+    }
+
+    /// A client of one member.
+    pub fn client(&self, member: usize, timeout: Duration) -> Client {
+        Client::new(self, vec![self.addresses[member].clone()], timeout)
+    }
+
+    /// Runs Quorate's client for the product against `members`. The words of `arguments` are separated by spaces.
+    pub fn try_run(&self, members: &[usize], arguments: &str) -> Output {
+        let addresses: Vec<String> = members.iter().map(|&member| self.members.address(member)).collect();
+        let line = match self.product {
+            Product::Etcd => format!("{arguments} --endpoints {}", addresses.join(",")),
+            Product::ZooKeeper => format!("zk --servers={} --digest=super:super {arguments}", addresses.join(",")),
+        };
+        Command::new(quorate_binary()).args(line.split(' ')).output().expect("run quorate")
+    }
+
+    /// Like `try_run`, but the command must succeed. Returns its output.
+    pub fn run(&self, member: usize, arguments: &str) -> String {
+        succeeded(arguments, &self.try_run(&[member], arguments))
+    }
+
+    /// Discards etcd's history. ZooKeeper keeps none.
+    pub fn compact(&self, member: usize) {
+        if self.product == Product::Etcd {
+            wait("a compaction", || {
+                let response: Value =
+                    serde_json::from_slice(&self.try_run(&[member], "get none -w json").stdout).unwrap_or_default();
+                let output =
+                    self.try_run(&[member], &format!("compact --physical --timeout=60 {}", response["header"]["revision"]));
+                output.status.success() || stderr_text(&output).contains("compacted")
+            });
+        }
+    }
+
+    /// The output of the status command, whatever its verdict.
+    pub fn status(&self, members: &[usize]) -> String {
+        String::from_utf8_lossy(&self.try_run(members, "status").stdout).into_owned()
+    }
+
+    pub fn log(&self, member: usize) -> String {
+        self.members.process(member).log_text()
+    }
+
+    /// The last lines of each member's log.
+    pub fn log_tails(&self, members: &[usize], count: usize) -> String {
+        let tail = |&member: &usize| {
+            let log = self.log(member);
+            let lines: Vec<&str> = log.lines().filter(|line| !line.contains("slow request")).collect();
+            format!("\nlog of {}:\n{}", self.name(member), lines[lines.len().saturating_sub(count)..].join("\n"))
+        };
+        members.iter().map(tail).collect()
+    }
+}
+
+impl Drop for Cluster {
+    /// Volumes and cgroups can be removed only when no process uses them.
+    fn drop(&mut self) {
+        self.members.kill_all();
+        assert!(self.exits.is_empty() || std::thread::panicking(), "the members {:?} exited by themselves", self.exits);
+    }
+}
