@@ -2,7 +2,7 @@
 //! with:
 //!
 //! ```text
-//!   cargo test --profile proof -p etcd-storage --test storage -- --ignored --nocapture large::
+//!   cargo test -p etcd-storage --test storage -- --ignored --nocapture large::
 //! ```
 
 use crate::keys::apply;

@@ -232,7 +232,7 @@ fn search_past_deadline_completes_first_seed() {
 }
 
 #[test]
-#[ignore = "takes a minute; use an optimized build"]
+#[ignore = "takes minutes: part of `cargo xtask prove`"]
 fn seeds_cover_every_fault() {
     // TCP does not drop, duplicate or reorder data. ZooKeeper clusters are not recreated.
     let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile, Fault::ClusterRecreated];

@@ -347,7 +347,7 @@ fn crashes_neither_lose_nor_fabricate_data() {
 }
 
 #[test]
-#[ignore = "takes minutes: part of `cargo xtask prove`"]
+#[ignore = "takes minutes: part of `cargo xtask prove sectors`"]
 fn synced_data_survives_thousands_of_crashes() {
     for seed in 1_000..9_000 {
         run_scenario(seed, 15);
