@@ -78,7 +78,7 @@ jobs:
         run: |
           name="quorate-$TAG-linux-$(dpkg --print-architecture)"
           tar --extract --directory target --file "target/dist/$name.tar.gz"
-          cargo xtask prove release --binary "target/$name/quorate"
+          cargo xtask prove release chaos --gate --binary "target/$name/quorate"
 
   publish:
     needs: [test, check]

@@ -2,12 +2,13 @@
 
 use crate::shell::metadata;
 use crate::stages::TestResults;
-use crate::test::cargo_test;
-use std::path::PathBuf;
+use crate::test_run::cargo_test;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// Runs all incidents. A seed varies the affected members and the durations, and adds load.
-pub(crate) fn incidents(seed: Option<&str>) -> Result<TestResults, String> {
+pub(crate) fn incidents(seed: Option<&str>, binary: Option<&Path>) -> Result<TestResults, String> {
+    crate::peers::fetch()?;
     let target = metadata()?["target_directory"].as_str().map(PathBuf::from).ok_or("cargo metadata has no target_directory")?;
     let report = target.join("incidents.tsv");
     let io_error = |error: io::Error| format!("{}: {error}", report.display());
@@ -18,6 +19,8 @@ pub(crate) fn incidents(seed: Option<&str>) -> Result<TestResults, String> {
     let path = report.to_str().ok_or_else(|| format!("path {} is not valid UTF-8", report.display()))?;
     let mut variables = vec![("QUORATE_INCIDENTS_REPORT", path)];
     variables.extend(seed.map(|seed| ("QUORATE_INCIDENTS_SEED", seed)));
+    let binary = binary.map(Path::to_string_lossy);
+    variables.extend(binary.as_deref().map(|binary| (crate::dist::BINARY_ENV, binary)));
     let results = cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "incidents::"], &variables)?;
     let rows = fs::read_to_string(&report).map_err(io_error)?;
     println!(

@@ -1,7 +1,7 @@
 //! Formatting and lints.
 
 use crate::compiler;
-use crate::shell::{PROFILE, built, cargo, read, root, run};
+use crate::shell::{built, cargo, read, root, run};
 use std::process::Command;
 
 const WORKSPACE_MANIFESTS: [&str; 2] = ["Cargo.toml", "tests/standalone/Cargo.toml"];
@@ -12,18 +12,17 @@ pub(crate) fn format() -> Result<(), String> {
 }
 
 /// Returns the environment that runs Clippy as part of a build.
-pub(crate) fn clippy_env() -> Result<[(&'static str, String); 2], String> {
+pub(crate) fn clippy_env() -> Result<compiler::Environment, String> {
     install("clippy", "clippy")?;
-    compiler::wrapper_env()
+    compiler::clippy_env()
 }
 
 /// Applies Clippy and rustfmt fixes, and regenerates the protobuf code and docs/reference/.
 pub(crate) fn fix() -> Result<(), String> {
     crate::messages::write()?;
-    run(cargo("clippy").args(PROFILE).args(["--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
+    run(cargo("clippy").args(["--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
     WORKSPACE_MANIFESTS.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--manifest-path", manifest])))?;
-    // Build as the tests do. Without a test target, features resolve differently and packages are rebuilt.
-    run(cargo("test").args(PROFILE).args(["--workspace", "--test", "processes", "--no-run"]))?;
+    crate::test::build()?;
     run(Command::new(built("quorate")?).arg("reference").arg(root().join("docs/reference")))
 }
 

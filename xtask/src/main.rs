@@ -6,10 +6,8 @@
 mod bench;
 mod chart;
 mod compiler;
-mod corruption;
 mod deny;
 mod dist;
-mod faults;
 mod fuzz;
 mod image;
 mod incidents;
@@ -22,15 +20,14 @@ mod prove;
 mod publish;
 mod release;
 mod release_config;
-mod release_tests;
 mod screenshots;
 mod script_lint;
 mod search;
 mod shell;
-mod sites;
 mod stages;
 mod standalone;
 mod test;
+mod test_run;
 mod tidy;
 
 use stages::Stages;
@@ -44,49 +41,26 @@ usage: cargo xtask <command>
            run the tests that need only Rust and a C compiler, or those whose names contain NAME
   test --all
            run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
-           and three minutes of simulation
-  prove    run all stages of release qualification, which takes hours
-  prove --resume
-           repeat `prove` without the stages that have passed on this commit
-  prove STAGE…
-           run only these stages, of which the last may have options; QUORATE_TEST_BINARY selects the binary under test
-  prove [checks | clients | ipv6 | incidents | random-incidents | sectors | fuzz | failover | stability]…
-           `test --all` with an hour of simulation; the Rust clients; IPv6-only hosts; the incidents; per-sector
-           corruption; libFuzzer; the failover benchmarks; impairments that must cause no election
-  prove upgrades
-           build each earlier release, and upgrade its clusters
-  prove architectures [--binary FILE]
-           mix x86-64 and arm64 members under QEMU; FILE is the binary of the other architecture
-  prove [kubernetes | clickhouse | flink]…
-           run only these applications on Quorate; needs root, and micromamba for Kubernetes
-  prove corruption [--trials 200] [--seed 1] [--jobs 4] [--servers etcd,zookeeper] [--files all|data] [--binary FILE]
-           damage the files of real clusters under load and tabulate the outcomes; --servers also accepts
-           go-etcd and java-zookeeper
-  prove faults [--products etcd,zookeeper] [--seed 1] [--seconds 3600] [--only FAULT,…] [--binary FILE]
-           run the same faults on Quorate, the original and a mixed cluster, and compare what real clients see;
-           uses a release build of HEAD unless `--binary` is given; needs root, iproute2, nftables and strace
-  prove elections
-           fail leaders under real clients, which must not notice; needs root and iproute2
-  prove sites
-           lose either of two sites with a distant tie-breaker, and print the latencies; uses a release build of HEAD
-           unless QUORATE_TEST_BINARY is set; needs root and iproute2
-  prove backup
-           restore random points of a continuous backup from a directory and from S3; needs micromamba
-  prove chart [--binary FILE] [--jobs 6] [--list] [GROUP | SCENARIO | GROUP/SCENARIO]…
-           install, scale, upgrade, damage and restore releases of the Helm chart on a real control plane; uses a
-           release build of HEAD unless `--binary` is given; needs root, iproute2, openssl and micromamba
-  prove diagnosis
-           stage incidents that `quorate status` and the status page must name; needs root, iproute2 and nftables
-  prove release [--binary FILE]
-           run the process tests on the binary that `dist` builds from HEAD, or on FILE
-  prove mutants
-           apply mutants/*.patch to a copy of the source, and check that the tests find each deliberate bug
+           and two minutes of simulation
+  prove [--resume] [--binary FILE] [--seed N]
+           run the release gate, as root: a short form of every stage, on a release build of HEAD or on FILE, from a
+           random seed; `--resume` omits the stages that have passed on this commit and binary
+  prove STAGE… [--gate] [--binary FILE] [--seed N]
+           run these stages at full length, or in the gate's form; CONTRIBUTING.md lists them. Some have options:
+             faults, combined   [--products etcd,zookeeper] [--seconds N] [--only FAULT,…]
+             disks              [--products etcd,zookeeper] [--seconds N]
+             corruption         [--trials 200] [--jobs 4] [--files all|data]
+                                [--servers etcd,zookeeper,go-etcd,java-zookeeper]
+             architectures      [--binary FILE], which here is the binary of the other architecture
+             chart              [--jobs 6] [--list] [GROUP | SCENARIO | GROUP/SCENARIO]…; name this stage last
+  soak STAGE… --for DURATION [--binary FILE] [--seed N]
+           run each stage for a time such as 30m or 2h, from a random seed
   mutants check | apply | save
            check that the patches apply; apply them to a copy in target/mutants/edit; regenerate them from that copy
   incidents [SEED]
            inject realistic failures into real clusters and show how `quorate why` diagnoses them; SEED varies
            the members and durations, and adds load
-  fuzz     run libFuzzer for QUORATE_FUZZ_SECONDS (default 180)
+  fuzz     run libFuzzer on each target for 60 s, or divide QUORATE_FUZZ_SECONDS among the targets
   bench [etcd | zookeeper | cores] [--binary FILE]
            benchmark Quorate against etcd and ZooKeeper and write the results to docs/ (about 25 minutes for all
            pages); uses a release build of HEAD unless `--binary` is given
@@ -121,10 +95,11 @@ fn main() -> ExitCode {
     let result = match arguments.first().map(String::as_str) {
         Some("test") => test::test(&arguments[1..]),
         Some("prove") => prove::prove(&arguments[1..]),
+        Some("soak") => prove::soak(&arguments[1..]),
         Some("mutants") => mutants::mutants(&arguments[1..]),
         Some("incidents") => all_incidents(arguments.get(1).map(String::as_str)),
         Some("bench") => bench::bench(&arguments[1..]),
-        Some("fuzz") => fuzz::fuzz(),
+        Some("fuzz") => fuzz::command(),
         Some("fix") => lint::fix(),
         Some("lint-scripts") => script_lint::check(),
         Some("tidy") => tidy::tidy(),
@@ -152,7 +127,6 @@ fn main() -> ExitCode {
 
 fn all_incidents(seed: Option<&str>) -> Result<(), String> {
     let mut stages = Stages::default();
-    stages.run("fetch test dependencies", peers::fetch);
-    stages.run("incidents", || incidents::incidents(seed));
+    stages.run("incidents", || incidents::incidents(seed, None));
     stages.report()
 }

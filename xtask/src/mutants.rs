@@ -4,7 +4,7 @@
 
 use crate::shell::{metadata, read, root, run, run_quiet};
 use crate::stages::TestResults;
-use crate::test::cargo_test;
+use crate::test_run::TestRun;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -63,7 +63,7 @@ pub(crate) fn prove() -> Result<TestResults, String> {
     let manifest = format!("{TESTED_COPY}/Cargo.toml");
     let mut selection = vec!["--manifest-path", &manifest, "--target-dir", BUILD_DIR];
     selection.extend(TESTED_PACKAGES.iter().flat_map(|package| ["--package", package, "--test", package]));
-    cargo_test(&selection, &[TEST_FILTER], &[])
+    TestRun::default().run(&selection, &[TEST_FILTER])
 }
 
 /// Creates a patched copy to edit. Hunks that do not apply are left in `.rej` files.

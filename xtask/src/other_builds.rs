@@ -1,12 +1,11 @@
-//! Runs `tests/deployment/other_builds.rs`: clusters that mix this build with an earlier release or with another architecture.
+//! Runs `tests/scenarios/other_builds.rs`: clusters that mix this build with an earlier release or with another architecture.
 
 use crate::dist;
 use crate::peers::{self, qemu};
 use crate::release::Architecture;
-use crate::release_tests::binary_option;
 use crate::shell::{cargo, root, run};
 use crate::stages::{Stages, TestResults};
-use crate::test::cargo_test;
+use crate::test_run::cargo_test;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -15,22 +14,19 @@ use std::process::Command;
 /// The released commits, and whether each opens the data directories of this one without a conversion.
 const RELEASES: [(&str, bool); 4] = [("25df464", false), ("4d11ca59", false), ("b7e96573", true), ("75898aa7", true)];
 
-/// Upgrades clusters of each earlier release.
-pub(crate) fn upgrades(options: &[String]) -> Stages {
-    if !options.is_empty() {
-        return Stages::failed("upgrades", format!("unexpected options {options:?}"));
-    }
+/// Upgrades clusters of the latest `count` releases.
+pub(crate) fn upgrades(count: usize, binary: impl Fn() -> Result<PathBuf, String>) -> Stages {
     let mut stages = Stages::default();
-    for (commit, opens_our_data) in RELEASES {
-        stages.run(commit, || test_with(&build_commit(commit)?, opens_our_data));
+    for (commit, opens_our_data) in RELEASES.into_iter().rev().take(count) {
+        stages.run(commit, || test_with(&binary()?, &build_commit(commit)?, opens_our_data));
     }
     stages
 }
 
-/// Mixes this architecture with the other, which QEMU emulates. `--binary FILE` selects the other's binary.
-pub(crate) fn architectures(options: &[String]) -> Result<TestResults, String> {
+/// Mixes this architecture with the other, which QEMU emulates.
+pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result<TestResults, String> {
     let other = Architecture::host()?.other();
-    let binary = binary_option(options)?.map_or_else(|| dist::binary_for(other), Ok)?;
+    let binary = other_binary.map_or_else(|| dist::binary_for(other), Ok)?;
     let emulator = qemu::command(other, &binary)?;
     let quote = |word: &std::ffi::OsStr| format!("'{}'", word.to_string_lossy().replace('\'', r"'\''"));
     let words: Vec<String> = std::iter::once(emulator.get_program()).chain(emulator.get_args()).map(quote).collect();
@@ -38,16 +34,17 @@ pub(crate) fn architectures(options: &[String]) -> Result<TestResults, String> {
     fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" ")))
         .and_then(|()| fs::set_permissions(&script, fs::Permissions::from_mode(0o755)))
         .map_err(|error| format!("cannot write {}: {error}", script.display()))?;
-    test_with(&script, true)
+    test_with(own, &script, true)
 }
 
-fn test_with(other: &Path, opens_our_data: bool) -> Result<TestResults, String> {
+fn test_with(own: &Path, other: &Path, opens_our_data: bool) -> Result<TestResults, String> {
     peers::fetch()?;
-    let mut filter = vec!["--ignored", "--test-threads=2", "deployment::other_builds::"];
+    let mut filter = vec!["--ignored", "--test-threads=2", "scenarios::other_builds::"];
     if !opens_our_data {
         filter.extend(["--skip", "::to_the_other_build::"]);
     }
-    cargo_test(&["--workspace", "--test", "processes"], &filter, &[("QUORATE_OTHER_BINARY", &other.display().to_string())])
+    let [own, other] = [own, other].map(Path::to_string_lossy);
+    cargo_test(&crate::test::PROCESSES, &filter, &[(dist::BINARY_ENV, &own), ("QUORATE_OTHER_BINARY", &other)])
 }
 
 /// Returns an unoptimized binary of `commit`, and builds it if necessary.

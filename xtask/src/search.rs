@@ -1,52 +1,12 @@
-//! Runs the simulator for a fixed time.
+//! Runs the simulator for a fixed time, so that a search takes equally long on any machine.
 
-use crate::shell::{built, run};
-use std::hash::{BuildHasher, RandomState};
+use crate::shell::run;
+use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
-/// Test durations and iteration counts. Simulation is limited by time rather than seed count, so it takes equally long on any
-/// machine.
-pub(crate) struct Effort {
-    /// Time spent simulating each cluster configuration.
-    cluster_seconds: u32,
-    /// Whether a fault must hit each of the simulator's rare states.
-    requires_coverage: bool,
-    /// Whether to start at a random seed. Otherwise every search repeats the same ones.
-    has_random_start: bool,
-    /// Environment variables that raise the tests' effort above the defaults.
-    pub(crate) variables: [(&'static str, &'static str); 6],
-}
-
-impl Effort {
-    pub(crate) const CI: Effort = Effort {
-        cluster_seconds: 30,
-        requires_coverage: false,
-        has_random_start: false,
-        variables: [
-            ("QUORATE_NOISE_SECONDS", "1"),
-            ("QUORATE_KILLS", "3"),
-            ("QUORATE_FULL_DISKS", "2"),
-            ("QUORATE_CHAOS_OPERATIONS", "6000"),
-            ("QUORATE_CHAOS_KILLS", "3"),
-            ("QUORATE_CHAOS_PARTITIONS", "2"),
-        ],
-    };
-
-    /// The effort for release qualification.
-    pub(crate) const RELEASE: Effort = Effort {
-        cluster_seconds: 600,
-        requires_coverage: true,
-        has_random_start: true,
-        variables: [
-            ("QUORATE_NOISE_SECONDS", "60"),
-            ("QUORATE_KILLS", "20"),
-            ("QUORATE_FULL_DISKS", "10"),
-            ("QUORATE_CHAOS_OPERATIONS", "1000000"),
-            ("QUORATE_CHAOS_KILLS", "50"),
-            ("QUORATE_CHAOS_PARTITIONS", "20"),
-        ],
-    };
-}
+/// A search of this length must hit each of the simulator's rare states with a fault.
+const COVERAGE_DURATION: Duration = Duration::from_secs(3_600);
 
 /// The simulated configurations: Raft and Zab alone, the etcd stack (keyspace, leases, watches) and the ZooKeeper stack (tree,
 /// sessions).
@@ -59,17 +19,15 @@ const CLUSTERS: [&[&str]; 6] = [
     &["--stack", "zookeeper", "--members", "3", "--observers", "2"],
 ];
 
-/// Runs the simulator from the test build. Each summary line reports the number of seeds completed.
-pub(crate) fn search(effort: &Effort) -> Result<(), String> {
-    let quorate = built("quorate")?;
-    let seconds = effort.cluster_seconds.to_string();
-    let coverage = effort.requires_coverage.then_some("--require-coverage");
-    let first_seed = if effort.has_random_start { RandomState::new().hash_one(()) >> 24 } else { 1 };
-    let seeds = format!("{first_seed}..{}", first_seed + u64::from(u32::MAX));
+/// Divides `duration` among the configurations. Each summary line reports the number of seeds completed.
+pub(crate) fn search(quorate: &Path, first_seed: u32, duration: Duration) -> Result<(), String> {
+    let seconds = (duration.as_secs() / CLUSTERS.len() as u64).max(1).to_string();
+    let coverage = (duration >= COVERAGE_DURATION).then_some("--require-coverage");
+    let seeds = format!("{first_seed}..{}", u64::from(first_seed) + u64::from(u32::MAX));
 
     // Run at low priority, so as not to disturb the leaders of the real clusters in concurrent tests.
     let runs = CLUSTERS.iter().map(|cluster| {
-        run(Command::new("nice").arg(&quorate).args(["sim", "--for", &seconds, "--seeds", &seeds]).args(*cluster).args(coverage))
+        run(Command::new("nice").arg(quorate).args(["sim", "--for", &seconds, "--seeds", &seeds]).args(*cluster).args(coverage))
     });
     let failed: Vec<String> = runs.filter_map(Result::err).collect();
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n    ")) }

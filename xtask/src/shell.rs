@@ -67,13 +67,10 @@ pub(crate) fn metadata() -> Result<Value, String> {
     serde_json::from_str(&output).map_err(|error| format!("cargo metadata: {error}"))
 }
 
-/// The cargo profile for all builds except releases.
-pub(crate) const PROFILE: [&str; 2] = ["--profile", "proof"];
-
-/// Returns the path of a workspace binary built with [`PROFILE`].
+/// Returns the path of a workspace binary of the test build.
 pub(crate) fn built(program: &str) -> Result<PathBuf, String> {
     let target = metadata()?["target_directory"].as_str().map(PathBuf::from).ok_or("cargo metadata has no target_directory")?;
-    let path = target.join(PROFILE[1]).join(program);
+    let path = target.join("debug").join(program);
     if path.is_file() { Ok(path) } else { Err(format!("{} is missing: run the tests to build it", path.display())) }
 }
 
@@ -81,5 +78,11 @@ pub(crate) fn built(program: &str) -> Result<PathBuf, String> {
 pub(crate) fn cargo(command: &str) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.arg(command).current_dir(root());
+    // `cargo run` has set these for xtask. A build script that tracks them would run again, and its dependents be rebuilt.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            cargo.env_remove(name);
+        }
+    }
     cargo
 }

@@ -1,5 +1,6 @@
 //! Runs stages and reports their durations and results.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -10,6 +11,8 @@ pub(crate) struct TestResults {
     pub(crate) passed: u64,
     /// Names of the failed tests.
     pub(crate) failed: Vec<String>,
+    /// The tests that could not run, and their reasons.
+    pub(crate) skipped: BTreeMap<String, String>,
     /// The first lines of each panic that a failed test printed.
     pub(crate) panics: Vec<String>,
     /// Lines still to capture for the current panic.
@@ -20,6 +23,15 @@ pub(crate) struct TestResults {
 const PANIC_LINES: usize = 12;
 
 impl TestResults {
+    /// Counts tests as skipped instead of passed. Each line has a name and a reason, separated by a tab.
+    pub(crate) fn with_skips(mut self, lines: &str) -> TestResults {
+        let skips = lines.lines().rev().filter_map(|line| line.split_once('\t'));
+        self.skipped = skips.map(|(name, reason)| (name.to_owned(), reason.to_owned())).collect();
+        self.skipped.retain(|name, _| !self.failed.contains(name));
+        self.passed = self.passed.saturating_sub(self.skipped.len() as u64);
+        self
+    }
+
     /// Parses one line of a test binary's output.
     pub(crate) fn parse_line(&mut self, line: &str) {
         if let Some(counts) = line.strip_prefix("test result: ") {
@@ -86,8 +98,7 @@ impl Stages {
             return self.results.push(Stage { name, duration: None, result: Ok(TestResults::default()) });
         }
         let group = group();
-        let has_passed = group.results.iter().all(|stage| stage.result.as_ref().is_ok_and(|results| results.failed.is_empty()));
-        if let Some(marker) = marker.filter(|_| has_passed)
+        if let Some(marker) = marker.filter(|_| group.has_passed())
             && let Err(error) = marker.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&marker, ""))
         {
             eprintln!("xtask: cannot write {}: {error}; the stage will run again", marker.display());
@@ -95,14 +106,31 @@ impl Stages {
         self.append(group);
     }
 
+    pub(crate) fn has_passed(&self) -> bool {
+        self.results.iter().all(|stage| stage.result.as_ref().is_ok_and(|results| results.failed.is_empty()))
+    }
+
     /// Adds the results of stages that ran concurrently.
     pub(crate) fn append(&mut self, mut other: Stages) {
         self.results.append(&mut other.results);
     }
 
+    /// Prints the skipped tests by reason, and returns their number.
+    fn print_skips(&self) -> usize {
+        let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (name, reason) in self.results.iter().flat_map(|stage| &stage.result).flat_map(|results| &results.skipped) {
+            by_reason.entry(reason).or_default().push(name);
+        }
+        for (reason, names) in &by_reason {
+            println!("\n{} skipped: {reason}\n    {}", names.len(), names.join("\n    "));
+        }
+        by_reason.values().map(Vec::len).sum()
+    }
+
     /// Prints each stage's result and failures, then the test totals.
     pub(crate) fn report(self) -> Result<(), String> {
         let (mut passed, mut failed, mut stages) = (0, 0, Vec::new());
+        let skipped = self.print_skips();
         println!();
         for Stage { name, duration, result } in self.results {
             let (results, error) = result.map_or_else(|error| (TestResults::default(), Some(error)), |results| (results, None));
@@ -117,7 +145,7 @@ impl Stages {
             passed += results.passed;
             failed += results.failed.len();
         }
-        println!("\n{passed} passed, {failed} failed");
+        println!("\n{passed} passed, {failed} failed, {skipped} skipped");
         if stages.is_empty() { Ok(()) } else { Err(format!("failed: {}", stages.join(", "))) }
     }
 }
@@ -144,6 +172,14 @@ mod tests {
         }
         fs::remove_dir_all(dir).unwrap();
         assert_eq!(ran, ["passes", "error", "test", "error", "test"]);
+    }
+
+    #[test]
+    fn skipped_test_counts_once_and_not_as_passed() {
+        let results = TestResults { passed: 5, failed: vec!["b".to_owned()], ..TestResults::default() };
+        let results = results.with_skips("a\tno root\na\tno Java\nb\tno root\n");
+        assert_eq!(results.passed, 4);
+        assert_eq!(results.skipped, [("a".to_owned(), "no root".to_owned())].into());
     }
 
     #[test]

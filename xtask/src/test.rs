@@ -1,16 +1,12 @@
 //! The tests and the other pre-merge checks.
-//!
-//! Everything is compiled once, through Clippy, so the build also lints.
 
-use crate::search::{Effort, search};
-use crate::shell::{PROFILE, cargo, exists, format_command, is_ci, is_root, run};
-use crate::stages::{Stages, TestResults};
-use crate::{deny, dist, lint, messages, mutants, peers, release_config, script_lint, tidy};
-use std::io::{BufRead, BufReader};
-use std::num::NonZero;
+use crate::search::search;
+use crate::shell::{built, cargo, exists, is_ci, is_root, run};
+use crate::stages::Stages;
+use crate::test_run::{REQUIRED, TestRun};
+use crate::{compiler, deny, dist, lint, messages, mutants, peers, release_config, script_lint, tidy};
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::sync::mpsc;
+use std::process::Command;
 use std::time::Duration;
 
 /// Always select the whole workspace: a subset resolves features differently and triggers a rebuild.
@@ -24,14 +20,50 @@ pub(crate) const UNDER_LOAD: &str = "under_load::";
 
 const ALL_FLAG: &str = "--all";
 
-pub(crate) const TEST_THREADS_ENV: &str = "RUST_TEST_THREADS";
+pub(crate) const PROCESSES: [&str; 3] = ["--workspace", "--test", "processes"];
+
+const PROCESS_MODULES: [&str; 5] = ["deployment::", "etcd::", "scenarios::", "tools::", "zookeeper::"];
+
+/// Iteration counts of the process tests.
+pub(crate) const SHORT_EFFORT: &[(&str, &str)] = &[
+    ("QUORATE_NOISE_SECONDS", "1"),
+    ("QUORATE_KILLS", "3"),
+    ("QUORATE_FULL_DISKS", "2"),
+    ("QUORATE_CHAOS_OPERATIONS", "6000"),
+    ("QUORATE_CHAOS_KILLS", "3"),
+    ("QUORATE_CHAOS_PARTITIONS", "2"),
+];
+
+pub(crate) const LONG_EFFORT: &[(&str, &str)] = &[
+    ("QUORATE_KILLS", "20"),
+    ("QUORATE_FULL_DISKS", "10"),
+    ("QUORATE_CHAOS_OPERATIONS", "1000000"),
+    ("QUORATE_CHAOS_KILLS", "50"),
+    ("QUORATE_CHAOS_PARTITIONS", "20"),
+];
+
+/// Programs for the tests that need root or the originals, and their Debian packages.
+const ROOT_TOOLS: &[(&str, &str)] =
+    &[("ip", "iproute2"), ("nsenter", "util-linux"), ("mount", "mount"), ("curl", "curl"), ("openssl", "openssl")];
+
+/// Programs for the faults that only `prove` injects.
+pub(crate) const FAULT_TOOLS: &[(&str, &str)] = &[("ip", "iproute2"), ("nft", "nftables"), ("strace", "strace")];
+
+/// Programs that create real file systems.
+pub(crate) const DISK_TOOLS: &[(&str, &str)] =
+    &[("mkfs.ext4", "e2fsprogs"), ("mkfs.xfs", "xfsprogs"), ("mkfs.btrfs", "btrfs-progs")];
+
+/// The duration of CI's simulation, which always starts at seed 1.
+const SEARCH_DURATION: Duration = Duration::from_secs(120);
 
 /// Runs the tests that need only Rust and a C compiler, optionally filtered by `names`. With `--all`, runs all pre-merge checks.
 pub(crate) fn test(names: &[String]) -> Result<(), String> {
     install_compiler()?;
-    install_network_tools()?;
     if names == [ALL_FLAG] {
-        return all(&Effort::CI).report();
+        if may_install() {
+            install_tools(ROOT_TOOLS)?;
+        }
+        return checks(true).report();
     }
     if let Some(flag) = names.iter().find(|name| name.starts_with('-')) {
         return Err(format!(
@@ -45,110 +77,80 @@ pub(crate) fn test(names: &[String]) -> Result<(), String> {
     } else {
         filter.extend(["--skip", ORIGINALS]);
     }
-    stages.run("tests", || cargo_test(&ALL_TESTS, &filter, &[]));
+    let user = TestRun { compiler: compiler::rustc_env()?, variables: default_effort(), drops_privileges: false };
+    stages.run("tests", || user.run(&ALL_TESTS, &filter));
     let result = stages.report();
     if names.is_empty() {
         println!(
-            "Skipped: tests against Go etcd and Java ZooKeeper, lints, generated code checks and longer simulations. Run \
+            "Not run: tests against Go etcd and Java ZooKeeper, lints, generated code checks and longer simulations. Run \
              `cargo xtask test {ALL_FLAG}` to include them."
         );
     }
     result
 }
 
-/// Runs all pre-merge checks, continuing after failed stages. Modifies no tracked files.
-pub(crate) fn all(effort: &Effort) -> Stages {
+/// Builds the binary and all tests through Clippy, so that the build also lints.
+pub(crate) fn build() -> Result<(), String> {
+    run(cargo("test").args(["--workspace", "--all-targets", "--no-run"]).envs(lint::clippy_env()?))
+}
+
+/// Runs all pre-merge checks, continuing after failed stages. Modifies no tracked files. Unless `is_complete`, omits the search
+/// and the process tests that need root or the originals, which the release gate runs on its own binary.
+pub(crate) fn checks(is_complete: bool) -> Stages {
     let mut stages = Stages::default();
     stages.run("format", lint::format);
     stages.run("tidy", tidy::tidy);
     stages.run("mutant patches", mutants::check);
-    let clippy_env = lint::clippy_env();
+
     // Fetch and compile concurrently.
     std::thread::scope(|scope| {
         let originals = scope.spawn(peers::fetch);
-        stages.run("lint and build tests", || {
-            let clippy_env = clippy_env.clone()?;
-            run(cargo("test").args(PROFILE).args(["--workspace", "--all-targets", "--no-run"]).envs(clippy_env))
-        });
+        stages.run("lint and build tests", build);
         stages.run("fetch test dependencies", || originals.join().unwrap_or_else(|_| Err("thread panicked".to_owned())));
     });
-    let lints: Vec<(&str, &str)> = clippy_env.iter().flatten().map(|(name, value)| (*name, value.as_str())).collect();
-    let variables = [&effort.variables[..], &lints].concat();
+
+    let mut own =
+        TestRun { compiler: lint::clippy_env().unwrap_or_default(), variables: default_effort(), drops_privileges: false };
+    let user = TestRun { drops_privileges: is_root(), ..own.clone() };
+    own.variables.extend(is_ci().then_some(REQUIRED));
     std::thread::scope(|scope| {
         let background = scope.spawn(|| {
-            // Run these separately, or they would occupy test threads while waiting for each other.
-            let serial_env = [&variables[..], &[(TEST_THREADS_ENV, "1")]].concat();
             let mut background = Stages::default();
-            background
-                .run("tests under load", || cargo_test(&["--workspace", "--test", "processes"], &[UNDER_LOAD], &serial_env));
+            // Run these separately, or they would occupy test threads while waiting for each other.
+            let serial = TestRun { variables: own.variables.clone(), ..user.clone() };
+            background.run("tests under load", || serial.run(&PROCESSES, &["--test-threads=1", UNDER_LOAD]));
             background.run("release configuration", release_config::check);
             background.run("dependencies", || deny::check(false));
             background.run("JavaScript and Python lints", script_lint::check);
             background.run("messages", messages::check);
             background.run("package installation", dist::check_package);
             // The protocol crates' examples are the starting point for embedders. All other crates set `doctest = false`.
-            background.run("doctests", || cargo_test(&["--workspace", "--doc"], &[], &lints));
-            background.run("search", || search(effort));
+            background.run("doctests", || own.run(&["--workspace", "--doc"], &[]));
+            if is_complete {
+                background.run("search", || search(&built("quorate")?, 1, SEARCH_DURATION));
+            }
             background
         });
-        stages.run("tests", || cargo_test(&ALL_TESTS, &["--skip", UNDER_LOAD], &variables));
-        match background.join() {
-            Ok(background) => stages.append(background),
-            Err(_) => stages.run("background stages", || Err::<(), _>("thread panicked".to_owned())),
+
+        let mut remaining = vec![ORIGINALS.to_owned()];
+        stages.run("tests without root", || {
+            let mut results = user.run(&ALL_TESTS, &["--skip", ORIGINALS, "--skip", UNDER_LOAD])?;
+            remaining.extend(std::mem::take(&mut results.skipped).into_keys());
+            Ok(results)
+        });
+        let mut filter: Vec<&str> = remaining.iter().map(String::as_str).collect();
+        if !is_complete {
+            filter.extend(PROCESS_MODULES.iter().flat_map(|module| ["--skip", module]));
         }
+        stages.run("remaining tests", || own.run(&ALL_TESTS, &filter));
+        stages.append(background.join().unwrap_or_else(|_| Stages::failed("background stages", "thread panicked".to_owned())));
     });
     stages
 }
 
-/// Runs tests, streams their output and counts the results. `selection` is passed to cargo and `filter` to the test binaries.
-/// Returns an error only if the tests could not run.
-pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str, &str)]) -> Result<TestResults, String> {
-    let mut command = cargo("test");
-    command.args(PROFILE).arg("--no-fail-fast").args(selection).arg("--").args(filter);
-    if std::env::var_os(TEST_THREADS_ENV).is_none() {
-        // Oversubscribe, because many tests wait for servers.
-        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-        command.env(TEST_THREADS_ENV, (cores + 2).to_string());
-    }
-    command.envs(variables.iter().copied());
-    let command_line = format_command(&command);
-    eprintln!("xtask: {command_line}");
-    let run_error = |error| format!("cannot run `{command_line}`: {error}");
-    let mut child = command.stdout(Stdio::piped()).spawn().map_err(run_error)?;
-    let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
-    let (line_tx, lines) = mpsc::channel();
-    std::thread::spawn(move || output.split(b'\n').map_while(Result::ok).try_for_each(|line| line_tx.send(line)));
-    let (mut results, mut failures) = (TestResults::default(), String::new());
-    let status = loop {
-        match lines.recv_timeout(Duration::from_secs(1)) {
-            Ok(line) => {
-                let line = String::from_utf8_lossy(&line) + "\n";
-                results.parse_line(line.trim_end());
-                // Buffer the output of failed tests, so that concurrent stages do not interleave with it.
-                if line == "failures:\n" || !failures.is_empty() {
-                    failures += &line;
-                } else {
-                    print!("{line}");
-                }
-                if line.starts_with("test result: ") {
-                    print!("{}", std::mem::take(&mut failures));
-                }
-            }
-            // A process leaked by a failed test may hold the pipe open forever.
-            Err(mpsc::RecvTimeoutError::Timeout) => {
-                if let Some(status) = child.try_wait().map_err(run_error)? {
-                    break status;
-                }
-            }
-            Err(mpsc::RecvTimeoutError::Disconnected) => break child.wait().map_err(run_error)?,
-        }
-    };
-    print!("{failures}");
-    match (status.success(), results.passed, results.failed.len()) {
-        (true, 0, 0) => Err(format!("`{command_line}` ran no tests")),
-        (false, _, 0) => Err(format!("`{command_line}` failed ({status})")),
-        _ => Ok(results),
-    }
+/// The counts that the environment does not set.
+fn default_effort() -> Vec<(&'static str, &'static str)> {
+    SHORT_EFFORT.iter().copied().filter(|(name, _)| std::env::var_os(name).is_none()).collect()
 }
 
 /// The allocator and OpenSSL are written in C, and OpenSSL's build needs make and Perl. They are installed only in CI.
@@ -164,12 +166,18 @@ fn install_compiler() -> Result<(), String> {
     install(&["gcc", "libc6-dev", "make", "perl"])
 }
 
-/// Tests with one network namespace per member need these tools. Outside CI, those tests are skipped if a tool is missing.
-fn install_network_tools() -> Result<(), String> {
+/// Installs the missing programs in CI. Elsewhere, returns an error that names their packages.
+pub(crate) fn install_tools(tools: &[(&str, &str)]) -> Result<(), String> {
     let is_installed = |tool: &str| exists(tool) || ["/usr/sbin", "/sbin"].iter().any(|sbin| Path::new(sbin).join(tool).exists());
-    let tools = [("ip", "iproute2"), ("nsenter", "util-linux"), ("mount", "mount")];
-    let missing: Vec<&str> = tools.into_iter().filter(|(tool, _)| !is_installed(tool)).map(|(_, package)| package).collect();
-    if missing.is_empty() || !may_install() { Ok(()) } else { install(&missing) }
+    let missing: Vec<&str> = tools.iter().filter(|(tool, _)| !is_installed(tool)).map(|(_, package)| *package).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    if may_install() {
+        install(&missing)
+    } else {
+        Err(format!("programs are missing: install the packages {}", missing.join(" ")))
+    }
 }
 
 fn may_install() -> bool {
