@@ -66,6 +66,9 @@ pub(crate) fn binary() -> Result<PathBuf, String> {
 
 /// Returns the release binary of HEAD, and builds it if necessary.
 pub(crate) fn binary_for(architecture: Architecture) -> Result<PathBuf, String> {
+    if !crate::shell::read(Command::new("git").args(["status", "--porcelain"]).current_dir(root()))?.is_empty() {
+        eprintln!("xtask: the release build of HEAD lacks the uncommitted changes; commit them, or pass --binary FILE");
+    }
     binaries::binary(&export_head()?.for_architecture(architecture), None)
 }
 
