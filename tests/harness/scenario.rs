@@ -63,6 +63,10 @@ impl Round {
         Round { surge, ..self }
     }
 
+    pub fn has(self, fault: Fault) -> bool {
+        self.fault == fault || self.second.is_some_and(|(second, _)| second == fault)
+    }
+
     /// Whether at most one member is impaired.
     pub fn spares_majority(self) -> bool {
         let targets: BTreeSet<Target> = self.impaired().collect();

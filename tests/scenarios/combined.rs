@@ -74,12 +74,16 @@ fn random_pairs_of_faults(product: Product) {
         let mut failures = Vec::new();
         while schedule.peek().is_some() {
             let mut scenario = start(spec);
-            let bulk = Load { keys: Keys::One, value_bytes: 10_000, ..Load::LIGHT };
-            scenario.workloads.extend([bulk.workload(), workload::libraries(&scenario.cluster)]);
+            scenario.workloads.push(workload::libraries(&scenario.cluster));
 
             for round in schedule.by_ref().take(ROUNDS_PER_CLUSTER) {
                 println!("{round}, led by {}", scenario.cluster.name(scenario.cluster.leader()));
+                // These clients outrun a lagging member, and use up the reserve of a full disk.
+                let value_bytes = if round.has(Fault::FullDisk) { 80_000 } else { 10_000 };
+                scenario.workloads.push(Load { keys: Keys::One, value_bytes, ..Load::BALANCED }.workload());
                 let report = scenario.run(round);
+                scenario.workloads.pop();
+
                 println!("    {report}");
                 if !report.findings.keys().all(|finding| is_due(round, finding)) {
                     println!("{}{}", report.client_log, scenario.cluster.log_tails(&[0, 1, 2], 60));
@@ -115,7 +119,6 @@ fn pairs() -> Vec<Round> {
 /// The faults outlast sessions and leases. A client loses them if it reaches no member that has a quorum.
 fn is_due(round: Round, finding: &Finding) -> bool {
     // Either end of a cut link may be left out.
-    let cuts_one_link = [Some(round.fault), round.second.map(|(fault, _)| fault)].contains(&Some(Fault::Drop(Cut::OneLink)));
     matches!(finding.outcome, Outcome::Expiry | Outcome::EndedWatch)
-        && (finding.subject.ends_with(FAULTY_MEMBER) || !round.spares_majority() || cuts_one_link)
+        && (finding.subject.ends_with(FAULTY_MEMBER) || !round.spares_majority() || round.has(Fault::Drop(Cut::OneLink)))
 }

@@ -70,10 +70,10 @@ fn lagging_member(scene: &mut Scene) {
 }
 
 fn dead_member(scene: &mut Scene) {
-    for fault in [Fault::Kill, Fault::Drop(Cut::Isolation)] {
+    for (fault, state) in [(Fault::Kill, "down"), (Fault::Drop(Cut::Isolation), "down, frozen or unreachable")] {
         let fault = scene.inject(fault);
         let observation = scene.wait_for_cause("member_down", &scene.victim_name(), 1, &[]);
-        let headline = format!("{} is down. Tolerates no more failures.", scene.victim_name());
+        let headline = format!("{} is {state}. Tolerates no more failures.", scene.victim_name());
         assert!(observation.status.contains(&headline), "{observation}");
         scene.repair(fault);
     }

@@ -1,6 +1,7 @@
 //! Curator's `LeaderLatch` and kazoo through leader changes. The default hold is a real-time limit, so only `cargo xtask prove`
 //! runs those tests.
 
+use crate::support::count;
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, java, peers, python};
 use crate::zookeeper::elections::{LONG_HOLD, assert_clients_survive_leader_kill};
 use crate::zookeeper::reconnects::assert_election_revives_no_abandoned_write;
@@ -8,7 +9,7 @@ use crate::zookeeper::unleased::assert_lock_outlasts_sync_limit;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 
-const LEADER_CHANGES: usize = 20;
+const LEADER_CHANGES: u32 = 20;
 
 /// A program with one client at each server.
 struct ClientProgram(Child);
@@ -47,7 +48,7 @@ fn assert_only_the_leaders_clients_are_suspended(workload: &str, stop: fn(&mut S
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/zookeeper/curator/ElectionCheck.java");
         let mut programs = [("Curator", java("curator-5.7.1", &[], source)), ("kazoo", python("elections.py", &[]))]
             .map(|(name, command)| (name, ClientProgram::start(command, workload, &ensemble)));
-        for round in 1..=LEADER_CHANGES {
+        for round in 1..=count("QUORATE_LEADER_FAILURES", LEADER_CHANGES).min(LEADER_CHANGES) {
             let leader = ensemble.leader();
             stop(&mut ensemble.servers[leader]);
             ensemble.wait_serving();
