@@ -10,13 +10,18 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// The archive reaches the last acknowledged write, which restores exactly.
+/// The archive reaches the last acknowledged write, and restores to exactly that state. It may have gaps before.
 pub fn latest(cluster: &mut Cluster) -> Result<(), Finding> {
     let version = cluster.ledger.last_version();
     let field = cluster.product.select("revision", "zxid");
-    let end = |list: Value| list["ranges"].as_array()?.last().map(|range| parse_version(&range["to"][field]));
-    wait("the last write to be archived", || end(query(cluster, "list")) >= Some(version));
-    point(cluster, version, false)
+    let mut range = Value::Null;
+    wait("the last write to be archived", || {
+        range = query(cluster, "list")["ranges"].as_array().and_then(|ranges| ranges.last()).cloned().unwrap_or_default();
+        range.is_object() && parse_version(&range["to"][field]) >= version
+    });
+
+    // If the members' logs have moved on during an outage, a later base snapshot holds the write.
+    point(cluster, version.max(parse_version(&range["from"][field])), false)
 }
 
 /// A restore by revision or zxid has exactly the writes up to it.
