@@ -39,11 +39,11 @@ pub const FAULTS: [Round; 32] = [
     Round::new(SlowLink, Follower, 25).with(Pipelines),
     Round::new(SlowLink, Leader, 25).with(Pipelines),
     // After the restart, the peers have to use the new certificates.
-    Round::new(CertificateRotation, Follower, 6).and(Restart, Follower),
+    Round::new(CertificateRotation, Follower, 3).and(Restart, Follower),
     Round::new(Lag, Follower, 20),
-    Round::new(Lag, Follower, 6).and(Kill, Leader),
-    Round::new(FullDisk, Follower, 6).and(Kill, Leader),
-    Round::new(SlowDisk(500), Follower, 20).and(DeadHost, Leader),
+    Round::new(Lag, Follower, 4).and(Kill, Leader),
+    Round::new(FullDisk, Follower, 4).and(Kill, Leader),
+    Round::new(SlowDisk(500), Follower, 48).and(DeadHost, Leader),
 ];
 
 /// Yields indexes into `rounds`, as the `QUORATE_FAULTS_` variables select them.

@@ -88,7 +88,7 @@ fn suspects(rounds: &[Comparison]) -> BTreeMap<(Round, Side, &Finding), Vec<usiz
 
 /// Formats the totals of each outcome, and the longest stall under each fault.
 pub fn table(rounds: &[Comparison]) -> String {
-    let row = |title: &str, [a, b, c]: [String; 3]| format!("{title:44}{a:>10}{b:>10}{c:>10}\n");
+    let row = |title: &str, [a, b, c]: [String; 3]| format!("{title:60}{a:>10}{b:>10}{c:>10}\n");
     let totals = |value: &dyn Fn(&Report) -> usize| {
         Side::ALL.map(|side| rounds.iter().map(|round| value(&round.reports[side as usize])).sum::<usize>().to_string())
     };
