@@ -217,7 +217,7 @@ fn slow_readers_leave_room_for_a_smaller_reply() {
     assert!((64 << 20..68 << 20).contains(&buffered_bytes), "{buffered_bytes}");
 
     harness.call(healthy, &RequestWithHeader::read(3, get("/medium"), false));
-    assert!(harness.output(healthy).len() > 200_000);
+    assert!(harness.connections.table.output_len(healthy) > 200_000);
 
     // This reply fits only once the earlier one has been read.
     harness.call(healthy, &RequestWithHeader::read(4, get("/larger"), false));
