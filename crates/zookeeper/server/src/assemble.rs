@@ -26,7 +26,7 @@ const QUEUED_BYTES_MAX: usize = 1 << 30;
 /// Maximum share of the memory limit for that queue.
 const QUEUED_PERCENT: usize = 50;
 /// Maximum share of the memory limit for a learner's lag. A learner with a stalled disk holds twice as much, which must still fit.
-const INFLIGHT_PERCENT: usize = 40;
+const INFLIGHT_PERCENT: usize = 20;
 
 pub(crate) fn tree_settings(config: &Config) -> Settings {
     Settings {
@@ -172,6 +172,13 @@ mod tests {
         let mut config = Config::standalone("unused");
         config.memory_limit.bytes = Some(256 << 20);
         assert!(peer_budget(&config, QUEUED_PERCENT, QUEUED_BYTES_MAX) > 127 << 20);
-        assert!((100 << 20..128 << 20).contains(&peer_budget(&config, INFLIGHT_PERCENT, usize::MAX)));
+    }
+
+    /// A burst of large requests alone takes about 160 MiB of 256.
+    #[test]
+    fn stalled_learner_leaves_memory_for_a_burst_of_large_requests() {
+        let mut config = Config::standalone("unused");
+        config.memory_limit.bytes = Some(256 << 20);
+        assert!((48 << 20..64 << 20).contains(&peer_budget(&config, INFLIGHT_PERCENT, usize::MAX)));
     }
 }
