@@ -5,9 +5,8 @@
 use super::manual::is_skipped;
 use crate::support::certificates::write_with_separate_cas;
 use crate::support::pages::{Shell, commands, file, page, runbooks};
-use crate::support::{skip, wait};
+use crate::support::{has_curl, wait};
 use regex::{Captures, Regex};
-use std::process::Command;
 
 /// Additions to the guide's configuration files, in which `secureClientPort` replaces `clientPort`.
 const HARDENING: &str = "\
@@ -92,8 +91,8 @@ fn backup_runbook_works_on_a_hardened_ensemble() {
 
 #[test]
 fn backup_with_curl_works_on_a_hardened_ensemble() {
-    if Command::new("curl").arg("--version").output().is_err() {
-        return skip("curl is not installed");
+    if !has_curl() {
+        return;
     }
     let mut lines = commands(&page("zookeeper/backup.md"));
     lines.retain(|line| uses_curl(line));

@@ -65,6 +65,11 @@ fn server_command(member: &str, cgroup: Option<&Path>, program: &std::ffi::OsStr
     command
 }
 
+/// Whether curl is installed. If not, reports the test as skipped.
+pub fn has_curl() -> bool {
+    Command::new("curl").arg("--version").output().inspect_err(|_| skip("curl is not installed")).is_ok()
+}
+
 /// Version and path of both etcdctl binaries.
 pub fn etcdctls() -> Option<[(&'static str, PathBuf); 2]> {
     Some([("3.5.16", peer("etcdctl-3.5.16/etcdctl")?), ("3.4.23", peer("etcdctl-3.4.23/etcdctl")?)])

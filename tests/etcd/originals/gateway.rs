@@ -154,6 +154,10 @@ fn gateway_responses_match_go_etcd() {
 
 #[test]
 fn a_certificate_authenticates_a_user_only_over_grpc() {
+    if !crate::support::has_curl() {
+        return;
+    }
+
     let pki = Pki::new("ca", ECDSA);
     pki.issue("member", "member", MEMBER, "365");
     pki.issue("root", "root", CLIENT, "365");
@@ -194,6 +198,10 @@ fn a_certificate_authenticates_a_user_only_over_grpc() {
 
 #[test]
 fn rejected_member_list_logs_the_flag_that_allows_it() {
+    if !crate::support::has_curl() {
+        return;
+    }
+
     for (flags, status) in [(&[][..], "400"), (&["--anonymous-cluster-info"], "200")] {
         let cluster = Cluster::start_with(&[Kind::Quorate], flags, &[]);
         let member = &cluster.members[0];
