@@ -93,7 +93,9 @@ pub fn table(rounds: &[Comparison]) -> String {
         Side::ALL.map(|side| rounds.iter().map(|round| value(&round.reports[side as usize])).sum::<usize>().to_string())
     };
     let mut text = row("", Side::ALL.map(|side| side.name().to_owned())) + &row("acknowledged writes", totals(&|it| it.writes));
-    for (outcome, title) in Outcome::ALL {
+    // The comparison checks neither of these, so a count of zero would mean nothing.
+    let unchecked = [Outcome::Outage, Outcome::CorruptFile];
+    for (outcome, title) in Outcome::ALL.into_iter().filter(|(outcome, _)| !unchecked.contains(outcome)) {
         text += &row(title, totals(&|report| report.findings.iter().filter(|it| it.0.outcome == outcome).map(|it| it.1).sum()));
     }
     text += "longest stall of a writer, in seconds\n";
