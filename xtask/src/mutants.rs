@@ -6,6 +6,7 @@ use crate::shell::{metadata, read, root, run, run_quiet};
 use crate::stages::TestResults;
 use crate::test_run::TestRun;
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
@@ -27,6 +28,9 @@ const TESTED_PACKAGES: [&str; 3] = ["sim", "raft", "zab"];
 
 /// Filter for the modules that contain mutation tests.
 const TEST_FILTER: &str = "mutants::";
+
+/// The number of mutation tests in the release gate.
+const SAMPLE_SIZE: usize = 12;
 
 pub(crate) fn mutants(arguments: &[String]) -> Result<(), String> {
     match arguments {
@@ -51,8 +55,8 @@ pub(crate) fn check() -> Result<(), String> {
     })
 }
 
-/// Builds a patched copy once, and runs its mutation tests.
-pub(crate) fn prove() -> Result<TestResults, String> {
+/// Builds a patched copy once, and runs its mutation tests: all, or a sample that the seed selects.
+pub(crate) fn prove(sample_seed: Option<u32>) -> Result<TestResults, String> {
     check()?;
     let copy = root().join(TESTED_COPY);
     if copy.exists() {
@@ -63,7 +67,23 @@ pub(crate) fn prove() -> Result<TestResults, String> {
     let manifest = format!("{TESTED_COPY}/Cargo.toml");
     let mut selection = vec!["--manifest-path", &manifest, "--target-dir", BUILD_DIR];
     selection.extend(TESTED_PACKAGES.iter().flat_map(|package| ["--package", package, "--test", package]));
-    TestRun::default().run(&selection, &[TEST_FILTER])
+
+    let filters = sample_seed.map_or_else(|| Ok(vec![TEST_FILTER.to_owned()]), sample)?;
+    TestRun::default().run(&selection, &filters.iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+/// Returns filters for [`SAMPLE_SIZE`] of the tests that the patches add.
+fn sample(seed: u32) -> Result<Vec<String>, String> {
+    let mut filters = Vec::new();
+    for patch in patches()? {
+        let text = fs::read_to_string(&patch).map_err(failed("read", &patch))?;
+        let tests = text.split("\n+#[test]\n+fn ").skip(1).filter_map(|test| test.split_once('('));
+        filters.extend(tests.map(|(name, _)| format!("{TEST_FILTER}{name}")));
+    }
+
+    filters.sort_by_key(|filter| BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, filter)));
+    filters.truncate(SAMPLE_SIZE);
+    Ok(filters)
 }
 
 /// Creates a patched copy to edit. Hunks that do not apply are left in `.rej` files.

@@ -32,7 +32,7 @@ pub(super) static STAGES: [Stage; 28] = [
     stage("chaos", |options| processes(options, &["--test-threads=1", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))),
     timed("search", |options| search(&options.binary()?, options.seed, options.duration(240, 3_600)).map(Into::into)),
     stage("seeds", |_| cargo_test(&["--workspace", "--test", "sim"], &["--ignored"], &[])),
-    stage("mutants", |_| mutants::prove()),
+    stage("mutants", |options| mutants::prove(options.select(Some(options.seed), None))),
     timed("fuzz", fuzzers),
     stage("sectors", sectors),
     stage("corruption", corruption),
