@@ -3,6 +3,54 @@
 use crate::support::zookeeper::{
     Ensemble, Kind, Server, Setup, Workload, assert_equal_trees, assert_equal_trees_except, peers, python,
 };
+use std::path::Path;
+use std::process::Command;
+
+/// Selects the INFO lines in which Java reports its role, its synchronization and its log replays.
+const JAVA_SYNC_EVENTS: [&str; 7] = [
+    "Peer state changed",
+    ".Learner - ",
+    ".LearnerHandler - ",
+    ".FileTxnSnapLog - ",
+    "Snapshot loaded",
+    "CommitProcessor - Shutting down",
+    "CommitProcessor exited loop",
+];
+
+/// If the test fails, prints the history of each server and keeps the ensemble's files. A log tail does not reach back to the
+/// restart or election at which the trees diverged.
+struct TraceOnFailure(Ensemble);
+
+impl Drop for TraceOnFailure {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        self.0.kill_all();
+
+        for server in &self.0.servers {
+            eprintln!("--- history of {} ({})", server.name, server.address());
+            for line in server.log().lines().filter(|line| is_history(line)) {
+                eprintln!("{line}");
+            }
+        }
+
+        let Some(root) = self.0.servers[0].dir.parent() else { return };
+        let copy = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("mixed-ensemble-{}", std::process::id()));
+        match Command::new("cp").arg("-R").arg(root).arg(&copy).status() {
+            Ok(status) if status.success() => eprintln!("--- logs and data directories are in {}", copy.display()),
+            result => eprintln!("--- cannot copy the logs and data directories to {}: {result:?}", copy.display()),
+        }
+    }
+}
+
+/// Accepts all log lines except Java's stack frames and routine messages.
+fn is_history(line: &str) -> bool {
+    if line.contains(" INFO org.apache.") {
+        return JAVA_SYNC_EVENTS.iter().any(|event| line.contains(event));
+    }
+    !line.starts_with('\t') && !line.contains("NIOServerCnxn") && !line.starts_with("EndOfStreamException")
+}
 
 /// Restarts each server as `kinds[index]` under `load`, with the leader last.
 fn rolling_restart(ensemble: &mut Ensemble, load: &mut Workload, kinds: [Kind; 3]) {
@@ -29,18 +77,23 @@ fn java_rolling_upgrade_loses_nothing() {
 }
 
 /// Migrates three Java servers of both versions to Quorate on the same data directories, then rolls back.
+///
+/// A Java follower can diverge when any leader stops under load, because it replays its log without waiting for its
+/// CommitProcessor (ZOOKEEPER-3598). Its history, or the next leader's, then shows "txns loaded" and a digest mismatch between
+/// "CommitProcessor - Shutting down" and "CommitProcessor exited loop".
 #[test]
 fn rolling_migration_and_rollback_lose_nothing() {
     if !peers() {
         return;
     }
     let java_kinds = [Kind::Java380, Kind::Java393, Kind::Java380];
-    let mut ensemble = Ensemble::start(&java_kinds);
-    let mut load = Workload::start(&ensemble);
-    rolling_restart(&mut ensemble, &mut load, [Kind::Quorate; 3]);
-    rolling_restart(&mut ensemble, &mut load, java_kinds);
+    let mut traced = TraceOnFailure(Ensemble::start(&java_kinds));
+    let ensemble = &mut traced.0;
+    let mut load = Workload::start(ensemble);
+    rolling_restart(ensemble, &mut load, [Kind::Quorate; 3]);
+    rolling_restart(ensemble, &mut load, java_kinds);
     load.finish();
-    assert_equal_trees(&ensemble);
+    assert_equal_trees(ensemble);
 }
 
 /// Each implementation leads the other, synchronizes it by DIFF and by SNAP, and takes over after it crashes.
