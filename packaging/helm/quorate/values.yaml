@@ -1,9 +1,9 @@
-# The manual is docs/kubernetes.md. A value that is not in values.schema.json is an error.
+# The manual is docs/kubernetes.md. An unknown value is an error, except in a subchart: see docs/kubernetes-subchart.md.
 
-# etcd or zookeeper. Cannot be changed after the installation.
-product: etcd
+# etcd or zookeeper. Defaults to etcd, except in a subchart with the alias zookeeper. Cannot be changed after the installation.
+product: ""
 
-# Number of members, 1 to 9. Change it with `helm upgrade`, not with `kubectl scale`.
+# Number of members, 1 to 9. Change it with `helm upgrade`, not with `kubectl scale`. 0 stops the pods, and keeps the members.
 replicaCount: 3
 
 image:
@@ -24,6 +24,15 @@ persistence:
   size: 8Gi
   # Empty selects the default class, and "-" selects volumes without a class.
   storageClass: ""
+  # These go into the claim template.
+  accessModes: [ReadWriteOnce]
+  annotations: {}
+  labels: {}
+  selector: {}
+
+# Changes the volume's owner in an init container, as hostPath volumes need. It runs as root, which the restricted profile forbids.
+volumePermissions:
+  enabled: false
 
 # A member needs 30 MB when idle, and 276 MB with a million etcd keys or 196 MB with 320,000 znodes. A tenth of a core
 # serves about 200 sequential writes per second. There are no limits, because a throttled or killed member causes elections.
@@ -41,6 +50,10 @@ tls:
     # For example {name: my-ca, kind: ClusterIssuer}. The issuer must provide ca.crt.
     issuerRef: {}
     extraDnsNames: []
+    # For an issuer that requires one, such as Vault. With clientAuth, etcd takes it for a user name.
+    commonName: ""
+    # For example {algorithm: RSA, size: 2048}. Defaults to ECDSA with P-256.
+    privateKey: {}
   # Require a certificate of the same CA from clients. Peers always need one.
   clientAuth: false
 
@@ -89,6 +102,8 @@ autopurge:
 
 # ZooKeeper: more zoo.cfg keys, which take precedence over the chart's. For etcd, set ETCD_* in extraEnvVars.
 extraConfig: {}
+# ZooKeeper: system properties, such as -Djute.maxbuffer=4194304.
+jvmFlags: ""
 
 backup:
   # s3://BUCKET/PREFIX, or a directory in /backup.
@@ -124,13 +139,33 @@ metrics:
 service:
   type: ClusterIP
   annotations: {}
+  # The default port is 2379 for etcd, and 2181 for ZooKeeper, or 3181 with TLS.
+  # ports: {client: 2379}
+  # nodePorts: {client: 32379}
+  # These fields of a Service are also supported: clusterIP, externalIPs, externalTrafficPolicy, loadBalancerClass,
+  # loadBalancerIP, loadBalancerSourceRanges and sessionAffinity.
+
+# The port at a member's own address, with the same default.
+# containerPorts: {client: 2379}
+
+# Time for which a deleted pod keeps serving, so that proxies and load balancers can take it out of the Service.
+shutdownDelaySeconds: 5
+# Includes the time that a surplus pod waits for its member's removal after `kubectl apply`.
+terminationGracePeriodSeconds: 300
 
 serviceAccount:
   annotations: {}
 
-# Restricts the peer ports to the release's pods. The client and metrics ports stay open.
+# Restricts the peer ports to the release's pods.
 networkPolicy:
   enabled: true
+  # If false, the client and metrics ports accept only pods with the label <full name>-client: "true".
+  allowExternal: true
+  # If false, the pods reach only DNS and the members.
+  allowExternalEgress: true
+  # More rules.
+  extraIngress: []
+  extraEgress: []
 
 # Allows one eviction at a time.
 pdb:
@@ -151,6 +186,23 @@ podSecurityContext:
   runAsUser: 1001
   runAsGroup: 1001
   fsGroup: 1001
+
+# See docs/kubernetes-bitnami.md.
+adoption:
+  # The release began with Bitnami's etcd chart before version 9. `helm upgrade` detects that, but `helm template` cannot.
+  legacySelector: false
+  # Adopt a release although its configuration file is dropped.
+  ignoreConfigFile: false
+
+# For all objects. The labels also apply to all pods.
+commonLabels: {}
+commonAnnotations: {}
+
+# For the hook Jobs, and for their pods and the test's. These pods also inherit podLabels.
+preUpgradeJob:
+  annotations: {}
+  podLabels: {}
+  podAnnotations: {}
 
 podAnnotations: {}
 podLabels: {}

@@ -5,6 +5,7 @@ use crate::support::certificates::{ECDSA, MEMBER, Pki};
 use crate::support::{free_ports, peer, quorate_binary, stderr_text, wait};
 use saphyr::{LoadableYamlNode, Yaml};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -12,16 +13,26 @@ use std::process::{Child, Command, Output};
 
 const VALUE_SETS: [&[&str]; 4] = [&[], &["--set=product=zookeeper"], &["--values=etcd.yaml"], &["--values=zookeeper.yaml"]];
 
-struct Helm(PathBuf);
+struct Helm {
+    binary: PathBuf,
+    chart: PathBuf,
+}
 
 impl Helm {
     fn find() -> Option<Helm> {
-        peer("helm-4.2.0/env/bin/helm").map(Helm)
+        let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/helm/quorate");
+        peer("helm-4.2.0/env/bin/helm").map(|binary| Helm { binary, chart })
+    }
+
+    /// Creates the parent chart at `path`, with this chart as its dependency.
+    fn in_parent(&self, path: PathBuf) -> Helm {
+        copy_dir(&cases().join("parent"), &path);
+        copy_dir(&self.chart, &path.join("charts/quorate"));
+        Helm { binary: self.binary.clone(), chart: path }
     }
 
     fn run(&self, command: &[&str], values: &[&str]) -> Output {
-        let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/helm/quorate");
-        Command::new(&self.0).args(command).arg(chart).args(values).current_dir(cases()).output().expect("run helm")
+        Command::new(&self.binary).args(command).arg(&self.chart).args(values).current_dir(cases()).output().expect("run helm")
     }
 
     /// The namespace looks like a number.
@@ -34,6 +45,25 @@ impl Helm {
     fn objects(&self, values: &[&str]) -> Vec<Value> {
         parse(&self.template(values))
     }
+
+    fn assert_rejects(&self, file: &str) {
+        let cases = fs::read_to_string(cases().join(file)).expect("read cases");
+        for line in cases.lines().filter(|line| !line.starts_with('#')) {
+            let (values, expected) = line.split_once(" => ").expect("values and an error");
+            let output = self.run(&["template", "r"], &["--set", values]);
+            assert!(!output.status.success() && stderr_text(&output).contains(expected), "{line}: {}", stderr_text(&output));
+        }
+    }
+}
+
+fn copy_dir(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("create directory");
+    assert!(Command::new("cp").arg("-R").arg(from.join(".")).arg(to).status().expect("run cp").success());
+}
+
+fn write_chart(path: &Path, name: &str) {
+    fs::create_dir_all(path.join("templates")).expect("create directory");
+    fs::write(path.join("Chart.yaml"), format!("apiVersion: v2\nname: {name}\nversion: 1.0.0\n")).expect("write Chart.yaml");
 }
 
 fn cases() -> PathBuf {
@@ -58,6 +88,14 @@ fn to_json(yaml: &Yaml<'_>) -> Value {
 fn find<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
     let found = objects.iter().find(|object| object["kind"] == kind && object["metadata"]["name"] == name);
     found.unwrap_or_else(|| panic!("no {kind} {name}"))
+}
+
+fn of_kind<'a>(objects: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
+    objects.iter().filter(move |object| object["kind"] == kind)
+}
+
+fn selects(labels: &Value, pod: &Value) -> bool {
+    labels.as_object().expect("labels").iter().all(|(key, value)| pod["metadata"]["labels"][key] == *value)
 }
 
 fn variables(set: &Value) -> impl Iterator<Item = (&str, &str)> {
@@ -98,12 +136,7 @@ fn chart_passes_lint_and_matches_kubernetes_schema() {
 #[test]
 fn chart_rejects_invalid_values_and_says_why() {
     let Some(helm) = Helm::find() else { return };
-    let cases = fs::read_to_string(cases().join("rejected.txt")).expect("read cases");
-    for line in cases.lines().filter(|line| !line.starts_with('#')) {
-        let (values, expected) = line.split_once(" => ").expect("values and an error");
-        let output = helm.run(&["template", "r"], &["--set", values]);
-        assert!(!output.status.success() && stderr_text(&output).contains(expected), "{line}: {}", stderr_text(&output));
-    }
+    helm.assert_rejects("rejected.txt");
 }
 
 #[test]
@@ -111,9 +144,8 @@ fn every_pod_of_the_chart_is_restricted_and_only_members_are_selected() {
     let Some(helm) = Helm::find() else { return };
     for values in VALUE_SETS {
         let objects = helm.objects(values);
-        let of_kind = |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
         let workloads =
-            ["StatefulSet", "Job", "Pod"].into_iter().flat_map(|kind| of_kind(kind).map(move |object| (kind, object)));
+            ["StatefulSet", "Job", "Pod"].into_iter().flat_map(|kind| of_kind(&objects, kind).map(move |object| (kind, object)));
         let workloads: Vec<_> = workloads.collect();
         assert_eq!(workloads.len(), 4, "the members, two hooks and the test");
         for (kind, object) in workloads {
@@ -121,13 +153,11 @@ fn every_pod_of_the_chart_is_restricted_and_only_members_are_selected() {
             let (outer, inner) = (&pod["spec"]["securityContext"], &pod["spec"]["containers"][0]["securityContext"]);
             assert!(outer["runAsNonRoot"] == true && outer["seccompProfile"]["type"] == "RuntimeDefault", "{kind}: {outer}");
             assert!(inner["allowPrivilegeEscalation"] == false && inner["capabilities"]["drop"][0] == "ALL", "{kind}: {inner}");
-            let services = of_kind("Service").map(|service| &service["spec"]["selector"]);
+            let services = of_kind(&objects, "Service").map(|service| &service["spec"]["selector"]);
             for selector in
-                services.chain(of_kind("PodDisruptionBudget").map(|budget| &budget["spec"]["selector"]["matchLabels"]))
+                services.chain(of_kind(&objects, "PodDisruptionBudget").map(|budget| &budget["spec"]["selector"]["matchLabels"]))
             {
-                let selects =
-                    selector.as_object().expect("labels").iter().all(|(key, value)| pod["metadata"]["labels"][key] == *value);
-                assert_eq!(selects, kind == "StatefulSet", "{kind}: {selector}");
+                assert_eq!(selects(selector, pod), kind == "StatefulSet", "{kind}: {selector}");
             }
         }
     }
@@ -162,6 +192,141 @@ fn chart_keeps_text_and_scopes_its_alerts() {
         let query = rule["expr"].as_str().expect("expression");
         assert!(query.contains(r#"job="r-etcd",namespace="123""#) && !query.contains("job=~"), "{query}");
     }
+}
+
+#[test]
+fn subchart_provides_the_addresses_and_password_that_its_parent_derives() {
+    let Some(helm) = Helm::find() else { return };
+    let root = tempfile::tempdir().expect("create temp dir");
+    let objects = helm.in_parent(root.path().join("parent")).objects(&[]);
+    let derived = |key: &str| find(&objects, "ConfigMap", "application")["data"][key].as_str().expect("text").to_owned();
+
+    for (service, port) in [("etcdService", "etcdPort"), ("zookeeperService", "zookeeperPort")] {
+        let service = find(&objects, "Service", &derived(service));
+        assert_eq!(service["spec"]["ports"][0]["port"], derived(port).parse::<u16>().expect("port"));
+        assert!(service["spec"]["ports"][0]["nodePort"].is_null(), "a ClusterIP Service cannot have a node port");
+    }
+    assert_eq!(decode(&find(&objects, "Secret", &derived("etcdSecret"))["data"]["etcd-root-password"]), b"secret");
+
+    let config = find(&objects, "ConfigMap", "r-zookeeper-config")["data"]["zoo.cfg"].as_str().expect("zoo.cfg");
+    for expected in ["clientPort=2182", "4lw.commands.whitelist=srvr,conf", "maxClientCnxns=0"] {
+        assert!(config.lines().any(|line| line == expected), "{expected}: {config}");
+    }
+    let variables: Vec<_> = variables(find(&objects, "StatefulSet", "r-zookeeper")).collect();
+    assert!(variables.contains(&("JVMFLAGS", "-Djute.maxbuffer=4194304")), "{variables:?}");
+}
+
+#[test]
+fn subchart_rejects_dangerous_values_and_names_ignored_ones() {
+    let Some(helm) = Helm::find() else { return };
+    let root = tempfile::tempdir().expect("create temp dir");
+    let parent = helm.in_parent(root.path().join("parent"));
+    parent.assert_rejects("rejected-in-parent.txt");
+
+    let objects = parent.objects(&[]);
+    let ignored = find(&objects, "ConfigMap", "r-etcd-installed")["data"]["ignored"].as_str().expect("paths");
+    let expected = ["disasterRecovery.enabled", "image.repository", "image.tag", "livenessProbe.timeoutSeconds", "prefix"];
+    assert_eq!(ignored.lines().collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn subchart_does_not_replace_the_templates_of_a_common_chart() {
+    let Some(helm) = Helm::find() else { return };
+    let root = tempfile::tempdir().expect("create temp dir");
+    let parent = helm.in_parent(root.path().join("parent"));
+    let common = parent.chart.join("charts/sibling/charts/common");
+    write_chart(&parent.chart.join("charts/sibling"), "sibling");
+    write_chart(&common, "common");
+    fs::write(common.join("templates/_names.tpl"), r#"{{ define "common.names.fullname" }}real{{ end }}"#)
+        .expect("write template");
+
+    assert_eq!(find(&parent.objects(&[]), "ConfigMap", "application")["data"]["etcdSecret"], "real");
+}
+
+#[test]
+fn subcharts_of_two_applications_share_no_object() {
+    let Some(helm) = Helm::find() else { return };
+    let root = tempfile::tempdir().expect("create temp dir");
+    let platform = Helm { binary: helm.binary.clone(), chart: root.path().join("platform") };
+    write_chart(&platform.chart, "platform");
+    let mut dependencies = Vec::new();
+    for name in ["one", "two"] {
+        let parent = helm.in_parent(platform.chart.join("charts").join(name));
+        let about = fs::read_to_string(parent.chart.join("Chart.yaml")).expect("read Chart.yaml");
+        fs::write(parent.chart.join("Chart.yaml"), about.replace("name: parent", &format!("name: {name}")))
+            .expect("rename chart");
+        fs::remove_dir_all(parent.chart.join("templates")).expect("remove templates");
+        dependencies.push(json!({"name": name, "version": "1.0.0"}));
+    }
+    let about = json!({"apiVersion": "v2", "name": "platform", "version": "1.0.0", "dependencies": dependencies});
+    fs::write(platform.chart.join("Chart.yaml"), about.to_string()).expect("write Chart.yaml");
+
+    let objects = platform.objects(&["--set=two.etcd.name=other,two.zookeeper.nameOverride=another"]);
+    assert_eq!(of_kind(&objects, "StatefulSet").count(), 4);
+    let mut names = BTreeSet::new();
+    for name in objects.iter().map(|object| format!("{} {}", object["kind"], object["metadata"]["name"])) {
+        assert!(names.insert(name.clone()), "{name} exists twice");
+    }
+}
+
+#[test]
+fn hooks_of_the_chart_can_run_in_a_governed_namespace() {
+    let Some(helm) = Helm::find() else { return };
+    let objects = helm.objects(&["--values=etcd.yaml"]);
+    let member = &find(&objects, "StatefulSet", "r-etcd")["spec"]["template"];
+    let policy = |name: &str| find(&objects, "NetworkPolicy", name)["spec"].clone();
+    for name in ["r-etcd", "r-etcd-hooks", "r-etcd-tools"] {
+        assert_eq!(policy(name)["egress"][0]["ports"][0], json!({"port": 53, "protocol": "UDP"}));
+        assert!(selects(&policy(name)["egress"][1]["to"][0]["podSelector"]["matchLabels"], member), "{name}");
+    }
+
+    for pod in of_kind(&objects, "Job").map(|job| &job["spec"]["template"]).chain([find(&objects, "Pod", "r-etcd-test")]) {
+        let metadata = &pod["metadata"];
+        assert!(selects(&json!({"team": "007", "owner": "8", "tier": "10"}), pod), "{metadata}");
+        assert!(metadata["labels"]["sidecar.istio.io/inject"].is_null(), "{metadata}");
+        assert!(
+            metadata["annotations"]["linkerd.io/inject"] == "disabled" && metadata["annotations"]["audit"] == "no",
+            "{metadata}"
+        );
+        assert!(selects(&policy("r-etcd-hooks")["podSelector"]["matchLabels"], pod), "{metadata}");
+        assert!(selects(&policy("r-etcd")["ingress"][1]["from"][1]["podSelector"]["matchLabels"], pod), "{metadata}");
+    }
+
+    for metadata in objects.iter().map(|object| &object["metadata"]) {
+        assert!(metadata["labels"]["owner"] == "8" && metadata["annotations"]["contact"] == "9", "{metadata}");
+    }
+    assert_eq!(find(&objects, "Certificate", "r-etcd")["spec"]["commonName"], "7");
+}
+
+#[test]
+fn chart_with_the_legacy_selector_selects_pods_without_a_component() {
+    let Some(helm) = Helm::find() else { return };
+    let objects = helm.objects(&["--set=adoption.legacySelector=true"]);
+    let expected = json!({"app.kubernetes.io/name": "etcd", "app.kubernetes.io/instance": "r"});
+    assert_eq!(find(&objects, "StatefulSet", "r-etcd")["spec"]["selector"]["matchLabels"], expected);
+    for name in ["r-etcd", "r-etcd-headless"] {
+        assert_eq!(find(&objects, "Service", name)["spec"]["selector"], expected);
+    }
+}
+
+#[test]
+fn stopping_the_chart_keeps_its_size() {
+    let Some(helm) = Helm::find() else { return };
+    let objects = helm.objects(&["--set=replicaCount=0"]);
+    assert_eq!(find(&objects, "StatefulSet", "r-etcd")["spec"]["replicas"], 0);
+    assert!(of_kind(&objects, "ConfigMap").all(|map| map["data"]["size"].is_null() && map["data"]["replicas"].is_null()));
+}
+
+#[test]
+fn changed_job_of_the_chart_has_another_name() {
+    let Some(helm) = Helm::find() else { return };
+    let longest_name = format!("--set=fullnameOverride={}", "a".repeat(52));
+    let mut names = BTreeSet::new();
+    for change in ["replicaCount=3", "replicaCount=1", "image.tag=next", "podLabels.a=b"] {
+        let objects = helm.objects(&[longest_name.as_str(), "--set", change]);
+        names.extend(of_kind(&objects, "Job").map(|job| job["metadata"]["name"].as_str().expect("name").to_owned()));
+    }
+    assert!(names.len() == 8 && names.iter().all(|name| name.len() <= 63), "{names:?}");
 }
 
 struct Server(Child);

@@ -5,11 +5,11 @@
   value: /bitnami/etcd/data
 # A wildcard address also accepts IPv6.
 - name: ETCD_LISTEN_CLIENT_URLS
-  value: {{ $scheme }}://0.0.0.0:2379
+  value: {{ $scheme }}://0.0.0.0:{{ include "quorate.clientPort" . }}
 - name: ETCD_LISTEN_PEER_URLS
   value: {{ $scheme }}://0.0.0.0:2380
 - name: ETCD_ADVERTISE_CLIENT_URLS
-  value: {{ $scheme }}://$(QUORATE_POD_NAME).{{ include "quorate.domain" . }}:2379
+  value: {{ $scheme }}://$(QUORATE_POD_NAME).{{ include "quorate.domain" . }}:{{ include "quorate.clientPort" . }}
 - name: ETCD_AUTO_COMPACTION_MODE
   value: {{ .Values.autoCompactionMode }}
 - name: ETCD_AUTO_COMPACTION_RETENTION
@@ -60,11 +60,17 @@
 - name: ETCD_BACKUP_RETENTION
   value: {{ .Values.backup.retention }}
 {{- end }}
+{{- $inherited := .State.inherited.env | default dict }}
+{{- range .Values.extraEnvVars }}{{ $inherited = omit $inherited .name }}{{ end }}
+{{- range $name, $value := $inherited }}
+- name: {{ $name }}
+  value: {{ quote $value }}
+{{- end }}
 {{- end }}
 
 {{/* etcdctl with the flags that it needs in one of the release's pods, except for the user. */}}
 {{- define "quorate.etcd.client" -}}
-etcdctl --endpoints {{ include "quorate.scheme" . }}://{{ include "quorate.host" . }}:2379
+etcdctl --endpoints {{ include "quorate.scheme" . }}://{{ include "quorate.host" . }}:{{ include "quorate.servicePort" . }}
 {{- if .Values.tls.enabled }} --cacert /etc/quorate/tls/ca.crt{{ end }}
 {{- if .Values.tls.clientAuth }} --cert /etc/quorate/tls/tls.crt --key /etc/quorate/tls/tls.key{{ end }}
 {{- end }}

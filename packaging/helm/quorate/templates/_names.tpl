@@ -30,6 +30,19 @@
 {{- end }}
 
 {{- define "quorate.clientPort" -}}
+{{ include "quorate.givenPort" (list . .Values.containerPorts) | default (include "quorate.defaultPort" .) }}
+{{- end }}
+
+{{- define "quorate.servicePort" -}}
+{{ include "quorate.givenPort" (list . .Values.service.ports) | default (include "quorate.defaultPort" .) }}
+{{- end }}
+
+{{/* The client port in a map of ports, if any. Takes the root context and the map. */}}
+{{- define "quorate.givenPort" -}}
+{{ with or (and (first .).Values.tls.enabled (last .).tls) (last .).client }}{{ int . }}{{ end }}
+{{- end }}
+
+{{- define "quorate.defaultPort" -}}
 {{ if eq .Values.product "etcd" }}2379{{ else if .Values.tls.enabled }}3181{{ else }}2181{{ end }}
 {{- end }}
 
@@ -61,29 +74,45 @@ election: 3888
 {{- with $registry }}{{ . }}/{{ end }}{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{/* Selects all pods of the release, including those of hooks. */}}
+{{- define "quorate.storageClass" -}}
+{{ coalesce (.Values.global).storageClass .Values.persistence.storageClass (.Values.global).defaultStorageClass | default "" }}
+{{- end }}
+
 {{- define "quorate.releaseLabels" -}}
 app.kubernetes.io/name: {{ include "quorate.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{/* Selects the members. */}}
-{{- define "quorate.selector" -}}
+{{- define "quorate.memberLabels" -}}
 {{ include "quorate.releaseLabels" . }}
 app.kubernetes.io/component: {{ .Values.product }}
 {{- end }}
 
-{{/* An object's metadata. Takes the root context, a suffix for the name, and optionally more labels. */}}
+{{/* Selects the members. A StatefulSet's selector is immutable, and Bitnami's had no component before etcd chart 9. */}}
+{{- define "quorate.selector" -}}
+{{ include (.Values.adoption.legacySelector | empty | ternary "quorate.memberLabels" "quorate.releaseLabels") . }}
+{{- end }}
+
+{{/* The labels of the hooks' and the test's pods, without their component. The members' selector must not match them. */}}
+{{- define "quorate.toolLabels" -}}
+app.kubernetes.io/name: "{{ include "quorate.name" . }}{{ if .Values.adoption.legacySelector }}-tools{{ end }}"
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* An object's metadata. Takes the root context, a suffix for the name, and optionally labels and annotations. */}}
 {{- define "quorate.metadata" -}}
-{{- $ := first . -}}
+{{- $ := first . }}
+{{- $optional := concat (slice . 2) (list dict dict) -}}
 name: {{ print (include "quorate.fullname" $) (index . 1) | quote }}
 namespace: {{ $.Release.Namespace | quote }}
 labels:
-  {{- $labels := include "quorate.selector" $ | fromYaml }}
+  {{- $labels := include "quorate.memberLabels" $ | fromYaml }}
   {{- $_ := set $labels "app.kubernetes.io/managed-by" $.Release.Service }}
   {{- $_ := set $labels "helm.sh/chart" (printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" | trunc 63) }}
-  {{- range slice . 2 }}{{ $labels = merge $labels . }}{{ end }}
-  {{- toYaml $labels | nindent 2 }}
+  {{- merge $labels (first $optional) $.Values.commonLabels | toYaml | nindent 2 }}
+{{- with merge (dict) (index $optional 1) $.Values.commonAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{/* The settings that a running cluster cannot change. */}}
@@ -91,7 +120,8 @@ labels:
 product={{ .Values.product }} domain={{ include "quorate.domain" . }} tls={{ .Values.tls.enabled }} auth.quorum={{ .Values.auth.quorum.enabled }}
 {{- end }}
 
-{{/* The ConfigMap that records what is installed. Its name depends on no value. A parent chart's alias changes .Chart.Name. */}}
+{{/* The ConfigMap that records what is installed. Its name depends on no value, only on the path from the parent chart. */}}
 {{- define "quorate.installedName" -}}
-{{ .Release.Name }}-{{ .Chart.Name | lower | replace "_" "-" }}-installed
+{{- $path := dir .Template.BasePath | splitList "/charts/" | rest | join "-" | default .Chart.Name }}
+{{- .Release.Name }}-{{ $path | lower | replace "_" "-" }}-installed
 {{- end }}

@@ -189,7 +189,7 @@ resources:
 - name: QUORATE_POD_SERVICE
   value: {{ include "quorate.domain" . }}
 - name: QUORATE_POD_SIZE_FILE
-  value: /etc/quorate/size/size
+  value: /etc/quorate/run/size
 - name: QUORATE_POD_REPLICAS_FILE
   value: /etc/quorate/installed/replicas
 - name: QUORATE_POD_DIR

@@ -53,6 +53,7 @@ quorate.backup.retention: {{ .Values.backup.retention }}
 {{/* zoo.cfg, with the escapes of Java's properties. */}}
 {{- define "quorate.zookeeper.config" -}}
 {{- $keys := include "quorate.zookeeper.defaults" . | fromYaml }}
+{{- range $key, $value := .State.inherited.config }}{{ $_ := set $keys $key $value }}{{ end }}
 {{- range $key, $value := .Values.extraConfig }}{{ $_ := set $keys $key $value }}{{ end }}
 {{- range $key, $value := $keys }}
 {{- $key }}={{ include "quorate.scalar" $value | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" }}{{ "\n" }}
@@ -61,10 +62,11 @@ quorate.backup.retention: {{ .Values.backup.retention }}
 
 {{/* The variables of files/jaas.sh, and the flags with which the server and zkCli.sh find its output. */}}
 {{- define "quorate.zookeeper.env" -}}
-{{- if include "quorate.hasJaas" . }}
-# Leaves JVMFLAGS to extraEnvVars.
+{{- $jaas := and (include "quorate.hasJaas" .) "-Djava.security.auth.login.config=/etc/quorate/jaas/jaas.conf -Dquorate.brace={" }}
+{{- with list $jaas .State.inherited.jvmFlags | compact }}
+# Leaves JVMFLAGS, which takes precedence, to extraEnvVars.
 - name: JAVA_TOOL_OPTIONS
-  value: "-Djava.security.auth.login.config=/etc/quorate/jaas/jaas.conf -Dquorate.brace={"
+  value: {{ join " " . | quote }}
 {{- end }}
 {{- with .Values.auth.client }}
 {{- if .enabled }}
@@ -104,5 +106,5 @@ zookeeper.sasl.client={{ .Values.auth.client.enabled }}
 {{ end }}
 
 {{- define "quorate.zookeeper.client" -}}
-zkCli.sh -client-configuration /etc/quorate/config/client.properties -server {{ include "quorate.host" . }}:{{ include "quorate.clientPort" . }}
+zkCli.sh -client-configuration /etc/quorate/config/client.properties -server {{ include "quorate.host" . }}:{{ include "quorate.servicePort" . }}
 {{- end }}

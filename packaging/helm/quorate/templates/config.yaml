@@ -1,3 +1,4 @@
+{{- include "quorate.resolve" . -}}
 # What is installed. Unlike the size, it changes only after the hooks have accepted an upgrade.
 apiVersion: v1
 kind: ConfigMap
@@ -5,7 +6,15 @@ metadata:
   {{- set (include "quorate.metadata" (list . "") | fromYaml) "name" (include "quorate.installedName" .) | toYaml | nindent 2 }}
 data:
   identity: {{ include "quorate.identity" . | quote }}
-  replicas: {{ .Values.replicaCount | quote }}
+  {{- with .Values.replicaCount }}
+  replicas: {{ quote . }}
+  {{- end }}
+  {{- with .State.inherited }}
+  inherited: | {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with .State.ignored }}
+  ignored: | {{- join "\n" . | nindent 4 }}
+  {{- end }}
 {{- if eq .Values.product "zookeeper" }}
 ---
 apiVersion: v1
@@ -25,6 +34,17 @@ metadata:
 type: Opaque
 data: {{- trim . | nindent 2 }}
 {{- end }}
+{{- if and .Values.auth.rbac.rootPassword (not .Chart.IsRoot) }}
+---
+# Parent charts read the password from the Secret that Bitnami's chart creates.
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "quorate.metadata" (list . "") | nindent 2 }}
+type: Opaque
+data:
+  etcd-root-password: {{ regexReplaceAll "[\r\n]+$" .Values.auth.rbac.rootPassword "" | b64enc | quote }}
+{{- end }}
 {{- if .Values.tls.certManager.issuerRef }}
 ---
 apiVersion: cert-manager.io/v1
@@ -35,12 +55,13 @@ spec:
   secretName: {{ include "quorate.tlsSecret" . }}
   issuerRef: {{- toYaml .Values.tls.certManager.issuerRef | nindent 4 }}
   privateKey:
-    algorithm: ECDSA
-    size: 256
+    {{- .Values.tls.certManager.privateKey | default (dict "algorithm" "ECDSA" "size" 256) | toYaml | nindent 4 }}
     encoding: PKCS8
     rotationPolicy: Always
   usages: [digital signature, server auth, client auth]
-  # There is no common name, which etcd would take for a user.
+  {{- with .Values.tls.certManager.commonName }}
+  commonName: {{ quote . }}
+  {{- end }}
   dnsNames:
     {{- $name := include "quorate.fullname" . }}
     - "*.{{ include "quorate.domain" . }}"

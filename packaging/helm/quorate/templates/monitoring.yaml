@@ -1,3 +1,4 @@
+{{- include "quorate.resolve" . -}}
 {{- with .Values.metrics.serviceMonitor }}
 {{- if .enabled }}
 ---

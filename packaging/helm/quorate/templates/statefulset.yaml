@@ -1,5 +1,5 @@
+{{- include "quorate.resolve" . -}}
 {{- $name := include "quorate.fullname" . }}
-{{- $global := .Values.global | default dict }}
 {{- $scheme := include "quorate.scheme" . | upper -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -17,7 +17,7 @@ spec:
   # The template does not depend on replicaCount, so scaling restarts no pod.
   template:
     metadata:
-      labels: {{- merge (include "quorate.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      labels: {{- merge (include "quorate.memberLabels" . | fromYaml) .Values.podLabels .Values.commonLabels | toYaml | nindent 8 }}
       {{- $annotations := deepCopy .Values.podAnnotations }}
       {{- if eq .Values.product "zookeeper" }}
       {{- $config := list (include "quorate.zookeeper.config" .) (include "quorate.passwords" .) (.Files.Get "files/jaas.sh") }}
@@ -29,8 +29,9 @@ spec:
     spec:
       {{- include "quorate.podSettings" . | nindent 6 }}
       serviceAccountName: {{ quote $name }}
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       {{- $affinity := deepCopy .Values.affinity }}
-      {{- if not (hasKey $affinity "podAntiAffinity") }}
+      {{- if and .Values.podAntiAffinityPreset (not (hasKey $affinity "podAntiAffinity")) }}
       {{- $term := dict "topologyKey" "kubernetes.io/hostname" }}
       {{- $_ := set $term "labelSelector" (dict "matchLabels" (include "quorate.selector" . | fromYaml)) }}
       {{- $soft := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) }}
@@ -48,19 +49,47 @@ spec:
           labelSelector:
             matchLabels: {{- include "quorate.selector" . | nindent 14 }}
         {{- end }}
+      {{- if .Values.volumePermissions.enabled }}
+      # Kubernetes does not apply fsGroup to a hostPath volume.
+      initContainers:
+        - name: volume-permissions
+          image: {{ include "quorate.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- with .Values.podSecurityContext }}
+          command: [chown, -hR, "{{ int64 .runAsUser }}:{{ int64 .fsGroup }}", /data]
+          {{- end }}
+          securityContext:
+            runAsUser: 0
+            runAsNonRoot: false
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL], add: [CHOWN, DAC_OVERRIDE]}
+          {{- include "quorate.toolResources" . | nindent 10 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+      {{- end }}
       containers:
         - name: {{ .Values.product }}
           {{- include "quorate.containerSettings" . | nindent 10 }}
-          {{- if eq .Values.product "etcd" }}
-          command: [quorate, pod, etcd]
-          {{- else if include "quorate.hasJaas" . }}
+          # The size file is a link, so that the preStop hook can replace it.
           command:
             - bash
-            - -c
-            - {{ include "quorate.zookeeper.writeJaas" . }} && exec quorate pod zookeeper /etc/quorate/config/zoo.cfg
-          {{- else }}
-          command: [quorate, pod, zookeeper, /etc/quorate/config/zoo.cfg]
-          {{- end }}
+            - -ec
+            - |
+              ln -sf /etc/quorate/size/size "$QUORATE_POD_SIZE_FILE"
+              {{- if include "quorate.hasJaas" . }}
+              {{ include "quorate.zookeeper.writeJaas" . }}
+              {{- end }}
+              exec quorate pod {{ ternary "etcd" "zookeeper /etc/quorate/config/zoo.cfg" (eq .Values.product "etcd") }}
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - bash
+                  - -c
+                  - | {{- .Files.Get "files/pre-stop.sh" | trim | nindent 20 }}
+                  - pre-stop
+                  - {{ quote .Values.shutdownDelaySeconds }}
           env:
             {{- include "quorate.memberEnv" . | nindent 12 }}
             {{- with .Values.extraEnvVars }}
@@ -91,6 +120,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 8
+            terminationGracePeriodSeconds: 30
           # An election does not last long enough to take a pod out of the Service.
           readinessProbe:
             httpGet: {path: /readyz, port: pod, scheme: {{ $scheme }}}
@@ -110,6 +140,8 @@ spec:
             - name: installed
               mountPath: /etc/quorate/installed
               readOnly: true
+            - name: quorate-run
+              mountPath: /etc/quorate/run
             - name: tmp
               mountPath: /tmp
             {{- include "quorate.credentialMounts" . | trim | nindent 12 }}
@@ -127,6 +159,8 @@ spec:
         - name: installed
           configMap:
             name: {{ include "quorate.installedName" . | quote }}
+        - name: quorate-run
+          emptyDir: {medium: Memory}
         - name: tmp
           emptyDir: {}
         {{- include "quorate.credentialVolumes" . | trim | nindent 8 }}
@@ -138,17 +172,26 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-  # Kubernetes rejects any change to this template, so it has no labels. It equals Bitnami's.
+  # Kubernetes rejects any change to this template, so it lacks the chart's labels. It equals Bitnami's.
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
         name: data
+        {{- with .Values.persistence.labels }}
+        labels: {{- toYaml . | nindent 10 }}
+        {{- end }}
+        {{- with .Values.persistence.annotations }}
+        annotations: {{- toYaml . | nindent 10 }}
+        {{- end }}
       spec:
-        accessModes: [ReadWriteOnce]
+        accessModes: {{ toJson .Values.persistence.accessModes }}
+        {{- with .Values.persistence.selector }}
+        selector: {{- toYaml . | nindent 10 }}
+        {{- end }}
         resources:
           requests:
             storage: {{ quote .Values.persistence.size }}
-        {{- with $global.storageClass | default .Values.persistence.storageClass | default $global.defaultStorageClass }}
+        {{- with include "quorate.storageClass" . }}
         storageClassName: {{ ternary "" . (eq . "-") | quote }}
         {{- end }}

@@ -1,3 +1,5 @@
+{{- include "quorate.resolve" . -}}
+{{- if .Values.replicaCount }}
 # `helm test`: every pod is a ready voter, and a client can commit a write through the Service. The write is a lease or
 # a session, so the test changes no key or node.
 apiVersion: v1
@@ -5,12 +7,9 @@ kind: Pod
 metadata:
   name: {{ include "quorate.fullname" . }}-test
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "quorate.releaseLabels" . | nindent 4 }}
-    app.kubernetes.io/component: test
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation
+  {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
+  {{- $metadata := include "quorate.toolMetadata" (list . "test") | fromYaml }}
+  {{- merge (dict "annotations" $hook) $metadata (dict "annotations" .Values.commonAnnotations) | toYaml | nindent 2 }}
 spec:
   {{- include "quorate.podSettings" . | nindent 2 }}
   restartPolicy: Never
@@ -45,3 +44,4 @@ spec:
   {{- with include "quorate.credentialVolumes" . }}
   volumes: {{- trim . | nindent 4 }}
   {{- end }}
+{{- end }}

@@ -1,7 +1,8 @@
+{{- include "quorate.resolve" . -}}
 {{- /* Rejects the combinations of values that values.schema.json cannot explain. Renders nothing. */}}
 {{- $v := .Values }}
 {{- $name := include "quorate.fullname" . }}
-{{- $errors := list }}
+{{- $errors := .State.errors }}
 
 {{- /* Kubernetes appends 11 characters to a StatefulSet's name in a label of at most 63. */}}
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) }}
@@ -35,7 +36,7 @@
 {{- if and (not .enabled) (or .existingSecret .certManager.issuerRef .clientAuth) }}
 {{- $errors = append $errors "tls has settings, but is not enabled: set tls.enabled=true, or remove them" }}
 {{- end }}
-{{- if and (or .certManager.issuerRef .certManager.extraDnsNames) (not .certManager.issuerRef.name) }}
+{{- if and (values .certManager | compact) (not .certManager.issuerRef.name) }}
 {{- $errors = append $errors "tls.certManager needs an issuer: set tls.certManager.issuerRef.name" }}
 {{- end }}
 {{- end }}
@@ -44,6 +45,9 @@
 {{- with $v.auth.rbac }}
 {{- if and .create (eq (empty .rootPassword) (empty .existingSecret)) }}
 {{- $errors = append $errors "auth.rbac.create needs a password: set either auth.rbac.rootPassword or auth.rbac.existingSecret" }}
+{{- end }}
+{{- if not (or .create $v.tls.clientAuth (dig "allowNoneAuthentication" true .)) }}
+{{- $errors = append $errors "auth.rbac.allowNoneAuthentication=false needs authentication: set auth.rbac.create=true" }}
 {{- end }}
 {{- if and (not .create) (or .rootPassword .existingSecret) }}
 {{- $errors = append $errors "auth.rbac has a password, but is not enabled: set auth.rbac.create=true, or remove the password" }}
@@ -60,7 +64,9 @@
 {{- $password := get $auth (print $role "Password") }}
 {{- $users := regexSplit "[,; ]+" $auth.serverUsers -1 | compact }}
 {{- $passwords := regexSplit "[,; ]+" $auth.serverPasswords -1 | compact }}
-{{- if not $auth.enabled }}
+{{- if and (eq $v.product "etcd") (eq $key "client") $auth.existingSecret }}
+{{- $errors = append $errors "auth.client.existingSecret does not apply to product=etcd: name the certificate's Secret in tls.existingSecret" }}
+{{- else if not $auth.enabled }}
 {{- if or $user $password $users $passwords $auth.existingSecret }}
 {{- $errors = append $errors (printf "auth.%s has settings, but is not enabled: set auth.%[1]s.enabled=true, or remove them" $key) }}
 {{- end }}
@@ -91,6 +97,11 @@
 {{- if and (or $v.backup.existingSecret $v.backup.existingClaim) (not (or $v.backup.url $v.restore.url)) }}
 {{- $errors = append $errors "backup has settings, but no archive: set backup.url, or remove them" }}
 {{- end }}
+{{- with $v.networkPolicy }}
+{{- if and .enabled (not (or .allowExternalEgress .extraEgress)) (or (hasPrefix "s3:" $v.backup.url) (hasPrefix "s3:" $v.restore.url)) }}
+{{- $errors = append $errors "networkPolicy.allowExternalEgress=false blocks S3: allow it in networkPolicy.extraEgress" }}
+{{- end }}
+{{- end }}
 {{- if and $v.restore.toTime (not $v.restore.url) }}
 {{- $errors = append $errors "restore.toTime needs an archive: set restore.url" }}
 {{- end }}
@@ -120,24 +131,39 @@
 {{- $errors = append $errors (printf "extraConfig sets %s, which the chart controls: remove it" $key) }}
 {{- end }}
 {{- end }}
-{{- range $key, $_ := include "quorate.selector" . | fromYaml }}
-{{- if hasKey $v.podLabels $key }}
+{{- range $key, $value := include "quorate.memberLabels" . | fromYaml }}
+{{- if ne (dig $key $value $v.podLabels) $value }}
 {{- $errors = append $errors (printf "podLabels sets %s, which selects the pods: remove it" $key) }}
 {{- end }}
+{{- end }}
+{{- $reserved := concat (include "quorate.peerPorts" . | fromYaml | values) (list 2390 2391 (include "quorate.metricsPort" .)) }}
+{{- if has (include "quorate.clientPort" .) (toStrings $reserved) }}
+{{- $errors = append $errors (printf "containerPorts sets %s, which the chart uses: choose another port" (include "quorate.clientPort" .)) }}
+{{- end }}
+{{- if ge (int $v.shutdownDelaySeconds) (int $v.terminationGracePeriodSeconds) }}
+{{- $errors = append $errors "shutdownDelaySeconds leaves no time for the shutdown: raise terminationGracePeriodSeconds" }}
+{{- end }}
+{{- if and $v.volumePermissions.enabled (not $v.podSecurityContext.enabled) }}
+{{- $errors = append $errors "volumePermissions.enabled needs a user: set podSecurityContext.enabled=true" }}
 {{- end }}
 
 {{- /*
   Changes that the running cluster would not survive. `helm template` looks up nothing. There, the Job in check.yaml
   compares the identity, and an adoption with the wrong size or TLS setting stops before it has replaced a second pod.
 */}}
-{{- with dig "data" "identity" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "quorate.installedName" .)) }}
+{{- with .State.installed.identity }}
 {{- if ne . (include "quorate.identity" $) }}
 {{- $errors = append $errors (printf "a running cluster cannot change from %q to %q: restore the previous values, or install another release from a backup" . (include "quorate.identity" $)) }}
 {{- end }}
-{{- else }}
+{{- if and $v.replicaCount (not $.State.installed.replicas) }}
+{{- $size := dig "data" "size" 0 (lookup "v1" "ConfigMap" $.Release.Namespace (print $name "-size")) | int }}
+{{- if lt (int $v.replicaCount) $size }}
+{{- $errors = append $errors (printf "the cluster was stopped with %d members: set replicaCount=%[1]d, and scale down afterwards" $size) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if .Release.IsUpgrade }}
 {{- $errors = concat $errors (include "quorate.adoptionErrors" . | splitList "\n" | compact) }}
-{{- end }}
 {{- end }}
 
 {{- if $errors }}

@@ -3,7 +3,7 @@ replicaCount: 5
 image: {registry: registry.example, tag: "1.10", pullSecrets: ["1"]}
 global: {imagePullSecrets: [{name: parent}], unrelated: true}
 persistence: {size: 1Ti, storageClass: "-"}
-tls: {enabled: true, clientAuth: true, certManager: {issuerRef: {name: ca}, extraDnsNames: ["*.example.org"]}}
+tls: {enabled: true, clientAuth: true, certManager: {issuerRef: {name: ca}, commonName: "7", extraDnsNames: ["*.example.org"]}}
 auth:
   rbac: {create: true, rootPassword: "a \"b\" 'c' $(D) ${e} \\ f\n{{ g }} #"}
   token: {privateKey: {existingSecret: "2"}}
@@ -17,8 +17,14 @@ metrics:
   prometheusRule: {enabled: true}
   dashboard: {enabled: true}
 podAntiAffinityPreset: hard
-podAnnotations: {port: "2381", enabled: "true"}
-podLabels: {team: "007"}
+podAnnotations: {port: "2381", enabled: "true", linkerd.io/inject: disabled}
+podLabels: {team: "007", sidecar.istio.io/inject: "true"}
+commonLabels: {owner: "8"}
+commonAnnotations: {contact: "9"}
+preUpgradeJob: {podLabels: {tier: "10"}, podAnnotations: {audit: "no"}}
+adoption: {legacySelector: true}
+service: {type: LoadBalancer, nodePorts: {client: "32379"}, loadBalancerSourceRanges: [192.0.2.0/24]}
+networkPolicy: {allowExternal: false, allowExternalEgress: false, extraEgress: [{ports: [{port: 443}]}]}
 nodeSelector: {disk: "no"}
 tolerations: [{key: dedicated, operator: Exists}]
 priorityClassName: "6"
