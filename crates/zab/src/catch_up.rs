@@ -51,12 +51,27 @@ impl Follower<'_> {
         if to < self.applier.applied_or_applying() || to < self.log.committed() || !self.log.history().contains(to) {
             return self.request_snapshot(to);
         }
+        // Check before truncating, because the entries may be committed. If the leader's last transaction is from a later epoch
+        // than the local log, it may follow a valid TRUNC, so only NEWLEADER can check it.
+        if self.leader_last_at_election().is_some_and(|voted| to < voted && voted.epoch <= last.epoch) {
+            return self.request_snapshot(to);
+        }
         self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Truncate { to } });
         if to < last {
             self.log.truncate(to);
             self.ensemble.truncate_reconfigs(self.log, to, last);
         }
         Ok(())
+    }
+
+    /// The leader's last transaction according to the winning vote, which DIFF and TRUNC must reach. A Java leader whose
+    /// maxCommittedLog has moved backwards can stop short of it (ZOOKEEPER-3598).
+    ///
+    /// `None` if the vote names no transaction, and after a snapshot request: a stale vote must not prevent synchronization.
+    fn leader_last_at_election(&self) -> Option<Position> {
+        let vote = self.ballot.vote;
+        let position = Position::from_zxid(u64::try_from(vote.zxid).ok()?);
+        (position.index > 0 && !vote.is_for_successor() && !self.following.wants_snapshot).then_some(position)
     }
 
     /// Handles a fully received SNAP. Installation is deferred until NEWLEADER.
@@ -202,6 +217,9 @@ impl Follower<'_> {
             self.following.to_ack = self.following.uncommitted.clone();
         }
         let Some(position) = self.following.snapshot else {
+            if self.leader_last_at_election().is_some_and(|voted| self.log.last() < voted) {
+                return self.request_snapshot(self.log.last());
+            }
             self.persist_epoch();
             return Ok(());
         };

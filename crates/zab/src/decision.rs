@@ -118,11 +118,12 @@ pub enum Decision {
         /// The synchronization mode.
         sync: SyncMode,
     },
-    /// This server requested a snapshot, because TRUNC would remove applied transactions, or because its history is corrupt.
+    /// This server requested a snapshot, because TRUNC would remove applied transactions, because DIFF or TRUNC ends before
+    /// the zxid in the leader's vote, or because its history is corrupt.
     WantsSnapshot {
         /// The leader.
         leader: NodeId,
-        /// The last transaction that TRUNC would keep; zero if the history is corrupt.
+        /// The last transaction that DIFF or TRUNC would keep; zero if the history is corrupt.
         cut: Position,
         /// The last transaction that its state machine has applied.
         applied: Position,

@@ -31,7 +31,7 @@ pub(crate) struct Following {
     pub(crate) stage: Stage,
     /// Number of failed connection attempts.
     attempts: u32,
-    /// Set if the log cannot be truncated as the leader requested.
+    /// Set if the DIFF or TRUNC that the leader sent was unusable.
     pub(crate) wants_snapshot: bool,
     /// The leader's epoch.
     pub(crate) epoch: u64,
