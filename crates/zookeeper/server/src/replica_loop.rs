@@ -53,6 +53,8 @@ pub(crate) struct ReplicaLoop {
     ttl_detector: UnsupportedTtlNodeDetector,
     metrics_tracker: MetricsTransitionTracker,
     quota_warnings: QuotaWarnings,
+    /// The tree's first digest mismatch, once it has been logged.
+    logged_mismatch: Option<Position>,
     /// See [`MessageFromProtocol::MembershipChanged`].
     moved_by: Option<Position>,
     backup: Option<archive::Recorder>,
@@ -90,6 +92,7 @@ impl ReplicaLoop {
             ttl_detector: UnsupportedTtlNodeDetector::default(),
             metrics_tracker: MetricsTransitionTracker::default(),
             quota_warnings: QuotaWarnings::default(),
+            logged_mismatch: None,
             moved_by: None,
             backup,
         }
@@ -136,6 +139,7 @@ impl ReplicaLoop {
         replica_loop::apply(self)?;
         let status = self.core.replica.borrow().status();
         self.metrics_tracker.on_applied(&mut self.core.metrics(), status.role, status.applied);
+        self.log_first_digest_mismatch();
         if self.core.serving() {
             self.ttl_detector.check(&self.core.tree())?;
         }
@@ -145,6 +149,20 @@ impl ReplicaLoop {
         }
         let must_move = |reconfig| replica_loop::must_move(reconfig, status.applied, self.core.serving());
         if self.moved_by.is_some_and(must_move) { Err(FatalError::AddressChanged) } else { Ok(()) }
+    }
+
+    fn log_first_digest_mismatch(&mut self) {
+        let (_, first) = self.core.tree().digest_mismatches();
+        if first != self.logged_mismatch
+            && let Some(position) = first
+        {
+            error!(
+                "First digest mismatch on txn: 0x{:x}. This server's data differs from the leader's, and either may be wrong. \
+                 Compare zk_digest_mismatches_count on all servers",
+                position.zxid()
+            );
+        }
+        self.logged_mismatch = first;
     }
 
     fn on_timer(&mut self) {
