@@ -8,29 +8,18 @@ import itertools
 import re
 import subprocess
 import time
+import urllib.request
 from pathlib import Path
 
-from clients import Credentials
-from harness.control_plane import PEERS, ROOT
-from harness.images import Image
+from clients import TIMEOUT, Credentials
+from harness.programs import PEERS, ROOT
 from release import CHART, WAIT
 from writers import Writers
 
 ORIGINAL = Path(__file__).with_name("bitnami_release")
 MANUAL = (ROOT / "docs/kubernetes-bitnami.md").read_text()
 PASSWORD = "secret"
-
-
-def image(product, files):
-    script = ORIGINAL / f"{product}.sh"
-    scripts = {"/run.sh": script, f"/opt/bitnami/scripts/{product}/healthcheck.sh": script}
-    return Image(files=scripts | {f"/peers/{name}": PEERS / path for name, path in files.items()}, entrypoint=["/run.sh"])
-
-
-IMAGES = {
-    "bitnami/etcd": image("etcd", {"etcd": "etcd-3.5.16/etcd", "etcdctl": "etcdctl-3.5.16/etcdctl"}),
-    "bitnami/zookeeper": image("zookeeper", {"java": "java", "zookeeper": "zookeeper-3.9.3"}),
-}
+QUOTA_BYTES = 4 << 30
 
 
 def adopt(release):
@@ -64,10 +53,32 @@ def adopt_one(release):
     release.verify()
 
 
-def install_original(release, size):
+def adopt_old(release):
+    """Before version 9, Bitnami's etcd chart had no component label. Both Services keep their pods, and the quota is kept."""
+    quota = {"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(QUOTA_BYTES)}
+    install_original(release, 3, omitComponent=True, extraEnvVars=[quota])
+    members = release.members()
+    assert_rejected(release, "needs persistence.size=8Gi", persistence={"size": "10Gi"})
+    verify(release, is_quorate=False)
+
+    with measure_pause(release, "adoption"):
+        convert(release)
+    assert release.members() == members, "the membership changed"
+
+    # A later upgrade no longer sees Bitnami's StatefulSet.
+    release.values["replicaCount"] = 1
+    upgrade(release)
+    release.wait_for_surplus_pods()
+    release.verify()
+    with urllib.request.urlopen(f"http://{release.address()}:{release.client_port}/metrics", timeout=TIMEOUT) as response:
+        reported = re.search(rb"^etcd_server_quota_backend_bytes (\S+)", response.read(), re.MULTILINE)[1]
+    assert float(reported) == QUOTA_BYTES, f"the quota has changed to {reported.decode()}"
+
+
+def install_original(release, size, **values):
     """Returns the values of the original release."""
     namespace = release.namespace
-    namespace.cluster.images |= IMAGES
+    load_image(namespace.cluster.images, release.product)
     if release.product == "etcd":
         key = subprocess.run(["openssl", "genrsa", "2048"], capture_output=True, text=True, check=True).stdout
         secrets = {"": {"etcd-root-password": PASSWORD}, "-jwt-token": {"jwt-token.pem": key}}
@@ -76,7 +87,7 @@ def install_original(release, size):
             "-client-auth": dict.fromkeys(["client-password", "server-password"], PASSWORD),
             "-quorum-auth": dict.fromkeys(["quorum-learner-password", "quorum-server-password"], "other"),
         }
-    original = {"product": release.product, "replicaCount": size, "secrets": secrets}
+    original = {"product": release.product, "replicaCount": size, "secrets": secrets} | values
     namespace.helm("install", release.name, ORIGINAL, *WAIT, values=original)
     release.values["replicaCount"] = size
     release.credentials = Credentials(user="root" if release.product == "etcd" else "app", password=PASSWORD)
@@ -96,9 +107,32 @@ def install_original(release, size):
     return original
 
 
+def load_image(images, product):
+    script = ORIGINAL / f"{product}.sh"
+    files = {"/run.sh": script, f"/opt/bitnami/scripts/{product}/healthcheck.sh": script}
+    if product == "etcd":
+        files |= {f"/peers/{name}": PEERS / f"{name}-3.5.16/{name}" for name in ["etcd", "etcdctl"]}
+    else:
+        java = PEERS / "java"
+        zookeeper = PEERS / "zookeeper-3.9.3"
+        paths = [java / "bin/java", *java.glob("conf/**/*"), *java.glob("lib/**/*")]
+        files |= {f"/peers/java/{path.relative_to(java)}": path for path in paths if path.is_file()}
+        for name in ["classpath", *(zookeeper / "classpath").read_text().split()]:
+            files[f"/peers/zookeeper/{name}"] = zookeeper / name
+        files |= images.missing_libraries(java / "bin/java", java / "lib/server/libjvm.so")
+    images.derive(f"bitnami/{product}:1", files, entrypoint=["/run.sh"])
+
+
 def assert_rejected(release, expected, **values):
+    before = specifications(release)
     status, output = upgrade(release, check=False, **values)
     assert status != 0 and expected in output, f"the upgrade with {values} was not rejected:\n{output}"
+    assert specifications(release) == before, f"the rejected upgrade with {values} changed the release"
+
+
+def specifications(release):
+    kinds = "statefulsets,services,configmaps,secrets,networkpolicies,poddisruptionbudgets"
+    return release.namespace.kubectl("get", kinds, "--output=jsonpath={range .items[*]}{.metadata.name}{.spec}{.data}{end}")
 
 
 def convert(release):
@@ -142,7 +176,8 @@ def restart(release, pods):
 def values_file(release, marker):
     """Writes the manual's YAML block that contains `marker`."""
     (block,) = [block for block in re.findall(r"```yaml\n(.*?)```", MANUAL, re.DOTALL) if marker in block]
-    path = release.namespace.cluster.directory / "manual.yaml"
+    path = release.namespace.directory / "manual.yaml"
+    block = re.sub(r"registry.example/\S+", release.namespace.cluster.images.name, block)
     path.write_text(block.replace("store-", f"{release.name}-"))
     return path
 
@@ -166,4 +201,5 @@ def measure_pause(release, step):
     started = time.monotonic()
     yield
     times = sorted(write.finished for write in release.writers.since(started))
-    release.note += f"{step} paused writes for {max(later - earlier for earlier, later in itertools.pairwise(times)):.1f} s. "
+    pause = max(later - earlier for earlier, later in itertools.pairwise(times))
+    release.notes.append(f"{step} paused writes for {pause:.1f} s")

@@ -10,8 +10,8 @@ import sys
 import threading
 from pathlib import Path
 
-from harness.control_plane import PEERS
 from harness.network import host_port
+from harness.programs import PEERS
 
 os.environ |= {"GRPC_ENABLE_FORK_SUPPORT": "0", "GRPC_VERBOSITY": "NONE"}
 # kazoo would parse the system's CAs for every connection.

@@ -22,10 +22,12 @@ def reject(release):
 
 def run_check(release, values):
     """Applies the first hook as Argo CD does. Returns the Job's exit status and log."""
-    namespace, known = release.namespace, len(release.namespace.history())
+    namespace = release.namespace
+    known = len(namespace.history)
     namespace.apply(namespace.helm("template", release.name, CHART, "--show-only=templates/check.yaml", values=values))
-    (pod,) = namespace.wait("the Job's pod", lambda: namespace.history()[known:])
-    (container,) = pod.containers
-    namespace.wait("the Job to end", lambda: container.is_finished)
+    (pod,) = namespace.wait("the Job's pod", lambda: list(namespace.history.values())[known:])
+
+    status = namespace.wait_for_exit(pod["metadata"]["name"])
+    log = namespace.logs(pod["metadata"]["name"])
     namespace.kubectl("delete", "jobs", "--all")
-    return container.exit_code, container.log.read_text()
+    return status, log

@@ -2,18 +2,19 @@
 
 import base64
 import contextlib
-import signal
 import ssl
 
 import clients
 from certificates import Authority
-from harness.control_plane import ROOT
-from writers import Writers
+from harness.programs import ROOT
+from writers import PODS_MAX, Writers
 
 CHART = ROOT / "packaging/helm/quorate"
 WAIT = ["--wait", "--timeout=5m"]
 # Has the characters that a shell, a JAAS file or Kubernetes would interpret.
 PASSWORD = 'se cret"$(HOME)${x}\\'
+# With the default requests, a node with two cores would fit only six releases.
+SMALL_RESOURCES = {"requests": {"cpu": "1m", "memory": "32Mi"}}
 
 
 class Release:
@@ -22,11 +23,12 @@ class Release:
         self.fullname = f"{name}-{product}"
         self.client_port = 2379 if product == "etcd" else 3181 if is_secure else 2181
         self.values = {} if product == "etcd" else {"product": product}
+        self.values["resources"] = SMALL_RESOURCES
         self.credentials, self.writers = clients.Credentials(), None
         # Names that every member must have, besides those of the writers, and names of the writers that may be lost.
         self.inherited, self.excused = set(), set()
-        # A figure for the summary.
-        self.note = ""
+        # Measurements for the summary.
+        self.notes = []
         if is_secure:
             self.secure()
 
@@ -57,18 +59,19 @@ class Release:
             "ca.crt": b"".join(it.cert.read_bytes() for it in trusted),
         }
         data = {name: base64.b64encode(content).decode() for name, content in files.items()}
-        self.namespace.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": f"{self.name}-tls"}, "data": data})
+        self.namespace.put("secrets", f"{self.name}-tls", data=data)
         return ssl.PEM_cert_to_DER_cert(cert.read_text())
 
-    def install(self, **values):
+    def install(self, chart=CHART, **values):
         self.values |= values
-        self.namespace.helm("install", self.name, CHART, *WAIT, values=self.values or None)
+        self.namespace.helm("install", self.name, chart, *WAIT, values=self.values or None)
         self.writers = Writers(self)
         self.verify()
 
     def upgrade(self, **values):
         self.values |= values
-        self.namespace.helm("upgrade", self.name, CHART, *WAIT, values=self.values)
+        # The validation takes half of Helm's CPU time, and `install` covers it.
+        self.namespace.helm("upgrade", self.name, CHART, *WAIT, "--disable-openapi-validation", values=self.values)
 
     def test(self):
         self.namespace.helm("test", self.name, "--timeout=2m")
@@ -76,10 +79,6 @@ class Release:
     def stop_writers(self):
         if self.writers:
             self.writers.stop()
-
-    def uninstall(self):
-        self.stop_writers()
-        self.namespace.helm("uninstall", self.name, *WAIT)
 
     def verify(self):
         """Waits until exactly the pods are the voters and accept writes. Then every member must have every acknowledged write."""
@@ -92,7 +91,7 @@ class Release:
         for pod in pods:
             lost = sorted(names - self.retry(f"the data of {pod}", lambda pod=pod: [self.request(pod, "read")])[0])
             assert not lost, f"{pod} lacks {len(lost)} of {len(names)} acknowledged writes: {lost[:10]}"
-        restarted = [it.name for it in self.namespace.history() if any(container.starts > 1 for container in it.containers)]
+        restarted = self.namespace.restarted()
         assert not restarted, f"containers have restarted in {restarted}"
         self.namespace.event(f"verified {len(names)} writes at {len(pods)} members")
 
@@ -102,20 +101,20 @@ class Release:
     def lose_volumes(self, *pods):
         """Kills the pods, and deletes them and their claims. Returns when the StatefulSet has replaced them."""
         self.namespace.event(f"lose the volumes of {', '.join(pods)}")
-        old, api = self.uids(pods), self.namespace.cluster.api
-        prefix = f"/api/v1/namespaces/{self.namespace.name}"
         for pod in pods:
-            api.request("DELETE", f"{prefix}/persistentvolumeclaims/data-{pod}")
+            self.namespace.api.request("DELETE", f"{self.namespace.path}/persistentvolumeclaims/data-{pod}")
         self.crash(*pods)
-        for pod in pods:
-            api.request("DELETE", f"{prefix}/pods/{pod}")
-        self.namespace.wait("new pods", lambda: all(new not in [None, *old] for new in self.uids(pods)))
 
     def crash(self, *pods):
-        """Kills the containers for good, as the failure of their nodes would."""
-        for container in [self.namespace.container(pod) for pod in pods]:
-            container.restart_policy = "Never"
-            container.signal(signal.SIGKILL)
+        """Kills and deletes the pods. Returns when the StatefulSet has replaced them."""
+        old = self.uids(pods)
+        self.namespace.freeze(*pods)
+        self.namespace.delete_now(*pods)
+        self.namespace.wait("new pods", lambda: all(new not in [None, *old] for new in self.uids(pods)))
+
+    def wait_for_surplus_pods(self):
+        surplus = self.pods(PODS_MAX)[len(self.pods()) :]
+        self.namespace.wait("the surplus pods to be deleted", lambda: not any(self.uids(surplus)))
 
     def pods(self, count=None):
         return [f"{self.fullname}-{ordinal}" for ordinal in range(count or self.values.get("replicaCount", 3))]
@@ -158,4 +157,4 @@ class Release:
                 self.namespace.event(f"waiting for {what}: {' '.join(repr(error).split())[:200]}")
                 return None
 
-        return self.namespace.wait(what, attempt, timeout=90)
+        return self.namespace.wait(what, attempt, timeout=180, interval=2)

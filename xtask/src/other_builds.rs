@@ -14,6 +14,9 @@ use std::process::Command;
 /// The released commits, and whether each opens the data directories of this one without a conversion.
 const RELEASES: [(&str, bool); 4] = [("25df464", false), ("4d11ca59", false), ("b7e96573", true), ("75898aa7", true)];
 
+/// The commit of the latest release.
+pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1].0;
+
 /// Upgrades clusters of the latest `count` releases.
 pub(crate) fn upgrades(count: usize, binary: impl Fn() -> Result<PathBuf, String>) -> Stages {
     let mut stages = Stages::default();
@@ -48,7 +51,7 @@ fn test_with(own: &Path, other: &Path, opens_our_data: bool) -> Result<TestResul
 }
 
 /// Returns an unoptimized binary of `commit`, and builds it if necessary.
-fn build_commit(commit: &str) -> Result<PathBuf, String> {
+pub(crate) fn build_commit(commit: &str) -> Result<PathBuf, String> {
     let dir = work_dir()?;
     let binary = dir.join(commit);
     if !binary.is_file() {

@@ -16,7 +16,7 @@
 //!
 //! Each Java program's directory has a `classpath` file with one relative jar path per line. Small drivers for client libraries
 //! are also built here: for Curator and, for `prove`, the Rust crates etcd-client and zookeeper-client. Only `prove` fetches
-//! [`clickhouse`], [`flink`], and the programs of [`conda`] other than Helm.
+//! [`clickhouse`], [`containerd`], [`flink`], and the programs of [`conda`] other than Helm.
 
 mod apt;
 mod archive;
@@ -24,6 +24,7 @@ mod chromium;
 pub(crate) mod clickhouse;
 pub(crate) mod client;
 pub(crate) mod conda;
+pub(crate) mod containerd;
 mod etcd;
 pub(crate) mod flink;
 mod java;

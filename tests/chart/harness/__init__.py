@@ -1,7 +1,7 @@
-"""A Kubernetes cluster on one machine, for testing the Helm chart. It needs root, iproute2 and openssl.
+"""A Kubernetes cluster with one node, for testing the Helm chart. It needs root, iproute2, nftables and openssl.
 
-etcd, kube-apiserver, kube-controller-manager, kube-scheduler, Helm and kubectl are the real programs. This package stands in
-for the kubelet, the container runtime, the volume provisioner, kube-proxy, the network plugin and the cluster DNS.
+The control plane, the kubelet, kube-proxy, containerd, runc, the CNI plugins, CoreDNS, Helm and kubectl are the real programs.
+This package adds a volume provisioner and the enforcement of NetworkPolicies, which none of them provides.
 
-Start with `cluster.Cluster`.
+Start with `cluster.Cluster`, in a process that runs under `isolate.sh`.
 """

@@ -2,7 +2,6 @@
 
 import http.client
 import json
-import re
 import ssl
 import threading
 import time
@@ -42,7 +41,7 @@ class Api:
             return None
         if response.status >= 300:
             raise ApiError(response.status, f"{method} {path}: {text.decode()}")
-        return json.loads(text) if text.startswith(b"{") else text
+        return json.loads(text) if response.getheader("Content-Type") == "application/json" else text
 
     def connect(self, timeout=None):
         return http.client.HTTPSConnection(*self.address, context=self.context, timeout=timeout)
@@ -57,10 +56,9 @@ class Api:
 class Informer:
     """A cache of all objects of one kind, by namespace and name. `objects` is replaced on each change, never modified."""
 
-    def __init__(self, api, path, spawn):
-        self.api, self.path = api, path
+    def __init__(self, api, path, on_change):
+        self.api, self.path, self.on_change = api, path, on_change
         self.objects = {}
-        spawn(self.follow)
 
     def get(self, namespace, name):
         return self.objects.get((namespace, name))
@@ -72,7 +70,10 @@ class Informer:
         while True:
             listing = self.api.get(self.path)
             self.objects = {key(item): item for item in listing["items"]}
-            path = f"{self.path}?watch=true&resourceVersion={listing['metadata']['resourceVersion']}"
+            for item in listing["items"]:
+                self.on_change(item)
+
+            path = f"{self.path}&watch=true&resourceVersion={listing['metadata']['resourceVersion']}"
             for line in self.api.send(self.api.connect(), "GET", path):
                 event = json.loads(line)
                 if event["type"] == "ERROR":
@@ -80,6 +81,7 @@ class Informer:
                 objects = {**self.objects, key(event["object"]): event["object"]}
                 if event["type"] == "DELETED":
                     del objects[key(event["object"])]
+                self.on_change(event["object"])
                 self.objects = objects
             time.sleep(0.1)
 
@@ -88,10 +90,6 @@ def key(item):
     return item["metadata"].get("namespace"), item["metadata"]["name"]
 
 
-def byte_count(quantity):
-    number, prefix, binary = re.fullmatch(r"(\d+)([kKMGT]?)(i?)", quantity).groups()
-    return int(number) * (1024 if binary else 1000) ** ["", "K", "M", "G", "T"].index(prefix.upper())
-
-
-def timestamp():
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+def is_ready(item):
+    """Whether a pod or a node has the condition Ready."""
+    return any(it["type"] == "Ready" and it["status"] == "True" for it in item["status"].get("conditions", []))

@@ -1,52 +1,76 @@
-"""Container images."""
+"""Loads images into containerd: the one that xtask builds, and others that add a layer to it."""
 
-import dataclasses
+import hashlib
 import json
-import subprocess
+import re
 import tarfile
+import tempfile
+import threading
 from pathlib import Path
 
+from .programs import CONTAINERD, run
 
-@dataclasses.dataclass
-class Image:
-    """By default, the host's root file system under an overlay. `files` maps paths in the container to paths on the host."""
-
-    root: Path = Path("/")
-    files: dict = dataclasses.field(default_factory=dict)
-    environment: dict = dataclasses.field(default_factory=lambda: {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"})
-    entrypoint: list = dataclasses.field(default_factory=list)
-    arguments: list = dataclasses.field(default_factory=list)
-    directory: str = "/"
-    user: int = 0
+CTR = [CONTAINERD / "bin/ctr", "--namespace=k8s.io", "images"]
 
 
-def unpack(archive, root):
-    """Unpacks an OCI archive. As in CRI-O, the image's volumes are ordinary directories."""
-    root.mkdir()
-    with tarfile.open(archive) as tar:
+class Images:
+    def __init__(self, archive, binary):
+        """`archive` is the image of `binary`."""
+        self.lock = threading.Lock()
+        self.loaded = set()
+        self.directory = Path(tempfile.mkdtemp(dir="/var/lib"))
+        run("tar", "--extract", "--file", archive, "--directory", self.directory)
+        (self.manifest,) = json.loads((self.directory / "manifest.json").read_text())
+        (self.name,) = self.manifest["RepoTags"]
+        debian_files = run("tar", "--list", "--file", self.directory / self.manifest["Layers"][0])
+        self.file_names = {Path(path).name for path in debian_files.splitlines()}
 
-        def blob(descriptor):
-            return tar.extractfile("blobs/" + descriptor["digest"].replace(":", "/"))
+        run(*CTR, "import", archive)
+        # Unlike a release, a development build may link the host's OpenSSL.
+        if libraries := self.missing_libraries(binary):
+            self.derive(self.name, libraries)
 
-        manifest = json.load(blob(json.load(tar.extractfile("index.json"))["manifests"][0]))
-        for layer in manifest["layers"]:
-            subprocess.run(["tar", "-xzp", "--numeric-owner", "-C", root], input=blob(layer).read(), check=True)
-        config = json.load(blob(manifest["config"]))["config"]
-    return Image(
-        root=root,
-        environment=dict(variable.split("=", 1) for variable in config["Env"]),
-        entrypoint=config.get("Entrypoint", []),
-        arguments=config.get("Cmd", []),
-        directory=config.get("WorkingDir", "/"),
-        user=int(config.get("User", "0").split(":")[0]),
-    )
+    def tag(self, name):
+        """Gives the image under test another name."""
+        run(*CTR, "tag", f"docker.io/library/{self.name}", f"docker.io/library/{name}")
+
+    def derive(self, name, files, entrypoint=None):
+        """Loads an image with more files, once. `files` maps paths in the image to paths on the host."""
+        with self.lock:
+            if name in self.loaded:
+                return
+
+            layer = self.directory / "layer.tar"
+            with tarfile.open(layer, "w", dereference=True) as tar:
+                for target, source in files.items():
+                    tar.add(source, target, filter=make_public)
+
+            config = json.loads((self.directory / self.manifest["Config"]).read_text())
+            config["rootfs"]["diff_ids"].append(f"sha256:{hashlib.sha256(layer.read_bytes()).hexdigest()}")
+            config["history"].append({"created_by": name})
+            if entrypoint:
+                config["config"]["Entrypoint"] = entrypoint
+            self.load(name, config, [*self.manifest["Layers"], layer.name])
+            layer.unlink()
+
+    def load(self, name, config, layers):
+        manifest = {"Config": "config.json", "RepoTags": [name], "Layers": layers}
+        (self.directory / "config.json").write_text(json.dumps(config))
+        (self.directory / "manifest.json").write_text(json.dumps([manifest]))
+
+        archive = self.directory / "image.tar"
+        run("tar", "--create", "--file", archive, "--directory", self.directory, "manifest.json", "config.json", *layers)
+        run(*CTR, "import", archive)
+        archive.unlink()
+        self.loaded.add(name)
+
+    def missing_libraries(self, *programs):
+        """Returns the host's libraries that the programs need and the image lacks, as `files` for `derive`."""
+        libraries = re.findall(r"(\S+) => (/\S+)", run("ldd", *programs))
+        return {f"/usr/lib/{name}": path for name, path in libraries if name not in self.file_names}
 
 
-def find(images, reference):
-    """Finds an image by the end of its repository name. The registry and the tag do not matter."""
-    path, _, last = reference.split("@")[0].rpartition("/")
-    repository = f"/{path}/{last.split(':')[0]}"
-    for name in sorted(images, key=len, reverse=True):
-        if repository.endswith(f"/{name}"):
-            return images[name]
-    raise LookupError(f"unknown image {reference}: expected one of {', '.join(images)}")
+def make_public(entry):
+    """Makes a file usable by the container's user, whatever the host's umask."""
+    entry.mode = 0o755
+    return entry

@@ -1,72 +1,123 @@
-"""Enforces the ingress rules of NetworkPolicies, with routing rules that drop a pod's responses.
+"""Enforces NetworkPolicies with nftables, because the reference CNI plugins ignore them.
 
-As in Kubernetes, the node may connect to every port. The test process counts as the node.
+As in Kubernetes, the node may connect to every port. The test process counts as the node. CoreDNS counts as a pod in kube-system.
 """
 
+import collections
+import contextlib
+import json
 import time
+from pathlib import Path
 
-from .api import Informer
-from .network import ip
-from .supported import fields, unsupported
+from .programs import run
 
-SELECTOR = fields("matchLabels")
-INGRESS = {"ports": fields("port", protocol=["TCP"]), "from": {"podSelector": SELECTOR}}
-POLICY = {"podSelector": SELECTOR, "policyTypes": ["Ingress"], "ingress": INGRESS}
+# A sandbox's address appears here before its containers start, and in the pod's status only afterwards.
+CNI_RESULTS = Path("/var/lib/cni/results")
 
-# The ports below those of outgoing connections.
-SERVER_PORTS = "1-32767"
+Endpoint = collections.namedtuple("Endpoint", "namespace address labels ports")
 
 
 class Policies:
     def __init__(self, cluster):
         self.cluster = cluster
-        self.policies = Informer(cluster.api, "/apis/networking.k8s.io/v1/networkpolicies", cluster.spawn)
+        self.family = "ip6" if cluster.network.ipv6 else "ip"
+        self.policies = cluster.informer("/apis/networking.k8s.io/v1/networkpolicies")
+        self.sandboxes = {}
         cluster.spawn(self.run)
 
     def run(self):
-        applied = {}
+        applied = None
         while True:
-            for pod in self.pods():
-                old, new = applied.get(pod.uid, set()), self.routing_rules(pod)
-                script = [f"rule add {rule}\n" for rule in sorted(new - old)] + [f"rule delete {rule}\n" for rule in old - new]
-                with self.cluster.network.lock:
-                    if script and pod.sandbox:
-                        ip("".join(script), "-netns", pod.sandbox, f"-{self.cluster.network.pods.version}")
-                applied[pod.uid] = new
-            time.sleep(0.2)
+            state = (self.policies.all(), list(self.endpoints()))
+            if state != applied:
+                run("nft", "--file", "-", stdin=self.table(*state))
+                applied = state
+            time.sleep(0.25)
 
-    def routing_rules(self, pod):
-        if (allowed := self.allowed(pod)) is None:
-            return set()
-        accept = {
-            f"priority 1 to {source or 'all'} ipproto tcp sport {port or SERVER_PORTS} table main" for source, port in allowed
-        }
-        return accept | {f"priority 2 ipproto tcp sport {SERVER_PORTS} blackhole"}
+    def endpoints(self):
+        yield Endpoint("kube-system", self.cluster.network.node, {"k8s-app": "kube-dns"}, {})
 
-    def admits(self, source, address, port):
-        allowed = next((self.allowed(pod) for pod in self.pods() if pod.address == address), None)
-        return allowed is None or any(
-            its_source in (None, source) and its_port in (None, port) for its_source, its_port in allowed
-        )
+        self.sandboxes = {path: self.sandboxes.get(path) or read_sandbox(path) for path in sorted(CNI_RESULTS.glob("pods-*"))}
+        for namespace, name, address in filter(None, self.sandboxes.values()):
+            if pod := self.cluster.pods.get(namespace, name):
+                ports = [port for container in pod["spec"]["containers"] for port in container.get("ports", [])]
+                numbers = {port.get("name"): port["containerPort"] for port in ports}
+                yield Endpoint(namespace, address, pod["metadata"].get("labels", {}), numbers)
 
-    def allowed(self, pod):
-        """Returns pairs of a source address and a port, where None stands for any. Returns None if no policy selects the pod."""
-        policies = [policy["spec"] for policy in self.policies.all(pod.namespace)]
-        if names := list(unsupported(policies, POLICY)):
-            raise ValueError(f"unsupported fields in a NetworkPolicy: {', '.join(names)}")
-        policies = [policy for policy in policies if matches(policy["podSelector"], pod)]
-        numbers = {port.get("name"): port["containerPort"] for it in pod.containers for port in it.spec.get("ports", [])}
-        result = {(self.cluster.network.gateway, None)}
-        for rule in [rule for policy in policies for rule in policy.get("ingress", [])]:
-            neighbors = [other for other in self.pods() if other.namespace == pod.namespace]
-            sources = [it.address for peer in rule.get("from", []) for it in neighbors if matches(peer["podSelector"], it)]
-            ports = [numbers.get(port["port"], port["port"]) for port in rule.get("ports", [])] or [None]
-            result |= {(source, port) for source in (sources if rule.get("from") else [None]) for port in ports}
-        return result if policies else None
+    def table(self, policies, endpoints):
+        """Returns a script that replaces the table atomically."""
+        table = f"table {self.family} policies"
+        lines = [f"add {table}", f"delete {table}", f"{table} {{"]
+        for hook, direction in [("forward", "Ingress"), ("forward", "Egress"), ("input", "Egress")]:
+            lines += [f"chain {hook}{direction} {{", f"type filter hook {hook} priority 0"]
+            lines += ["ct state != new accept", "meta l4proto != { tcp, udp } accept"]
+            lines += [*self.rules(direction, policies, endpoints), "}"]
+        return "\n".join([*lines, "}\n"])
 
-    def pods(self):
-        return [pod for pod in self.cluster.kubelet.pods.values() if pod.sandbox]
+    def rules(self, direction, policies, endpoints):
+        own_field, peer_field, peers_key = ("daddr", "saddr", "from") if direction == "Ingress" else ("saddr", "daddr", "to")
+        isolated = []
+        for policy in policies:
+            namespace = policy["metadata"]["namespace"]
+            spec = policy["spec"]
+            selected = select([spec], namespace, endpoints)
+            if direction not in spec["policyTypes"] or not selected:
+                continue
+
+            isolated += selected
+            for rule in spec.get(direction.lower(), []):
+                match = self.addresses(own_field, selected)
+                peers = endpoints
+                if rule.get(peers_key):
+                    peers = select(rule[peers_key], namespace, endpoints)
+                    match += " " + self.addresses(peer_field, peers)
+                if peers:
+                    targets = selected if direction == "Ingress" else peers
+                    yield from (f"{match} {port} accept" for port in self.ports(rule, targets))
+
+        if isolated:
+            yield f"{self.addresses(own_field, isolated)} drop"
+
+    def ports(self, rule, targets):
+        if not rule.get("ports"):
+            yield ""
+        for port in rule.get("ports", []):
+            match = f"{port['protocol'].lower()} dport"
+            if isinstance(name := port["port"], str):
+                yield from (f"{self.addresses('daddr', [it])} {match} {it.ports[name]}" for it in targets if name in it.ports)
+            else:
+                yield f"{match} >= {port['port']} {match} <= {port.get('endPort', port['port'])}"
+
+    def addresses(self, field, endpoints):
+        return f"{self.family} {field} {{ {', '.join({endpoint.address for endpoint in endpoints})} }}"
 
 
-def matches(selector, pod):
-    return selector.get("matchLabels", {}).items() <= pod.object["metadata"].get("labels", {}).items()
+def read_sandbox(path):
+    """Returns the pod's namespace, name and address, or None if the file is incomplete or gone."""
+    with contextlib.suppress(FileNotFoundError, json.JSONDecodeError):
+        result = json.loads(path.read_text())
+        arguments = dict(result["cniArgs"])
+        return arguments["K8S_POD_NAMESPACE"], arguments["K8S_POD_NAME"], result["result"]["ips"][0]["address"].split("/")[0]
+
+
+def select(peers, namespace, endpoints):
+    return [endpoint for endpoint in endpoints if any(is_peer(peer, namespace, endpoint) for peer in peers)]
+
+
+def is_peer(peer, namespace, endpoint):
+    if "ipBlock" in peer:
+        raise ValueError("ipBlock in a NetworkPolicy is not supported")
+
+    is_in_scope = endpoint.namespace == namespace
+    if "namespaceSelector" in peer:
+        is_in_scope = matches(peer["namespaceSelector"], {"kubernetes.io/metadata.name": endpoint.namespace})
+    return is_in_scope and matches(peer.get("podSelector", {}), endpoint.labels)
+
+
+def matches(selector, labels):
+    def holds(expression):
+        exists = expression["key"] in labels
+        is_in = labels.get(expression["key"]) in expression.get("values", [])
+        return {"In": is_in, "NotIn": not is_in, "Exists": exists, "DoesNotExist": not exists}[expression["operator"]]
+
+    return selector.get("matchLabels", {}).items() <= labels.items() and all(map(holds, selector.get("matchExpressions", [])))

@@ -1,9 +1,10 @@
-"""The default storage class. Each volume is a directory."""
+"""The default storage class. Each volume is a local volume in a directory of its own."""
 
 import shutil
 import time
 
 NAME = "quorate.test/directory"
+ANY_NODE = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}
 
 
 class Provisioner:
@@ -11,6 +12,9 @@ class Provisioner:
         self.cluster = cluster
         self.directory = cluster.directory / "volumes"
         self.directory.mkdir()
+        self.claims = cluster.informer("/api/v1/persistentvolumeclaims")
+        self.volumes = cluster.informer("/api/v1/persistentvolumes")
+
         metadata = {"name": "standard", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
         cluster.api.create("/apis/storage.k8s.io/v1/storageclasses", {"metadata": metadata, "provisioner": NAME})
         cluster.spawn(self.run)
@@ -18,17 +22,17 @@ class Provisioner:
     def run(self):
         provisioned = set()
         while True:
-            for claim in self.cluster.claims.all():
+            for claim in self.claims.all():
                 is_unbound = claim["spec"].get("storageClassName") == "standard" and not claim["spec"].get("volumeName")
                 if is_unbound and claim["metadata"]["uid"] not in provisioned:
                     provisioned.add(claim["metadata"]["uid"])
                     self.provision(claim)
-            for volume in self.cluster.volumes.all():
+            for volume in self.volumes.all():
                 if volume["status"].get("phase") == "Released" and volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete":
                     name = volume["metadata"]["name"]
                     self.cluster.api.request("DELETE", f"/api/v1/persistentvolumes/{name}", tolerate=[404])
                     shutil.rmtree(self.directory / name, ignore_errors=True)
-            time.sleep(0.2)
+            time.sleep(0.5)
 
     def provision(self, claim):
         name = f"pvc-{claim['metadata']['uid']}"
@@ -40,13 +44,15 @@ class Provisioner:
         else:
             # As on a new ext4 file system.
             (path / "lost+found").mkdir(mode=0o700)
+
         spec = {
             "capacity": claim["spec"]["resources"]["requests"],
             "accessModes": claim["spec"]["accessModes"],
             "storageClassName": "standard",
             "persistentVolumeReclaimPolicy": "Delete",
             "claimRef": {key: claim["metadata"][key] for key in ["namespace", "name", "uid"]},
-            "csi": {"driver": "directory.quorate.test", "volumeHandle": name},
+            "hostPath" if is_shared(claim) else "local": {"path": str(path)},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [ANY_NODE]}},
         }
         metadata = {"name": name, "annotations": {"pv.kubernetes.io/provisioned-by": NAME}}
         self.cluster.api.create("/api/v1/persistentvolumes", {"metadata": metadata, "spec": spec})

@@ -5,9 +5,19 @@ use crate::shell::{exists, run_quiet};
 use std::path::PathBuf;
 use std::process::Command;
 
+const KUBERNETES_VERSION: &str = "1.34.3";
+
 pub(crate) fn fetch_kubernetes() -> Result<(), String> {
     let programs = "kubeadm, kubectl, kube-apiserver and kube-controller-manager";
-    fetch("kubernetes", "1.34.3", &["kubernetes-server", "kubernetes-client"], programs).map(drop)
+    fetch("kubernetes", KUBERNETES_VERSION, &["kubernetes-server", "kubernetes-client"], programs).map(drop)
+}
+
+pub(crate) fn fetch_kubernetes_node() -> Result<(), String> {
+    fetch("kubernetes-node", KUBERNETES_VERSION, &["kubernetes-node"], "kubelet and kube-proxy").map(drop)
+}
+
+pub(crate) fn fetch_coredns() -> Result<(), String> {
+    fetch("coredns", "1.8.4", &["coredns"], "coredns").map(drop)
 }
 
 pub(crate) fn fetch_helm() -> Result<(), String> {

@@ -84,12 +84,12 @@ const FAILOVERS: [&str; 6] = [
 const ON_HOSTS: &str = "--hosts --peer=quorate,quorate-zookeeper";
 
 const GATE_CHART_SCENARIOS: [&str; 6] = [
-    "etcd-secure/upgrade",
+    "etcd/upgrade",
     "zookeeper-secure/upgrade",
-    "etcd/lose-one",
+    "etcd-secure/lose-one",
     "zookeeper/lose-one",
-    "etcd-bitnami/adopt",
-    "zookeeper-bitnami/adopt",
+    "etcd-bitnami/adopt-old",
+    "zookeeper-bitnami/adopt-one",
 ];
 
 const fn stage(name: &'static str, action: fn(&Options) -> Outcome) -> Stage {

@@ -1,5 +1,6 @@
 {{- define "labels" -}}
-{app.kubernetes.io/instance: {{ .Release.Name }}, app.kubernetes.io/name: {{ .Values.product }}, app.kubernetes.io/component: {{ .Values.product }}}
+{app.kubernetes.io/instance: {{ .Release.Name }}, app.kubernetes.io/name: {{ .Values.product }}
+{{- if not .Values.omitComponent }}, app.kubernetes.io/component: {{ .Values.product }}{{ end }}}
 {{- end }}
 {{- $name := printf "%s-%s" .Release.Name .Values.product }}
 {{- $domain := printf "%s-headless.%s.svc.cluster.local" $name .Release.Namespace }}
@@ -65,7 +66,7 @@ spec:
       {{- end }}
       containers:
         - name: {{ .Values.product }}
-          image: bitnami/{{ .Values.product }}
+          image: bitnami/{{ .Values.product }}:1
           securityContext:
             runAsUser: 1001
             runAsGroup: 1001
@@ -102,7 +103,7 @@ spec:
           readinessProbe:
             exec: {command: [/opt/bitnami/scripts/{{ .Values.product }}/healthcheck.sh]}
             initialDelaySeconds: 5
-            periodSeconds: 3
+            periodSeconds: {{ ternary 10 4 $isEtcd }}
             timeoutSeconds: 60
           volumeMounts:
             - {name: data, mountPath: /bitnami/{{ .Values.product }}}
