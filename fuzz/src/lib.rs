@@ -13,6 +13,7 @@ mod mutation;
 mod appends;
 mod backup_archive;
 mod bolt_file;
+mod claims;
 mod clients;
 mod corruption;
 mod data_file;
@@ -59,10 +60,11 @@ pub struct Target {
     pub examples: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 27] = [
+pub const TARGETS: [Target; 28] = [
     Target { name: "appends", run: appends::run, examples: examples::appends },
     Target { name: "backup_archive", run: backup_archive::run, examples: backup_archive::examples },
     Target { name: "bolt_file", run: bolt_file::run, examples: examples::bolt_file },
+    Target { name: "claims", run: claims::run, examples: claims::examples },
     Target { name: "clients", run: clients::run, examples: examples::clients },
     Target { name: "data_file", run: data_file::run, examples: Vec::new },
     Target { name: "digest_md5", run: digest_md5::run, examples: digest_md5::examples },

@@ -49,7 +49,7 @@ pub(crate) fn run(data: &[u8]) {
             PacketExtras::Learner { sid, .. } => (sid.unwrap_or(0), Bytes::new(), None),
             PacketExtras::Configuration(text) => (0, text, None),
             PacketExtras::Successor(successor) => (0, Bytes::new(), Some(successor)),
-            PacketExtras::Nothing => (0, Bytes::new(), None),
+            PacketExtras::Nothing | PacketExtras::Claim(_) => (0, Bytes::new(), None),
         };
         if let Packet::Request(packet) = &received.packet {
             let _ = request::decode(packet, LIMIT);

@@ -69,7 +69,7 @@ macro_rules! targets {
 }
 
 targets! {
-    appends backup_archive bolt_file clients data_file digest_md5 entries frames gateway go_member headers jks jwt kerberos_names
-    membership_text message notifications packets peer_requests peer_stream recovery rows snapshot transactions watches
-    zookeeper_log zookeeper_snapshot
+    appends backup_archive bolt_file claims clients data_file digest_md5 entries frames gateway go_member headers jks jwt
+    kerberos_names membership_text message notifications packets peer_requests peer_stream recovery rows snapshot transactions
+    watches zookeeper_log zookeeper_snapshot
 }

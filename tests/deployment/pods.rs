@@ -1,5 +1,6 @@
 //! `quorate pod`, with a network namespace for each pod. `cargo xtask prove chart` runs it under Kubernetes.
 
+mod identity;
 mod stateful_set;
 
 use crate::support::{network, quorate_binary, stderr_text, wait};
@@ -66,6 +67,43 @@ fn etcd_membership_follows_the_pods() {
 #[test]
 fn zookeeper_membership_follows_the_pods() {
     network::run(&HOSTS, || membership_follows_the_pods(Product::ZooKeeper, false));
+}
+
+fn surplus_pod_turns_unready_while_it_serves(product: Product) {
+    let set = StatefulSet::ready(product, 2);
+    set.set_size(1);
+    set.wait_for_status("pod-1  not ready: leaving the Service");
+    set.write(1, "draining");
+    assert!(set.status().contains("leader of 2 voters"));
+    assert!(set.command(0, &["wait", "--timeout", "60s"]).status.success());
+}
+
+#[test]
+fn surplus_etcd_pod_turns_unready_while_it_serves() {
+    network::run(&HOSTS[..2], || surplus_pod_turns_unready_while_it_serves(Product::Etcd));
+}
+
+#[test]
+fn surplus_zookeeper_pod_turns_unready_while_it_serves() {
+    network::run(&HOSTS[..2], || surplus_pod_turns_unready_while_it_serves(Product::ZooKeeper));
+}
+
+#[test]
+fn vanished_etcd_learner_does_not_block_another_pod() {
+    network::run(&HOSTS, || {
+        let mut set = StatefulSet::ready(Product::Etcd, 1);
+        // The learner must not catch up before it is killed.
+        network::block_port(HOSTS[1], 2380);
+        set.set_size(3);
+        set.start(1);
+        wait("the learner's addition", || fs::read_to_string(set.path("0.log")).unwrap().contains("membership change: add"));
+        set.kill(1);
+
+        set.start(2);
+        set.wait_for_status("to add it; pod-1.members must catch up first");
+        set.wait_for_status("pod-2  ready");
+        set.write(2, "joined");
+    });
 }
 
 fn new_cluster_restores_a_backup(product: Product) {

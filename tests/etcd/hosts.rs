@@ -7,13 +7,17 @@ use std::process::Command;
 
 const HOSTS: [&str; 4] = ["m1", "m2", "m3", "m4"];
 
-/// Repeats a client command until it succeeds, and returns its output.
 fn client(host: &str, line: &str) -> String {
+    client_at(&format!("http://{host}:2379"), line)
+}
+
+/// Repeats a client command until it succeeds, and returns its output.
+pub fn client_at(endpoint: &str, line: &str) -> String {
     let mut stdout = String::new();
     wait(line, || {
         let output = Command::new(quorate_binary())
             .args(line.split(' '))
-            .args(["--timeout=30s", &format!("--endpoints=http://{host}:2379")])
+            .args(["--timeout=30s", "--endpoints", endpoint])
             .output()
             .expect("run quorate");
         print!("{}", stderr_text(&output));

@@ -338,6 +338,14 @@ pub fn signal(pid: u32, signal: Signal) {
     kill_process(pid, signal).expect("send signal");
 }
 
+/// Replaces `to` with a copy of `from`.
+pub fn copy_dir(from: &Path, to: &Path) {
+    if to.exists() {
+        fs::remove_dir_all(to).expect("remove directory");
+    }
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().expect("run cp").success());
+}
+
 pub fn stderr_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }

@@ -10,7 +10,7 @@ pub fn server_lines(ensemble: &Ensemble, ids: &[usize]) -> Vec<String> {
     ids.iter().map(|&id| ensemble.servers[id - 1].line.clone()).collect()
 }
 
-fn zk(ensemble: &Ensemble, id: usize, arguments: &[&str]) -> Result<String, String> {
+pub fn zk(ensemble: &Ensemble, id: usize, arguments: &[&str]) -> Result<String, String> {
     let output = Command::new(quorate_binary())
         .args(["zk", "--timeout=20", "--servers", &ensemble.servers[id - 1].address()])
         .args(arguments)

@@ -1,7 +1,7 @@
 //! Starts and stops the processes of a StatefulSet, and keeps their volumes.
 
 use crate::support::certificates::{ECDSA, Pki};
-use crate::support::{network, quorate_binary, signal, stderr_text, wait};
+use crate::support::{copy_dir, network, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
@@ -42,6 +42,15 @@ impl StatefulSet {
             backup: None,
             restore: None,
         }
+    }
+
+    /// Starts `size` pods without TLS, and waits until they are ready.
+    pub fn ready(product: Product, size: u8) -> StatefulSet {
+        let mut set = StatefulSet::new(product, false);
+        set.set_size(size);
+        (0..size).for_each(|ordinal| set.start(ordinal.into()));
+        set.wait_ready(size.into());
+        set
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -101,13 +110,29 @@ impl StatefulSet {
         fs::remove_dir_all(self.path(&ordinal.to_string())).unwrap();
     }
 
+    /// Kills the pod and copies its volume.
+    pub fn snapshot_volume(&mut self, ordinal: usize) {
+        self.kill(ordinal);
+        copy_dir(&self.path(&ordinal.to_string()), &self.path(&format!("{ordinal}.snapshot")));
+    }
+
+    /// Kills the pod and replaces its volume with that copy.
+    pub fn restore_volume(&mut self, ordinal: usize) {
+        self.kill(ordinal);
+        copy_dir(&self.path(&format!("{ordinal}.snapshot")), &self.path(&ordinal.to_string()));
+    }
+
     /// Runs a subcommand of `quorate pod` in a pod.
     pub fn command(&self, ordinal: usize, arguments: &[&str]) -> Output {
         self.pod(ordinal).args(arguments).output().unwrap()
     }
 
+    pub fn status(&self) -> String {
+        String::from_utf8_lossy(&self.command(0, &["status"]).stdout).into_owned()
+    }
+
     pub fn wait_for_status(&self, text: &str) {
-        wait(text, || String::from_utf8_lossy(&self.command(0, &["status"]).stdout).contains(text));
+        wait(text, || self.status().contains(text));
     }
 
     pub fn wait_ready(&self, voters: usize) {
@@ -121,6 +146,12 @@ impl StatefulSet {
         let verb = if self.product == Product::Etcd { "put" } else { "create" };
         let output = self.client(ordinal, true, &[verb, &format!("/{key}"), key]);
         assert!(output.status.success(), "{}", stderr_text(&output));
+    }
+
+    /// Whether the pod acknowledges a write within a second.
+    pub fn try_write(&self, ordinal: usize, key: &str) -> bool {
+        let verb = if self.product == Product::Etcd { "put" } else { "create" };
+        self.client(ordinal, true, &[verb, &format!("/{key}"), key, "--timeout=1s"]).status.success()
     }
 
     pub fn assert_has(&self, keys: &[&str]) {
@@ -150,7 +181,7 @@ impl StatefulSet {
         command
     }
 
-    fn kill(&mut self, ordinal: usize) {
+    pub fn kill(&mut self, ordinal: usize) {
         if let Some(mut process) = self.processes[ordinal].take() {
             let _ = process.kill().and_then(|()| process.wait());
         }

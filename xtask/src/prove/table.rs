@@ -31,7 +31,7 @@ pub(super) static STAGES: [Stage; 28] = [
     stage("release", |options| processes(options, &["--skip", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))),
     stage("chaos", |options| processes(options, &["--test-threads=1", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))),
     timed("search", |options| search(&options.binary()?, options.seed, options.duration(240, 3_600)).map(Into::into)),
-    stage("seeds", |_| cargo_test(&["--workspace", "--test", "sim"], &["--ignored"], &[])),
+    group("seeds", seeds),
     stage("mutants", |options| mutants::prove(options.select(Some(options.seed), None))),
     timed("fuzz", fuzzers),
     stage("sectors", sectors),
@@ -141,6 +141,25 @@ fn rounds(options: &Options, tests: &str, gate_seconds: u64, full_seconds: u64) 
     let variables =
         [("QUORATE_FAULTS_SECONDS", options.value("--seconds", &seconds)), ("QUORATE_FAULTS_ONLY", options.value("--only", ""))];
     processes(options, &filter, &variables)
+}
+
+/// The simulator's slow tests, and new seeds for the simulations of identities and pods.
+fn seeds(options: &Options) -> Stages {
+    let first = options.seed.to_string();
+    let count = options.select("300", "5000");
+    let variables = [
+        ("QUORATE_IDENTITY_FIRST_SEED", first.as_str()),
+        ("QUORATE_IDENTITY_SEEDS", count),
+        ("QUORATE_POD_FIRST_SEED", first.as_str()),
+        ("QUORATE_POD_SEEDS", count),
+    ];
+
+    let mut stages = Stages::default();
+    stages.run("slow simulations", || cargo_test(&["--workspace", "--test", "sim"], &["--ignored"], &[]));
+    stages.run("identities and pods", || {
+        cargo_test(&["--workspace", "--test", "identity", "--test", "reconciler"], &["simulation::"], &variables)
+    });
+    stages
 }
 
 fn corruption(options: &Options) -> Outcome {

@@ -1,7 +1,14 @@
 //! The leader's choice of the next membership change.
 
+use crate::attempts::Attempts;
 use crate::{Admission, Lineage, Member, PodNames, Poll, ServerState, Volume};
+use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+/// Time for which each of several pods is admitted in turn.
+const ADMISSION_SECONDS: u64 = 5;
 
 /// How a product lets a new server catch up before it votes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,25 +49,47 @@ pub(crate) struct Leader<'a> {
 }
 
 impl Leader<'_> {
-    /// Restores redundancy first, and shrinks last.
-    pub(crate) fn change(&self) -> Option<Change> {
-        self.remove_lost().or_else(|| self.add()).or_else(|| self.remove_surplus())
+    /// Restores redundancy first, and shrinks last. A change that has failed waits for the others.
+    pub(crate) fn change(&self, now: Duration, attempts: &mut Attempts) -> Option<Change> {
+        let learner = self.learner();
+        let additions = self.additions().filter(|_| learner.is_none());
+        // A learner has no vote, so removing it costs only its progress.
+        let overdue = learner.filter(|learner| attempts.is_overdue(now, learner) && self.additions().next().is_some());
+        let displacement = overdue.map(|learner| Change::Remove { id: learner.id });
+        attempts.choose(self.removals_of_lost().chain(additions).chain(displacement).chain(self.remove_surplus()))
+    }
+
+    /// Names what the remaining changes wait for.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        if let Some((ordinal, report)) = self.poll.reports().find(|(_, report)| report.size != self.size) {
+            return Some(format!("{} has the size {}, and the leader has {}", self.names.pod(ordinal), report.size, self.size));
+        }
+        if let Some(learner) = self.learner() {
+            return Some(format!("{} must catch up first", learner.host));
+        }
+        if let Some((ordinal, _)) = self.server.surplus(self.names, self.size).find(|&(ordinal, _)| self.is_in_service(ordinal)) {
+            return Some(format!("{} must leave the Service first, which needs a ready pod that stays", self.names.pod(ordinal)));
+        }
+        self.server.voters().find(|member| !member.is_active).map(|member| format!("{} is not connected", member.host))
     }
 
     /// The empty pod that may start its server.
-    pub(crate) fn admission(&self) -> Option<Admission> {
-        self.wanted().find_map(|ordinal| {
+    pub(crate) fn admission(&self, now: Duration) -> Option<Admission> {
+        let admissions = self.wanted().filter_map(|ordinal| {
             let (ticket, member) = (self.poll.ticket(ordinal)?, self.server.member_of(self.names, ordinal));
             let is_admitted = match self.joining {
                 Joining::AsLearner => member.is_some_and(|member| member.id == ticket),
                 Joining::AsFollower => member.is_none(),
             };
             is_admitted.then_some(Admission { ordinal, ticket })
-        })
+        });
+        let admissions: Vec<Admission> = admissions.collect();
+        let turn = (now.as_secs() / ADMISSION_SECONDS).checked_rem(admissions.len() as u64)?;
+        Some(admissions[turn as usize])
     }
 
-    fn remove_lost(&self) -> Option<Change> {
-        self.poll.reports().find_map(|(ordinal, _)| {
+    fn removals_of_lost(&self) -> impl Iterator<Item = Change> {
+        self.poll.reports().filter_map(|(ordinal, _)| {
             let (ticket, member) = (self.poll.ticket(ordinal)?, self.server.member_of(self.names, ordinal)?);
             // An active member has its data: the report came from an abandoned pod of the same name.
             let is_lost = member.id != ticket && !member.is_active;
@@ -68,12 +97,14 @@ impl Leader<'_> {
         })
     }
 
-    fn add(&self) -> Option<Change> {
-        let is_catching_up = |member: &Member| !member.is_voter && self.names.ordinal(&member.host).is_some();
-        if self.joining == Joining::AsLearner && self.server.members.iter().any(is_catching_up) {
-            return None;
-        }
-        self.wanted().filter(|&ordinal| self.server.member_of(self.names, ordinal).is_none()).find_map(|ordinal| {
+    /// etcd has room for one learner.
+    fn learner(&self) -> Option<&Member> {
+        let is_catching_up = |member: &&Member| !member.is_voter && self.names.ordinal(&member.host).is_some();
+        self.server.members.iter().find(is_catching_up).filter(|_| self.joining == Joining::AsLearner)
+    }
+
+    fn additions(&self) -> impl Iterator<Item = Change> {
+        self.wanted().filter(|&ordinal| self.server.member_of(self.names, ordinal).is_none()).filter_map(|ordinal| {
             let report = self.poll.report(ordinal)?;
             let id = match (self.joining, report.volume) {
                 (Joining::AsLearner, Volume::Empty { ticket }) => ticket,
@@ -88,7 +119,12 @@ impl Leader<'_> {
 
     fn remove_surplus(&self) -> Option<Change> {
         let size = self.sizes().fold(self.size, u8::max);
-        let (_, member) = self.server.surplus(self.names, size).max_by_key(|&(ordinal, member)| (!member.is_active, ordinal))?;
+        let (ordinal, member) =
+            self.server.surplus(self.names, size).max_by_key(|&(ordinal, member)| (!member.is_active, ordinal))?;
+        if member.is_active && self.is_in_service(ordinal) {
+            return None;
+        }
+
         let stays = |member: &Member| self.names.ordinal(&member.host).is_none_or(|ordinal| ordinal < size);
         // Removing an active voter costs redundancy, so the members that stay must be able to continue alone.
         if member.is_voter && !(self.has_quorum(|other| other != member) && (!member.is_active || self.has_quorum(stays))) {
@@ -98,6 +134,10 @@ impl Leader<'_> {
             return Some(Change::Remove { id: member.id });
         }
         Some(Change::Leave { successor: self.server.voters().find(|member| member.is_active && stays(member))?.id })
+    }
+
+    fn is_in_service(&self, ordinal: u8) -> bool {
+        self.poll.report(ordinal).is_some_and(|report| report.is_in_service)
     }
 
     /// The ordinals that all pods want. While the pods disagree about a member, it is neither added nor removed.

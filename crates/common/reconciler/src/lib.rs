@@ -12,7 +12,7 @@
 //!   volume with data ───────────────────────────────────────────────────────▶ start
 //! ```
 //!
-//! **Silence is never evidence.** A member is removed only if its pod reports an empty volume or its ordinal exceeds the desired
+//! **Silence is never evidence.** A voter is removed only if its pod reports an empty volume or its ordinal exceeds the desired
 //! size, and a cluster is bootstrapped or recovered only on reports of empty volumes.
 //!
 //! A *ticket* is a random number that one process draws and never stores. An admission names a ticket, so no later process on an
@@ -23,20 +23,24 @@
 
 extern crate alloc;
 
+mod attempts;
 mod leader;
 mod names;
+mod outdated;
 mod pod;
 mod recovery;
 mod report;
 mod rivals;
 mod scale_down;
+mod traffic;
 mod wait;
 
+pub use identity::Lineage;
 pub use leader::{Change, Joining};
 pub use names::PodNames;
 pub use pod::{Action, Marks, Pod, Start};
 pub use recovery::{RecoveryRejection, check_recovery};
-pub use report::{Admission, Lineage, Member, Poll, Probe, Report, ServerState, Sizes, Volume};
+pub use report::{Admission, Member, Poll, Probe, Report, ServerState, Sizes, Volume};
 pub use scale_down::check_scale_down;
 pub use wait::Wait;
 

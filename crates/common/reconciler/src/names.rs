@@ -38,7 +38,19 @@ impl PodNames {
 
     /// The pod that `host` names, in full or relative to a search domain. Members of other hosts are left alone.
     pub fn ordinal(&self, host: &str) -> Option<u8> {
-        let host = format!("{}.", host.trim_end_matches('.').to_ascii_lowercase());
-        (0..SIZE_MAX).find(|&ordinal| format!("{}.", self.host(ordinal)).starts_with(&host))
+        let host = host.trim_end_matches('.').as_bytes();
+        // An ordinal below `SIZE_MAX` has one digit.
+        let (stateful_set, [b'-', digit, domain @ ..]) = host.split_at_checked(self.stateful_set.len())? else { return None };
+        let is_in_service = match domain {
+            [] => true,
+            [b'.', labels @ ..] => {
+                let (start, rest) = self.service.as_bytes().split_at_checked(labels.len())?;
+                start.eq_ignore_ascii_case(labels) && matches!(rest, [] | [b'.', ..])
+            }
+            _ => false,
+        };
+
+        let is_pod = is_in_service && stateful_set.eq_ignore_ascii_case(self.stateful_set.as_bytes());
+        digit.checked_sub(b'0').filter(|&ordinal| is_pod && ordinal < SIZE_MAX)
     }
 }

@@ -1,14 +1,19 @@
 //! The state and the decisions of one pod's process.
 
+use crate::attempts::Attempts;
 use crate::leader::Leader;
+use crate::outdated::Comparison;
 use crate::recovery::best_survivor;
 use crate::rivals::{Rival, has_no_rival};
+use crate::traffic::{Drain, Gate};
 use crate::{
     Admission, Change, Joining, Lineage, Member, PodNames, Poll, RecoveryRejection, Report, SIZE_MAX, ServerState, Sizes, Volume,
     Wait,
 };
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 /// What the process must do next.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,8 +43,12 @@ pub enum Start {
 pub struct Marks {
     /// The cluster is new, and has not reached its size yet.
     pub is_forming: bool,
-    /// Another cluster has been seen with a leader.
+    /// Another cluster has been seen with a leader, or a recovery has replaced this one.
     pub is_foreign: bool,
+    /// The pod that has shown this volume to be an old copy.
+    pub outdated_by: Option<u8>,
+    /// The data was just recovered, so no pod has a later membership.
+    pub is_new: bool,
 }
 
 /// One process of a pod.
@@ -58,12 +67,19 @@ pub struct Pod {
     confirmed: Option<ServerState>,
     poll: Poll,
     admission: Option<Admission>,
+    attempts: Attempts,
+    obstacle: Option<String>,
+    /// Why the previous round's change failed.
+    failure: Option<String>,
+    gate: Gate,
+    drain: Drain,
 }
 
 impl Pod {
     /// `marks` apply only to a volume with data.
     pub fn new(names: PodNames, ordinal: u8, joining: Joining, sizes: Sizes, volume: Volume, marks: Marks) -> Pod {
         let (marks, poll) = (if matches!(volume, Volume::Data(_)) { marks } else { Marks::default() }, Poll::default());
+        let is_new = marks.is_new || matches!(volume, Volume::Empty { .. });
         Pod {
             names,
             ordinal,
@@ -76,6 +92,11 @@ impl Pod {
             confirmed: None,
             poll,
             admission: None,
+            attempts: Attempts::default(),
+            obstacle: None,
+            failure: None,
+            gate: if is_new { Gate::Open } else { Gate::Closed { wait: Wait::Starting, since: None, witnessed: None } },
+            drain: Drain::NotStarted,
         }
     }
 
@@ -84,8 +105,21 @@ impl Pod {
     }
 
     /// Updates the readiness during a poll, which takes seconds if a pod is unreachable.
-    pub fn observe(&mut self, server: Option<ServerState>) {
+    pub fn observe(&mut self, now: Duration, server: Option<ServerState>) {
         self.server = server;
+        if let (Volume::Data(lineage), Some(server)) = (self.volume, &self.server) {
+            self.gate.update(now, self.sizes, &Comparison { names: &self.names, lineage, server, poll: &self.poll });
+        }
+    }
+
+    /// Whether the server may open its client ports.
+    pub fn admits_clients(&self) -> bool {
+        matches!(self.gate, Gate::Open) && !self.must_stop()
+    }
+
+    /// Records why an [`Action::Change`] failed, for the pods that wait for it.
+    pub fn on_change_failed(&mut self, reason: String) {
+        self.failure = Some(reason);
     }
 
     /// Whether the next round needs the pods' reports, and a leader's confirmation. A settled cluster causes no traffic.
@@ -95,20 +129,31 @@ impl Pod {
             |ordinal| server.member_of(&self.names, ordinal).is_some_and(|member| member.is_voter && member.is_active);
         let has_work =
             !(0..self.sizes.desired).all(is_settled) || server.surplus(&self.names, self.sizes.desired).next().is_some();
-        self.wait().is_some() || server.is_leader && has_work
+        self.wait().is_some() || self.ordinal >= self.sizes.desired || server.is_leader && has_work
     }
 
     /// Completes a round. `server` must have been observed after `poll`, which includes this pod's own report.
-    pub fn step(&mut self, sizes: Sizes, poll: Poll, server: Option<ServerState>) -> Option<Action> {
+    /// `now` is monotonic.
+    pub fn step(&mut self, now: Duration, sizes: Sizes, poll: Poll, server: Option<ServerState>) -> Option<Action> {
         let earlier_poll = core::mem::replace(&mut self.poll, poll);
         let earlier_server = core::mem::replace(&mut self.confirmed, server.clone().filter(|server| server.is_confirmed));
-        (self.sizes, self.server, self.admission) = (sizes, server, None);
+        (self.sizes, self.admission, self.obstacle) = (sizes, None, None);
+        self.observe(now, server);
+        self.drain.update(now, self.ordinal, sizes, &self.poll);
+
+        if self.poll.is_empty() {
+            self.attempts = Attempts::default();
+        }
+        if self.server.is_some() {
+            self.marks.is_new = false;
+        }
         if self.server.as_ref().is_some_and(|server| server.voters().count() >= usize::from(sizes.desired)) {
             self.marks.is_forming = false;
         }
+
         match self.volume {
             Volume::Empty { ticket } => self.on_empty(ticket, &earlier_poll).map(Action::Start),
-            Volume::Data(lineage) => self.on_data(lineage, earlier_server.as_ref()),
+            Volume::Data(lineage) => self.on_data(now, lineage, earlier_server.as_ref()),
         }
     }
 
@@ -121,8 +166,21 @@ impl Pod {
             admission: self.admission,
             is_forming: self.marks.is_forming,
             is_excluded: self.is_excluded(),
-            problem: self.wait().map(|wait| wait.describe(&self.names)),
+            // An unready pod counts too: the Service notices an election or a restart late, and the pod may be ready again by then.
+            is_in_service: matches!(self.volume, Volume::Data(_)) && self.drain != Drain::Complete,
+            obstacle: self.obstacle.clone(),
+            problem: self.problem(),
         }
+    }
+
+    /// Describes [`Pod::wait`], and what the leader waits for if this pod waits for the leader.
+    pub fn problem(&self) -> Option<String> {
+        let wait = self.wait()?;
+        let text = wait.describe(&self.names);
+        Some(match (wait, self.poll.obstacle()) {
+            (Wait::Admission { .. } | Wait::CatchingUp | Wait::Forming { .. }, Some(obstacle)) => format!("{text}; {obstacle}"),
+            _ => text,
+        })
     }
 
     /// Why the pod is not ready.
@@ -130,13 +188,20 @@ impl Pod {
         if self.ordinal >= self.sizes.desired && !self.is_serving_voter() {
             return Some(Wait::Surplus { size: self.sizes.desired });
         }
-        if self.is_serving_voter() {
-            return self.marks.is_forming.then_some(Wait::Forming { size: self.sizes.desired });
+        if let Some(witness) = self.marks.outdated_by {
+            return Some(Wait::Outdated { witness });
+        }
+        if self.is_serving_voter() && !self.marks.is_foreign {
+            return match &self.gate {
+                Gate::Closed { wait, .. } => Some(wait.clone()),
+                Gate::Open if self.drain != Drain::NotStarted => Some(Wait::Draining { size: self.sizes.desired }),
+                Gate::Open => self.marks.is_forming.then_some(Wait::Forming { size: self.sizes.desired }),
+            };
         }
         if let Volume::Data(lineage) = self.volume {
             let is_pod = |member: &Member| self.names.ordinal(&member.host).is_some();
             match (&self.server, Rival::find(lineage, &self.poll)) {
-                (_, Some(Rival::Recovered(survivor) | Rival::RecoveredLeader(survivor))) if !self.marks.is_foreign => {
+                (_, Some(Rival::Recovered(survivor) | Rival::RecoveredLeader(survivor))) => {
                     return Some(Wait::Superseded { survivor });
                 }
                 _ if self.marks.is_foreign => return Some(Wait::ForeignData),
@@ -177,7 +242,7 @@ impl Pod {
                 *lineage,
             )
         } else if self.may_bootstrap(earlier) {
-            let lineage = Lineage { id: ticket, parent: None };
+            let lineage = Lineage::new(ticket);
             self.marks.is_forming = true;
             (Start::Bootstrap(lineage), lineage)
         } else {
@@ -194,36 +259,51 @@ impl Pod {
             && (0..SIZE_MAX).all(|ordinal| self.poll.report(ordinal).is_none() || self.poll.stayed_empty(earlier, ordinal))
     }
 
-    fn on_data(&mut self, lineage: Lineage, earlier: Option<&ServerState>) -> Option<Action> {
-        let is_serving = self.is_serving_voter();
+    fn on_data(&mut self, now: Duration, lineage: Lineage, earlier: Option<&ServerState>) -> Option<Action> {
         match Rival::find(lineage, &self.poll) {
+            Some(Rival::RecoveredLeader(_)) if !self.is_started => return Some(Action::SetDataAside),
             // This stops even a quorum: the operator has chosen the other history.
-            Some(Rival::RecoveredLeader(_)) => return Some(if self.is_started { Action::Restart } else { Action::SetDataAside }),
-            Some(Rival::Leader(_)) if !is_serving => self.marks.is_foreign = true,
+            Some(Rival::RecoveredLeader(_) | Rival::Recovered(_)) => self.marks.is_foreign = true,
+            Some(Rival::Leader(_)) if !self.is_serving_voter() => self.marks.is_foreign = true,
             _ if has_no_rival(lineage, self.sizes, &self.poll) => self.marks.is_foreign = false,
             _ => {}
         }
-        if !is_serving && self.has_rival(lineage) {
+        self.marks.outdated_by = self.outdated_by(lineage);
+
+        if self.must_stop() {
             return self.is_started.then_some(Action::Restart);
         }
         if !core::mem::replace(&mut self.is_started, true) {
             return Some(Action::Start(Start::Resume));
         }
-        let server = self.confirmed.as_ref()?;
+
+        let server = self.confirmed.as_ref().filter(|_| self.admits_clients())?;
         let identity = |server: &ServerState| (server.version, server.members.iter().map(|member| member.id).collect::<Vec<_>>());
         earlier.filter(|earlier| identity(earlier) == identity(server))?;
         let leader =
             Leader { names: &self.names, joining: self.joining, size: self.sizes.desired, lineage, server, poll: &self.poll };
-        self.admission = leader.admission();
-        leader.change().map(|change| Action::Change { change, version: server.version })
+        self.admission = leader.admission(now);
+        self.obstacle = self.failure.take().or_else(|| leader.obstacle());
+        leader.change(now, &mut self.attempts).map(|change| Action::Change { change, version: server.version })
     }
 
-    fn has_rival(&self, lineage: Lineage) -> bool {
-        self.marks.is_foreign || Rival::find(lineage, &self.poll).is_some()
+    fn outdated_by(&self, lineage: Lineage) -> Option<u8> {
+        if let Some(server) = &self.confirmed {
+            // A cluster that was rolled back on purpose must survive a scale-up onto one retained volume.
+            let comparison = Comparison { names: &self.names, lineage, server, poll: &self.poll };
+            return comparison.witness().filter(|_| !matches!(self.gate, Gate::Open) || comparison.has_later_quorum());
+        }
+        // The server starts again, behind its closed ports, once the operator has deleted the witness or its volume.
+        let mut remaining = self.poll.silent(self.sizes).chain(self.poll.lineages().map(|(ordinal, ..)| ordinal));
+        remaining.find(|&ordinal| Some(ordinal) == self.marks.outdated_by)
+    }
+
+    fn must_stop(&self) -> bool {
+        self.marks.is_foreign || self.marks.outdated_by.is_some()
     }
 
     fn is_excluded(&self) -> bool {
-        !self.is_started && matches!(self.volume, Volume::Data(lineage) if self.has_rival(lineage))
+        !self.is_started && self.must_stop()
     }
 
     fn is_serving_voter(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The inputs of a decision. Pods of different releases exchange a [`Report`] as JSON, so a new field needs a default.
 
-use crate::{PodNames, SIZE_MAX};
+use crate::{Lineage, PodNames, SIZE_MAX};
 use alloc::string::String;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,12 @@ pub struct Report {
     pub is_forming: bool,
     /// Whether the pod keeps its server stopped, because another history has replaced its data.
     pub is_excluded: bool,
+    /// Whether the Service may still send clients to this pod, so that its member must not be removed.
+    #[serde(default)]
+    pub is_in_service: bool,
+    /// What delays this leader's next membership change, for operators.
+    #[serde(default)]
+    pub obstacle: Option<String>,
     /// Why the pod is not ready, for operators. `None` if it is ready.
     pub problem: Option<String>,
 }
@@ -30,22 +36,6 @@ pub struct Report {
 pub enum Volume {
     Empty { ticket: u64 },
     Data(Lineage),
-}
-
-/// Identifies the history that a volume's data belongs to. ZooKeeper has no cluster ID.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Lineage {
-    /// Random for each bootstrap and recovery. Zero for a cluster that was started in another way.
-    pub id: u64,
-    /// The history from which a recovery continued.
-    pub parent: Option<u64>,
-}
-
-impl Lineage {
-    pub fn is_compatible(self, other: Lineage) -> bool {
-        let is_unknown = self.id == 0 || other.id == 0;
-        self.id == other.id || is_unknown && self.parent != Some(other.id) && other.parent != Some(self.id)
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -58,10 +48,13 @@ pub struct Admission {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ServerState {
     pub id: u64,
+    /// etcd's cluster ID, or zero.
+    #[serde(default)]
+    pub cluster: u64,
     pub members: Vec<Member>,
     /// Uncommitted memberships whose quorums the server also needs.
     pub pending: Vec<Vec<Member>>,
-    /// Changes with the membership. Zero if the members' IDs already do, because they are never reused.
+    /// Rises with each addition and removal. Version 0.2.0 reports zero for etcd.
     pub version: u64,
     /// The epoch and index at the end of the log.
     pub position: (u64, u64),
@@ -109,6 +102,7 @@ pub struct Sizes {
 
 /// The result of polling one pod.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a poll has nine, and most have a report")]
 pub enum Probe {
     /// The name does not resolve, or was not polled.
     Absent,
@@ -144,6 +138,8 @@ impl Poll {
                 admission: None,
                 is_forming: false,
                 is_excluded: false,
+                is_in_service: false,
+                obstacle: None,
                 problem: None,
             });
         }
@@ -178,6 +174,11 @@ impl Poll {
     pub(crate) fn leaders(&self) -> impl Iterator<Item = (u8, Lineage)> {
         let leaders = self.servers().filter(|(_, _, server)| server.is_leader && server.is_serving);
         leaders.map(|(ordinal, lineage, _)| (ordinal, lineage))
+    }
+
+    /// What delays the leader's next membership change.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.leaders().find_map(|(ordinal, _)| self.report(ordinal)?.obstacle.clone())
     }
 
     /// The pods that have data and a running server.

@@ -1,4 +1,4 @@
-//! Decides what a pod does about other pods whose data has another history. ZooKeeper's servers would mix the two.
+//! Decides what a pod does about other pods whose data has another history.
 
 use crate::{Lineage, Poll, Sizes};
 
@@ -15,23 +15,23 @@ pub(crate) enum Rival {
 
 impl Rival {
     pub(crate) fn find(own: Lineage, poll: &Poll) -> Option<Rival> {
-        let is_recovered = |lineage: Lineage| lineage.parent == Some(own.id);
-        if let Some((ordinal, _)) = poll.leaders().find(|&(_, lineage)| is_recovered(lineage)) {
+        if let Some((ordinal, _)) = poll.leaders().find(|(_, lineage)| lineage.supersedes(own)) {
             return Some(Rival::RecoveredLeader(ordinal));
+        }
+        // Even a quorum must stop, or its writes would be dropped as soon as the recovered cluster has a leader.
+        if let Some((ordinal, ..)) = poll.lineages().find(|(_, lineage, report)| lineage.supersedes(own) && !report.is_excluded) {
+            return Some(Rival::Recovered(ordinal));
         }
         if has_leader(own, poll) {
             return None;
         }
-        let recovered = poll.lineages().find(|&(_, lineage, report)| is_recovered(lineage) && !report.is_excluded);
-        poll.leaders()
-            .next()
-            .map(|(ordinal, _)| Rival::Leader(ordinal))
-            .or(recovered.map(|(ordinal, ..)| Rival::Recovered(ordinal)))
+        poll.leaders().find(|&(_, lineage)| !own.supersedes(lineage)).map(|(ordinal, _)| Rival::Leader(ordinal))
     }
 }
 
-/// Whether a pod that has seen another cluster's leader may start again. That leader's silence is no reason.
+/// Whether a pod that has seen a rival may start again. The rival's silence is no reason.
 pub(crate) fn has_no_rival(own: Lineage, sizes: Sizes, poll: &Poll) -> bool {
+    // Even a superseded lineage counts: under version 0.2.0, it could displace the recovered one and serve ever since.
     has_leader(own, poll)
         || poll.silent(sizes).next().is_none() && poll.lineages().all(|(_, lineage, _)| lineage.is_compatible(own))
 }

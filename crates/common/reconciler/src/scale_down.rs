@@ -30,7 +30,8 @@ pub fn check_scale_down(names: &PodNames, sizes: Sizes, poll: &Poll) -> Result<(
     // The members that stay must know too: without the deleted pods, they could not elect a leader under the old membership.
     let staying = poll.servers().filter(|&(ordinal, _, server)| ordinal < size || server.is_leader);
     if let Some((ordinal, _)) = staying.flat_map(|(_, _, server)| server.surplus(names, size)).next() {
-        return Err(format!("{} is still a member", names.pod(ordinal)));
+        let obstacle = poll.obstacle().map(|obstacle| format!("; {obstacle}")).unwrap_or_default();
+        return Err(format!("{} is still a member{obstacle}", names.pod(ordinal)));
     }
     match (0..size).find(|&ordinal| poll.report(ordinal).is_none_or(|report| report.problem.is_some())) {
         Some(ordinal) => Err(format!("{} is not ready", names.pod(ordinal))),

@@ -37,6 +37,18 @@ pub enum Wait {
     Superseded {
         survivor: u8,
     },
+    /// This pod may have a later membership, and has not reported it yet.
+    Comparison {
+        ordinal: u8,
+    },
+    /// The volume is an old copy.
+    Outdated {
+        witness: u8,
+    },
+    /// The pod is about to be removed.
+    Draining {
+        size: u8,
+    },
     /// No member has a pod's name.
     Relocated {
         host: String,
@@ -51,7 +63,12 @@ impl Wait {
     pub fn needs_operator(&self) -> bool {
         matches!(
             self,
-            Wait::MajorityLost { .. } | Wait::DeletedPod { .. } | Wait::NoMemberLeft | Wait::ForeignData | Wait::Relocated { .. }
+            Wait::MajorityLost { .. }
+                | Wait::DeletedPod { .. }
+                | Wait::NoMemberLeft
+                | Wait::ForeignData
+                | Wait::Outdated { .. }
+                | Wait::Relocated { .. }
         )
     }
 
@@ -92,6 +109,15 @@ impl Wait {
             Wait::Superseded { survivor } => {
                 format!("the cluster was recovered without this pod; waiting for {} to have a leader", names.pod(*survivor))
             }
+            Wait::Comparison { ordinal } => {
+                format!("waiting for a report from {}, which may have later data than this volume", names.pod(*ordinal))
+            }
+            Wait::Outdated { witness } => format!(
+                "this volume is an old copy: {} has a later membership. To rejoin, delete this pod and its volume claim. To return \
+                 to the old data, delete those of the other pods",
+                names.pod(*witness)
+            ),
+            Wait::Draining { size } => format!("leaving the Service, because the desired size is {size}"),
             Wait::Relocated { host } => format!(
                 "this volume's members have other names, such as {host:?}. Install under the original name and namespace, or \
                  restore a backup instead"

@@ -2,6 +2,7 @@
 
 use reconciler::{Action, Change, Joining, Lineage, Member, Pod, PodNames, Poll, Probe, Report, ServerState, Sizes, Volume};
 use reconciler::{Marks, RecoveryRejection, Start, Wait, check_recovery, check_scale_down};
+use std::time::Duration;
 
 const THREE: Sizes = Sizes { desired: 3, replicas: 3 };
 
@@ -19,7 +20,7 @@ fn decide(sizes: Sizes, members: &[(&str, bool)], probes: &[Probe]) -> Option<Ch
     let members = (1..).zip(members).map(member).collect();
     let server = ServerState { id: 1, members, is_serving: true, is_leader: true, is_confirmed: true, ..ServerState::default() };
     let mut pod = Pod::new(names(), 0, Joining::AsLearner, sizes, Volume::Data(Lineage::default()), Marks::default());
-    let mut step = || pod.step(sizes, Poll::new(&names(), probes.to_vec()), Some(server.clone()));
+    let mut step = || pod.step(Duration::ZERO, sizes, Poll::new(&names(), probes.to_vec()), Some(server.clone()));
     assert_eq!(step(), Some(Action::Start(Start::Resume)));
     match step()? {
         Action::Change { change, .. } => Some(change),
@@ -70,7 +71,8 @@ fn scale_down_keeps_active_members_while_those_that_stay_lack_a_quorum() {
 #[test]
 fn bootstrap_needs_the_same_empty_pods_in_two_polls() {
     let mut pod = Pod::new(names(), 0, Joining::AsLearner, THREE, Volume::Empty { ticket: 10 }, Marks::default());
-    let mut step = |ticket| pod.step(THREE, Poll::new(&names(), [empty(0, 10), empty(1, 11), empty(2, ticket)]), None);
+    let mut step =
+        |ticket| pod.step(Duration::ZERO, THREE, Poll::new(&names(), [empty(0, 10), empty(1, 11), empty(2, ticket)]), None);
     assert_eq!([step(12), step(13)], [None, None]);
     assert!(matches!(step(13), Some(Action::Start(Start::Bootstrap(_)))));
 }
@@ -90,9 +92,9 @@ fn report_of_another_pod_counts_as_silence() {
     assert_eq!([0, 1, 2].map(|ordinal| poll.report(ordinal).is_some()), [false, false, true]);
 }
 
-const OLD: Lineage = Lineage { id: 1, parent: None };
-const OTHER: Lineage = Lineage { id: 2, parent: None };
-const RECOVERED: Lineage = Lineage { id: 3, parent: Some(1) };
+const OLD: Lineage = Lineage { id: 1, parent: None, earlier: [None; 3] };
+const OTHER: Lineage = Lineage { id: 2, parent: None, earlier: [None; 3] };
+const RECOVERED: Lineage = Lineage { id: 3, parent: Some(1), earlier: [None; 3] };
 
 fn members(ordinals: &[u8]) -> Vec<Member> {
     ordinals
@@ -123,7 +125,7 @@ fn running(lineage: Lineage, server: ServerState) -> Probe {
 
 /// Runs a round of pod 2.
 fn round(pod: &mut Pod, [first, second]: [Probe; 2], server: Option<ServerState>) -> Option<Action> {
-    pod.step(THREE, Poll::new(&names(), [first, second, Probe::Responded(pod.report())]), server)
+    pod.step(Duration::ZERO, THREE, Poll::new(&names(), [first, second, Probe::Responded(pod.report())]), server)
 }
 
 #[test]
@@ -139,11 +141,27 @@ fn foreign_data_stays_unused_while_the_other_cluster_restarts() {
 }
 
 #[test]
-fn recovered_data_does_not_follow_the_old_volumes_when_they_return() {
+fn recovered_data_starts_although_the_old_volumes_have_a_leader() {
     let mut pod = stopped(2, RECOVERED, Marks::default());
     let old = |ordinal| running(OLD, server(ordinal, &[0, 1, 2], ordinal == 0));
+    assert_eq!(round(&mut pod, [old(0), old(1)], None), Some(Action::Start(Start::Resume)));
+}
+
+#[test]
+fn recovered_data_that_an_earlier_release_displaced_stays_stopped() {
+    let mut pod = stopped(2, RECOVERED, Marks { is_foreign: true, ..Marks::default() });
+    let old = |ordinal| running(OLD, server(ordinal, &[0, 1, 2], ordinal == 0));
     assert_eq!(round(&mut pod, [old(0), old(1)], None), None);
-    assert_eq!(pod.wait(), Some(Wait::ForeignData));
+}
+
+#[test]
+fn serving_cluster_stops_only_for_a_later_quorum() {
+    let mut pod = stopped(2, OLD, Marks { is_new: true, ..Marks::default() });
+    let alone = || Some(ServerState { is_confirmed: true, ..server(2, &[2], true) });
+    let later = |ordinal| running(OLD, ServerState { version: 9, ..server(ordinal, &[0, 1, 2], false) });
+    assert_eq!(round(&mut pod, [Probe::Absent, Probe::Absent], None), Some(Action::Start(Start::Resume)));
+    assert_eq!(round(&mut pod, [later(0), Probe::Absent], alone()), None);
+    assert_eq!(round(&mut pod, [later(0), later(1)], alone()), Some(Action::Restart));
 }
 
 #[test]
@@ -172,7 +190,7 @@ fn recovery_counts_an_uncommitted_membership() {
 fn readiness_returns_during_a_poll() {
     let mut pod = stopped(2, OLD, Marks::default());
     round(&mut pod, [Probe::Absent, Probe::Absent], None);
-    pod.observe(Some(server(2, &[0, 1, 2], true)));
+    pod.observe(Duration::ZERO, Some(server(2, &[0, 1, 2], true)));
     assert_eq!(pod.report().problem, None);
 }
 
@@ -185,8 +203,9 @@ fn with(probe: Probe, edit: impl FnOnce(&mut Report)) -> Probe {
 /// Runs ZooKeeper's pod 0 through a round for each state. Returns the last action, and whether a pod is admitted.
 fn lead(states: &[ServerState], probes: &[Probe]) -> (Option<Action>, bool) {
     let mut pod = stopped(0, OLD, Marks::default());
-    pod.step(THREE, Poll::default(), None);
-    let actions = states.iter().map(|state| pod.step(THREE, Poll::new(&names(), probes.to_vec()), Some(state.clone())));
+    pod.step(Duration::ZERO, THREE, Poll::default(), None);
+    let actions =
+        states.iter().map(|state| pod.step(Duration::ZERO, THREE, Poll::new(&names(), probes.to_vec()), Some(state.clone())));
     (actions.collect::<Vec<_>>().pop().flatten(), pod.report().admission.is_some())
 }
 
@@ -264,4 +283,71 @@ fn scale_down_waits_for_every_pod_that_stays() {
     ] {
         assert!(check(probes).unwrap_err().contains(reason), "{reason}");
     }
+}
+
+/// Whether pod 2, restarted as the only member, admits clients after each round. A round has a time in seconds and pod 0's probe.
+fn admits<const N: usize>(marks: Marks, rounds: [(u64, Probe); N]) -> [bool; N] {
+    let mut pod = stopped(2, OLD, marks);
+    pod.step(Duration::ZERO, THREE, Poll::default(), None);
+    rounds.map(|(seconds, probe)| {
+        pod.step(Duration::from_secs(seconds), THREE, Poll::new(&names(), [probe, empty(1, 11)]), Some(server(2, &[2], true)));
+        pod.admits_clients()
+    })
+}
+
+fn later(cluster: u64) -> Probe {
+    running(OLD, ServerState { version: 3, cluster, ..server(0, &[0, 1, 2], false) })
+}
+
+#[test]
+fn sole_member_waits_for_a_silent_pod_unless_it_was_just_recovered() {
+    let rounds = || [0, 39, 40].map(|seconds| (seconds, Probe::Absent));
+    assert_eq!(admits(Marks::default(), rounds()), [false, false, true]);
+    assert_eq!(admits(Marks { is_new: true, ..Marks::default() }, rounds()), [true; 3]);
+}
+
+#[test]
+fn server_that_has_not_read_its_membership_counts_as_silent() {
+    assert_eq!(admits(Marks::default(), [(0, running(OLD, server(0, &[], false))), (1, empty(0, 10))]), [false, true]);
+}
+
+#[test]
+fn witness_outlasts_a_failed_probe() {
+    let rounds = [(0, later(0)), (100, later(0)), (101, Probe::Absent), (140, Probe::Absent)];
+    assert_eq!(admits(Marks::default(), rounds), [false, false, false, true]);
+}
+
+#[test]
+fn member_of_another_etcd_cluster_is_not_a_witness() {
+    assert_eq!(admits(Marks::default(), [(0, later(0)), (100, later(7))]), [false, true]);
+}
+
+#[test]
+fn outdated_volume_stays_stopped_until_the_witness_is_empty() {
+    let mut pod = stopped(2, OLD, Marks { outdated_by: Some(0), ..Marks::default() });
+    assert_eq!(round(&mut pod, [Probe::Absent, empty(1, 11)], None), None);
+    assert_eq!(pod.wait(), Some(Wait::Outdated { witness: 0 }));
+    assert_eq!(round(&mut pod, [empty(0, 10), empty(1, 11)], None), Some(Action::Start(Start::Resume)));
+}
+
+#[test]
+fn pod_stays_in_service_during_an_election() {
+    let mut pod = stopped(2, OLD, Marks::default());
+    for is_serving in [true, false] {
+        round(&mut pod, [Probe::Absent, Probe::Absent], Some(server(2, &[0, 1, 2], is_serving)));
+        assert!(pod.report().is_in_service);
+    }
+}
+
+#[test]
+fn waiting_pod_names_the_change_that_failed() {
+    let mut leader = stopped(2, OLD, Marks::default());
+    leader.on_change_failed("the disk is full".into());
+    for _ in 0..2 {
+        round(&mut leader, [empty(0, 10), empty(1, 11)], Some(ServerState { is_confirmed: true, ..server(2, &[2], true) }));
+    }
+
+    let mut pod = Pod::new(names(), 1, Joining::AsFollower, THREE, Volume::Empty { ticket: 11 }, Marks::default());
+    pod.step(Duration::ZERO, THREE, Poll::new(&names(), [empty(0, 10), empty(1, 11), Probe::Responded(leader.report())]), None);
+    assert!(pod.problem().unwrap().ends_with("etcd-2, to add it; the disk is full"));
 }

@@ -14,6 +14,7 @@ pub mod integrity;
 pub mod journal_queue;
 pub mod management;
 pub mod memory_limit;
+pub mod own_pod;
 pub mod page;
 pub mod panic_watch;
 pub mod peer_socket;

@@ -4,7 +4,7 @@ use reconciler::{Change, ServerState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 /// Timeout for a quorum to confirm a leader.
@@ -14,9 +14,15 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub fn channel() -> (ServerHandle, Management) {
     let (sender, receiver) = mpsc::channel(1);
+    let admits_clients = watch::Sender::new(false);
     (
-        ServerHandle { requests: sender, has_responded: AtomicBool::new(false), is_hung: Arc::default() },
-        Management(Arc::new(Mutex::new(receiver))),
+        ServerHandle {
+            requests: sender,
+            has_responded: AtomicBool::new(false),
+            is_hung: Arc::default(),
+            admits_clients: admits_clients.clone(),
+        },
+        Management { requests: Arc::new(Mutex::new(receiver)), admits_clients },
     )
 }
 
@@ -36,12 +42,20 @@ enum Request {
 
 /// The server's end of the channel.
 #[derive(Clone, Debug)]
-pub struct Management(Arc<Mutex<mpsc::Receiver<Request>>>);
+pub struct Management {
+    requests: Arc<Mutex<mpsc::Receiver<Request>>>,
+    admits_clients: watch::Sender<bool>,
+}
 
 impl Management {
+    /// Waits until the pod has [compared](reconciler::Pod::admits_clients) the server's data with the other pods'.
+    pub async fn clients_admitted(&self) {
+        let _ = self.admits_clients.subscribe().wait_for(|&is_admitted| is_admitted).await;
+    }
+
     /// Serves one request at a time, so an observation follows all earlier changes.
     pub async fn serve(self, mut server: impl ManagedServer) {
-        let mut requests = self.0.lock().await;
+        let mut requests = self.requests.lock().await;
         while let Some(request) = requests.recv().await {
             match request {
                 Request::Observe { confirm, reply } => drop(reply.send(server.observe(confirm).await)),
@@ -56,11 +70,16 @@ impl Management {
 pub struct ServerHandle {
     requests: mpsc::Sender<Request>,
     has_responded: AtomicBool,
+    admits_clients: watch::Sender<bool>,
     /// Whether the server has started, and has not responded to the latest observation.
     pub is_hung: Arc<AtomicBool>,
 }
 
 impl ServerHandle {
+    pub fn admit_clients(&self) {
+        self.admits_clients.send_replace(true);
+    }
+
     /// Returns `None` if the server is starting, stopping or hung.
     pub async fn observe(&self, confirm: bool) -> Option<ServerState> {
         self.observe_within(OBSERVE_TIMEOUT, confirm).await
@@ -112,7 +131,7 @@ mod tests {
         let observe = async |limit| (handle.observe_within(limit, false).await.is_some(), handle.is_hung.load(Ordering::Relaxed));
         assert_eq!(observe(Duration::ZERO).await, (false, false));
         // Discard the request that timed out.
-        management.0.lock().await.recv().await;
+        management.requests.lock().await.recv().await;
         tokio::spawn(management.serve(Hanging(Some(ServerState::default()))));
         assert_eq!([observe(OBSERVE_TIMEOUT).await, observe(Duration::ZERO).await], [(true, false), (false, true)]);
     }

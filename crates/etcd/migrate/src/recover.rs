@@ -6,8 +6,7 @@
 //! ```
 //!
 //! The member keeps its ID, its cluster ID and its whole log, which includes every write that it helped to commit. It gets a new
-//! data directory ID ([`consensus::DirIds`]), so if the other members return, both sides detect the diverged history and reject
-//! each other.
+//! data directory ID ([`consensus::DirIds`]), so if the other members return, they detect the diverged history and stop.
 
 mod quorum;
 mod summary;
@@ -26,6 +25,9 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 use storage::{Disk, DiskError, Identity};
+
+/// The file that keeps a member stopped after its cluster has continued without it.
+pub const SUPERSEDED_MARKER: &str = "superseded";
 
 /// Maximum size of one WAL read.
 const READ_BYTES: usize = 1 << 20;
@@ -181,6 +183,10 @@ pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMe
     // The entries must be durable before they are marked as committed.
     persist(Persist { ticket: Ticket(0), promise: Some(HardState { committed: last, ..hard_state }), append: None })?;
     store.recovered = store.log.metadata();
+
+    // The operator has chosen this data after all. If the marker stays, the next start names it.
+    let _ = disk.remove(SUPERSEDED_MARKER);
+
     // A repair must not wait for the removed members.
     let mut removed = MembershipFile::read(disk).unwrap_or_default().removed;
     removed.extend(summary.others.iter().map(|other| other.id));

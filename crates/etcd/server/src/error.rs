@@ -119,7 +119,7 @@ impl StartError {
             | StartError::DataDir(_)
             | StartError::AlreadyBootstrapped { .. }
             | StartError::UnsafeRebootstrap { .. }
-            | StartError::Recover(FatalError::Log(_)) => true,
+            | StartError::Recover(FatalError::Log(_) | FatalError::Superseded(_)) => true,
             // DNS records and the keys of the discovery service may appear later.
             StartError::Discovery(_) => false,
             // A port in use may be released, and a missing address may be assigned later.
@@ -177,6 +177,9 @@ pub enum FatalError {
          new cluster, stop them permanently"
     )]
     DuplicateCluster,
+    /// The cluster has continued without this member's data.
+    #[error("{0}")]
+    Superseded(String),
     /// A thread panicked. The panic message is on stderr.
     #[error("a thread of this member panicked")]
     Panicked,

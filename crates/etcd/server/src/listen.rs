@@ -203,6 +203,13 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
     let closes_port = |withdrawal: Option<Impairment>| withdrawal.is_some_and(|reason| has_metrics_port || !reason.is_recovery());
 
     let mut closing = server.closing.clone();
+    if let Some(managed) = server.config.managed.as_ref().filter(|_| apis != ClientPortApis::MetricsOnly) {
+        listener = tokio::select! {
+            listener = listener.pause(server.config.reuse_port, managed.management.clients_admitted()) => listener,
+            () = closed(&mut closing) => return,
+        };
+    }
+
     loop {
         let accepting = async {
             let caller = listener.accept().await?;

@@ -33,7 +33,7 @@ mod members;
 mod mismatch;
 mod outbox;
 pub(crate) mod outgoing;
-mod pod_name;
+
 mod post;
 mod priority;
 mod probe;
@@ -44,22 +44,23 @@ pub(crate) mod stream;
 mod stream_reader;
 mod urls;
 pub(crate) mod validate;
+mod verify;
 pub(crate) mod version;
 pub(crate) mod watchdog;
 
+use self::identity::{Identity, PeerUrlsAtIndex};
 use crate::metrics::Metrics;
 use crate::net::address::{Endpoint, resolve};
 use address_check::AddressCheck;
 use consensus::{HostProbe, NodeId};
 use etcd_member::StorageCondition;
-use etcd_wire::peer::http::{CLUSTER_ID, StreamType};
+use etcd_wire::peer::http::StreamType;
 use etcd_wire::peer::{Envelope, msgapp};
 use etcd_wire::url::Url;
 use http::HttpClient;
 use hyper::header::HeaderMap;
-use identity::{Identity, PeerUrlsAtIndex};
 use inbox::{PeerEvent, PerPeerInboxSender};
-use known_members::{DirIdRegistry, PeerIdentityError};
+use known_members::DirIdRegistry;
 use link::Link;
 use members::PeerTable;
 use outbox::{Outbox, PushResult};
@@ -99,6 +100,8 @@ pub(crate) struct TransportState {
     pub(crate) condition: watch::Sender<StorageCondition>,
     /// Notified when a peer reports that this member was removed.
     pub(crate) removed: Notify,
+    /// The peer that an operator has recovered without this member.
+    pub(crate) superseded_by: watch::Sender<Option<NodeId>>,
     /// Detects panics in tasks that must run for the member's lifetime.
     pub(crate) panic_watch: PanicWatch,
 }
@@ -116,26 +119,6 @@ impl TransportState {
         self.known_members.add_header(headers);
         self.add_priority_header(headers);
         self.add_condition_header(headers);
-    }
-
-    /// Checks that the peer shares this member's cluster history. If it does not, also closes its streams, which may have been
-    /// opened before the mismatch was known.
-    async fn verify_link(&self, link: &Link, headers: &HeaderMap) -> Result<(), PeerIdentityError> {
-        let result = self.verify_history(link.peer(), headers).await;
-        if matches!(result, Err(PeerIdentityError::OtherHistory(_))) {
-            link.disconnect_process(identity::incarnation(headers));
-        }
-        result
-    }
-
-    /// Checks the data directory ids in `peer`'s headers.
-    async fn verify_history(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerIdentityError> {
-        let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
-        // A cluster id mismatch is rejected elsewhere, with a different error.
-        if cluster.is_some_and(|id| id != format!("{:x}", self.identity.cluster)) {
-            return Ok(());
-        }
-        self.known_members.check_and_merge(peer, headers).await
     }
 
     /// Returns whether a message is addressed to this member and was sent by another.

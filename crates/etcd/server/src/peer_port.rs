@@ -19,6 +19,7 @@ use crate::net::connection_slots::PeerSlots;
 use crate::peer::chunks::Chunks;
 use crate::peer::facts::FACTS;
 use crate::peer::identity::{advertised_urls, incarnation};
+use crate::peer::known_members::PeerIdentityError;
 use crate::peer::stream::StreamBody;
 use crate::peer::watchdog::{WatchdogStream, WriteTimedOutFlag};
 use crate::peer::{Transport, caller, hash, snapshot, snapshot_request, validate};
@@ -210,6 +211,8 @@ async fn handle_request(
     let leaderless_for = || ctx.status.leadership().borrow().leaderless_since.map(|since| since.elapsed()).unwrap_or_default();
     let mut response = match caller::admit(&ctx.transport, request.headers(), from, leaderless_for).await {
         Ok(()) => reply(request, ctx, timed_out).await,
+        // The caller must learn nothing from a stranger.
+        Err(error @ PeerIdentityError::Misdirected) => return text(error.status(), format!("{error}\n")),
         Err(error) => {
             let mut response = text(error.status(), format!("{error}\n"));
             shared.identity.add_response_headers(response.headers_mut(), true);
@@ -242,6 +245,10 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
             let body = json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n";
             // The prober must know which process it rejects if the histories differ.
             with_identity(ctx, true, json_response(body))
+        }
+        // Another cluster's client would be told that its lease does not exist.
+        (LEASES | LEASES_BATCH | LEASES_INTERNAL, _) if is_other_cluster(request.headers(), ctx) => {
+            with_identity(ctx, false, reject(Rejection::ClusterIdMismatch))
         }
         (LEASES | LEASES_BATCH | LEASES_INTERNAL, &Method::POST) => lease_query(request, ctx).await,
         (MEMBERS, &Method::GET) => with_identity(ctx, false, members(ctx).await),

@@ -7,4 +7,5 @@ pub(crate) mod discovery;
 pub(crate) mod join;
 pub(crate) mod recovery_flags;
 pub(crate) mod rke2;
+pub(crate) mod superseded;
 pub(crate) mod versions;

@@ -24,6 +24,7 @@ pub(crate) struct Agent {
     pub(crate) pod: Pod,
     pub(crate) sizes: Sizes,
     pub(crate) poller: Poller,
+    pub(crate) started: Instant,
     pub(crate) server: ServerHandle,
     pub(crate) report: watch::Sender<Report>,
     /// Carries the actions that the main thread executes before the server runs.
@@ -47,19 +48,19 @@ impl Agent {
             let poll = if needs_poll { self.poll(is_started).await } else { Poll::default() };
             let server = if is_started { self.server.observe(needs_poll).await } else { None };
             let failures = self.failures(&poll);
-            let action = self.pod.step(self.sizes, poll, server);
+            let action = self.pod.step(self.started.elapsed(), self.sizes, poll, server);
             // A full disk must not keep a member with data from starting, so an error is only logged.
             if let Err(error) = self.dir.set_marks(self.pod.marks()) {
                 marks_log.warn(error);
             }
-            self.report.send_replace(self.pod.report());
-            match self.pod.wait() {
-                Some(wait) if wait.needs_operator() => state_log.warn(format!("not ready: {}", wait.describe(&self.names))),
-                Some(wait) => state_log.info(format!("not ready: {}{failures}", wait.describe(&self.names))),
+            publish(&self.pod, &self.server, &self.report);
+            match self.pod.wait().zip(self.pod.problem()) {
+                Some((wait, problem)) if wait.needs_operator() => state_log.warn(format!("not ready: {problem}")),
+                Some((_, problem)) => state_log.info(format!("not ready: {problem}{failures}")),
                 None => state_log.info("this pod is ready".to_owned()),
             }
             match action {
-                Some(Action::Restart) => return warn!("restarting: the leader has another history than this pod's data"),
+                Some(Action::Restart) => return warn!("stopping the server: other pods have replaced this volume's history"),
                 Some(Action::Change { change, version }) => {
                     let description = self.describe(&change);
                     match self.server.change(change, version).await {
@@ -67,7 +68,11 @@ impl Agent {
                             change_log.info(format!("membership change: {description}"));
                             last_action = Instant::now();
                         }
-                        Err(reason) => change_log.info(format!("cannot {description} yet: {reason}")),
+                        Err(reason) => {
+                            let failure = format!("cannot {description} yet: {reason}");
+                            self.pod.on_change_failed(format!("the leader {failure}"));
+                            change_log.info(failure);
+                        }
                     }
                 }
                 Some(action) => {
@@ -90,8 +95,9 @@ impl Agent {
             loop {
                 sleep(QUICK_ROUND_INTERVAL).await;
                 if is_started {
-                    self.pod.observe(self.server.observe(false).await);
-                    self.report.send_replace(self.pod.report());
+                    let server = self.server.observe(false).await;
+                    self.pod.observe(self.started.elapsed(), server);
+                    publish(&self.pod, &self.server, &self.report);
                 }
             }
         };
@@ -115,12 +121,25 @@ impl Agent {
             Change::Leave { .. } => "hand over leadership and leave".to_owned(),
             Change::Remove { id } => {
                 let members = self.pod.report().server.unwrap_or_default().members;
-                let host = members.into_iter().find(|member| member.id == *id).map(|member| member.host).unwrap_or_default();
+                let member = members.into_iter().find(|member| member.id == *id);
+                let reason = if member.as_ref().is_some_and(|member| member.is_voter) {
+                    "its volume is empty"
+                } else {
+                    "it has not caught up"
+                };
+                let host = member.map(|member| member.host).unwrap_or_default();
                 let is_surplus = self.names.ordinal(&host).is_some_and(|ordinal| ordinal >= self.sizes.desired);
-                format!("remove {host} ({})", if is_surplus { "beyond the desired size" } else { "its volume is empty" })
+                format!("remove {host} ({})", if is_surplus { "beyond the desired size" } else { reason })
             }
         }
     }
+}
+
+fn publish(pod: &Pod, server: &ServerHandle, report: &watch::Sender<Report>) {
+    if pod.admits_clients() {
+        server.admit_clients();
+    }
+    report.send_replace(pod.report());
 }
 
 /// Logs a line only if it differs from the previous one.

@@ -26,7 +26,7 @@ pub enum PodCommand {
         config: PathBuf,
     },
     /// Show the state of each pod
-    #[command(after_help = "Exit status: 0 if all pods of the desired size are ready, 1 otherwise.")]
+    #[command(after_help = "Exit status: 0 if all pods of the desired size are ready and form one cluster, 1 otherwise.")]
     Status {
         #[command(flatten)]
         set: SetArgs,

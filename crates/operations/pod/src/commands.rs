@@ -24,13 +24,23 @@ pub(crate) fn status(args: &SetArgs) -> Result<ExitCode, String> {
     let ready = (0..SIZE_MAX).filter_map(|ordinal| poll.report(ordinal)).filter(|report| report.problem.is_none());
     let lineages: Vec<Lineage> =
         ready.filter_map(|report| if let Volume::Data(lineage) = report.volume { Some(lineage) } else { None }).collect();
-    if lineages.iter().any(|lineage| !lineage.is_compatible(lineages[0])) {
+    // A report can lag a change of leader by one round.
+    let has_two_leaders = ready_leaders(&poll) > 1 && {
+        sleep(3 * POLL_INTERVAL);
+        ready_leaders(&pods.poll()) > 1
+    };
+    if has_two_leaders || lineages.iter().any(|lineage| !lineage.is_compatible(lineages[0])) {
         return Err(
             "the ready pods form more than one cluster; stop the clients, and delete the volume claims and pods of all but one"
                 .to_owned(),
         );
     }
     Ok(ExitCode::from(u8::from(!is_ready)))
+}
+
+fn ready_leaders(poll: &Poll) -> usize {
+    let ready = (0..SIZE_MAX).filter_map(|ordinal| poll.report(ordinal)).filter(|report| report.problem.is_none());
+    ready.filter(|report| report.server.as_ref().is_some_and(|server| server.is_leader)).count()
 }
 
 pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode, String> {
@@ -77,7 +87,7 @@ pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed:
         println!("Make sure that no lost member still runs on an unreachable node. Then repeat the command with --yes.");
         return Ok(ExitCode::SUCCESS);
     }
-    let (lineage, started) = (Lineage { id: random_u64(), parent: Some(parent.id) }, Instant::now());
+    let (lineage, started) = (parent.recovered_as(random_u64()), Instant::now());
     dir.request_recovery(lineage)?;
     while started.elapsed() < RECOVERY_TIMEOUT {
         if let Some(reason) = dir.recovery_failure() {

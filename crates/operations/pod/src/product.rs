@@ -154,7 +154,11 @@ impl Product for ZooKeeper {
         zookeeper::store_initial_membership(&self.config, data_dir)
     }
 
-    fn serve(mut self, management: Management, _: &PodDir) -> ExitCode {
+    fn serve(mut self, management: Management, dir: &PodDir) -> ExitCode {
+        match dir.lineage() {
+            Ok(lineage) => self.config.lineage = Some(lineage),
+            Err(error) => return crate::fail(&error),
+        }
         self.config.management = Some(management);
         zookeeper::serve(self.config)
     }

@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use std::thread;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 /// `load` gets the pods' names, this pod's ordinal and the desired size.
@@ -49,7 +50,18 @@ pub(crate) fn run<P: Product + Send + 'static>(
     let report = watch::Sender::new(pod.report());
     start_agent(
         args,
-        Agent { args: args.set.clone(), names, dir: dir.clone(), pod, sizes, poller, server, report, main_thread },
+        Agent {
+            args: args.set.clone(),
+            names,
+            dir: dir.clone(),
+            pod,
+            sizes,
+            poller,
+            server,
+            report,
+            main_thread,
+            started: Instant::now(),
+        },
     )?;
 
     let (args, pod_dir) = (args.clone(), dir.clone());

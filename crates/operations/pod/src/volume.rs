@@ -4,6 +4,8 @@
 //!   cluster            the lineage of the server's data, as JSON
 //!   forming            exists from a bootstrap until the cluster has reached its size
 //!   foreign            exists while the data must not be used, because the other pods run another cluster
+//!   outdated           exists while the data is an old copy; holds the ordinal of a pod with later data
+//!   new                exists from a recovery until the server has started
 //!   recover            the lineage after a requested recovery; renamed to `cluster` when the recovery is complete
 //!   recover-failed     the reason why the last recovery failed
 //!   previous-data/     the data that this pod had when it last left the cluster
@@ -19,6 +21,8 @@ use storage::Disk;
 const LINEAGE: &str = "cluster";
 const FORMING: &str = "forming";
 const FOREIGN: &str = "foreign";
+const OUTDATED: &str = "outdated";
+const NEW: &str = "new";
 const RECOVERY: &str = "recover";
 const RECOVERY_FAILURE: &str = "recover-failed";
 const PREVIOUS_DATA: &str = "previous-data";
@@ -43,15 +47,26 @@ impl PodDir {
     }
 
     pub(crate) fn marks(&self) -> Marks {
-        Marks { is_forming: self.0.join(FORMING).exists(), is_foreign: self.0.join(FOREIGN).exists() }
+        Marks {
+            is_forming: self.0.join(FORMING).exists(),
+            is_foreign: self.0.join(FOREIGN).exists(),
+            outdated_by: fs::read_to_string(self.0.join(OUTDATED)).ok().and_then(|text| text.trim().parse().ok()),
+            is_new: self.0.join(NEW).exists(),
+        }
     }
 
     pub(crate) fn set_marks(&self, marks: Marks) -> Result<(), String> {
-        [(FORMING, marks.is_forming), (FOREIGN, marks.is_foreign)].into_iter().try_for_each(|(name, is_set)| {
+        let files = [
+            (FORMING, marks.is_forming.then(String::new)),
+            (FOREIGN, marks.is_foreign.then(String::new)),
+            (OUTDATED, marks.outdated_by.map(|witness| witness.to_string())),
+            (NEW, marks.is_new.then(String::new)),
+        ];
+        files.into_iter().try_for_each(|(name, text)| {
             let path = self.0.join(name);
-            match (path.exists(), is_set) {
-                (false, true) => self.write(name, ""),
-                (true, false) => fs::remove_file(&path).and_then(|()| sync(&self.0)).map_err(failed("remove", &path)),
+            match (path.exists(), text) {
+                (false, Some(text)) => self.write(name, &text),
+                (true, None) => fs::remove_file(&path).and_then(|()| sync(&self.0)).map_err(failed("remove", &path)),
                 _ => Ok(()),
             }
         })
@@ -69,7 +84,9 @@ impl PodDir {
     pub(crate) fn finish_recovery(&self, result: &Result<(), String>) -> Result<(), String> {
         let request = self.0.join(RECOVERY);
         match result {
-            Ok(()) => self.set_marks(Marks::default()).and_then(|()| rename(&request, &self.0.join(LINEAGE))),
+            Ok(()) => {
+                self.set_marks(Marks { is_new: true, ..Marks::default() }).and_then(|()| rename(&request, &self.0.join(LINEAGE)))
+            }
             Err(reason) => {
                 self.write(RECOVERY_FAILURE, reason)?;
                 fs::remove_file(&request).and_then(|()| sync(&self.0)).map_err(failed("remove", &request))

@@ -70,6 +70,10 @@ pub struct Config {
     pub backup: Option<BackupSettings>,
     /// Set if `quorate pod` manages the membership.
     pub management: Option<runtime::management::Management>,
+    /// The lineage of the data, under `quorate pod`.
+    pub lineage: Option<identity::Lineage>,
+    /// The name of this server's pod. By default, it is the one that Kubernetes has assigned, if any.
+    pub pod: Option<identity::PodName>,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
     /// `maxSessionTimeout`; twenty ticks unless set.
@@ -226,6 +230,8 @@ impl Config {
             scrub: ScrubSettings::default(),
             backup: None,
             management: None,
+            lineage: None,
+            pod: None,
             sync_limit: 5,
             min_session_timeout: 2 * tick,
             max_session_timeout: 20 * tick,

@@ -273,6 +273,13 @@ pub(crate) fn stored_memberships(data_dir: &Path) -> Result<StoredMemberships, S
     read(&Disk::read_only(data_dir))
 }
 
+/// Whether Java has run on the data since Quorate did. Damaged files are left to the repair at startup.
+pub(crate) fn was_used_by_java(data_dir: &Path, log_dir: &Path) -> bool {
+    let epoch = std::fs::read_to_string(data_dir.join("version-2/currentEpoch")).ok().and_then(|text| text.trim().parse().ok());
+    let was_used = |epoch| zookeeper_storage::was_used_by_another_implementation(&Disk::read_only(log_dir), epoch).ok();
+    epoch.and_then(was_used).unwrap_or(false)
+}
+
 fn read(disk: &Disk) -> Result<StoredMemberships, StartError> {
     parse(&read_servers(disk)?.unwrap_or_default()).map_err(|reason| {
         let file = servers_file(disk);

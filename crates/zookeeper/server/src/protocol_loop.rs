@@ -18,6 +18,7 @@ use crate::membership::Memberships;
 use crate::messages::{MessageFromProtocol, MessageFromReplica, PreparedRestore};
 use crate::metrics::MetricsTransitionTracker;
 use crate::peer::election::ElectionTransport;
+use crate::peer::identity::PeerIdentities;
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use crate::peer::quorum::QuorumTransport;
 use crate::reconfig::DynamicConfigFiles;
@@ -32,6 +33,7 @@ use runtime::panic_watch::PanicWatch;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::replica_queue;
 use runtime::timer::LoopTimer;
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -50,6 +52,7 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) clock: Clock,
     pub(crate) protocol: ProtocolRunner,
     pub(crate) memberships: Memberships,
+    pub(crate) identities: PeerIdentities,
     pub(crate) latest_snapshot: Option<PublishedSnapshot>,
     pub(crate) election_ports: Vec<std::net::TcpListener>,
     pub(crate) quorum_ports: Vec<std::net::TcpListener>,
@@ -69,6 +72,7 @@ struct ProtocolLoop {
     clock: Clock,
     protocol: replica::ProtocolLoop<Protocol>,
     memberships: Memberships,
+    identities: Rc<RefCell<PeerIdentities>>,
     election: Rc<ElectionTransport>,
     quorum: Rc<QuorumTransport>,
     log: Sender<LogCommand>,
@@ -114,9 +118,24 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     let (peer_events, peers) = mpsc::unbounded_channel();
     let inbox = Inbox::new(peer_events);
     let sender_info = SenderInfo { sid: config.id as i64, configuration: Bytes::from(config.ensemble.to_string()) };
-    let election =
-        ElectionTransport::new(&config, &memberships, inbox.clone(), panic_watch.clone(), parts.status.reports.clone());
-    let quorum = QuorumTransport::new(&config, &memberships, sender_info, snapshot_transfers.receiver(), inbox, panic_watch);
+    let identities = Rc::new(RefCell::new(parts.identities));
+    let election = ElectionTransport::new(
+        &config,
+        &memberships,
+        identities.clone(),
+        inbox.clone(),
+        panic_watch.clone(),
+        parts.status.reports.clone(),
+    );
+    let quorum = QuorumTransport::new(
+        &config,
+        &memberships,
+        identities.clone(),
+        sender_info,
+        snapshot_transfers.receiver(),
+        inbox,
+        panic_watch,
+    );
     let register = |ports: Vec<_>| ports.into_iter().map(TcpListener::from_std).collect::<Result<Vec<_>, _>>();
     let opened = register(parts.election_ports).and_then(|ports| {
         election.open(ports);
@@ -131,6 +150,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         clock,
         protocol: replica::ProtocolLoop::new(parts.protocol, clock.now()),
         memberships,
+        identities,
         election,
         quorum,
         log: parts.log,
@@ -298,7 +318,14 @@ impl ProtocolLoop {
             Decision::Left { leader, because: LeaveReason::Silence { .. } } => {
                 self.contacts.on_leader_silent(self.protocol.now(), leader)
             }
-            Decision::Leads { .. } | Decision::Serves { .. } => self.recent_learners = SmallSet::new(),
+            Decision::Leads { .. } => {
+                self.recent_learners = SmallSet::new();
+                self.on_learner_claim(&[]);
+            }
+            Decision::Serves { .. } => {
+                self.recent_learners = SmallSet::new();
+                self.identities.borrow_mut().on_serving();
+            }
             _ => {}
         }
     }
@@ -465,7 +492,12 @@ impl ProtocolIo for ProtocolLoop {
 
     fn diagnose(&mut self, diagnostic: Diagnostic<Decision>) {
         match diagnostic {
-            Diagnostic::Role { epoch, role } => self.log_role_change(epoch, role),
+            Diagnostic::Role { epoch, role } => {
+                if role == Role::Candidate {
+                    self.identities.borrow_mut().on_election();
+                }
+                self.log_role_change(epoch, role);
+            }
             Diagnostic::Decision(decision) => self.record_decision(&decision),
             Diagnostic::Notice(notice) => {
                 if notice.is_warning() {

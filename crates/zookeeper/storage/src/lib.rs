@@ -16,6 +16,7 @@
 //!       currentEpoch                the epoch of the last leader that it synchronized with
 //!       currentEpoch.tmp            the pending currentEpoch, whose entries may already be in the log
 //!       quorate.servers, ….copy     the current and previous memberships
+//!       quorate.identity            the ensemble that the data belongs to
 //!   dataLogDir/version-2/           (defaults to dataDir/version-2)
 //!       log.<hex zxid>              transactions starting at that zxid
 //!       quorate.synced              evidence of what was durable
@@ -42,6 +43,7 @@ mod damage;
 mod directory;
 mod epochs;
 mod error;
+mod identity;
 mod install;
 mod log;
 mod membership;
@@ -56,6 +58,7 @@ mod witness;
 pub use damage::read_damage;
 pub use directory::SALVAGED;
 pub use error::{LogError, OpenError, Warning};
+pub use identity::{identity_file, read_identity, write_identity};
 pub use install::{MergeError, merge};
 pub use log::{CorruptRange, Log, LogReader, LogSurvey, ScrubTarget, SetAsideData, purge_unlocked};
 pub use membership::{read_servers, servers_file, write_servers};

@@ -58,7 +58,7 @@ pub(crate) fn servers_damage(data: &Disk) -> Result<Option<Damage>, DiskError> {
 }
 
 /// An unreadable file is returned as an empty one.
-fn read(data: &Disk, name: &str) -> Result<Option<Vec<u8>>, DiskError> {
+pub(crate) fn read(data: &Disk, name: &str) -> Result<Option<Vec<u8>>, DiskError> {
     match read_small(data, &path(name), LENGTH_MAX) {
         Err(error) if is_damage(&error) => Ok(Some(Vec::new())),
         read => read,
@@ -71,11 +71,11 @@ fn verify_or_legacy(bytes: &[u8]) -> Option<&[u8]> {
     if is_legacy { Some(bytes) } else { verify(bytes) }
 }
 
-fn verify(bytes: &[u8]) -> Option<&[u8]> {
+pub(crate) fn verify(bytes: &[u8]) -> Option<&[u8]> {
     let (line, text) = bytes.split_at_checked(checksum_line(&[]).len())?;
     (line == checksum_line(text).as_bytes()).then_some(text)
 }
 
-fn checksum_line(text: &[u8]) -> String {
+pub(crate) fn checksum_line(text: &[u8]) -> String {
     format!("{CHECKSUM_PREFIX}{:08x}\n", crc32c::crc32c(text))
 }

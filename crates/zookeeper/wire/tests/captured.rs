@@ -68,7 +68,7 @@ fn new_learner_sync_round_trips() {
     let learner = packets(include_bytes!("captured/quorum-1-learner.bin"));
     assert_reencodes(&learner);
     assert_eq!(&names(&learner)[..4], ["LearnerInfo", "AckEpoch", "Ack", "Ping"]);
-    assert_eq!(learner[0].1.extras, PacketExtras::Learner { sid: Some(1), protocol: quorum::PROTOCOL_VERSION });
+    assert_eq!(learner[0].1.extras, PacketExtras::Learner { sid: Some(1), protocol: quorum::PROTOCOL_VERSION, claim: "".into() });
     for kind in ["Request", "SyncRequest"] {
         assert!(names(&learner).contains(&kind.to_owned()), "the learner forwarded a {kind}");
     }

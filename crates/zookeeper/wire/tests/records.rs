@@ -254,7 +254,10 @@ fn assert_packet(name: &str, expected: Packet) {
 #[test]
 fn packets_match_java() {
     let info = Packet::LearnerInfo { accepted: 3, observer: false, config_version: 0x1_0000_0005 };
-    assert_eq!(packet("packet_follower_info").extras, PacketExtras::Learner { sid: Some(2), protocol: 0x10000 });
+    assert_eq!(
+        packet("packet_follower_info").extras,
+        PacketExtras::Learner { sid: Some(2), protocol: 0x10000, claim: "".into() }
+    );
     assert_packet("packet_follower_info", info);
     assert_packet("packet_uptodate", Packet::UpToDate);
     let (current, last) = (Some(2), Some(Position::new(2, 7)));

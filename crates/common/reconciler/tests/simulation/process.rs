@@ -1,13 +1,15 @@
 //! The rounds of `quorate pod`, one step at a time.
 
 use super::cluster::{Data, History, Seat, Server};
-use super::world::{Dns, PODS, World};
+use super::invariants::Knowledge;
+use super::world::{Dns, PODS, Stuck, World};
 use reconciler::{Action, Joining, Lineage, Pod, Poll, Probe, Sizes, Start, Volume};
 
 #[derive(Debug)]
 pub struct Process {
     pub pod: Pod,
     pub server: Option<Server>,
+    pub knowledge: Knowledge,
     round: Round,
 }
 
@@ -25,13 +27,18 @@ impl World {
         let Some(process) = &mut slot.process else {
             let volume = slot.data.as_ref().map_or(Volume::Empty { ticket }, |data| Volume::Data(data.lineage));
             let pod = Pod::new(self.names.clone(), ordinal, self.joining, slot.sizes, volume, slot.marks);
-            slot.process = Some(Process { pod, server: None, round: Round::Idle });
+            slot.process = Some(Process { pod, server: None, knowledge: Knowledge::new(self.now), round: Round::Idle });
             return;
         };
         let round = match std::mem::replace(&mut process.round, Round::Idle) {
             Round::Idle => Round::Polling { sizes: slot.sizes, probes: process.pod.needs_poll().then(Vec::new) },
             Round::Polling { sizes, probes: Some(mut probes) } if probes.len() < usize::from(PODS) => {
-                probes.push(self.probe(Some(ordinal), probes.len() as u8));
+                let probe = self.probe(Some(ordinal), probes.len() as u8);
+                self.record_probe(ordinal, probes.len() as u8, &probe);
+                probes.push(probe);
+                if self.rng.one_in(1, 8) {
+                    self.observe_during_poll(ordinal);
+                }
                 Round::Polling { sizes, probes: Some(probes) }
             }
             Round::Polling { sizes, probes } => {
@@ -39,8 +46,9 @@ impl World {
                 let poll = Poll::new(&self.names, probes.unwrap_or_default());
                 let slot = &mut self.slots[usize::from(ordinal)];
                 let Some(process) = &mut slot.process else { return };
-                let action = process.pod.step(sizes, poll, server);
+                let action = process.pod.step(self.now, sizes, poll, server.clone());
                 slot.marks = process.pod.marks();
+                self.check_round(ordinal, server.as_ref(), action.as_ref());
                 action.map_or(Round::Idle, Round::Acting)
             }
             Round::Acting(action) => {
@@ -66,6 +74,14 @@ impl World {
         }
     }
 
+    fn observe_during_poll(&mut self, ordinal: u8) {
+        let server = self.observe(ordinal, false);
+        if let Some(process) = &mut self.slots[usize::from(ordinal)].process {
+            process.pod.observe(self.now, server.clone());
+            self.check_gate(ordinal, server.as_ref());
+        }
+    }
+
     fn act(&mut self, ordinal: u8, action: Action) {
         let index = usize::from(ordinal);
         self.trace.push(format!("pod {ordinal}: {action:?}"));
@@ -78,7 +94,7 @@ impl World {
             Action::Restart => self.slots[index].process = None,
             Action::SetDataAside => {
                 let history = self.slots[index].data.take().unwrap().history;
-                self.check(history + 1 < self.histories.len(), "data of the latest cluster was set aside");
+                self.check(self.is_superseded(history), "data that no recovery has replaced was set aside");
                 self.slots[index].process = None;
             }
         }
@@ -91,13 +107,15 @@ impl World {
             Start::Bootstrap(lineage) => {
                 let pods = self.slots.iter().take(usize::from(self.sizes.replicas));
                 let has_voter = pods.filter_map(|slot| slot.data.as_ref()).any(|data| self.is_voter(data));
-                self.check(!has_voter, "a cluster was bootstrapped while a voter has data");
+                self.check_unless_restored(!has_voter, "a cluster was bootstrapped while a voter has data");
                 self.events.push(if self.histories.is_empty() { "bootstrap" } else { "second bootstrap" });
                 self.found(ordinal, serial, if is_etcd { serial } else { u64::from(ordinal) + 1 }, lineage);
             }
-            Start::Join { lineage, .. } => {
+            Start::Join { .. } if self.slots[index].stuck == Some(Stuck::Starting) => return self.slots[index].process = None,
+            Start::Join { lineage, hosts } => {
                 self.events.push("join");
-                let history = self.lineages.iter().position(|known| *known == lineage).unwrap();
+                let leader = self.names.ordinal(&hosts[0]).unwrap();
+                let history = self.slots[index].process.as_ref().unwrap().knowledge.history_of(leader);
                 let seat = self.histories[history].seats.iter_mut().find(|seat| seat.ordinal == ordinal);
                 let id = match seat {
                     // etcd finds its ID by its peer URL.
@@ -108,7 +126,8 @@ impl World {
                     None if is_etcd => return self.slots[index].process = None,
                     _ => u64::from(ordinal) + 1,
                 };
-                self.slots[index].data = Some(Data { serial, lineage, history, id, known_seats: Vec::new(), known_version: 0 });
+                self.slots[index].data =
+                    Some(Data { serial, lineage, history, id, known_seats: Vec::new(), known_version: 0, is_rolled_back: false });
             }
         }
         self.slots[index].process.as_mut().unwrap().server = Some(Server::default());
@@ -117,8 +136,14 @@ impl World {
     /// Starts a history whose only member is this pod.
     pub fn found(&mut self, ordinal: u8, serial: u64, id: u64, lineage: Lineage) {
         let (seats, history) = (vec![Seat { id, ordinal, is_voter: true, data: Some(serial) }], self.histories.len());
-        self.histories.push(History { seats: seats.clone(), version: 1, leader: None });
-        self.lineages.push(lineage);
-        self.slots[usize::from(ordinal)].data = Some(Data { serial, lineage, history, id, known_seats: seats, known_version: 1 });
+        let abandoned = self
+            .slot(ordinal)
+            .data
+            .iter()
+            .flat_map(|data| self.histories[data.history].abandoned.iter().copied().chain([data.lineage.id]))
+            .collect();
+        self.histories.push(History { seats: seats.clone(), version: 1, leader: None, lineage, abandoned, forked_at: None });
+        self.slots[usize::from(ordinal)].data =
+            Some(Data { serial, lineage, history, id, known_seats: seats, known_version: 1, is_rolled_back: false });
     }
 }

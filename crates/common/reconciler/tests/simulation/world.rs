@@ -1,13 +1,23 @@
-//! The model of Kubernetes and of the operator: pods, volumes, DNS, the size's ConfigMap, Helm's hook, and the faults.
+//! The model of Kubernetes and of the operator: pods, volumes, DNS, the Service, the size's ConfigMap, Helm's hook, and the faults.
 
 use super::cluster::{Data, History};
 use super::process::Process;
+use super::snapshots::Snapshots;
 use consensus::Rng;
-use reconciler::{Joining, Lineage, Marks, PodNames, Poll, Probe, Sizes, Wait, check_recovery, check_scale_down};
+use reconciler::{Joining, Marks, PodNames, Poll, Probe, Sizes, Wait, check_recovery, check_scale_down};
+use std::time::Duration;
 
 pub const PODS: u8 = 5;
 /// Maximum number of steps without faults until all pods are ready.
 const CONVERGENCE_STEPS_MAX: usize = 60_000;
+/// Number of steps after which the operator deletes the restored volumes, if the pods have not converged.
+const RESTORE_STEPS_MAX: usize = 6_000;
+/// Number of steps between the operator's checks.
+const OPERATOR_STEPS: usize = 500;
+const STEP: Duration = Duration::from_millis(50);
+const READINESS_INTERVAL: Duration = Duration::from_secs(2);
+/// Time from a pod's last successful readiness probe until it gets no more clients: three failures, and the proxies' delay.
+const ENDPOINT_LIFETIME: Duration = Duration::from_secs(8);
 
 pub struct World {
     seed: u64,
@@ -17,7 +27,11 @@ pub struct World {
     pub sizes: Sizes,
     pub slots: Vec<Slot>,
     pub histories: Vec<History>,
-    pub lineages: Vec<Lineage>,
+    pub now: Duration,
+    pub snapshots: Vec<Snapshots>,
+    pub has_restored: bool,
+    /// Whether no fault has happened since the pods were all ready.
+    pub is_calm: bool,
     /// The incomplete poll of the hook.
     hook: Vec<Probe>,
     pub events: Vec<&'static str>,
@@ -33,6 +47,9 @@ pub struct Slot {
     /// The pod's copy of the ConfigMaps.
     pub sizes: Sizes,
     pub dns: Dns,
+    pub stuck: Option<Stuck>,
+    /// The time until which the Service sends clients to the pod.
+    pub endpoint_until: Duration,
     is_paused: bool,
     is_partitioned: bool,
 }
@@ -43,6 +60,14 @@ pub enum Dns {
     Missing,
     /// The record leads to this other pod.
     Stale(u8),
+}
+
+/// The stage that a joining pod does not complete.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Stuck {
+    Starting,
+    Connecting,
+    CatchingUp,
 }
 
 impl World {
@@ -56,6 +81,8 @@ impl World {
             process: None,
             sizes,
             dns: Dns::Current,
+            stuck: None,
+            endpoint_until: Duration::ZERO,
             is_paused: false,
             is_partitioned: false,
         };
@@ -67,7 +94,10 @@ impl World {
             sizes,
             slots: (0..PODS).map(slot).collect(),
             histories: Vec::new(),
-            lineages: Vec::new(),
+            now: Duration::ZERO,
+            snapshots: Vec::new(),
+            has_restored: false,
+            is_calm: false,
             hook: Vec::new(),
             events: Vec::new(),
             trace: Vec::new(),
@@ -84,13 +114,19 @@ impl World {
         }
     }
 
-    /// Ends all faults. The operator does only what a pod's message says.
+    /// Ends all faults. The operator does only what a pod's message says, and undoes a restore that does not settle.
     pub fn converge(&mut self) {
         self.trace.push("all faults end".into());
         (0..PODS).for_each(|ordinal| self.heal(ordinal));
         for step in 0..CONVERGENCE_STEPS_MAX {
             self.step();
-            if step % 500 == 499 {
+            if (step + 1).is_multiple_of(OPERATOR_STEPS) {
+                if step > 2 * OPERATOR_STEPS {
+                    self.check_single_cluster();
+                }
+                if step > RESTORE_STEPS_MAX {
+                    self.undo_restores();
+                }
                 if self.is_settled() {
                     return;
                 }
@@ -98,6 +134,69 @@ impl World {
             }
         }
         self.check(false, "the pods do not converge");
+    }
+
+    /// Two of five pods lose their volumes, and the first cannot join again.
+    pub fn repair_beside_stuck_joiner(&mut self) {
+        self.scale(PODS);
+        let stuck = self.rng.below(PODS.into()) as u8;
+        let other = (stuck + 1 + self.rng.below(u64::from(PODS) - 1) as u8) % PODS;
+
+        self.make_stuck(stuck);
+        self.replace_volume(stuck);
+        self.run_up_to(500);
+        self.replace_volume(other);
+
+        let is_repaired = (0..CONVERGENCE_STEPS_MAX).any(|_| {
+            self.step();
+            self.slot(other).is_ready()
+        });
+        self.check(is_repaired, "a stuck joiner blocks the repair of another member");
+        self.converge();
+    }
+
+    pub fn scale_down_without_faults(&mut self) {
+        let size = 1 + self.rng.below(4) as u8;
+        self.is_calm = true;
+        self.scale(size);
+        self.is_calm = false;
+    }
+
+    /// Volumes from before a scale-up return to a healthy cluster, and at first their pods may see no other.
+    pub fn grow_and_restore(&mut self) {
+        let index = self.snapshots.len();
+        let size = usize::from(self.sizes.desired);
+        self.take_snapshots();
+        self.snapshots[index].truncate(size);
+        self.scale(PODS);
+
+        self.restore_snapshots(index);
+        self.slots[size..].iter_mut().for_each(|slot| slot.dns = Dns::Missing);
+        self.run_up_to(1_500);
+        self.converge();
+    }
+
+    /// A lost majority returns after a recovery, and elects a leader before it sees the survivor, which is slow to start.
+    pub fn recover_and_return(&mut self) {
+        let index = self.snapshots.len();
+        self.take_snapshots();
+        self.snapshots[index][0].0 = None;
+        (1..PODS).for_each(|ordinal| self.replace_volume(ordinal));
+        self.run_up_to(1_000);
+
+        self.recover(0);
+        self.run_process(0);
+        (self.slots[0].dns, self.slots[0].is_paused) = (Dns::Missing, true);
+        self.restore_snapshots(index);
+        self.run_up_to(1_000);
+
+        self.slots[0].dns = Dns::Current;
+        self.run_up_to(500);
+        self.converge();
+    }
+
+    pub fn slot(&self, ordinal: u8) -> &Slot {
+        &self.slots[usize::from(ordinal)]
     }
 
     pub fn is_connected(&self, one: u8, other: u8) -> bool {
@@ -114,7 +213,25 @@ impl World {
         }
     }
 
+    fn run_up_to(&mut self, steps: u64) {
+        (0..self.rng.below(steps)).for_each(|_| self.step());
+    }
+
+    fn scale(&mut self, size: u8) {
+        self.sizes.desired = size;
+        self.hook.clear();
+        self.converge();
+    }
+
     fn step(&mut self) {
+        self.now += STEP;
+        if self.now.as_millis().is_multiple_of(READINESS_INTERVAL.as_millis()) {
+            self.slots
+                .iter_mut()
+                .filter(|slot| slot.is_ready())
+                .for_each(|slot| slot.endpoint_until = self.now + ENDPOINT_LIFETIME);
+        }
+
         let ordinal = self.rng.below(self.sizes.replicas.into()) as u8;
         let slot = &mut self.slots[usize::from(ordinal)];
         match self.rng.below(100) {
@@ -129,12 +246,13 @@ impl World {
     fn inject_fault(&mut self) {
         let [ordinal, other] = [(); 2].map(|()| self.rng.below(PODS.into()) as u8);
         let slot = &mut self.slots[usize::from(ordinal)];
-        let fault = match self.rng.below(24) {
+        let fault = match self.rng.below(28) {
             0..3 => {
                 slot.process = None;
                 "crash"
             }
             3 => {
+                self.take_snapshots();
                 self.replace_volume(ordinal);
                 "lose the volume"
             }
@@ -163,6 +281,16 @@ impl World {
                 self.recover(ordinal);
                 "try to recover"
             }
+            13 => {
+                self.make_stuck(ordinal);
+                "stuck"
+            }
+            // Even seeds keep the invariants that a restore suspends.
+            14 if self.seed % 2 == 1 => {
+                let index = self.rng.below(self.snapshots.len() as u64 + 1) as usize;
+                self.restore_snapshots(index);
+                "restore"
+            }
             _ => {
                 self.heal(ordinal);
                 "heal"
@@ -171,15 +299,22 @@ impl World {
         self.trace.push(format!("pod {ordinal}: {fault} ({other})"));
     }
 
+    fn make_stuck(&mut self, ordinal: u8) {
+        self.slots[usize::from(ordinal)].stuck =
+            Some([Stuck::Starting, Stuck::Connecting, Stuck::CatchingUp][self.rng.below(3) as usize]);
+    }
+
     fn heal(&mut self, ordinal: u8) {
         let slot = &mut self.slots[usize::from(ordinal)];
         (slot.dns, slot.is_paused, slot.is_partitioned) = (Dns::Current, false, false);
+        slot.stuck = None;
     }
 
     /// A new pod mounts the current ConfigMaps.
-    fn replace_volume(&mut self, ordinal: u8) {
+    pub fn replace_volume(&mut self, ordinal: u8) {
         let slot = &mut self.slots[usize::from(ordinal)];
         (slot.data, slot.process, slot.sizes) = (None, None, self.sizes);
+        slot.endpoint_until = Duration::ZERO;
     }
 
     /// One step of `quorate pod wait`. When it passes, Helm updates the StatefulSet.
@@ -200,7 +335,7 @@ impl World {
         self.sizes.replicas = desired;
         for ordinal in usize::from(desired.min(replicas))..usize::from(desired.max(replicas)) {
             let data = self.slots[ordinal].data.as_ref().filter(|data| desired < replicas && self.can_have_quorum(data.history));
-            self.check(data.is_none_or(|data| !self.is_voter(data)), "the pod of a voter was deleted");
+            self.check_unless_restored(data.is_none_or(|data| !self.is_voter(data)), "the pod of a voter was deleted");
             (self.slots[ordinal].process, self.slots[ordinal].sizes) = (None, self.sizes);
         }
         self.events.push(if desired < replicas { "scale down" } else { "scale up" });
@@ -216,20 +351,20 @@ impl World {
             return;
         };
         let is_needed = !(0..self.histories.len()).any(|history| self.can_have_quorum(history));
-        self.check(is_needed, "a recovery split a cluster that can have a quorum");
-        self.events.push("recover");
+        self.check_unless_restored(is_needed, "a recovery split a cluster that can have a quorum");
+        self.events.push(if parent.parent.is_some() { "second recovery" } else { "recover" });
         self.trace.push(format!("pod {ordinal}: recovered"));
         let slot = &mut self.slots[usize::from(ordinal)];
         let (id, serial) = (slot.data.as_ref().unwrap().id, self.rng.draw());
-        (slot.process, slot.marks) = (None, Marks::default());
-        self.found(ordinal, serial, id, Lineage { id: serial, parent: Some(parent.id) });
+        (slot.process, slot.marks) = (None, Marks { is_new: true, ..Marks::default() });
+        self.found(ordinal, serial, id, parent.recovered_as(serial));
     }
 
     fn follow_advice(&mut self) {
         for ordinal in 0..self.sizes.replicas {
             match self.slots[usize::from(ordinal)].process.as_ref().and_then(|process| process.pod.wait()) {
                 Some(Wait::MajorityLost { survivor }) => self.recover(survivor),
-                Some(Wait::ForeignData) => self.replace_volume(ordinal),
+                Some(Wait::ForeignData | Wait::Outdated { .. }) => self.replace_volume(ordinal),
                 Some(Wait::DeletedPod { ordinal }) => self.sizes.desired = ordinal + 1,
                 Some(Wait::NoMemberLeft) => (0..PODS).for_each(|ordinal| self.replace_volume(ordinal)),
                 _ => continue,
@@ -239,11 +374,18 @@ impl World {
     }
 
     fn is_settled(&self) -> bool {
-        let is_ready = |slot: &Slot| slot.process.as_ref().is_some_and(|process| process.pod.wait().is_none());
+        let history = |ordinal| self.running(ordinal).map(|data| data.history);
         let has_size =
             |history| self.leader(history).is_some() && self.histories[history].seats.len() == usize::from(self.sizes.desired);
         self.sizes.replicas == self.sizes.desired
-            && self.slots.iter().take(self.sizes.desired.into()).all(is_ready)
+            && self.slots.iter().take(self.sizes.desired.into()).all(Slot::is_ready)
             && (0..self.histories.len()).any(has_size)
+            && (1..self.sizes.desired).all(|ordinal| history(ordinal) == history(0))
+    }
+}
+
+impl Slot {
+    fn is_ready(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| process.pod.wait().is_none())
     }
 }

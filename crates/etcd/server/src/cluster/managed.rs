@@ -18,7 +18,7 @@ use tracing::warn;
 /// Runs until the member stops. Returns at once if the member is not managed.
 pub(crate) async fn run(config: Arc<Config>, membership: MembershipChangeHandle) {
     if let Some(settings) = config.managed.clone() {
-        let member = ManagedMember { config, membership, members: Vec::new(), root_password: settings.root_password };
+        let member = ManagedMember { config, membership, members: Vec::new(), version: 0, root_password: settings.root_password };
         settings.management.serve(member).await;
     }
 }
@@ -28,6 +28,8 @@ struct ManagedMember {
     membership: MembershipChangeHandle,
     /// The latest membership that was read. An overloaded replica rejects reads, which must not make the pod unready.
     members: Vec<Member>,
+    /// The number of additions and removals that led to it.
+    version: u64,
     /// `None` once authentication is enabled, or if it is not required.
     root_password: Option<String>,
 }
@@ -52,6 +54,7 @@ impl ManagedServer for ManagedMember {
         let is_confirmed = confirmed.is_some() && shared_status.term_and_role() == before;
         let read = if confirmed.is_some() { confirmed } else { handle.members().await };
         if let Some(read) = read {
+            self.version = (read.members.len() + 2 * read.removed.len()) as u64;
             self.members = read.members;
         }
         let (me, status, connected) = (transport.shared.identity.me, shared_status.status(), transport.connected());
@@ -65,7 +68,8 @@ impl ManagedServer for ManagedMember {
             id: me.0,
             members: self.members.iter().map(describe).collect(),
             pending: Vec::new(),
-            version: 0,
+            cluster: transport.shared.identity.cluster,
+            version: self.version,
             position: (status.committed.epoch, last_index.max(status.committed.index)),
             is_serving: shared_status.is_serving() && status.leader.is_some() && self.root_password.is_none(),
             is_leader: status.role == Role::Leader,

@@ -5,7 +5,7 @@ use super::identity::{Identity, incarnation};
 use crate::net::address::{Endpoint, resolve};
 use bytes::Bytes;
 use consensus::{AddressProbeResult, NodeId};
-use etcd_wire::url::{Address, Url, authority};
+use etcd_wire::url::{Url, authority};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use http_body_util::Empty;
@@ -13,8 +13,9 @@ use hyper::Request;
 use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
+use identity::Probe::{self as Outcome, Sent, Unresolved};
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -37,12 +38,16 @@ const PROBE_PATH: &str = "/raft/stream/who";
 /// connecting.
 const PERSISTENT_CALLER_THRESHOLD: Duration = Duration::from_secs(2);
 
+const UNKNOWN: Outcome = Sent(AddressProbeResult::Unknown);
+
 /// The parameters of a probe.
 pub(crate) struct Probe {
     pub(crate) client: HttpClient,
     pub(crate) prober: Identity,
     pub(crate) peer: NodeId,
     pub(crate) urls: Vec<Url>,
+    /// The address to which they led when the peer was last connected.
+    pub(crate) last_address: Option<SocketAddr>,
     /// The incarnation that the link to the peer has.
     pub(crate) linked: u64,
 }
@@ -51,24 +56,25 @@ pub(crate) struct Probe {
 struct Probes {
     /// The results are outdated once the link has another incarnation than this.
     linked: u64,
-    last: Option<(Instant, AddressProbeResult)>,
+    last: Option<(Instant, Outcome)>,
     /// Each returns its start time and its result.
-    running: JoinSet<(Instant, AddressProbeResult)>,
+    running: JoinSet<(Instant, Outcome)>,
 }
 
 impl Probes {
-    /// Waits for the probe that started at `newest`, or for an earlier one that finds `caller`.
-    async fn result(&mut self, newest: Instant, caller: u64) -> AddressProbeResult {
+    /// Waits for the probe that started at `newest`, or for an earlier one that may admit `caller`.
+    async fn result(&mut self, newest: Instant, caller: u64) -> Outcome {
         while let Some(Ok((started, result))) = self.running.join_next().await {
-            if started == newest && result != AddressProbeResult::Unknown {
+            if started == newest && result != UNKNOWN {
                 // The earlier probes are outdated.
                 self.running = JoinSet::new();
             }
-            if started == newest || (result.is(caller) && started.elapsed() < PROBE_TIMEOUT) {
+            let may_admit = result == Sent(AddressProbeResult::Process(caller)) || result == Unresolved;
+            if started == newest || (may_admit && started.elapsed() < PROBE_TIMEOUT) {
                 return result;
             }
         }
-        AddressProbeResult::Unknown
+        UNKNOWN
     }
 }
 
@@ -81,14 +87,8 @@ pub(crate) struct AddressCheck {
 }
 
 impl AddressCheck {
-    /// Probes the URLs over new connections, since a pooled one may lead to a dead process. If a host name does not resolve, probes
-    /// the address from `fallback_ip`, if any.
-    pub(crate) async fn probe(
-        &self,
-        probe: Probe,
-        fallback_ip: impl FnOnce() -> Option<IpAddr>,
-        caller: u64,
-    ) -> AddressProbeResult {
+    /// Probes the URLs over new connections, since a pooled one may lead to a dead process.
+    pub(crate) async fn probe(&self, probe: Probe, caller: u64) -> Outcome {
         let mut probes = self.probes.lock().await;
         if probes.linked != probe.linked {
             (probes.linked, probes.running) = (probe.linked, JoinSet::new());
@@ -96,13 +96,11 @@ impl AddressCheck {
         if let Some((_, result)) = probes.last.filter(|(probed_at, _)| probed_at.elapsed() < CACHE_TTL) {
             return result;
         }
-        let (started, fallback_ip) = (Instant::now(), fallback_ip());
+        let started = Instant::now();
         if probes.running.len() < PROBES_MAX {
-            probes.running.spawn(async move {
-                (started, timeout(PROBE_TIMEOUT, probe_urls(&probe, fallback_ip)).await.unwrap_or(AddressProbeResult::Unknown))
-            });
+            probes.running.spawn(async move { (started, timeout(PROBE_TIMEOUT, probe_urls(&probe)).await.unwrap_or(UNKNOWN)) });
         }
-        let result = timeout(CALLER_WAIT, probes.result(started, caller)).await.unwrap_or(AddressProbeResult::Unknown);
+        let result = timeout(CALLER_WAIT, probes.result(started, caller)).await.unwrap_or(UNKNOWN);
         probes.last = Some((Instant::now(), result));
         result
     }
@@ -120,37 +118,40 @@ impl AddressCheck {
 }
 
 /// Probes all URLs concurrently, so that an unreachable network does not hide a response on another.
-async fn probe_urls(probe: &Probe, fallback_ip: Option<IpAddr>) -> AddressProbeResult {
+async fn probe_urls(probe: &Probe) -> Outcome {
     let probes = FuturesUnordered::new();
     for url in &probe.urls {
-        probes.push(probe_url(probe, url, fallback_ip));
+        probes.push(probe_url(probe, url));
     }
     first_process(probes).await
 }
 
-async fn probe_url(probe: &Probe, url: &Url, fallback_ip: Option<IpAddr>) -> AddressProbeResult {
-    // Kubernetes may publish a pod's DNS name only once it is ready, and a member is not ready until its peers accept it. In that
-    // case, probe the advertised port at the caller's IP address.
-    let endpoints = match (resolve(url).await, url.address(), fallback_ip) {
-        (Ok(endpoints), ..) => endpoints,
-        (Err(_), Address::Tcp { port, .. }, Some(ip)) => vec![Endpoint::Tcp(SocketAddr::new(ip, *port))],
-        (Err(_), ..) => return AddressProbeResult::Unknown,
-    };
+async fn probe_url(probe: &Probe, url: &Url) -> Outcome {
+    let Ok(endpoints) = resolve(url).await else { return probe_last_address(probe, url).await };
     let probes = FuturesUnordered::new();
     for endpoint in endpoints {
-        probes.push(probe_endpoint(probe, url, endpoint));
+        probes.push(async move { Sent(probe_endpoint(probe, url, endpoint).await) });
     }
     first_process(probes).await
+}
+
+/// Lets a member restart in place while DNS is down, or publishes only healthy members.
+async fn probe_last_address(probe: &Probe, url: &Url) -> Outcome {
+    let Some(address) = probe.last_address else { return Unresolved };
+    match timeout(CALLER_WAIT / 2, probe_endpoint(probe, url, Endpoint::Tcp(address))).await {
+        Ok(result @ AddressProbeResult::Process(_)) => Sent(result),
+        _ => Unresolved,
+    }
 }
 
 /// Returns the first process identified. Reports that nothing is listening only if all probes agree.
-async fn first_process(mut probes: FuturesUnordered<impl Future<Output = AddressProbeResult>>) -> AddressProbeResult {
-    let mut combined = AddressProbeResult::Nobody;
+async fn first_process(mut probes: FuturesUnordered<impl Future<Output = Outcome>>) -> Outcome {
+    let mut combined = Sent(AddressProbeResult::Nobody);
     while let Some(result) = probes.next().await {
         match result {
-            AddressProbeResult::Process(_) => return result,
-            AddressProbeResult::Nobody => {}
-            AddressProbeResult::Unknown => combined = AddressProbeResult::Unknown,
+            Sent(AddressProbeResult::Process(_)) => return result,
+            UNKNOWN | Unresolved if combined != Unresolved => combined = result,
+            _ => {}
         }
     }
     combined
@@ -166,7 +167,8 @@ async fn probe_endpoint(probe: &Probe, url: &Url, endpoint: Endpoint) -> Address
     let Ok((mut sender, connection)) = http1::handshake(TokioIo::new(stream)).await else { return AddressProbeResult::Unknown };
     let request =
         Request::get(format!("{PROBE_PATH}/{}", probe.prober.me)).header(HOST, authority(url)).body(Empty::<Bytes>::new());
-    let Ok(request) = request else { return AddressProbeResult::Unknown };
+    let Ok(mut request) = request else { return AddressProbeResult::Unknown };
+    probe.prober.add_pod(request.headers_mut());
     let mut response = pin!(sender.send_request(request));
     // The response may still be buffered when the connection closes.
     let response = tokio::select! {
@@ -184,7 +186,7 @@ async fn probe_endpoint(probe: &Probe, url: &Url, endpoint: Endpoint) -> Address
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::Ipv4Addr;
+    use std::net::{IpAddr, Ipv4Addr};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
@@ -192,13 +194,14 @@ mod tests {
 
     async fn probe_host(host: &str, port: u16) -> AddressProbeResult {
         let url = Url::parse(&format!("http://{host}:{port}")).unwrap();
-        check(&[url], Some(LOCALHOST)).await
+        let Sent(result) = check(&[url], None).await else { panic!("{host} does not resolve") };
+        result
     }
 
-    async fn check(urls: &[Url], fallback_ip: Option<IpAddr>) -> AddressProbeResult {
+    async fn check(urls: &[Url], last_address: Option<SocketAddr>) -> Outcome {
         let prober = Identity::new(NodeId(1), 0xc1, 7, (&[], 0), &[]);
-        let probe = Probe { client: client(), prober, peer: NodeId(0xb), urls: urls.to_vec(), linked: 0 };
-        AddressCheck::default().probe(probe, || fallback_ip, 42).await
+        let probe = Probe { client: client(), prober, peer: NodeId(0xb), urls: urls.to_vec(), last_address, linked: 0 };
+        AddressCheck::default().probe(probe, 42).await
     }
 
     fn client() -> HttpClient {
@@ -253,22 +256,20 @@ mod tests {
     async fn late_result_admits_the_caller_unless_another_process_has_connected() {
         for (linked, is_admitted) in [(0, true), (43, false)] {
             let (check, started) = (AddressCheck::default(), Instant::now());
-            check.probes.lock().await.running.spawn(async move { (started, AddressProbeResult::Process(42)) });
+            check.probes.lock().await.running.spawn(async move { (started, Sent(AddressProbeResult::Process(42))) });
             let prober = Identity::new(NodeId(1), 0xc1, 7, (&[], 0), &[]);
-            let probe = Probe { client: client(), prober, peer: NodeId(0xb), urls: Vec::new(), linked };
-            assert_eq!(check.probe(probe, || None, 42).await.is(42), is_admitted);
+            let probe = Probe { client: client(), prober, peer: NodeId(0xb), urls: Vec::new(), last_address: None, linked };
+            assert_eq!(check.probe(probe, 42).await == Sent(AddressProbeResult::Process(42)), is_admitted);
         }
     }
 
     #[tokio::test]
-    async fn unresolvable_name_falls_back_to_caller_ip() {
+    async fn unresolvable_name_falls_back_to_its_last_address() {
         // Too long for a DNS label, so no name server is queried.
-        let unresolvable = "m".repeat(64);
+        let url = Url::parse(&format!("http://{}:2380", "m".repeat(64))).unwrap();
+        assert_eq!(check(std::slice::from_ref(&url), None).await, Unresolved);
         let port = serve_once("x-quorate-incarnation: 2a\r\n").await;
-        let url = Url::parse(&format!("http://{unresolvable}:{port}")).unwrap();
-        let without_fallback = check(&[url], None).await;
-        assert_eq!(without_fallback, AddressProbeResult::Unknown);
-        assert_eq!(probe_host(&unresolvable, port).await, AddressProbeResult::Process(42));
+        assert_eq!(check(&[url], Some((LOCALHOST, port).into())).await, Sent(AddressProbeResult::Process(42)));
     }
 
     #[tokio::test]
@@ -276,6 +277,6 @@ mod tests {
         let silent = TcpListener::bind((LOCALHOST, 0)).await.unwrap();
         let ports = [silent.local_addr().unwrap().port(), serve_once("x-quorate-incarnation: 2a\r\n").await];
         let urls = ports.map(|port| Url::parse(&format!("http://127.0.0.1:{port}")).unwrap());
-        assert_eq!(check(&urls, None).await, AddressProbeResult::Process(42));
+        assert_eq!(check(&urls, None).await, Sent(AddressProbeResult::Process(42)));
     }
 }

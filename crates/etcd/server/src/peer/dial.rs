@@ -180,6 +180,9 @@ async fn check_response(shared: &TransportState, peer: &Peer, response: StreamRe
         if Version::parse(version).is_none_or(|version| version.major < 3) {
             return Err(DialError::Version(version.to_owned()));
         }
+        if response.status() == StatusCode::GONE {
+            shared.note_removal(peer.id, response.headers());
+        }
         shared.verify_link(&peer.link, response.headers()).await?;
     }
     match response.status() {

@@ -56,6 +56,7 @@ async fn fetch_from(shared: &TransportState, member: NodeId, url: &Url, revision
     // Omit the member id. It would trigger a probe of this member's address, which is not yet served during the initial
     // corruption check.
     shared.identity.add_cluster_id(request.headers_mut());
+    shared.identity.add_pod(request.headers_mut());
     shared.known_members.add_header(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     let (head, body) = read_response(shared.client.send(request).await?).await?;

@@ -1,11 +1,14 @@
 //! The HTTP headers in which members identify themselves to each other.
 
-use super::pod_name::PodName;
-use consensus::NodeId;
-use etcd_wire::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Rejection, SERVER_FROM, SERVER_VERSION, check};
+use consensus::{DirIds, NodeId};
+use etcd_wire::peer::http::{
+    CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Rejection, SERVER_FROM, SERVER_VERSION, check, parse_id,
+};
 use etcd_wire::url::{Address, Url};
 use etcd_wire::version::{MIN_CLUSTER, SERVER};
-use hyper::header::{HeaderMap, HeaderValue};
+use hyper::header::{HOST, HeaderMap, HeaderValue};
+use identity::{Caller, Claim, History, PodName};
+use runtime::own_pod::OwnPod;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 /// Quorate extension: a value that changes with every process start. Go members do not send it and ignore it.
@@ -22,8 +25,10 @@ pub(crate) const LISTEN_URLS: &str = "x-quorate-listens";
 /// Quorate extension: the log index as of which `X-PeerURLs` is valid. The URLs with the higher index win.
 const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 
-/// Quorate extension: the sender's [`PodName`].
-const POD: &str = "x-quorate-pod";
+/// Quorate extension: the sender's [`PodName`], or `none`. Version 0.2.0 omits it.
+const POD: &str = "x-quorate-pod-name";
+/// Quorate extension: the same, if the name is [unique](OwnPod::is_unique).
+const UNIQUE_POD: &str = "x-quorate-pod";
 
 /// Quorate extension: the id of the member that responds.
 const RESPONDER: &str = "x-quorate-member";
@@ -44,7 +49,7 @@ pub(crate) struct Identity {
     pub(crate) incarnation: u64,
     peer_urls: Arc<RwLock<PeerUrlsAtIndex>>,
     listen_urls: String,
-    pod: Option<PodName>,
+    pod: Option<OwnPod>,
 }
 
 impl Identity {
@@ -57,7 +62,7 @@ impl Identity {
         listen_urls: &[Url],
     ) -> Identity {
         let peer_urls = Arc::new(RwLock::new(PeerUrlsAtIndex { urls: peer_urls.to_vec(), as_of }));
-        Identity { me, cluster, incarnation, peer_urls, listen_urls: join_urls(listen_urls), pod: PodName::of_this_process() }
+        Identity { me, cluster, incarnation, peer_urls, listen_urls: join_urls(listen_urls), pod: OwnPod::find() }
     }
 
     /// Updates the advertised URLs as of log index `as_of`.
@@ -89,17 +94,32 @@ impl Identity {
         headers.insert(PEER_URLS, header_value(&join_urls(urls)));
         headers.insert(URLS_AS_OF, header_value(as_of));
         headers.insert(LISTEN_URLS, header_value(&self.listen_urls));
-        if let Some(pod) = &self.pod {
-            headers.insert(POD, header_value(&pod.as_str()));
+        self.add_pod(headers);
+    }
+
+    pub(super) fn add_pod(&self, headers: &mut HeaderMap) {
+        headers.insert(POD, self.pod.as_ref().map_or(HeaderValue::from_static("none"), |pod| header_value(&pod.name)));
+        if let Some(pod) = self.pod.as_ref().filter(|pod| pod.is_unique) {
+            headers.insert(UNIQUE_POD, header_value(&pod.name));
         }
     }
 
-    /// Whether a request comes from the pod that one of `urls` names.
-    pub(super) fn is_from_pod(&self, headers: &HeaderMap, urls: &[Url]) -> bool {
-        let Some((own, sender)) = self.pod.as_ref().zip(headers.get(POD).and_then(|value| value.to_str().ok())) else {
-            return false;
-        };
-        urls.iter().any(|url| matches!(url.address(), Address::Tcp { host, .. } if own.resolves(host, sender)))
+    pub(super) fn with_dir_ids(&self, dir_ids: DirIds) -> identity::Identity {
+        let history = History { cluster: Some(self.cluster), dir_ids, ..History::default() };
+        identity::Identity { member: self.me, history, pod: self.pod.as_ref().map(|pod| pod.name.clone()) }
+    }
+
+    /// Describes the sender of a request, which claims to be the member at `urls`.
+    pub(super) fn caller(&self, headers: &HeaderMap, urls: &[Url], has_rival: bool) -> Caller {
+        let pods = self.pod.as_ref().zip(pod(headers));
+        let is_in_pod = pods.is_some_and(|(own, sender)| hosts(urls).any(|host| own.name.resolves(host, &sender)));
+        let has_unique_name = headers.contains_key(UNIQUE_POD);
+        Caller {
+            process: incarnation(headers),
+            is_in_pod: (has_unique_name || headers.contains_key(POD)).then_some(is_in_pod),
+            has_unique_name,
+            has_rival,
+        }
     }
 
     /// Adds the headers of a `/raft*` response. Those to streams and probes also carry the version, member id and incarnation.
@@ -135,6 +155,32 @@ impl Identity {
         let header = |name| headers.get(name).map(|value| value.to_str().unwrap_or(""));
         check(header(SERVER_VERSION), header(MIN_CLUSTER_VERSION), header(CLUSTER_ID), self.cluster)
     }
+}
+
+/// Reads the claim in a request or response that should be `peer`'s. The handlers check the id of a request's recipient.
+pub(super) fn claim(peer: NodeId, headers: &HeaderMap, dir_ids: DirIds) -> Claim {
+    let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let history = History { cluster: header(CLUSTER_ID).and_then(parse_id).map(|id| id.0), dir_ids, ..History::default() };
+    let member = header(RESPONDER).and_then(parse_id).unwrap_or(peer);
+    let recipient_host = header(HOST.as_str()).and_then(|authority| authority.split(':').next()).map(str::to_owned);
+    Claim { recipient_host, ..Claim::new(identity::Identity { member, history, pod: pod(headers) }) }
+}
+
+fn pod(headers: &HeaderMap) -> Option<PodName> {
+    PodName::parse(headers.get(POD).or(headers.get(UNIQUE_POD))?.to_str().ok()?)
+}
+
+pub(super) fn hosts(urls: &[Url]) -> impl Iterator<Item = &str> {
+    urls.iter().filter_map(|url| match url.address() {
+        Address::Tcp { host, .. } => Some(host.as_str()),
+        Address::Unix(_) => None,
+    })
+}
+
+/// Whether a request is for another pod, which had this one's address.
+pub(super) fn is_misdirected(own: &Identity, headers: &HeaderMap) -> bool {
+    let claim = claim(own.me, headers, DirIds::default());
+    own.with_dir_ids(DirIds::default()).verify(&claim, own.me, &[]) == Err(identity::Stranger::Misdirected)
 }
 
 /// Returns the sender's incarnation, or 0 if it sent none.

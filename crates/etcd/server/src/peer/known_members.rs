@@ -42,6 +42,9 @@ pub(crate) enum PeerIdentityError {
     /// The process is not the member that it claims to be.
     #[error("{0}")]
     Duplicate(String),
+    /// The request is for another pod, which had this address.
+    #[error("this address now belongs to another pod")]
+    Misdirected,
     /// The check could not be completed.
     #[error("{0}")]
     Inconclusive(String),
@@ -53,6 +56,7 @@ impl PeerIdentityError {
         match self {
             PeerIdentityError::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
             PeerIdentityError::Duplicate(_) => DUPLICATE_STATUS,
+            PeerIdentityError::Misdirected => StatusCode::MISDIRECTED_REQUEST,
             PeerIdentityError::Inconclusive(_) => StatusCode::BAD_REQUEST,
         }
     }
@@ -127,24 +131,30 @@ impl DirIdRegistry {
         headers.insert(DIR_IDS, dir_ids);
     }
 
-    /// Checks the data directory ids in `peer`'s headers and merges them. Returns once any new ids are durable.
-    pub(crate) async fn check_and_merge(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerIdentityError> {
-        let Some(header) = headers.get(DIR_IDS) else { return Ok(()) };
+    /// Returns the data directory ids in `headers`, without those of nodes that are not members.
+    pub(super) fn parse_header(&self, headers: &HeaderMap) -> Result<DirIds, PeerIdentityError> {
+        let Some(header) = headers.get(DIR_IDS) else { return Ok(DirIds::default()) };
         let theirs = header.to_str().ok().and_then(DirIds::parse);
         let theirs = theirs.ok_or_else(|| {
             PeerIdentityError::Inconclusive(format!(
                 "invalid {DIR_IDS} header {header:?}: expected a list of hexadecimal member-id=directory-id pairs"
             ))
         })?;
-        // Ignore the ids of nodes that are not members.
-        let theirs = theirs.filtered(|member| self.is_member(member));
-        if !self.merged_with(&theirs, peer)?.1 {
+        Ok(theirs.filtered(|member| self.is_member(member)))
+    }
+
+    /// Adds the ids of a verified peer. Returns once any new ids are durable.
+    pub(super) async fn merge(&self, peer: NodeId, theirs: &DirIds) -> Result<(), PeerIdentityError> {
+        if theirs.iter().next().is_none() {
+            return Ok(());
+        }
+        if !self.merged_with(theirs, peer)?.1 {
             self.rejected_peers.clear_history_mismatch(peer);
             return Ok(());
         }
         let file = self.file.lock().await;
         // Merge again: another task may have added ids before the lock was acquired.
-        let (merged, has_new) = self.merged_with(&theirs, peer)?;
+        let (merged, has_new) = self.merged_with(theirs, peer)?;
         if let Some(writer) = self.writer.get().filter(|_| has_new) {
             let (done, persisted) = oneshot::channel();
             let _ = writer.send(LogCommand::StoreDirIds { file: file.clone(), dir_ids: merged.clone(), done });
@@ -165,16 +175,17 @@ impl DirIdRegistry {
                 Ok((merged, has_new))
             }
             Err(mismatch) => {
-                // If several ids differ, prefer the peer's own, so that the report is stable.
-                let own = known.get(peer).zip(theirs.get(peer)).filter(|(local, remote)| local != remote);
-                let mismatch = own.map_or(mismatch, |(local, remote)| DirIdMismatch { member: peer, here: local, there: remote });
                 drop(known);
-                Err(self.reject(peer, mismatch))
+                Err(self.reject(peer, theirs, mismatch))
             }
         }
     }
 
-    fn reject(&self, peer: NodeId, mismatch: DirIdMismatch) -> PeerIdentityError {
+    pub(super) fn reject(&self, peer: NodeId, theirs: &DirIds, mismatch: DirIdMismatch) -> PeerIdentityError {
+        // If several ids differ, prefer the peer's own, so that the report is stable.
+        let own = self.known().get(peer).zip(theirs.get(peer)).filter(|(local, remote)| local != remote);
+        let mismatch = own.map_or(mismatch, |(here, there)| DirIdMismatch { member: peer, here, there });
+
         let DirIdMismatch { member, here: local, there: remote } = mismatch;
         let name = self.name(peer);
         let subject = if member == peer {
@@ -201,7 +212,7 @@ impl DirIdRegistry {
         self.changed.subscribe()
     }
 
-    fn known(&self) -> MutexGuard<'_, DirIds> {
+    pub(super) fn known(&self) -> MutexGuard<'_, DirIds> {
         self.known.lock().expect("lock poisoned")
     }
 }

@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 /// recorded again.
 const ENTRIES_MAX: usize = 1024;
 
-/// Time for which an inactive rejected peer is still reported, and the minimum interval between warnings. A history mismatch is
-/// reported until it is resolved.
+/// Time for which an inactive rejected peer is still reported, and the minimum interval between warnings.
 const RETENTION: Duration = Duration::from_secs(60);
 
 /// The rejected peers and the reasons, as text for status reports. Clones share the list.
@@ -80,15 +79,16 @@ impl RejectedPeers {
 
     /// Returns the number of peers with this cluster's id but a different history.
     pub(crate) fn other_history_count(&self) -> usize {
-        self.entries().keys().filter(|(_, kind)| *kind == RejectionKind::OtherHistory).count()
+        self.entries()
+            .iter()
+            .filter(|((_, kind), entry)| *kind == RejectionKind::OtherHistory && entry.last_seen.elapsed() < RETENTION)
+            .count()
     }
 
     /// Returns the current rejections, sorted by member id.
     pub(crate) fn all(&self) -> Vec<(NodeId, String)> {
         let entries = self.entries();
-        let active = entries
-            .iter()
-            .filter(|((_, kind), entries)| *kind == RejectionKind::OtherHistory || entries.last_seen.elapsed() < RETENTION);
+        let active = entries.iter().filter(|(_, entries)| entries.last_seen.elapsed() < RETENTION);
         active.map(|(&(member, _), entries)| (member, entries.reason.clone())).collect()
     }
 

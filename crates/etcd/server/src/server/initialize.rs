@@ -19,6 +19,7 @@ use crate::request_log::audit::AuditLog;
 use crate::shared::status::SharedStatus;
 use crate::startup::bootstrap::bootstrap_member;
 use crate::startup::join::join;
+use crate::startup::superseded;
 use crate::startup::{assemble, data_dir, recovery_flags, versions};
 use consensus::{DirId, StateMachine};
 use etcd_member::StorageCondition;
@@ -49,6 +50,7 @@ pub(super) async fn initialize(
     let (store, joined) = match opened {
         OpenOutcome::Member(mut store) => {
             recovery_flags::apply(config, &mut store, &disk, &client).await?;
+            superseded::check_marker(&disk)?;
             (*store, None)
         }
         OpenOutcome::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
@@ -95,6 +97,7 @@ pub(super) async fn initialize(
             ..StorageCondition::default()
         }),
         removed: Notify::new(),
+        superseded_by: watch::Sender::default(),
         panic_watch,
     });
     // As in etcd, skip the check on a newly bootstrapped member, which has no data yet.

@@ -21,6 +21,7 @@ use crate::shared::status::SharedStatus;
 use crate::shared::watch::WatchHandle;
 use crate::startup::bootstrap::duplicate_cluster;
 use crate::startup::rke2::Rke2Dir;
+use crate::startup::superseded;
 use consensus::NodeId;
 use etcd_member::StartupState;
 use etcd_member::iteration::shutdown_plan;
@@ -122,6 +123,8 @@ impl RunningMemberParts {
             stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
             stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
             () = shared.removed.notified() => Err(FatalError::Removed),
+            // `quorate pod` decides this from the pods' reports.
+            error = superseded::detect(&transport, &handle, &root), if config.managed.is_none() => Err(error),
             () = duplicate_cluster(&config, &handle, &shared.rejected_peers) => Err(FatalError::DuplicateCluster),
             Some(error) = async { Some(rke2.as_ref()?.maintain_excerpt(&handle, &status).await) } => Err(error),
             Some(stopped) = async { Some(data_repair?.await) } => Err(stopped.unwrap_or(FatalError::Panicked)),

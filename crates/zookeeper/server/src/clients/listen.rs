@@ -101,6 +101,9 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
     let (handshakes_per_ip, descriptors) = (Rc::default(), ClientDescriptors::new(0));
     let mut stopping = clients.stopping.subscribe();
     let mut withdrawal = clients.withdrawal.subscribe();
+    if clients.core.config().management.is_some() {
+        listener = pause(&clients, listener).await;
+    }
     loop {
         let accepted = tokio::select! {
             _ = stopping.wait_for(|&stopping| stopping) => return,
@@ -157,11 +160,14 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
     }
 }
 
-/// Refuses connections while the server is withdrawn.
+/// Refuses connections while the server is withdrawn, or its pod admits no clients.
 async fn pause(clients: &Clients, listener: TcpListener) -> TcpListener {
     let address = listener.local_addr().expect("a listener is bound");
     drop(listener);
     let reservation = reserve_port(address, false);
+    if let Some(management) = &clients.core.config().management {
+        management.clients_admitted().await;
+    }
     let _ = clients.withdrawal.subscribe().wait_for(Option::is_none).await;
     drop(reservation);
     reopen(|| async { ReservedPort::new(address)?.listen(clients.core.config().client_backlog) }).await

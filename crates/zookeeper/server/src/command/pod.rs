@@ -5,9 +5,10 @@ use super::properties::{self, Property};
 use super::sources::ConfiguredValues;
 use super::{data_directory, report_error, server_flags};
 use crate::Config;
-use crate::membership::stored_memberships;
+use crate::membership::{stored_memberships, was_used_by_java};
 use crate::server::managed::server_at;
 use consensus::{NodeId, Position};
+use identity::PodName;
 use reconciler::{PodNames, Start};
 use std::fs;
 use std::io::ErrorKind;
@@ -32,6 +33,7 @@ pub fn load(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Conf
     }
     // The pod's own name may not resolve yet, or resolve to its predecessor's address.
     config.quorum_listen_on_all_ips = true;
+    config.pod = PodName::parse(&names.host(ordinal));
     // The data directory has the membership, and zoo.cfg stays as it is.
     config.reconfig.iter_mut().for_each(|reconfig| reconfig.file = None);
     Ok(config)
@@ -61,7 +63,9 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
     if has_data(data_dir).map_err(ConfigError::DataDir)? {
         match stored_memberships(data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?.all.first() {
             // Java does not update the stored membership. With an outdated one, this server could lead a second ensemble.
-            Some(stored) if !stored.servers.keys().map(|id| id.0).eq((0..size).map(id)) && was_used_by_java(data_dir) => {
+            Some(stored)
+                if !stored.servers.keys().map(|id| id.0).eq((0..size).map(id)) && was_used_by_java(data_dir, data_dir) =>
+            {
                 return Err(ConfigError::DataDir(format!(
                     "Java ZooKeeper has used {} since Quorate stored a membership of {} servers there, and the size is now {size}. \
                      Return to Java, scale to the earlier size, and change the size after the adoption",
@@ -94,12 +98,6 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
 
 fn id(ordinal: u8) -> u64 {
     u64::from(ordinal) + 1
-}
-
-/// Damaged files are left to the repair at startup.
-fn was_used_by_java(data_dir: &Path) -> bool {
-    let was_used = |epoch| zookeeper_storage::was_used_by_another_implementation(&Disk::read_only(data_dir), epoch).ok();
-    epoch(data_dir, "currentEpoch").ok().and_then(was_used).unwrap_or(false)
 }
 
 fn write_id(data_dir: &Path, id: u64) -> Result<(), ConfigError> {

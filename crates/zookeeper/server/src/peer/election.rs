@@ -10,6 +10,7 @@
 //! Only the newest vote is queued for each peer. If none is queued when a connection is established, the last one is resent,
 //! because it may have been lost with the previous connection. A poll is queued separately, so that it never replaces a vote.
 
+mod claims;
 mod connection;
 mod dial;
 mod dial_back;
@@ -28,6 +29,7 @@ use crate::membership::Memberships;
 use crate::net::address::candidates;
 use crate::net::encryption::PeerTls;
 use crate::net::socket::ClientOrPeerSocket;
+use crate::peer::identity::PeerIdentities;
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use crate::peer_auth::PeerAuth;
 use bytes::{Bytes, BytesMut};
@@ -61,6 +63,7 @@ const HANDSHAKES_MAX: usize = 64;
 /// The election port and its peer connections.
 pub(crate) struct ElectionTransport {
     me: i64,
+    identities: Rc<RefCell<PeerIdentities>>,
     /// The address advertised in this server's initial message.
     address: Option<HostPort>,
     /// The encoded membership, sent with each notification.
@@ -88,11 +91,13 @@ struct Peer {
     endpoints: Vec<HostPort>,
     /// The peer's last source address, if it is not in `endpoints`. The peer may have moved without this server knowing yet.
     source_endpoint: Option<HostPort>,
+    /// Whether to try `source_endpoint` first. Each stranger reverses the order, because it hides the other addresses.
+    prefers_source: bool,
     configured: bool,
     /// The next vote to send.
-    pending: Option<Bytes>,
-    pending_poll: Option<Bytes>,
-    last_sent: Option<Bytes>,
+    pending: Option<Outgoing>,
+    pending_poll: Option<Outgoing>,
+    last_sent: Option<Outgoing>,
     connection: Option<Connection>,
     dialing: bool,
     /// The dial task, until its TCP connection is established.
@@ -115,6 +120,14 @@ impl Peer {
     }
 }
 
+/// A notification and the state that it was made in. The claim is added when it is sent, because an earlier one may say less.
+#[derive(Clone)]
+struct Outgoing {
+    notification: Notification,
+    priority: PriorityAnnouncement,
+    configuration: Bytes,
+}
+
 struct Connection {
     id: PeerConnectionId,
     since: Instant,
@@ -125,6 +138,7 @@ impl ElectionTransport {
     pub(crate) fn new(
         config: &Config,
         memberships: &Memberships,
+        identities: Rc<RefCell<PeerIdentities>>,
         inbox: Inbox,
         panic_watch: PanicWatch,
         reports: Arc<ReportExchange>,
@@ -135,8 +149,10 @@ impl ElectionTransport {
         let peers =
             others.map(|(id, server)| (id.0 as i64, Peer { endpoints: endpoints(&server), configured: true, ..Peer::default() }));
         config.peer_logins.iter().for_each(|logins| logins.update_memberships(memberships));
+        identities.borrow_mut().update_memberships(memberships);
         Rc::new(ElectionTransport {
             me: config.id as i64,
+            identities,
             address: config.own_server().and_then(|server| endpoints(server).into_iter().next()),
             configuration: RefCell::new(memberships.encode()),
             priority: Cell::new(PriorityAnnouncement::not_ready(config.leader_priority)),
@@ -156,6 +172,7 @@ impl ElectionTransport {
     /// Applies changed memberships. They are sent with each notification, and their servers take part in elections.
     pub(crate) fn update_memberships(&self, memberships: &Memberships) {
         *self.configuration.borrow_mut() = memberships.encode();
+        self.identities.borrow_mut().update_memberships(memberships);
         self.logins.iter().for_each(|logins| logins.update_memberships(memberships));
         let mut peers = self.peers.borrow_mut();
         for (id, server) in memberships.servers().filter(|(id, _)| id.0 as i64 != self.me) {
@@ -197,12 +214,14 @@ impl ElectionTransport {
 
     /// Queues a notification for a peer, replacing any pending one of its kind.
     pub(crate) fn send(self: &Rc<ElectionTransport>, to: i64, notification: &Notification) {
-        let text = priority::prepend(self.priority.get(), &self.configuration.borrow());
-        let bytes = zookeeper_wire::election::encode(notification, &text);
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to) else { return };
         let slot = if notification.is_poll() { &mut peer.pending_poll } else { &mut peer.pending };
-        *slot = Some(bytes);
+        *slot = Some(Outgoing {
+            notification: *notification,
+            priority: self.priority.get(),
+            configuration: self.configuration.borrow().clone(),
+        });
         if peer.connection.is_some() {
             peer.wake.notify_one();
         } else {
@@ -223,7 +242,10 @@ impl ElectionTransport {
             return self.schedule_redial(to, peer);
         }
         peer.dialing = true;
-        let endpoints = candidates(&peer.endpoints, peer.source_endpoint.as_ref()).cloned().collect();
+        let mut endpoints: Vec<HostPort> = candidates(&peer.endpoints, peer.source_endpoint.as_ref()).cloned().collect();
+        if peer.prefers_source {
+            endpoints.reverse();
+        }
         peer.connecting = Some(spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, endpoints))).abort_handle());
     }
 
@@ -366,6 +388,7 @@ impl ElectionTransport {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         let Some(ended) = peer.connection.take_if(|current| current.id == connection) else { return };
+        peer.prefers_source = !peer.prefers_source && error.get_ref().is_some_and(|cause| cause.is::<identity::Stranger>());
         if peer.configured {
             self.inbox.put(PeerEvent::Disconnected {
                 peer: node(sid),
@@ -392,9 +415,14 @@ impl ElectionTransport {
     fn take_pending(&self, sid: i64) -> Option<Bytes> {
         let mut peers = self.peers.borrow_mut();
         let peer = peers.get_mut(&sid)?;
-        let Some(pending) = peer.pending.take() else { return peer.pending_poll.take() };
-        peer.last_sent = Some(pending.clone());
-        Some(pending)
+        if peer.pending.is_some() {
+            peer.last_sent.clone_from(&peer.pending);
+        }
+        let outgoing = peer.pending.take().or_else(|| peer.pending_poll.take())?;
+
+        let claim = self.identities.borrow().claim(sid).encode();
+        let text = priority::prepend(outgoing.priority, &claim, &outgoing.configuration);
+        Some(zookeeper_wire::election::encode(&outgoing.notification, &text))
     }
 }
 

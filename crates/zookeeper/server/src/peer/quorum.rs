@@ -29,6 +29,7 @@ use crate::config::Config;
 use crate::membership::Memberships;
 use crate::net::address::candidates;
 use crate::net::encryption::PeerTls;
+use crate::peer::identity::PeerIdentities;
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use crate::peer_auth::PeerAuth;
 use bytes::{Bytes, BytesMut};
@@ -48,9 +49,9 @@ use std::time::Duration;
 use tokio::net::{TcpListener, lookup_host};
 use tokio::task::AbortHandle;
 use tracing::{debug, info, warn};
-use zab::{Message, Packet, ReconfigInfo};
+use zab::{Packet, ReconfigInfo};
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server, ensemble_from_membership};
-use zookeeper_wire::quorum::SenderInfo;
+use zookeeper_wire::quorum::{ReceivedPacket, SenderInfo};
 
 /// Maximum number of connections that have not sent their first packet.
 const HANDSHAKES_MAX: usize = 64;
@@ -62,6 +63,7 @@ const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
 /// The quorum port and its peer links.
 pub(crate) struct QuorumTransport {
     me: NodeId,
+    identities: Rc<RefCell<PeerIdentities>>,
     sender_info: SenderInfo,
     endpoints: RefCell<SmallMap<NodeId, Vec<HostPort>>>,
     /// Addresses reported by peers that differ from the local membership.
@@ -105,6 +107,7 @@ impl QuorumTransport {
     pub(crate) fn new(
         config: &Config,
         memberships: &Memberships,
+        identities: Rc<RefCell<PeerIdentities>>,
         sender_info: SenderInfo,
         begin_snapshot: BeginSnapshot,
         inbox: Inbox,
@@ -112,6 +115,7 @@ impl QuorumTransport {
     ) -> Rc<QuorumTransport> {
         Rc::new(QuorumTransport {
             me: config.me(),
+            identities,
             sender_info,
             endpoints: RefCell::new(endpoints(memberships, config.me())),
             fallback_endpoints: RefCell::default(),
@@ -211,6 +215,14 @@ impl QuorumTransport {
             Packet::Proposal { entry } | Packet::Inform { entry } if entry.data.len() > outbox::COPIED_MAX => {
                 handle.link.push(self.encode_once(packet, entry.position));
             }
+            Packet::LearnerInfo { .. } => {
+                let claim = self.identities.borrow().claim(to.0 as i64);
+                handle.link.push(self.sender_info.encode_with_claim(packet, claim.encode().as_bytes()));
+            }
+            Packet::LeaderInfo { .. } => {
+                let claim = self.identities.borrow().leader_claim(to);
+                handle.link.push(self.sender_info.encode_with_claim(packet, claim.encode().as_bytes()));
+            }
             Packet::Request(bytes) => handle.link.push(bytes.clone()),
             _ => handle.link.push_packet(&self.sender_info, packet),
         }
@@ -299,6 +311,12 @@ impl QuorumTransport {
         self.encoded.borrow_mut().get_or_insert_with(key, || self.sender_info.encode(packet)).clone()
     }
 
+    /// Checks the claim in a link's first packet.
+    fn verify(&self, peer: NodeId, address: Option<SocketAddr>, claim: &[u8]) -> std::io::Result<()> {
+        let mut identities = self.identities.borrow_mut();
+        identities.verify_link(peer, claim).map_err(|stranger| identities.reject(peer.0 as i64, address, stranger))
+    }
+
     fn on_dialed(self: &Rc<QuorumTransport>, peer: NodeId, stream: PartitionableSocket) {
         self.dialing.borrow_mut().remove(&peer);
         self.establish(peer, stream, true, BytesMut::new(), None);
@@ -310,7 +328,13 @@ impl QuorumTransport {
     }
 
     /// Handles a connection whose first packet identified the peer as a learner.
-    fn on_learner(self: &Rc<QuorumTransport>, peer: NodeId, stream: PartitionableSocket, unread: BytesMut, first: Packet) {
+    fn on_learner(
+        self: &Rc<QuorumTransport>,
+        peer: NodeId,
+        stream: PartitionableSocket,
+        unread: BytesMut,
+        first: ReceivedPacket,
+    ) {
         let is_following =
             self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|handle| handle.outgoing);
         let is_listed = |peer: &NodeId| self.endpoints.borrow().contains_key(peer);
@@ -346,12 +370,12 @@ impl QuorumTransport {
         stream: PartitionableSocket,
         outgoing: bool,
         unread: BytesMut,
-        first: Option<Packet>,
+        first: Option<ReceivedPacket>,
     ) {
         let id = self.inbox.next_connection_id();
         let link = Rc::new(QuorumConnection::new(id, stream));
         self.inbox.put(PeerEvent::Connected { peer, link: LinkKind::Quorum, connection: id });
-        let future = link::run(self.clone(), peer, link.clone(), unread, first.map(Message::Packet));
+        let future = link::run(self.clone(), peer, link.clone(), unread, first);
         let task = spawn_local(self.panic_watch.task(future)).abort_handle();
         let handle = LinkTaskHandle { link, task, outgoing, dirty: false };
         if let Some(previous) = self.links.borrow_mut().insert(peer, handle) {

@@ -5,7 +5,8 @@ use crate::disk::SnapshotAndFetchCommand;
 use crate::peer::inbox::{PeerConnectionId, PeerEvent};
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Position};
 use tracing::info;
-use zab::{Message, Notification, Packet};
+use zab::{Message, Notification, Packet, State};
+use zookeeper_wire::quorum::PacketExtras;
 
 impl ProtocolLoop {
     pub(super) fn on_peer_event(&mut self, event: PeerEvent) {
@@ -43,6 +44,7 @@ impl ProtocolLoop {
                     let extras = extras.next_if(|&(at, _)| at == index).map(|(_, extras)| extras);
                     // Recheck for each message: an earlier one may have closed the connection.
                     if self.is_current(peer, link, connection) && !self.on_transfer_request(peer, &message) {
+                        self.on_claim(&message, extras.as_ref());
                         self.on_packet_extras(peer, &mut message, extras);
                         self.handle(Input::Receive { from: peer, message });
                     }
@@ -90,6 +92,28 @@ impl ProtocolLoop {
                 };
                 self.election.send(sid, &notification);
             }
+        }
+    }
+
+    /// Records the verified claim in the first packet of a quorum link.
+    fn on_claim(&self, message: &Message, extras: Option<&PacketExtras>) {
+        let claim = if let Some(PacketExtras::Claim(claim)) = extras { &claim[..] } else { &[] };
+        match message {
+            Message::Packet(Packet::LeaderInfo { .. }) => self.identities.borrow_mut().on_leader(claim),
+            Message::Packet(Packet::LearnerInfo { .. }) => self.on_learner_claim(claim),
+            _ => {}
+        }
+    }
+
+    pub(super) fn on_learner_claim(&self, claim: &[u8]) {
+        let protocol = self.protocol.consensus();
+        let mut identities = self.identities.borrow_mut();
+        // A learner may know the result of the election first.
+        if matches!(protocol.state(), State::Looking | State::Leading) {
+            identities.on_learner(claim, protocol.configuration());
+        }
+        if protocol.established().is_some() {
+            identities.on_serving();
         }
     }
 

@@ -21,6 +21,7 @@ use crate::health_facts;
 use crate::journal::DecisionLog;
 use crate::membership::Memberships;
 use crate::net::address::listen;
+use crate::peer::identity::{PeerIdentities, Retained};
 use crate::protocol_loop::{self, ProtocolLoopParts};
 use crate::reconfig::skip_read_only_files;
 use crate::replica_loop::ReplicaLoop;
@@ -132,6 +133,7 @@ async fn start_and_serve(
     let mirror = Mirror::new(data, scrub::METADATA);
     let (data, data_disk) = (mirror.disk(), mirror.disk());
     let repairs = repair::history(&data);
+    let retained = Retained::inspect(&config);
     let activity = format!("reading the log in {}", config.data_log_dir.display());
     let store = log_if_slow(activity, || {
         open_and_repair(data, log, storage_options(&config), repair_policy(&config), || factory.initial_snapshot())
@@ -142,6 +144,10 @@ async fn start_and_serve(
     }
     let has_history =
         store.recovered.repair_bound.unwrap_or(store.recovered.last) > Position::ZERO || store.recovered.hard_state.epoch > 0;
+    let mut identities = PeerIdentities::new(&config, data_disk.clone());
+    if !config.is_standalone() {
+        identities.load(if has_history { retained } else { Retained::Nothing })?;
+    }
     let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
     if config.reconfig.is_none() && !has_history {
         for id in standalone_peers::find(&config).await {
@@ -163,7 +169,7 @@ async fn start_and_serve(
         journal,
         log_commands,
         backup: _backup,
-    } = assemble(&config, memberships, factory, (store, space.clone()), ports, ready, reports)?;
+    } = assemble(&config, (memberships, identities), factory, (store, space.clone()), ports, ready, reports)?;
     let _scrub = scrub::start(&core, mirror, log_commands, journal.clone()).map_err(StartError::Thread)?;
     if let Some(audit) = audit {
         info!("ZooKeeper audit is enabled.");
@@ -236,7 +242,7 @@ struct RunningServerParts<T> {
 /// Wires the components together and opens the ports.
 fn assemble(
     config: &Rc<Config>,
-    memberships: Memberships,
+    (memberships, identities): (Memberships, PeerIdentities),
     factory: TreeFactory,
     (store, space): (OpenedStoreParts, SpaceMonitor),
     ports: Ports,
@@ -303,6 +309,7 @@ fn assemble(
         clock,
         protocol,
         memberships,
+        identities,
         latest_snapshot: newest,
         election_ports,
         quorum_ports,

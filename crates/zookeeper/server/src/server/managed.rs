@@ -56,6 +56,7 @@ impl ManagedServer for ManagedZooKeeper {
         Some(ServerState {
             pending: stored.iter().skip(1).map(|pending| pending.servers.iter().map(describe).collect()).collect(),
             id: me.0,
+            cluster: 0,
             members: ensemble.servers.iter().map(describe).collect(),
             version: ensemble.version,
             position: (protocol.last.epoch, protocol.last.index),

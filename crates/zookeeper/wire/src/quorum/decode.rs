@@ -40,7 +40,11 @@ pub enum PacketExtras {
         /// The learner's protocol version. Versions below [`super::PROTOCOL_VERSION`] lack LEADERINFO and ACKEPOCH, and are not
         /// supported.
         protocol: i32,
+        /// The bytes after Java's fields: a Quorate server's claim of its identity.
+        claim: Bytes,
     },
+    /// LEADERINFO: the same, if there are any.
+    Claim(Bytes),
     /// NEWLEADER: the text of the leader's configuration.
     Configuration(Bytes),
     /// COMMITANDACTIVATE, INFORMANDACTIVATE: the designated leader.
@@ -132,7 +136,10 @@ fn parse_packet(bytes: &Bytes) -> Result<ReceivedPacket, Malformed> {
             let packet = Packet::NewLeader { epoch: position(zxid)?.epoch };
             return Ok(ReceivedPacket { packet, extras: PacketExtras::Configuration(data) });
         }
-        packet_type::LEADER_INFO => Packet::LeaderInfo { epoch: position(zxid)?.epoch },
+        packet_type::LEADER_INFO => {
+            let extras = if data.len() > 4 { PacketExtras::Claim(data.slice(4..)) } else { PacketExtras::Nothing };
+            return Ok(ReceivedPacket { packet: Packet::LeaderInfo { epoch: position(zxid)?.epoch }, extras });
+        }
         packet_type::ACK_EPOCH => ack_epoch(zxid, &data)?,
         packet_type::DIFF => Packet::Diff { upto: position(zxid)? },
         packet_type::TRUNC => Packet::Truncate { to: position(zxid)? },
@@ -193,7 +200,10 @@ fn learner_info(kind: i32, zxid: i64, data: &Bytes) -> Result<ReceivedPacket, Ma
     // A Java server that does not trust its empty database has the zxid -1, and takes its epoch from that (`QuorumPeer.loadDataBase`).
     let accepted = if zxid == -1 << 32 { 0 } else { position(zxid)?.epoch };
     let packet = Packet::LearnerInfo { accepted, observer, config_version };
-    Ok(ReceivedPacket { packet, extras: PacketExtras::Learner { sid, protocol } })
+    Ok(ReceivedPacket {
+        packet,
+        extras: PacketExtras::Learner { sid, protocol, claim: data.slice(data.len() - reader.remaining()..) },
+    })
 }
 
 fn ack_epoch(zxid: i64, data: &Bytes) -> Result<Packet, Malformed> {

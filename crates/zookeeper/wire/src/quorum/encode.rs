@@ -47,6 +47,11 @@ impl SenderInfo {
     /// Encodes a packet. The bytes depend only on the packet and, for three types, on the sender, so all learners can share one
     /// encoding.
     pub fn encode(&self, packet: &Packet) -> Bytes {
+        self.encode_with_claim(packet, &[])
+    }
+
+    /// Appends `claim` to the first packet of either side. Java ignores it (`LearnerHandler.run`, `Learner.registerWithLeader`).
+    pub fn encode_with_claim(&self, packet: &Packet, claim: &[u8]) -> Bytes {
         match packet {
             Packet::LearnerInfo { accepted, observer, config_version } => {
                 let kind = if *observer { packet_type::OBSERVER_INFO } else { packet_type::FOLLOWER_INFO };
@@ -54,11 +59,13 @@ impl SenderInfo {
                     writer.long(self.sid);
                     writer.int(PROTOCOL_VERSION);
                     writer.long(*config_version as i64);
+                    writer.raw(claim);
                 })
             }
-            Packet::LeaderInfo { epoch: new } => {
-                data_packet(packet_type::LEADER_INFO, epoch(*new), |writer| writer.int(PROTOCOL_VERSION))
-            }
+            Packet::LeaderInfo { epoch: new } => data_packet(packet_type::LEADER_INFO, epoch(*new), |writer| {
+                writer.int(PROTOCOL_VERSION);
+                writer.raw(claim);
+            }),
             Packet::AckEpoch { current, last } => {
                 let current = current.map_or(-1, |epoch| epoch as i32);
                 data_packet(packet_type::ACK_EPOCH, last.map_or(-1, zxid), |writer| writer.int(current))

@@ -1,7 +1,7 @@
 //! Sends and receives notifications over an established connection.
 
 use super::reports::ReportChannel;
-use super::{ElectionTransport, node, priority};
+use super::{ElectionTransport, claims, node, priority};
 use crate::membership::Memberships;
 use crate::net::socket::ClientOrPeerSocket;
 use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
@@ -76,6 +76,12 @@ async fn read(
         };
         let permit = limit.reserve(frame.len()).await;
         if election.reports.receive(channel, &frame) {
+            continue;
+        }
+        if let Err(error) = claims::verify(election, sid, stream, &frame).await {
+            return error;
+        }
+        if claims::is_claim(&frame) {
             continue;
         }
         // Skip malformed notifications, as Java does.

@@ -1,6 +1,6 @@
 //! Opening a connection to another server's election port.
 
-use super::ElectionTransport;
+use super::{ElectionTransport, claims};
 use crate::net::address::connect_with_fallback;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
@@ -46,6 +46,8 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: V
     if election.me > sid {
         election.on_connection(sid, socket, BytesMut::new());
     } else {
+        // Java may have closed the connection already.
+        let _ = (&socket).write_all(&claims::encode(&election, sid)).await;
         drop(socket);
         election.on_dial_back_requested(sid, started_at.elapsed());
     }

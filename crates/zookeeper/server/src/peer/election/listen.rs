@@ -1,6 +1,6 @@
 //! Connections that other servers open to the election port.
 
-use super::{ElectionTransport, HANDSHAKES_MAX};
+use super::{ElectionTransport, HANDSHAKES_MAX, claims};
 use crate::net::address::accept;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
@@ -60,6 +60,13 @@ async fn handshake(election: &Rc<ElectionTransport>, stream: TcpStream, from: So
         logins.accept(&socket, &mut unread).await?;
     }
     let sid = if initial.sid == OBSERVER_ID { election.allocate_id() } else { initial.sid };
+
+    // A stranger must neither displace a server's connection, nor be recorded as its address.
+    let is_connected = election.peers.borrow().get(&sid).is_some_and(|peer| peer.connection.is_some());
+    if is_connected || (0..election.me).contains(&sid) {
+        claims::verify_first(election, sid, &socket, &mut unread).await?;
+    }
+
     if sid == election.me && election.local_addresses.borrow().values().any(|local| *local == from) {
         debug!(%from, "connected to self at a peer's former address");
     } else if sid == election.me {

@@ -1,4 +1,4 @@
-//! Carries a server's leader priority in the membership text of its notifications, as a comment that Java ignores.
+//! Carries a server's leader priority and its claim in the membership text of its notifications, as a comment that Java ignores.
 
 use replica::PriorityAnnouncement;
 
@@ -7,8 +7,8 @@ const PREFIX: &str = "#leaderPriority ";
 const REPORTS: &str = "reports";
 
 /// The comment comes first, because earlier releases read trailing comments as a previous membership.
-pub(super) fn prepend(announcement: PriorityAnnouncement, membership: &[u8]) -> Vec<u8> {
-    [format!("{PREFIX}{announcement} {REPORTS}\n").as_bytes(), membership].concat()
+pub(super) fn prepend(announcement: PriorityAnnouncement, claim: &str, membership: &[u8]) -> Vec<u8> {
+    [format!("{PREFIX}{announcement} {REPORTS} {claim}\n").as_bytes(), membership].concat()
 }
 
 /// Splits a text into the announcement, if it has one, and the membership.
@@ -18,9 +18,12 @@ pub(super) fn split(text: &[u8]) -> (Option<PriorityAnnouncement>, &[u8]) {
     (parts.next().map(PriorityAnnouncement::parse), parts.next().unwrap_or_default())
 }
 
+pub(super) fn comment(text: &[u8]) -> Option<&[u8]> {
+    text.strip_prefix(PREFIX.as_bytes())?.split(|&byte| byte == b'\n').next()
+}
+
 pub(super) fn supports_reports(text: &[u8]) -> bool {
-    let comment = text.strip_prefix(PREFIX.as_bytes()).and_then(|rest| rest.split(|&byte| byte == b'\n').next());
-    comment.is_some_and(|comment| comment.split(|&byte| byte == b' ').any(|word| word == REPORTS.as_bytes()))
+    comment(text).is_some_and(|comment| comment.split(|&byte| byte == b' ').any(|word| word == REPORTS.as_bytes()))
 }
 
 #[cfg(test)]
@@ -34,7 +37,7 @@ mod tests {
         let membership =
             &b"server.1=a:1:2:participant\nversion=0\n#quorate\n#earlier\n#server.2=b:1:2:participant\n#version=0"[..];
         let announcement = PriorityAnnouncement { priority: LeaderPriority::default(), reachable_voters: Some(3) };
-        let text = prepend(announcement, membership);
+        let text = prepend(announcement, "member=1 to=2", membership);
         assert_eq!(split(&text), (Some(announcement), membership));
         assert_eq!(split(membership), (None, membership));
         assert!(supports_reports(&text) && !supports_reports(membership) && !supports_reports(b"#leaderPriority 50\n"));

@@ -107,7 +107,7 @@ impl ReportChannel {
     }
 }
 
-fn frame(tag: &[u8], body: &[u8]) -> Bytes {
+pub(super) fn frame(tag: &[u8], body: &[u8]) -> Bytes {
     [&((tag.len() + body.len()) as u32).to_be_bytes()[..], tag, body].concat().into()
 }
 

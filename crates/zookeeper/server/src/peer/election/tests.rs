@@ -1,13 +1,15 @@
 //! Tests of the election port, over real sockets.
 
-use super::ElectionTransport;
+use super::{ElectionTransport, reports};
 use crate::config::Config;
 use crate::membership::Memberships;
 use crate::net::address::{bind, listen};
+use crate::peer::identity::PeerIdentities;
 use crate::peer::inbox::{Inbox, PeerEvent};
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId};
 use runtime::panic_watch::PanicWatch;
+use std::cell::RefCell;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -52,6 +54,7 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
         let election = ElectionTransport::new(
             &config,
             &Memberships::only(&config.ensemble),
+            Rc::new(RefCell::new(PeerIdentities::new(&config, storage::Disk::real(&config.data_dir)))),
             Inbox::new(sender),
             PanicWatch::default(),
             Default::default(),
@@ -81,6 +84,13 @@ impl Fixture {
         let addresses = vec![HostPort { host: "127.0.0.1".to_owned(), port: 9 }];
         peer.write(&InitialMessage { sid, addresses }.encode()).await;
         peer
+    }
+
+    /// Server 3 receives a claim, and then the connection closes.
+    async fn accept_dial_back_request(&self) {
+        let mut three = self.accept(1).await;
+        assert!(three.receive_frame().await.starts_with(b"who!member=2 to=3"));
+        assert!(three.is_closed().await && three.buffer.is_empty());
     }
 
     async fn accept(&self, index: usize) -> Peer {
@@ -115,9 +125,13 @@ impl Peer {
 
     /// The round of the next notification.
     async fn receive_round(&mut self) -> i64 {
+        notification(&self.receive_frame().await).expect("decode notification").notification.round
+    }
+
+    async fn receive_frame(&mut self) -> Bytes {
         loop {
             if let Some(frame) = frame(&mut self.buffer).expect("decode frame") {
-                return notification(&frame).expect("decode notification").notification.round;
+                return frame;
             }
             assert!(self.read().await > 0, "ended");
         }
@@ -150,7 +164,7 @@ fn higher_id_opens_the_connection() {
 
         // A higher id receives the initial message and connects back.
         fixture.election.send(3, &vote(9));
-        assert!(fixture.accept(1).await.is_closed().await);
+        fixture.accept_dial_back_request().await;
         let mut three = fixture.connect_as(3).await;
         assert_eq!(three.receive_round().await, 9);
         assert!(matches!(fixture.event().await, PeerEvent::Connected { peer: NodeId(3), .. }));
@@ -170,7 +184,7 @@ fn distant_peer_gets_time_to_connect_back() {
         // Neither a new vote nor the connection that the peer drops for the request causes an early second request.
         fixture.election.send(3, &vote(1));
         assert_eq!(fixture.connect_as(3).await.receive_round().await, 1);
-        assert!(fixture.accept(1).await.is_closed().await);
+        fixture.accept_dial_back_request().await;
         assert!(requested_at.elapsed() > 2 * dial_time);
     });
 }
@@ -181,7 +195,7 @@ fn only_newest_vote_is_queued_and_resent_on_reconnect() {
         for round in 1..=5 {
             fixture.election.send(3, &vote(round));
         }
-        assert!(fixture.accept(1).await.is_closed().await);
+        fixture.accept_dial_back_request().await;
         let mut three = fixture.connect_as(3).await;
         assert_eq!(three.receive_round().await, 5);
         let PeerEvent::Connected { connection: first, .. } = fixture.event().await else { panic!("not connected") };
@@ -191,6 +205,36 @@ fn only_newest_vote_is_queued_and_resent_on_reconnect() {
         let PeerEvent::Connected { connection: second, .. } = fixture.event().await else { panic!("not reconnected") };
         assert!(second > first);
         assert!(three.is_closed().await);
+    });
+}
+
+#[test]
+fn stranger_does_not_displace_a_peer() {
+    with_fixture(|mut fixture| async move {
+        fixture.election.send(1, &vote(1));
+        let mut one = fixture.accept(0).await;
+        assert_eq!(one.receive_round().await, 1);
+        let mut three = fixture.connect_as(3).await;
+        for _ in 0..2 {
+            assert!(matches!(fixture.event().await, PeerEvent::Connected { .. }));
+        }
+
+        // Both strangers expect server 7 at this address. The one with the lower id requests a connection.
+        let mut stranger = fixture.connect_as(1).await;
+        stranger.write(&reports::frame(b"who!", b"member=1 to=7")).await;
+        assert!(stranger.is_closed().await);
+
+        let mut stranger = fixture.connect_as(3).await;
+        stranger.write(&encode(&vote(9), b"#leaderPriority 50 member=3 to=7\n")).await;
+        assert!(stranger.receive_frame().await.starts_with(b"who!member=2 to=3"));
+        assert!(stranger.is_closed().await);
+
+        for (sid, peer) in [(1, &mut one), (3, &mut three)] {
+            fixture.election.send(sid, &vote(2));
+            assert_eq!(peer.receive_round().await, 2);
+        }
+        assert!(fixture.election.peers.borrow().get(&1).is_some_and(|peer| peer.source_endpoint.is_none()));
+        assert!(fixture.events.try_recv().is_err());
     });
 }
 

@@ -128,7 +128,7 @@ pub(crate) async fn run(
     peer: NodeId,
     link: Rc<QuorumConnection>,
     unread: BytesMut,
-    first: Option<Message>,
+    first: Option<ReceivedPacket>,
 ) {
     let reason = tokio::select! {
         reason = read(&quorum, peer, &link, unread, first) => reason,
@@ -183,13 +183,13 @@ async fn read(
     peer: NodeId,
     link: &QuorumConnection,
     mut buffer: BytesMut,
-    first: Option<Message>,
+    first: Option<ReceivedPacket>,
 ) -> io::Error {
     let limit = UnreadLimit::new();
     let is_from_learner = first.is_some();
     let decode = if is_from_learner { decode } else { decode_from_leader };
-    let mut messages: Vec<Message> = first.into_iter().collect();
-    let mut batch_extras = Vec::new();
+    let (mut messages, mut batch_extras): (Vec<_>, Vec<_>) =
+        first.into_iter().map(|first| (Message::Packet(first.packet), (0, first.extras))).unzip();
     loop {
         while is_from_learner && is_uplink_congested(quorum) {
             tokio::time::sleep(UPLINK_POLL_INTERVAL).await;
@@ -202,7 +202,13 @@ async fn read(
                 Ok(Some(ReceivedPacket { packet: Packet::Snapshot { position }, .. })) => snapshot = Some(position),
                 Ok(Some(ReceivedPacket { packet, extras })) => match validate(&packet, quorum.reconfig_enabled) {
                     Ok(()) => {
-                        if matches!(extras, PacketExtras::Configuration(_) | PacketExtras::Successor(_)) {
+                        let claim = if let PacketExtras::Claim(claim) = &extras { &claim[..] } else { &[] };
+                        if matches!(packet, Packet::LeaderInfo { .. })
+                            && let Err(error) = quorum.verify(peer, link.address(), claim)
+                        {
+                            return error;
+                        }
+                        if !matches!(extras, PacketExtras::Nothing) {
                             batch_extras.push((messages.len(), extras));
                         }
                         messages.push(Message::Packet(packet));

@@ -15,9 +15,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tracing::{debug, warn};
-use zookeeper_wire::quorum::{PROTOCOL_VERSION, PacketExtras, decode};
+use zookeeper_wire::quorum::{PROTOCOL_VERSION, PacketExtras, ReceivedPacket, decode};
 
-/// Maximum payload of the first packet. A `LearnerInfo` has 20 bytes.
+/// Maximum payload of the first packet. A `LearnerInfo` has 20 bytes and a claim.
 const FIRST_LENGTH_MAX: usize = 1 << 10;
 
 /// The port on which a peer connected.
@@ -75,8 +75,10 @@ async fn handshake(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: Socket
         return Err(io::Error::new(ErrorKind::InvalidData, "learner connected to the wrong port"));
     }
     match first.extras {
-        PacketExtras::Learner { sid: Some(sid), protocol } if sid >= 0 && protocol >= PROTOCOL_VERSION => {
-            quorum.on_learner(NodeId(sid as u64), stream, unread, first.packet);
+        PacketExtras::Learner { sid: Some(sid), protocol, claim } if sid >= 0 && protocol >= PROTOCOL_VERSION => {
+            let peer = NodeId(sid as u64);
+            quorum.verify(peer, Some(from), &claim)?;
+            quorum.on_learner(peer, stream, unread, ReceivedPacket { packet: first.packet, extras: PacketExtras::Claim(claim) });
             Ok(())
         }
         PacketExtras::Learner { .. } => {

@@ -4,6 +4,7 @@ use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, QuorumTransport};
 use crate::config::Config;
 use crate::membership::Memberships;
 use crate::net::address::{bind, listen};
+use crate::peer::identity::PeerIdentities;
 use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, LinkLoss, NodeId, Position};
@@ -68,6 +69,7 @@ async fn open(config: &Config, id: u64, port: u16) -> TestServer {
     let quorum = QuorumTransport::new(
         &config,
         &Memberships::only(&config.ensemble),
+        Rc::new(RefCell::new(PeerIdentities::new(&config, storage::Disk::real(&config.data_dir)))),
         sender_info,
         begin,
         Inbox::new(sender),
@@ -337,6 +339,22 @@ fn second_connection_replaces_the_first() {
         };
         assert_eq!(packet, Packet::LeaderInfo { epoch: 3 });
         assert_eq!(streams[0].read(&mut [0; 1]).await.expect("read EOF"), 0);
+    });
+}
+
+#[test]
+fn stranger_does_not_displace_a_learner() {
+    with_two_servers(|mut one, mut two| async move {
+        join(&mut one, &mut two).await;
+        let stranger = SenderInfo { sid: 1, configuration: Bytes::new() };
+        let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
+        stream.write_all(&stranger.encode_with_claim(&learner_info(), b"member=1 to=7")).await.expect("write to socket");
+        let read = timeout(TIMEOUT, stream.read(&mut [0; 1])).await.expect("read timed out");
+        assert!(matches!(read, Ok(0) | Err(_)));
+        assert!(two.events.try_recv().is_err());
+
+        two.send(1, &[Packet::LeaderInfo { epoch: 3 }]);
+        assert_eq!(one.packets(1).await, [Packet::LeaderInfo { epoch: 3 }]);
     });
 }
 

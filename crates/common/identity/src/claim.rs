@@ -1,0 +1,87 @@
+//! What one end of a connection says about both. etcd sends the parts as HTTP headers, and ZooKeeper as words:
+//!
+//! ```text
+//!   member=3 to=1 dir=3=9c1f founders=2=77ab,3=9c1f lineage=e4,d0 pod=zk-2.zk.prod.svc host=zk-0.zk.prod.svc
+//! ```
+//!
+//! Numbers are hexadecimal. Only `member` is required, and unknown words are ignored.
+
+use crate::pod_name::is_dns_name;
+use crate::{History, Identity, Lineage, PodName};
+use alloc::format;
+use alloc::string::{String, ToString};
+use consensus::{DirId, DirIds, NodeId};
+
+/// Earlier releases accept 1 KiB in a learner's first packet.
+const TEXT_BYTES_MAX: usize = 1000;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Claim {
+    pub sender: Identity,
+    /// The id of a ZooKeeper server's data directory, for [`Founding`](crate::Founding).
+    pub dir_id: Option<DirId>,
+    /// The member that the sender expects at the other end.
+    pub recipient: Option<NodeId>,
+    /// The host in the sender's address for that member.
+    pub recipient_host: Option<String>,
+}
+
+impl Claim {
+    pub fn new(sender: Identity) -> Claim {
+        Claim { sender, dir_id: None, recipient: None, recipient_host: None }
+    }
+
+    /// Omits a word that does not fit.
+    pub fn encode(&self) -> String {
+        let Identity { member, history, pod } = &self.sender;
+        let words = [
+            ("to", self.recipient.map(|recipient| format!("{:x}", recipient.0))),
+            ("dir", self.dir_id.map(|dir_id| DirIds::of(*member, dir_id).to_string())),
+            ("founders", history.is_founded().then(|| history.founders.to_string())),
+            ("lineage", history.lineage.map(encode_lineage)),
+            ("pod", pod.as_ref().map(PodName::to_string)),
+            ("host", self.recipient_host.clone().filter(|host| pod.is_some() && is_dns_name(host))),
+        ];
+
+        let mut text = format!("member={:x}", member.0);
+        for word in words.into_iter().filter_map(|(key, value)| Some(format!(" {key}={}", value?))) {
+            if text.len() + word.len() <= TEXT_BYTES_MAX {
+                text += &word;
+            }
+        }
+        text
+    }
+
+    /// Returns `None` if `text` has no claim. An invalid part counts as unknown.
+    pub fn decode(text: &[u8]) -> Option<Claim> {
+        let text = core::str::from_utf8(text).ok()?;
+        let value = |key: &str| text.split_whitespace().find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
+
+        let member = NodeId(hex(value("member")?)?);
+        let history = History {
+            founders: value("founders").and_then(DirIds::parse).unwrap_or_default(),
+            lineage: value("lineage").and_then(decode_lineage),
+            ..History::default()
+        };
+        Some(Claim {
+            sender: Identity { member, history, pod: value("pod").and_then(PodName::parse) },
+            dir_id: value("dir").and_then(|pair| DirIds::parse(pair)?.get(member)),
+            recipient: value("to").and_then(hex).map(NodeId),
+            recipient_host: value("host").map(String::from),
+        })
+    }
+}
+
+fn encode_lineage(lineage: Lineage) -> String {
+    lineage.ancestors().fold(format!("{:x}", lineage.id), |text, id| format!("{text},{id:x}"))
+}
+
+fn decode_lineage(text: &str) -> Option<Lineage> {
+    let mut ids = text.rsplit(',').map(hex);
+    let first = Lineage::new(ids.next()??);
+    ids.try_fold(first, |lineage, id| Some(lineage.recovered_as(id?)))
+}
+
+fn hex(digits: &str) -> Option<u64> {
+    u64::from_str_radix(digits, 16).ok()
+}

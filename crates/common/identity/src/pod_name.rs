@@ -1,0 +1,67 @@
+//! The DNS name of a StatefulSet's pod. It is the only part of an identity that a copy of the volume lacks.
+
+use alloc::string::String;
+use core::fmt;
+
+/// The first line of the hosts file that the kubelet writes for a pod with its own network.
+const KUBELET_HEADER: &str = "# Kubernetes-managed hosts file.";
+
+/// DNS's limit.
+const NAME_BYTES_MAX: usize = 253;
+
+/// `POD.SERVICE.NAMESPACE.svc.DOMAIN`, or its first labels.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PodName(String);
+
+impl PodName {
+    pub fn parse(name: &str) -> Option<PodName> {
+        (is_dns_name(name) && labels(name).count() > 1).then(|| PodName(name.to_ascii_lowercase()))
+    }
+
+    /// Returns `None` outside Kubernetes, where a host name proves nothing: the clone of a machine has the same one.
+    pub fn from_hosts_file(text: &str) -> Option<PodName> {
+        // The user's host aliases follow another comment.
+        let entries = text.strip_prefix(KUBELET_HEADER)?.split('#').next()?;
+        entries.split_whitespace().find(|name| labels(name).nth(3) == Some("svc")).and_then(PodName::parse)
+    }
+
+    /// The pod's `spec.hostname`.
+    pub fn hostname(&self) -> &str {
+        labels(&self.0).next().unwrap_or_default()
+    }
+
+    /// Whether `host`, in full or through this pod's search domains, names the pod `other`.
+    pub fn resolves(&self, host: &str, other: &PodName) -> bool {
+        let is_in_namespace = labels(host).count() > 2 || labels(&self.0).nth(2) == labels(&other.0).nth(2);
+        labels(host).count() > 1 && labels_agree(host, &other.0, 0) && is_in_namespace
+    }
+
+    /// Whether `host` names a pod of this pod's service, while `other` belongs to another. Any other host may be an alias.
+    pub(crate) fn excludes(&self, host: &str, other: &PodName) -> bool {
+        self.is_neighbor(host) && !self.is_neighbor(&other.0)
+    }
+
+    /// Whether `host` names a pod of this pod's service.
+    pub(crate) fn is_neighbor(&self, host: &str) -> bool {
+        labels(host).count() > 1 && labels_agree(host, &self.0, 1)
+    }
+}
+
+impl fmt::Display for PodName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+pub(crate) fn is_dns_name(name: &str) -> bool {
+    name.len() <= NAME_BYTES_MAX && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
+}
+
+/// Compares the labels that both names have, from the index `first`.
+fn labels_agree(one: &str, other: &str, first: usize) -> bool {
+    labels(one).zip(labels(other)).skip(first).all(|(one, other)| one.eq_ignore_ascii_case(other))
+}
+
+fn labels(name: &str) -> impl Iterator<Item = &str> {
+    name.trim_end_matches('.').split('.')
+}

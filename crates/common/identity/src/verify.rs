@@ -1,0 +1,83 @@
+//! The check that both ends of a connection make.
+
+use crate::{Claim, History, PodName};
+use consensus::{DirIdMismatch, NodeId};
+use core::fmt;
+
+/// What a process knows about itself.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Identity {
+    pub member: NodeId,
+    pub history: History,
+    pub pod: Option<PodName>,
+}
+
+/// Why a process is not the expected peer.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Stranger {
+    OtherCluster,
+    /// The cluster ids are equal, but one side was bootstrapped again, or recovered.
+    Diverged(DirIdMismatch),
+    /// It is this other member.
+    OtherMember(NodeId),
+    /// It runs in this pod, although the member's address names another.
+    OtherPod(PodName),
+    /// It has connected to an address that belonged to another process.
+    Misdirected,
+}
+
+impl Identity {
+    /// Checks that `claim` comes from `peer`, whose addresses have these `hosts`, and that it is meant for this process.
+    pub fn verify(&self, claim: &Claim, peer: NodeId, hosts: &[&str]) -> Result<(), Stranger> {
+        let Claim { sender, recipient, recipient_host, .. } = claim;
+
+        // The pods come first: the history of a copy must have no effect on its original.
+        if let Some((own, theirs)) = self.pod.as_ref().zip(sender.pod.as_ref()) {
+            if recipient_host.as_deref().is_some_and(|host| theirs.excludes(host, own)) {
+                return Err(Stranger::Misdirected);
+            }
+            if !hosts.is_empty() && hosts.iter().all(|host| own.excludes(host, theirs)) {
+                return Err(Stranger::OtherPod(theirs.clone()));
+            }
+        }
+
+        self.history.compare(&sender.history)?;
+
+        if recipient.is_some_and(|recipient| recipient != self.member) {
+            return Err(Stranger::Misdirected);
+        }
+        if sender.member != peer { Err(Stranger::OtherMember(sender.member)) } else { Ok(()) }
+    }
+
+    /// Checks a ZooKeeper server that sends no claim, by the `hosts` in its membership. Under `quorate pod`, every membership
+    /// names pods of the release. Elsewhere, each server may have its own addresses for its peers.
+    pub fn verify_membership<'a>(&self, mut hosts: impl Iterator<Item = &'a str>) -> Result<(), Stranger> {
+        let pod = self.pod.as_ref().filter(|_| self.history.lineage.is_some());
+        if pod.is_some_and(|pod| !hosts.any(|host| pod.is_neighbor(host) || host == pod.hostname())) {
+            Err(Stranger::OtherCluster)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether `peer`, which reports that it has removed this member, was recovered from the same history. A recovery replaces the
+    /// survivor's own directory id and keeps the others, whereas a new bootstrap never learns them.
+    pub fn is_superseded_by(&self, peer: &Identity) -> bool {
+        let agree = |member| Some(self.history.dir_ids.get(member)? == peer.history.dir_ids.get(member)?);
+        self.history.cluster == peer.history.cluster && agree(self.member) == Some(true) && agree(peer.member) == Some(false)
+    }
+}
+
+impl fmt::Display for Stranger {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Stranger::OtherCluster => write!(f, "its data belongs to another cluster"),
+            Stranger::Diverged(_) => write!(f, "it has a different history of this cluster"),
+            Stranger::OtherMember(member) => write!(f, "it is member {member}"),
+            Stranger::OtherPod(pod) => write!(f, "it runs in the pod {pod}, but the member's address names another"),
+            Stranger::Misdirected => write!(f, "it expects another member at this address"),
+        }
+    }
+}
+
+impl core::error::Error for Stranger {}

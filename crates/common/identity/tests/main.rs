@@ -1,0 +1,6 @@
+//! Tests of single rules, and a seeded simulation of clusters that share a network.
+
+#![allow(unreachable_pub, reason = "modules of a single test binary")]
+
+mod rules;
+mod simulation;

@@ -1,0 +1,52 @@
+//! Recognizes a volume that was restored from a snapshot of an earlier membership, whose quorum can run beside the current one.
+//!
+//! A *witness* is a pod with a later membership of the same cluster, in which this server's voters have no majority. A server that
+//! only lags has witnesses too, until it catches up. But a leader has the latest committed membership (Raft §5.4, Zab's primary
+//! integrity), so one that a quorum confirms after a witness has reported leads a second cluster.
+
+use crate::{Lineage, Member, PodNames, Poll, ServerState, Sizes, Volume};
+
+pub(crate) struct Comparison<'a> {
+    pub(crate) names: &'a PodNames,
+    pub(crate) lineage: Lineage,
+    /// Observed after the poll.
+    pub(crate) server: &'a ServerState,
+    pub(crate) poll: &'a Poll,
+}
+
+impl Comparison<'_> {
+    pub(crate) fn witness(&self) -> Option<u8> {
+        let is_own = |member: &&Member| {
+            let ordinal = self.names.ordinal(&member.host);
+            self.server.voters().any(|own| own.id == member.id) && !self.later().any(|(later, _)| Some(later) == ordinal)
+        };
+        let witness = self.later().find(|(_, later)| 2 * later.voters().filter(is_own).count() <= later.voters().count());
+        witness.map(|(ordinal, _)| ordinal)
+    }
+
+    /// Whether the pods with a later membership serve, or are enough to do so.
+    pub(crate) fn has_later_quorum(&self) -> bool {
+        self.later().any(|(_, later)| later.is_serving || 2 * self.later().count() > later.voters().count())
+    }
+
+    /// A pod outside the membership that may be a witness, if such pods are at least as many as the voters.
+    pub(crate) fn unheard(&self, sizes: Sizes) -> Option<u8> {
+        let is_unheard = |&ordinal: &u8| {
+            self.poll.report(ordinal).is_none_or(|report| {
+                matches!(report.volume, Volume::Data(lineage) if lineage.is_compatible(self.lineage))
+                    && !report.is_excluded
+                    && report.server.as_ref().is_none_or(|server| server.members.is_empty())
+            })
+        };
+        let outside = || (0..sizes.desired.max(sizes.replicas)).filter(|&pod| self.server.member_of(self.names, pod).is_none());
+        outside().find(is_unheard).filter(|_| outside().count() >= self.server.voters().count())
+    }
+
+    fn later(&self) -> impl Iterator<Item = (u8, &ServerState)> {
+        self.poll.servers().filter_map(|(ordinal, lineage, other)| {
+            let is_same_cluster = lineage.is_compatible(self.lineage) && other.cluster == self.server.cluster;
+            let has_other_voters = !other.voters().map(|voter| voter.id).eq(self.server.voters().map(|voter| voter.id));
+            (is_same_cluster && has_other_voters && other.version > self.server.version).then_some((ordinal, other))
+        })
+    }
+}

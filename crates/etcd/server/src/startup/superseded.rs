@@ -1,0 +1,61 @@
+//! Stops a member whose cluster has continued without its data. A marker file keeps it stopped while that cluster is down.
+
+use crate::error::{FatalError, StartError};
+use crate::peer::Transport;
+use crate::shared::handle::ReplicaHandle;
+use etcd_migrate::recover::SUPERSEDED_MARKER as MARKER;
+use std::time::Duration;
+use storage::Disk;
+use tracing::warn;
+
+const MARKER_TEMP: &str = "superseded.tmp";
+/// Interval between a sole member's checks for peers.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(crate) fn check_marker(disk: &Disk) -> Result<(), StartError> {
+    if disk.open(MARKER).is_ok() {
+        Err(error(disk, "an earlier start found that its cluster has continued without it").into())
+    } else {
+        Ok(())
+    }
+}
+
+/// Completes with the reason once this member knows that it was superseded.
+pub(crate) async fn detect(transport: &Transport, handle: &ReplicaHandle, disk: &Disk) -> FatalError {
+    let mut superseded_by = transport.shared.superseded_by.subscribe();
+    let recovered = async { *superseded_by.wait_for(Option::is_some).await.ok()? };
+    let reason = tokio::select! {
+        Some(peer) = recovered => format!("the cluster was recovered on {}", transport.shared.known_members.name(peer)),
+        () = later_members(transport, handle) => "its data is a copy from before the cluster had other members".to_owned(),
+    };
+
+    if let Err(error) = storage::replace_file(disk, MARKER_TEMP, MARKER, format!("{reason}\n").as_bytes()) {
+        warn!(%error, "failed to record that this member was superseded");
+    }
+    error(disk, &reason)
+}
+
+/// Completes if a sole member is connected to two members, a possible quorum, that it has never added.
+async fn later_members(transport: &Transport, handle: &ReplicaHandle) {
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        // The read must follow, so that it includes the addition of each connected peer.
+        let connected = transport.connected();
+        if connected.len() >= 2
+            && transport.shared.known_members.member_count() == 1
+            && let Some(list) = handle.linearizable_members().await
+            && list.members.len() == 1
+            && connected.keys().all(|id| list.members[0].id != id.0 && !list.removed.contains(&id.0))
+        {
+            return;
+        }
+    }
+}
+
+fn error(disk: &Disk, reason: &str) -> FatalError {
+    FatalError::Superseded(format!(
+        "this member was superseded: {reason}. Its data is unchanged. To rejoin, move its data directory aside and add it as a new \
+         member. To return to this data instead, stop the other cluster permanently and remove {}",
+        disk.describe(MARKER)
+    ))
+}
