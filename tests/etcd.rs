@@ -5,6 +5,7 @@ pub mod data_directory;
 pub mod failover;
 pub mod file_permissions;
 pub mod hosts;
+pub mod identity;
 pub mod originals;
 pub mod priority;
 pub mod recovery;

@@ -9,6 +9,7 @@ pub mod diagnosis;
 pub mod dump;
 pub mod elections;
 pub mod failover;
+pub mod identity;
 pub mod membership;
 pub mod originals;
 pub mod priority;
