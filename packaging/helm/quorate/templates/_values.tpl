@@ -4,6 +4,7 @@
 
     errors, ignored     messages about rejected values, and the paths of ignored ones
     installed, running  the data of the ConfigMap "quorate.installedName", and the StatefulSet; empty in `helm template`
+    isAdoption          whether the running pods are Bitnami's
     inherited           the limits of an adopted release
 */}}
 {{- define "quorate.resolve" -}}
@@ -132,7 +133,10 @@
 {{- $inherited := .State.installed.inherited | default "" }}
 {{- with (or (dig "spec" "template" dict $running) (lookup "v1" "Pod" $namespace (print $name "-0"))).spec }}
 {{- $env := include "quorate.runningEnv" (list $ .) | fromJson }}
-{{- if include "quorate.bitnamiProduct" $env }}{{ $inherited = include "quorate.limits" $env }}{{ end }}
+{{- if include "quorate.bitnamiProduct" $env }}
+{{- $_ := set $.State "isAdoption" true }}
+{{- $inherited = include "quorate.limits" $env }}
+{{- end }}
 {{- end }}
 {{- $_ := set .State "inherited" (fromYaml $inherited) }}
 {{- end }}

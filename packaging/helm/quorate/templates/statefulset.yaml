@@ -10,6 +10,10 @@ spec:
   serviceName: {{ $name }}-headless
   # The first pod bootstraps only after all the others have reported an empty volume.
   podManagementPolicy: Parallel
+  {{- if and .State.isAdoption (gt (int .Values.replicaCount) 1) }}
+  # Bitnami's members accept a new pod while DNS still has its old address, and the next new pod could not reach it.
+  minReadySeconds: 35
+  {{- end }}
   updateStrategy:
     type: RollingUpdate
   selector:
