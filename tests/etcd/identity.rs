@@ -22,10 +22,12 @@ fn majority_that_returns_after_a_recovery_stops_and_keeps_its_data() {
     assert!(output.status.success(), "{}", stderr_text(&output));
     cluster.members[0].spawn();
     client(&cluster.members[0], "put key recovered");
+    cluster.members[1..].iter_mut().for_each(Member::spawn);
     assert_superseded(&mut cluster.members[1..], "the cluster was recovered on m1");
     assert_eq!(client(&cluster.members[0], "get key"), "key\nrecovered\n");
 
     cluster.members[0].kill();
+    cluster.members[1..].iter_mut().for_each(Member::spawn);
     assert_superseded(&mut cluster.members[1..], "an earlier start found");
 
     for member in &mut cluster.members[1..] {
@@ -56,7 +58,12 @@ fn old_copy_of_a_sole_member_stops_when_later_members_connect() {
     cluster.members[0].kill();
     client(&cluster.members[1], "put key later");
 
+    // A copy that hears from the leader before it elects itself simply catches up.
+    cluster.kill_all();
     copy_dir(&copy, &data_dir);
+    cluster.members[0].spawn();
+    client(&cluster.members[0], "put key diverged");
+    cluster.members[1..].iter_mut().for_each(Member::spawn);
     assert_superseded(&mut cluster.members[..1], "its data is a copy from before the cluster had other members");
     assert_eq!(client(&cluster.members[2], "get key"), "key\nlater\n");
 }
@@ -136,7 +143,6 @@ fn lease_request_of_another_cluster_is_rejected() {
 
 /// Starts `members`, each of which must exit for this reason.
 fn assert_superseded(members: &mut [Member], reason: &str) {
-    members.iter_mut().for_each(Member::spawn);
     for member in members {
         wait("the superseded member to exit", || member.has_exited());
         assert!(member.log_contains(&[&format!("this member was superseded: {reason}")]), "{}", member.name);

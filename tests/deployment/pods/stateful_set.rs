@@ -48,8 +48,10 @@ impl StatefulSet {
     pub fn ready(product: Product, size: u8) -> StatefulSet {
         let mut set = StatefulSet::new(product, false);
         set.set_size(size);
-        (0..size).for_each(|ordinal| set.start(ordinal.into()));
+        // A bootstrap waits for every pod whose name resolves.
+        (0..HOSTS.len()).for_each(|ordinal| set.start(ordinal));
         set.wait_ready(size.into());
+        (size.into()..HOSTS.len()).for_each(|ordinal| set.kill(ordinal));
         set
     }
 

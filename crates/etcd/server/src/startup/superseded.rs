@@ -37,18 +37,26 @@ pub(crate) async fn detect(transport: &Transport, handle: &ReplicaHandle, disk: 
 
 /// Completes if a sole member is connected to two members, a possible quorum, that it has never added.
 async fn later_members(transport: &Transport, handle: &ReplicaHandle) {
+    // Confirmed in advance, because those members' leader may depose this one.
+    let mut has_led_alone = false;
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        if transport.shared.known_members.member_count() != 1 {
+            has_led_alone = false;
+        } else if !has_led_alone {
+            has_led_alone = handle.linearizable_members().await.is_some_and(|list| list.members.len() == 1);
+        }
+
         // The read must follow, so that it includes the addition of each connected peer.
         let connected = transport.connected();
-        if connected.len() >= 2
-            && transport.shared.known_members.member_count() == 1
-            && let Some(list) = handle.linearizable_members().await
+        if has_led_alone
+            && connected.len() >= 2
+            && let Some(list) = handle.members().await
             && list.members.len() == 1
             && connected.keys().all(|id| list.members[0].id != id.0 && !list.removed.contains(&id.0))
         {
             return;
         }
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
