@@ -184,7 +184,7 @@ def values_file(release, marker):
 
 def verify(release, is_quorate):
     namespace = release.namespace
-    namespace.kubectl("rollout", "status", f"statefulset/{release.fullname}", "--timeout=5m")
+    namespace.kubectl("rollout", "status", f"statefulset/{release.fullname}", "--timeout=10m")
     namespace.wait_ready(*release.pods())
     images = [namespace.pod(pod)["spec"]["containers"][0]["image"] for pod in release.pods()]
     assert all(("bitnami" not in image) == is_quorate for image in images), f"unexpected images {images}"

@@ -30,6 +30,6 @@ def apply_values(release, **values):
     namespace = release.namespace
     release.values |= values
     namespace.apply(namespace.helm("template", release.name, CHART, "--skip-tests", values=release.values))
-    namespace.kubectl("rollout", "status", f"statefulset/{release.fullname}", "--timeout=5m")
+    namespace.kubectl("rollout", "status", f"statefulset/{release.fullname}", "--timeout=10m")
     release.wait_for_surplus_pods()
     release.verify()

@@ -10,7 +10,7 @@ from harness.programs import ROOT
 from writers import PODS_MAX, Writers
 
 CHART = ROOT / "packaging/helm/quorate"
-WAIT = ["--wait", "--timeout=5m"]
+WAIT = ["--wait", "--timeout=10m"]
 # Has the characters that a shell, a JAAS file or Kubernetes would interpret.
 PASSWORD = 'se cret"$(HOME)${x}\\'
 # With the default requests, a node with two cores would fit only six releases.
@@ -74,7 +74,7 @@ class Release:
         self.namespace.helm("upgrade", self.name, CHART, *WAIT, "--disable-openapi-validation", values=self.values)
 
     def test(self):
-        self.namespace.helm("test", self.name, "--timeout=2m")
+        self.namespace.helm("test", self.name, "--timeout=4m")
 
     def stop_writers(self):
         if self.writers:

@@ -41,7 +41,7 @@ def install(release):
     release.verify()
 
     namespace.freeze(release.pods()[2])
-    status, output = namespace.helm("test", release.name, "--timeout=2m", check=False)
+    status, output = namespace.helm("test", release.name, "--timeout=4m", check=False)
     assert status != 0 and namespace.wait_for_exit(f"{release.fullname}-test"), f"a dead member passes the test:\n{output}"
 
 
