@@ -174,7 +174,9 @@ fn corruption(options: &Options) -> Outcome {
 
 fn sectors(options: &Options) -> Outcome {
     let filter = ["--ignored", "--nocapture", options.select("corruption::", "")];
-    cargo_test(&["--workspace", "--test", "storage"], &filter, &[])
+    let seed = options.seed.to_string();
+    let sample = options.select(Some(("QUORATE_SECTORS_SEED", seed.as_str())), None);
+    cargo_test(&["--workspace", "--test", "storage"], &filter, sample.as_slice())
 }
 
 fn fuzzers(options: &Options) -> Outcome {

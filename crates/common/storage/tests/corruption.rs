@@ -143,7 +143,10 @@ fn corruption_is_detected_or_harmless_in_16_mib_log() {
     let options = LogOptions { segment_bytes: 1 << 20, preallocate_bytes: 64 << 10, record_bytes: 64 << 10 };
     let (disk, state) = log(16, 16 << 20, options);
     let (count, detected, failed) = (AtomicUsize::new(0), AtomicUsize::new(0), AtomicUsize::new(0));
-    let sectors = sectors(&disk);
+    let mut sectors = sectors(&disk);
+    if let Ok(seed) = std::env::var("QUORATE_SECTORS_SEED") {
+        sectors = sectors.into_iter().skip(seed.parse::<usize>().unwrap() % 11).step_by(11).collect();
+    }
     let threads = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
         for shard in 0..threads {

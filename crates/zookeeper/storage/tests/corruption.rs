@@ -119,7 +119,8 @@ fn corruption_is_detected_or_harmless_in_quorate_log() {
 #[ignore = "takes minutes: part of `cargo xtask prove`"]
 fn corruption_is_detected_or_harmless_in_many_logs() {
     let (mut count, mut detected) = (0, 0);
-    for seed in 100..120 {
+    let sample = std::env::var("QUORATE_SECTORS_SEED").ok().map(|seed| seed.parse::<usize>().unwrap() % 11);
+    for seed in (100..120).skip(sample.unwrap_or(0)).step_by(if sample.is_some() { 11 } else { 1 }) {
         let (disk, txns) = server(seed, 1_500, SMALL);
         for (path, sector) in sectors(&disk) {
             for corruption in CORRUPTIONS {
