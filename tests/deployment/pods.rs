@@ -75,17 +75,22 @@ fn surplus_pod_turns_unready_while_it_serves(product: Product) {
     set.wait_for_status("pod-1  not ready: leaving the Service");
     set.write(1, "draining");
     assert!(set.status().contains("leader of 2 voters"));
+    if product == Product::Etcd {
+        // An open connection would outlast the Service's endpoint, and get errors from the removed member.
+        wait("the client port to close", || TcpStream::connect((HOSTS[1], 2379)).is_err());
+        assert!(!fs::read_to_string(set.path("1.log")).unwrap().contains("permanently removed"));
+    }
     assert!(set.command(0, &["wait", "--timeout", "60s"]).status.success());
 }
 
 #[test]
 fn surplus_etcd_pod_turns_unready_while_it_serves() {
-    network::run(&HOSTS[..2], || surplus_pod_turns_unready_while_it_serves(Product::Etcd));
+    network::run(&HOSTS, || surplus_pod_turns_unready_while_it_serves(Product::Etcd));
 }
 
 #[test]
 fn surplus_zookeeper_pod_turns_unready_while_it_serves() {
-    network::run(&HOSTS[..2], || surplus_pod_turns_unready_while_it_serves(Product::ZooKeeper));
+    network::run(&HOSTS, || surplus_pod_turns_unready_while_it_serves(Product::ZooKeeper));
 }
 
 #[test]

@@ -117,6 +117,11 @@ impl Pod {
         matches!(self.gate, Gate::Open) && !self.must_stop()
     }
 
+    /// Whether the server must send its clients to other pods, because its member is about to be removed.
+    pub fn dismisses_clients(&self) -> bool {
+        matches!(self.drain, Drain::Disconnecting(_) | Drain::Complete)
+    }
+
     /// Records why an [`Action::Change`] failed, for the pods that wait for it.
     pub fn on_change_failed(&mut self, reason: String) {
         self.failure = Some(reason);

@@ -9,6 +9,9 @@ const UNHEARD_TIMEOUT: Duration = Duration::from_secs(40);
 /// Time for Kubernetes to take an unready pod out of the Service: three probes at intervals of 2 s, and the proxies' delay.
 const DRAIN_PERIOD: Duration = Duration::from_secs(10);
 
+/// Time for clients to move their open connections, which outlast the Service's endpoint.
+const DISCONNECT_PERIOD: Duration = Duration::from_secs(2);
+
 /// Keeps the client ports closed until the server's data has been compared with the other pods'. Clients may use a pod's own
 /// name, so being unready is not enough.
 #[derive(Clone, Debug)]
@@ -44,6 +47,7 @@ impl Gate {
 pub(crate) enum Drain {
     NotStarted,
     Since(Duration),
+    Disconnecting(Duration),
     Complete,
 }
 
@@ -54,7 +58,8 @@ impl Drain {
         *self = match *self {
             _ if ordinal < sizes.desired || !has_successor => Drain::NotStarted,
             Drain::NotStarted => Drain::Since(now),
-            Drain::Since(start) if now >= start + DRAIN_PERIOD => Drain::Complete,
+            Drain::Since(start) if now >= start + DRAIN_PERIOD => Drain::Disconnecting(now),
+            Drain::Disconnecting(start) if now >= start + DISCONNECT_PERIOD => Drain::Complete,
             unchanged => unchanged,
         };
     }

@@ -53,6 +53,11 @@ impl Management {
         let _ = self.admits_clients.subscribe().wait_for(|&is_admitted| is_admitted).await;
     }
 
+    /// Waits until the pod admits no clients. Only etcd needs this: a removed ZooKeeper server still serves its clients.
+    pub async fn clients_dismissed(&self) {
+        let _ = self.admits_clients.subscribe().wait_for(|&is_admitted| !is_admitted).await;
+    }
+
     /// Serves one request at a time, so an observation follows all earlier changes.
     pub async fn serve(self, mut server: impl ManagedServer) {
         let mut requests = self.requests.lock().await;
@@ -76,8 +81,8 @@ pub struct ServerHandle {
 }
 
 impl ServerHandle {
-    pub fn admit_clients(&self) {
-        self.admits_clients.send_replace(true);
+    pub fn admit_clients(&self, is_admitted: bool) {
+        self.admits_clients.send_if_modified(|current| std::mem::replace(current, is_admitted) != is_admitted);
     }
 
     /// Returns `None` if the server is starting, stopping or hung.

@@ -203,13 +203,7 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
     let closes_port = |withdrawal: Option<Impairment>| withdrawal.is_some_and(|reason| has_metrics_port || !reason.is_recovery());
 
     let mut closing = server.closing.clone();
-    if let Some(managed) = server.config.managed.as_ref().filter(|_| apis != ClientPortApis::MetricsOnly) {
-        listener = tokio::select! {
-            listener = listener.pause(server.config.reuse_port, managed.management.clients_admitted()) => listener,
-            () = closed(&mut closing) => return,
-        };
-    }
-
+    let management = status.and(server.config.managed.as_ref()).map(|managed| &managed.management);
     loop {
         let accepting = async {
             let caller = listener.accept().await?;
@@ -220,8 +214,20 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
             status?.wait_for_withdrawal(closes_port).await;
             status
         };
+        let dismissed = async {
+            management?.clients_dismissed().await;
+            management
+        };
         let accepted: io::Result<_> = tokio::select! {
-            accepted = accepting => accepted,
+            biased;
+            () = closed(&mut closing) => return,
+            Some(management) = dismissed => {
+                listener = tokio::select! {
+                    listener = listener.pause(server.config.reuse_port, management.clients_admitted()) => listener,
+                    () = closed(&mut closing) => return,
+                };
+                continue;
+            }
             Some(status) = withdrawn => {
                 let reopened = status.wait_for_withdrawal(|withdrawal| !closes_port(withdrawal));
                 listener = tokio::select! {
@@ -230,7 +236,7 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
                 };
                 continue;
             }
-            () = closed(&mut closing) => return,
+            accepted = accepting => accepted,
         };
         match accepted {
             Ok(((socket, from), slot)) => {

@@ -136,9 +136,7 @@ impl Agent {
 }
 
 fn publish(pod: &Pod, server: &ServerHandle, report: &watch::Sender<Report>) {
-    if pod.admits_clients() {
-        server.admit_clients();
-    }
+    server.admit_clients(pod.admits_clients() && !pod.dismisses_clients());
     report.send_replace(pod.report());
 }
 

@@ -208,6 +208,7 @@ async fn drive_connection<E, C: Future<Output = Result<(), E>>>(
         () = closed(closing) => Duration::MAX,
         result = &mut connection => return result,
         () = withdrawn => WITHDRAWAL_DRAIN_TIMEOUT,
+        () = router.dismissed() => DRAIN_TIMEOUT,
         // Serve one request, then close the connection.
         first_request = async { timeout(OVER_LIMIT_TIMEOUT, router.request_received.notified()).await }, if router.guards.is_over_limit => {
             if first_request.is_ok() { DRAIN_TIMEOUT } else { OVER_LIMIT_TIMEOUT }

@@ -80,6 +80,15 @@ impl PerConnectionRouter {
         }
     }
 
+    /// Waits until the member's pod sends its clients to other pods.
+    pub(super) async fn dismissed(&self) {
+        let services = self.services.get().filter(|_| self.guards.apis != ClientPortApis::MetricsOnly);
+        match services.and_then(|services| services.ctx.config.managed.as_ref()) {
+            Some(managed) => managed.management.clients_dismissed().await,
+            None => std::future::pending().await,
+        }
+    }
+
     /// Disconnects a client that has stopped reading, but only while responses to other clients wait for memory.
     pub(super) fn stall_limit(&self) -> StallLimit {
         let (services, remote) = (self.services.clone(), self.client.address);
