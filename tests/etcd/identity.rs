@@ -58,7 +58,7 @@ fn old_copy_of_a_sole_member_stops_when_later_members_connect() {
     cluster.members[0].kill();
     client(&cluster.members[1], "put key later");
 
-    // A copy that hears from the leader before it elects itself simply catches up.
+    // The copy diverges before the others return.
     cluster.kill_all();
     copy_dir(&copy, &data_dir);
     cluster.members[0].spawn();

@@ -100,6 +100,8 @@ pub(crate) struct TransportState {
     pub(crate) condition: watch::Sender<StorageCondition>,
     /// Notified when a peer reports that this member was removed.
     pub(crate) removed: Notify,
+    /// The last two callers that know this member, while it believes that it is the only one.
+    pub(crate) unlisted_callers: watch::Sender<[Option<NodeId>; 2]>,
     /// The peer that an operator has recovered without this member.
     pub(crate) superseded_by: watch::Sender<Option<NodeId>>,
     /// Detects panics in tasks that must run for the member's lifetime.

@@ -53,6 +53,18 @@ pub(crate) async fn admit(
     }
     let dir_ids = verified?.map(|claim| claim.sender.history.dir_ids).unwrap_or_default();
 
+    // A sole member cannot lag. As an old copy, it has written entries of its own, which may have the positions of the caller's.
+    let me = shared.identity.me;
+    let is_alone = shared.known_members.member_count() == 1 && shared.known_members.is_member(me);
+    if is_alone && known.is_none() && dir_ids.get(me).is_some() && !shared.own_condition().is_repairing {
+        shared.unlisted_callers.send_modify(|callers| {
+            if !callers.contains(&Some(id)) {
+                *callers = [callers[1], Some(id)];
+            }
+        });
+        return Err(PeerIdentityError::Inconclusive(format!("this member is alone, and has not added member {id}")));
+    }
+
     let Some(peer) = transport.resolve_peer(id, headers) else { return Ok(()) };
     let process = incarnation(headers);
     if process != 0 && peer.link.incarnation() != process {

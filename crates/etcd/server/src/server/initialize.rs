@@ -97,6 +97,7 @@ pub(super) async fn initialize(
             ..StorageCondition::default()
         }),
         removed: Notify::new(),
+        unlisted_callers: watch::Sender::default(),
         superseded_by: watch::Sender::default(),
         panic_watch,
     });

@@ -4,13 +4,11 @@ use crate::error::{FatalError, StartError};
 use crate::peer::Transport;
 use crate::shared::handle::ReplicaHandle;
 use etcd_migrate::recover::SUPERSEDED_MARKER as MARKER;
-use std::time::Duration;
+
 use storage::Disk;
 use tracing::warn;
 
 const MARKER_TEMP: &str = "superseded.tmp";
-/// Interval between a sole member's checks for peers.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) fn check_marker(disk: &Disk) -> Result<(), StartError> {
     if disk.open(MARKER).is_ok() {
@@ -35,29 +33,20 @@ pub(crate) async fn detect(transport: &Transport, handle: &ReplicaHandle, disk: 
     error(disk, &reason)
 }
 
-/// Completes if a sole member is connected to two members, a possible quorum, that it has never added.
+/// Completes if a sole member is called by two members, a possible quorum, that it has never added.
 async fn later_members(transport: &Transport, handle: &ReplicaHandle) {
-    // Confirmed in advance, because those members' leader may depose this one.
-    let mut has_led_alone = false;
-    loop {
-        if transport.shared.known_members.member_count() != 1 {
-            has_led_alone = false;
-        } else if !has_led_alone {
-            has_led_alone = handle.linearizable_members().await.is_some_and(|list| list.members.len() == 1);
-        }
-
-        // The read must follow, so that it includes the addition of each connected peer.
-        let connected = transport.connected();
-        if has_led_alone
-            && connected.len() >= 2
-            && let Some(list) = handle.members().await
+    let mut callers = transport.shared.unlisted_callers.subscribe();
+    while callers.changed().await.is_ok() {
+        // The read must follow, so that it includes any addition of these callers.
+        let [Some(one), Some(other)] = *callers.borrow_and_update() else { continue };
+        if let Some(list) = handle.linearizable_members().await
             && list.members.len() == 1
-            && connected.keys().all(|id| list.members[0].id != id.0 && !list.removed.contains(&id.0))
+            && [one, other].iter().all(|id| list.members[0].id != id.0 && !list.removed.contains(&id.0))
         {
             return;
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
     }
+    std::future::pending().await
 }
 
 fn error(disk: &Disk, reason: &str) -> FatalError {
