@@ -35,7 +35,7 @@ impl Comparison<'_> {
             self.poll.report(ordinal).is_none_or(|report| {
                 matches!(report.volume, Volume::Data(lineage) if lineage.is_compatible(self.lineage))
                     && !report.is_excluded
-                    && report.server.as_ref().is_none_or(|server| server.members.is_empty())
+                    && report.server.as_ref().is_none_or(may_lack_membership)
             })
         };
         let outside = || (0..sizes.desired.max(sizes.replicas)).filter(|&pod| self.server.member_of(self.names, pod).is_none());
@@ -49,4 +49,9 @@ impl Comparison<'_> {
             (is_same_cluster && has_other_voters && other.version > self.server.version).then_some((ordinal, other))
         })
     }
+}
+
+/// A joining server learns of its own addition late. Its report counts once it has a leader.
+fn may_lack_membership(server: &ServerState) -> bool {
+    server.members.is_empty() || !server.is_serving && server.members.iter().all(|member| member.id != server.id)
 }

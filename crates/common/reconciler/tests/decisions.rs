@@ -155,6 +155,16 @@ fn recovered_data_that_an_earlier_release_displaced_stays_stopped() {
 }
 
 #[test]
+fn sole_member_waits_for_a_joiner_that_may_have_been_added() {
+    let mut pod = stopped(2, OLD, Marks::default());
+    for has_leader in [false, true] {
+        let joiner = running(OLD, ServerState { is_serving: has_leader, ..server(0, &[2], false) });
+        round(&mut pod, [joiner, empty(1, 11)], Some(server(2, &[2], true)));
+        assert_eq!(pod.admits_clients(), has_leader);
+    }
+}
+
+#[test]
 fn serving_cluster_stops_only_for_a_later_quorum() {
     let mut pod = stopped(2, OLD, Marks { is_new: true, ..Marks::default() });
     let alone = || Some(ServerState { is_confirmed: true, ..server(2, &[2], true) });
