@@ -61,6 +61,8 @@ pub struct Config {
     pub peer_source_address: Option<IpAddr>,
     /// URLs advertised to peers. Hashed into the member ID.
     pub initial_advertise_peer_urls: Vec<Url>,
+    /// Whether `--initial-advertise-peer-urls` was omitted.
+    pub has_default_peer_urls: bool,
     /// URLs advertised to clients.
     pub advertise_client_urls: Vec<Url>,
     /// Names and peer URLs of all initial members, including this one.
@@ -199,6 +201,7 @@ impl Config {
             reuse_port: false,
             peer_source_address: None,
             initial_advertise_peer_urls: peer.clone(),
+            has_default_peer_urls: false,
             advertise_client_urls: client,
             initial_cluster: vec![MemberSpec { name: name.to_owned(), peer_urls: peer }],
             discovery: None,

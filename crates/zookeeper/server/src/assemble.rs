@@ -1,6 +1,6 @@
 //! Builds a member's protocol and replica from the state recovered from disk.
 
-use crate::config::Config;
+use crate::config::{BACKUP_STATE_FILE, Config};
 use crate::disk::TreeFactory;
 use crate::engine::codec::ZooKeeperCodec;
 use crate::engine::{Protocol, ProtocolRunner, Replica, Tree};
@@ -59,12 +59,14 @@ pub(crate) fn tree_settings(config: &Config) -> Settings {
 }
 
 pub(crate) fn storage_options(config: &Config) -> zookeeper_storage::Options {
+    let archived = config.backup.as_ref().and_then(|_| archive::needed_from_file(&config.data_dir.join(BACKUP_STATE_FILE)));
     zookeeper_storage::Options {
         preallocate_bytes: config.prealloc_bytes,
         snapshot_retain_count: config.purge_interval.map(|_| config.snapshots_kept),
         autocreate: config.autocreate,
         trust_empty_snapshot: config.trust_empty_snapshot,
         standalone: config.is_standalone(),
+        backup: archived.map(zookeeper_storage::BackupNeed::new),
         ..zookeeper_storage::Options::default()
     }
 }

@@ -17,6 +17,9 @@ use std::time::Duration;
 use zookeeper_member::LoginSettings;
 use zookeeper_wire::config::{Ensemble, Server};
 
+/// The file in dataDir in which a server remembers its archive.
+pub(crate) const BACKUP_STATE_FILE: &str = "quorate.backup";
+
 /// The validated settings of one server. Each field's doc names its zoo.cfg key.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -30,6 +33,8 @@ pub struct Config {
     pub ensemble: Ensemble,
     /// The addresses to listen on, in place of this server's line in `ensemble`. They may be wildcards, and the server may not be a member.
     pub local_server: Option<Server>,
+    /// The only `server.N` line of a standalone server. It identifies the server to its backup.
+    pub standalone_server: Option<Server>,
     /// `reconfigEnabled`: clients may change the membership. With `None`, changing it requires a restart.
     pub reconfig: Option<ReconfigSettings>,
     /// `quorumListenOnAllIPs`: listen for peers on all local addresses instead of only the one in `server.N`.
@@ -211,6 +216,7 @@ impl Config {
             data_dir,
             ensemble: Ensemble::default(),
             local_server: None,
+            standalone_server: None,
             reconfig: None,
             quorum_listen_on_all_ips: false,
             observer_master_port: None,

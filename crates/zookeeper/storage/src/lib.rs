@@ -62,7 +62,7 @@ pub use identity::{identity_file, read_identity, write_identity};
 pub use install::{MergeError, merge};
 pub use log::{CorruptRange, Log, LogReader, LogSurvey, ScrubTarget, SetAsideData, purge_unlocked};
 pub use membership::{read_servers, servers_file, write_servers};
-pub use options::Options;
+pub use options::{BackupNeed, Options};
 pub use snapshot::{
     CorruptSnapshot, PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver,
     SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot, write_snapshot,

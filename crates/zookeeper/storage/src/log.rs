@@ -113,7 +113,7 @@ impl Log {
         evidence: &Evidence,
     ) -> Result<(Log, RecoveredContents), OpenError> {
         let batch_bytes = evidence.batch_bytes.max(options.batch_bytes as u64);
-        let recovery = recover(disk, &snapshots.positions()?, snapshot, batch_bytes, options.tail_bytes, evidence)?;
+        let recovery = recover(disk, &snapshots.positions()?, snapshot, batch_bytes, options, evidence)?;
         let epochs = Epochs::open(data, recovery.last.epoch, options.standalone)?;
         Ok(Log::new(disk, options, snapshots, epochs, snapshot, recovery))
     }

@@ -1,5 +1,7 @@
 //! Storage options.
 
+use consensus::Position;
+
 /// File layout and recovery settings. They may change between restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
@@ -21,6 +23,24 @@ pub struct Options {
     pub trust_empty_snapshot: bool,
     /// Whether the server runs in standalone mode. Default: false.
     pub standalone: bool,
+    /// The old log files that recovery reads and a purge keeps for a continuous backup. Default: none.
+    pub backup: Option<BackupNeed>,
+}
+
+/// The part of the log that a continuous backup still needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BackupNeed {
+    /// The first transaction to keep.
+    pub from: Position,
+    /// Maximum size of the log files that are kept only for the backup.
+    pub bytes_max: u64,
+}
+
+impl BackupNeed {
+    /// Keeps up to 1 GiB.
+    pub fn new(from: Position) -> BackupNeed {
+        BackupNeed { from, bytes_max: 1 << 30 }
+    }
 }
 
 impl Default for Options {
@@ -34,6 +54,7 @@ impl Default for Options {
             autocreate: true,
             trust_empty_snapshot: false,
             standalone: false,
+            backup: None,
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::ledger::{SMALL, TxnId, entry, history, open, persist, stream, txn_id,
 use crate::memory::MemoryDisk;
 use consensus::{Append, HardState, Position, Rng};
 use storage::FileSystem;
-use zookeeper_storage::{OpenedStoreParts, Options, purge_unlocked};
+use zookeeper_storage::{BackupNeed, OpenedStoreParts, Options, purge_unlocked};
 
 /// The large `tail_bytes` makes recovery read every file.
 const OPTIONS: Options = Options { snapshot_retain_count: Some(3), tail_bytes: 1 << 20, ..SMALL };
@@ -84,7 +84,7 @@ fn purge_keeps_last_valid_snapshot_and_its_log() {
 fn open_log_closes_files_that_another_process_purged() {
     let (disk, txns) = server_with_epochs(10);
     let mut store = open(&disk.disk(), OPTIONS).unwrap();
-    purge_unlocked(&disk.disk(), &disk.disk(), 3, |_| {}).unwrap();
+    purge_unlocked(&disk.disk(), &disk.disk(), 3, None, |_| {}).unwrap();
     assert_eq!(names(&disk, "snapshot"), ["600000003", "800000003", "a00000003"]);
     assert_eq!(names(&disk, "log")[0], "600000001");
     store.log.close_removed_files();
@@ -99,9 +99,64 @@ fn unlocked_purge_keeps_last_valid_snapshot_and_its_log() {
     for path in ["snapshot.600000003", "snapshot.800000003", "snapshot.a00000003"] {
         disk.corrupt(&format!("version-2/{path}"), |bytes| bytes[40] ^= 1);
     }
-    purge_unlocked(&disk.disk(), &disk.disk(), 3, |_| {}).unwrap();
+    purge_unlocked(&disk.disk(), &disk.disk(), 3, None, |_| {}).unwrap();
     assert_eq!(names(&disk, "snapshot")[0], "400000003");
     assert_eq!(history(&open(&disk.disk(), OPTIONS).unwrap()), txns);
+}
+
+#[test]
+fn unarchived_log_stays_readable_after_purges_and_restarts() {
+    let (disk, txns) = server_with_epochs(12);
+    let archived = Position::new(5, 3);
+    let options = Options { tail_bytes: 1, backup: Some(BackupNeed::new(archived)), ..OPTIONS };
+    for _ in 0..3 {
+        let mut store = open(&disk.disk(), options).unwrap();
+        while store.log.purge().unwrap().is_some() {}
+        assert_eq!(names(&disk, "snapshot"), ["800000003", "a00000003", "c00000003"]);
+        assert_eq!(names(&disk, "log")[0], "500000001");
+        assert_eq!(store.log.reader().base(), Position::new(5, 0));
+        assert_eq!(history(&store), txns);
+    }
+
+    let mut store = open(&disk.disk(), options).unwrap();
+    store.log.keep_for_backup(Some(BackupNeed::new(Position::new(12, 3))));
+    while store.log.purge().unwrap().is_some() {}
+    assert_eq!(names(&disk, "log")[0], "800000001");
+}
+
+#[test]
+fn purge_keeps_only_readable_files_within_the_backups_limit() {
+    for (bytes_max, first) in [(u64::MAX, "400000001"), (1, "800000001")] {
+        let (disk, _) = server_with_epochs(12);
+        let backup = Some(BackupNeed { from: Position::ZERO, bytes_max });
+        let mut store = open(&disk.disk(), Options { backup, ..OPTIONS }).unwrap();
+        while store.log.purge().unwrap().is_some() {}
+        assert_eq!(names(&disk, "log")[0], first);
+    }
+}
+
+#[test]
+fn unlocked_purge_keeps_all_unarchived_files_or_none() {
+    for (epoch, bytes_max, first) in [(5, u64::MAX, "500000001"), (5, 1, "800000001"), (0, u64::MAX, "800000001")] {
+        let (disk, _) = server_with_epochs(12);
+        let backup = Some(BackupNeed { from: Position::new(epoch, 3), bytes_max });
+        purge_unlocked(&disk.disk(), &disk.disk(), 3, backup, |_| {}).unwrap();
+        assert_eq!(names(&disk, "log")[0], first);
+    }
+}
+
+/// The purge removes the leader's snapshot that marks the gap in epoch 3.
+#[test]
+fn log_that_is_kept_for_a_backup_is_not_read_across_a_gap() {
+    let (disk, txns) = server_with_epochs(12);
+    let backup = Some(BackupNeed::new(Position::new(1, 3)));
+    purge_unlocked(&disk.disk(), &disk.disk(), 3, backup, |_| {}).unwrap();
+    assert_eq!(names(&disk, "log")[0], "100000001");
+    assert_eq!(history(&open(&disk.disk(), Options { backup, ..OPTIONS }).unwrap()), txns);
+
+    disk.remove("version-2/quorate.synced").unwrap();
+    let store = open(&disk.disk(), Options { backup, standalone: true, ..OPTIONS }).unwrap();
+    assert_eq!(store.log.base(), Position::new(8, 2));
 }
 
 /// `history` asserts that the log, from which lagging followers catch up, has no gap.

@@ -1,14 +1,19 @@
 //! The member's side of the continuous backup: its WAL, and snapshots of its data file.
 
+use crate::config::Config;
 use crate::disk::SnapshotTransfers;
-use crate::shared::handle::ReplicaHandle;
+use crate::shared::handle::{Operation, ReplicaHandle, RequestOutcome};
 use crate::shared::status::SharedStatus;
 use archive::{BaseSnapshot, LogLookup, Product, Result, Source, StateHash};
-use consensus::{Entry, Position};
+use consensus::{Entry, NodeId, Position};
+use etcd_member::StartupState;
 use etcd_storage::SnapshotStream;
-use replica::SpaceLevel;
+use keyspace::Member;
+use replica::{Rejection, SpaceLevel};
 use runtime::integrity::Integrity;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use runtime::own_pod::OwnPod;
+use std::cmp::Ordering;
+use std::sync::{Arc, Mutex, PoisonError, Weak, mpsc};
 use std::time::{Duration, Instant};
 use storage::LogReader;
 use tokio::runtime::Handle;
@@ -19,21 +24,80 @@ const CHUNK_BYTES: usize = 256 << 10;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Above the time for a part on the slowest link that S3's timeout allows.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Maximum time that a barrier waits for a lagging member.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for reading the applied membership.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A snapshot with the time of its last read, or why it was closed.
 type OpenSnapshot = Mutex<std::result::Result<(SnapshotStream, Instant), &'static str>>;
 
 pub(crate) struct BackupSource {
     pub(crate) log: LogReader,
+    /// The position before the WAL's first entry. It changes shortly after the WAL.
+    pub(crate) log_base: Arc<Mutex<Position>>,
     pub(crate) snapshots: Arc<SnapshotTransfers>,
     pub(crate) replica: ReplicaHandle,
     pub(crate) status: SharedStatus,
+    pub(crate) site: Site,
     pub(crate) runtime: Handle,
+}
+
+/// The settings that distinguish a member from a copy of its data directory.
+pub(crate) struct Site {
+    cluster: u64,
+    me: NodeId,
+    /// The configured peer URLs, unless they are the default. The stored ones of a copy are those of its original.
+    peer_urls: Option<Vec<String>>,
+    /// The Kubernetes namespace. Short host names are the same in each.
+    namespace: Option<String>,
+}
+
+impl Site {
+    pub(crate) fn new(config: &Config, cluster: u64, me: NodeId) -> Site {
+        let configured = config.initial_advertise_peer_urls.iter().map(ToString::to_string);
+        let peer_urls = (!config.has_default_peer_urls).then(|| configured.collect());
+        let namespace = OwnPod::find().and_then(|pod| pod.name.to_string().split('.').nth(2).map(str::to_owned));
+        Site { cluster, me, peer_urls, namespace }
+    }
+
+    fn addresses(&self, members: &[Member]) -> Vec<String> {
+        let suffix = self.namespace.as_ref().map(|namespace| format!(" {namespace}")).unwrap_or_default();
+        let urls = members.iter().flat_map(|member| match &self.peer_urls {
+            Some(configured) if member.id == self.me.0 => configured,
+            _ => &member.peer_urls,
+        });
+        urls.map(|url| format!("{:x} {url}{suffix}", self.cluster)).collect()
+    }
 }
 
 impl BackupSource {
     fn entry(&self, index: u64) -> Result<Option<Entry>> {
         Ok(self.log.read(index, index, 0).map_err(|error| error.to_string())?.pop())
+    }
+
+    /// Looks up a position at whose index the WAL has no entry.
+    fn find_outside_log(&self, position: Position) -> Result<LogLookup> {
+        let order = position.index.cmp(&self.log.base_index());
+        let base = *self.log_base.lock().unwrap_or_else(PoisonError::into_inner);
+        match order {
+            Ordering::Less => Ok(LogLookup::Compacted),
+            Ordering::Equal if position == base => Ok(LogLookup::Start),
+            Ordering::Equal if position.index != base.index => Err("the WAL was compacted during a lookup".to_owned()),
+            Ordering::Equal | Ordering::Greater => Ok(LogLookup::Absent),
+        }
+    }
+
+    /// Waits without the runtime's timers, which panic once the runtime has stopped.
+    fn wait_for<T: Send + 'static>(&self, timeout: Duration, task: impl Future<Output = T> + Send + 'static) -> Option<T> {
+        let (sender, receiver) = mpsc::channel();
+        let task = self.runtime.spawn(async move {
+            let output = task.await;
+            let _ = sender.send(output);
+        });
+        let output = receiver.recv_timeout(timeout).ok();
+        task.abort();
+        output
     }
 }
 
@@ -42,13 +106,34 @@ impl Source for BackupSource {
         Product::Etcd
     }
 
+    fn sync(&self) -> Option<Position> {
+        let replica = self.replica.clone();
+        let status = self.status.clone();
+        self.wait_for(SYNC_TIMEOUT, async move {
+            while status.is_serving() && status.term_and_role().leader.is_some() {
+                match replica.outcome(Operation::Barrier).await {
+                    Ok(RequestOutcome::Read(applied, _)) => return Some(applied),
+                    Ok(RequestOutcome::Rejected(Rejection::TimedOut)) => {}
+                    _ => break,
+                }
+            }
+            None
+        })?
+    }
+
+    fn addresses(&self) -> Option<Vec<String>> {
+        // Until a recovered copy has replayed its WAL, it has the membership of its original.
+        if self.status.phase() != StartupState::Serving {
+            return None;
+        }
+        let replica = self.replica.clone();
+        let membership = self.wait_for(MEMBERS_TIMEOUT, async move { replica.members().await })??;
+        Some(self.site.addresses(&membership.members))
+    }
+
     fn find(&self, position: Position) -> Result<LogLookup> {
         let Some(mut entry) = self.entry(position.index)? else {
-            return Ok(match position.index.cmp(&self.log.base_index()) {
-                std::cmp::Ordering::Less => LogLookup::Compacted,
-                std::cmp::Ordering::Equal => LogLookup::Start,
-                std::cmp::Ordering::Greater => LogLookup::Absent,
-            });
+            return self.find_outside_log(position);
         };
         if entry.position != position {
             return Ok(LogLookup::Absent);
@@ -98,5 +183,20 @@ async fn close_if_harmful(snapshot: Weak<OpenSnapshot>, integrity: Integrity) {
         } else if integrity.status().has_reached(limit) {
             *open = Err("this member's disk is nearly full");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn configured_peer_urls_replace_only_the_stored_ones_of_this_member() {
+        let members = [1, 2].map(|id| Member { id, peer_urls: vec![format!("http://m{id}:2380")], ..Member::default() });
+        let original = Site { cluster: 0xc1, me: NodeId(1), peer_urls: None, namespace: None };
+        assert_eq!(original.addresses(&members), ["c1 http://m1:2380", "c1 http://m2:2380"]);
+
+        let copy = Site { peer_urls: Some(vec!["http://copy:2380".to_owned()]), namespace: Some("test".to_owned()), ..original };
+        assert_eq!(copy.addresses(&members), ["c1 http://copy:2380 test", "c1 http://m2:2380 test"]);
     }
 }

@@ -118,6 +118,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         listen_client_http_urls: values.urls("listen-client-http-urls"),
         listen_metrics_urls: values.urls("listen-metrics-urls"),
         initial_advertise_peer_urls: advertise_peer,
+        has_default_peer_urls: !values.is_set("initial-advertise-peer-urls"),
         advertise_client_urls: advertise_client,
         initial_cluster,
         discovery,

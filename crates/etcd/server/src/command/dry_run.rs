@@ -80,6 +80,7 @@ fn check_member(mut values: FlagValues) -> Result<CheckReport, ConfigError> {
     facts.push(("election", format!("timeout {election} ms, heartbeat interval {heartbeat} ms")));
     facts.push(("quota", config.quota_backend_bytes.map_or("none".to_owned(), cli::units::size)));
     facts.push(("compaction", describe_compaction(config.auto_compaction)));
+    facts.push(("backup", config.backup.as_ref().map_or("off".to_owned(), ToString::to_string)));
     facts.push(("client TLS", describe_tls(&config.client_tls, &config.listen_client_urls)));
     facts.push(("peer TLS", describe_tls(&config.peer_tls, &config.listen_peer_urls)));
     Ok(CheckReport { facts, warnings })
@@ -206,6 +207,7 @@ mod tests {
         let empty = check(&root.path().join("m1"), &[]).unwrap_or_else(|rejection| panic!("{}", rejection.reason));
         assert_eq!(fact(&empty, "cluster"), "bootstraps a new cluster of m1 with token etcd-cluster");
         assert!(!root.path().join("m1").exists(), "a dry run must not write");
+        assert_eq!(fact(&empty, "backup"), "off");
         let joins = check(&root.path().join("m1"), &["--initial-cluster-state=existing"]).ok().expect("valid configuration");
         assert!(fact(&joins, "cluster").starts_with("joins the existing cluster of m1"));
         std::fs::create_dir_all(root.path().join("m2/member")).expect("create directory");

@@ -3,10 +3,10 @@
 use super::{DataEvent, DiskThreadsEvent, failure_reporter};
 use crate::error::FatalError;
 use crate::metrics::Metrics;
-use consensus::{DirIds, Persist, Snapshot, Ticket};
+use consensus::{DirIds, Persist, Position, Snapshot, Ticket};
 use etcd_storage::{DirIdsFile, SealedData};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 use storage::repair::{self, Component};
 use storage::{Disk, DiskError, DurablePosition, Lock, Log};
@@ -25,6 +25,8 @@ pub(crate) enum LogCommand {
     KeepEntries,
     /// Keep the entries after the index that this returns, up to [`BACKUP_BYTES_MAX`].
     KeepForBackup(Box<dyn Fn() -> Option<u64> + Send>),
+    /// Keep this up to date with the position before the WAL's first entry. A reader of the WAL knows only its index.
+    PublishBase(Arc<Mutex<Position>>),
     /// Run a step of the scrub that needs the log.
     Scrub(Box<dyn FnOnce(&mut Log) + Send>),
     /// Store the members' known data directory IDs. `done` is signalled once they are durable.
@@ -43,7 +45,14 @@ pub(crate) fn start(
     let on_failure = failure_reporter(events.clone());
     DiskThread::start(format!("{name}-log"), on_failure, move |commands| {
         let _lock = lock;
-        let mut worker = LogWorker { repairing: log.lost().map(|_| root), log, retention: Retention::default(), events, metrics };
+        let mut worker = LogWorker {
+            repairing: log.lost().map(|_| root),
+            log,
+            retention: Retention::default(),
+            published_base: None,
+            events,
+            metrics,
+        };
         write_log(&mut worker, commands)?;
         worker.log.close().map_err(FatalError::from)
     })
@@ -54,6 +63,7 @@ struct LogWorker {
     repairing: Option<Disk>,
     log: Log,
     retention: Retention,
+    published_base: Option<Arc<Mutex<Position>>>,
     events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
 }
@@ -104,6 +114,7 @@ impl LogWriter for LogWorker {
             self.notify_persisted(last.ticket);
         }
         self.retention.compact(&mut self.log)?;
+        self.publish_base();
         self.finish_repair()
     }
 
@@ -118,17 +129,26 @@ impl LogWriter for LogWorker {
                 self.retention.backup_needs = Some(needs);
                 Ok(())
             }
+            LogCommand::PublishBase(base) => {
+                self.published_base = Some(base);
+                self.publish_base();
+                Ok(())
+            }
             LogCommand::Compact { upto, covered } => {
                 self.retention.requested = Some((upto, covered));
-                self.retention.compact(&mut self.log)
+                self.retention.compact(&mut self.log)?;
+                self.publish_base();
+                Ok(())
             }
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(sealed.install(&mut self.log)?);
+                self.publish_base();
                 let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
                 self.finish_repair()
             }
             LogCommand::Scrub(step) => {
                 step(&mut self.log);
+                self.publish_base();
                 Ok(())
             }
             LogCommand::StoreDirIds { file, dir_ids, done } => {
@@ -147,6 +167,12 @@ impl LogWriter for LogWorker {
 }
 
 impl LogWorker {
+    fn publish_base(&self) {
+        if let Some(base) = &self.published_base {
+            *base.lock().unwrap_or_else(PoisonError::into_inner) = self.log.base();
+        }
+    }
+
     fn finish_repair(&mut self) -> Result<(), DiskError> {
         self.repairing.take_if(|_| self.log.lost().is_none()).map_or(Ok(()), |root| repair::finish(&root, Component::Log))
     }

@@ -34,7 +34,7 @@ pub(crate) enum RequestKindForMetrics {
     Log,
     /// A read confirmed by a quorum.
     Quorum,
-    /// Served locally.
+    /// Served locally, or a barrier of the member itself.
     Member,
     /// A checksum request, with its start time.
     Checksum(Instant),

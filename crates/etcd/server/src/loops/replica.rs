@@ -27,7 +27,7 @@ use etcd_member::{
     DequeuedWrite, Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup, WriteQueue,
 };
 use etcd_storage::{DataValues, Machine, MembershipFile};
-use keyspace::{AuthRequest, Command, KeyspaceResponse, MembersResult, Query, ValueStore};
+use keyspace::{AuthRequest, Command, KeyspaceResponse, MembersResult, PermissionQuery, Query, ValueStore};
 use logfile::Stage;
 use replica::{ProtocolCommand, ProtocolReport, Rejection, RequestToken};
 use runtime::clock::{Clock, wall};
@@ -213,7 +213,6 @@ impl ReplicaLoop {
     }
 
     fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
-        let previous = self.now;
         // The whole batch shares one timestamp.
         (self.now, self.wall) = (self.clock.now(), wall());
         let (now, applied, has_requests) = (self.now, self.replica.status().applied, !batch.requests.is_empty());
@@ -221,15 +220,12 @@ impl ReplicaLoop {
         let mut io = Iteration { replica_loop: self, batch, applied, is_busy: has_requests };
         iteration::serve(&mut io, now)?;
         iteration::finish(&mut io)?;
-        self.record_for_backup(now.since(previous));
+        self.record_for_backup();
         Ok(())
     }
 
-    fn record_for_backup(&mut self, since_last_iteration: Duration) {
+    fn record_for_backup(&mut self) {
         let Some(recorder) = &mut self.outputs.backup else { return };
-        if since_last_iteration > IDLE_WAKEUP_INTERVAL * 5 {
-            recorder.record_pause(since_last_iteration);
-        }
         let (status, revision) = (self.replica.status(), self.replica.machine().revision());
         let is_up_to_date = status.leader.is_some() && status.applied.epoch == status.epoch && self.outputs.status.is_serving();
         recorder.record(is_up_to_date.then_some((status.applied, revision.cast_unsigned())));
@@ -395,6 +391,9 @@ impl ReplicaLoop {
                 }
                 Operation::Read(query) => reads.push((register(RequestKindForMetrics::Quorum), query)),
                 Operation::ReadIndex(request) => reads.push((register(RequestKindForMetrics::Quorum), request.start())),
+                Operation::Barrier => {
+                    reads.push((register(RequestKindForMetrics::Member), Query::CheckPermission(PermissionQuery::Authenticated)))
+                }
                 Operation::LocalRead(query) => {
                     let token = register(RequestKindForMetrics::Member);
                     self.handle(Event::LocalQuery(token, query));

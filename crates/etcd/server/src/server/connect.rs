@@ -2,7 +2,7 @@
 
 use super::running::RunningMemberParts;
 use crate::cluster::availability::AvailabilityMonitor;
-use crate::cluster::backup::{self, BackupSource};
+use crate::cluster::backup::{self, BackupSource, Site};
 use crate::cluster::data_repair::DataRepair;
 use crate::cluster::handles::{ClientQueues, MemberHandles};
 use crate::cluster::space::SpaceController;
@@ -25,7 +25,7 @@ use crate::request_log::audit::AuditLog;
 use crate::shared::status::SharedStatus;
 use crate::startup::rke2::Rke2Dir;
 use archive::{Backup, BackupGuard, MemberDirs};
-use consensus::{NodeId, StateMachine};
+use consensus::{NodeId, Position, StateMachine};
 use etcd_member::{Housekeeping, Publisher, Startup};
 use etcd_storage::{AwaitedSnapshot, MembershipFile};
 use journal::Journal;
@@ -37,8 +37,8 @@ use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::space::{SpaceMonitor, SpaceMonitorGuard};
 use runtime::task::spawn;
 use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use storage::LogReader;
 use storage::scrub::Mirror;
@@ -195,8 +195,18 @@ impl Wiring<'_> {
         // A disk that is running full takes precedence.
         let needs = move || needs.needed_from().filter(|_| !status.trims_log()).map(|position| position.index);
         let _ = self.log.send(LogCommand::KeepForBackup(Box::new(needs)));
-        let (snapshots, replica, status) = (member.snapshots.clone(), member.replica.clone(), member.status.clone());
-        let source = BackupSource { log, snapshots, replica, status, runtime: tokio::runtime::Handle::current() };
+        let log_base = Arc::new(Mutex::new(Position::ZERO));
+        let _ = self.log.send(LogCommand::PublishBase(log_base.clone()));
+
+        let source = BackupSource {
+            log,
+            log_base,
+            snapshots: member.snapshots.clone(),
+            replica: member.replica.clone(),
+            status: member.status.clone(),
+            site: Site::new(self.config, member.transport.shared.identity.cluster, self.me),
+            runtime: tokio::runtime::Handle::current(),
+        };
         let data = [self.config.data_dir.clone()].into_iter().chain(self.config.wal_dir.clone()).collect();
         backup.start(source, MemberDirs { state_file: self.config.data_dir.join(backup::STATE_FILE), data }).map(Some)
     }

@@ -53,6 +53,8 @@ pub(crate) enum Operation {
     Read(Query),
     /// A read index request shared by several readers.
     ReadIndex(ReadIndexRequest),
+    /// A read index request of the member itself. No metric counts its failure.
+    Barrier,
     /// A serializable read.
     LocalRead(Query),
     /// Reports that this process's announcement was applied. Has no response.
@@ -249,6 +251,7 @@ impl ReplicaHandle {
             Operation::Read(query) | Operation::LocalRead(query) => self.permit(<Keyspace>::query_bytes(query))?,
             Operation::Announced
             | Operation::ReadIndex(_)
+            | Operation::Barrier
             | Operation::Transfer(_)
             | Operation::Flush
             | Operation::WaitForSweep

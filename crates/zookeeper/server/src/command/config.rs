@@ -66,6 +66,8 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
         check_role(values, config.id, is_observer, warnings)?;
         config.reconfig = members::reconfig(values, &ensemble)?;
         config.ensemble = ensemble;
+    } else {
+        config.standalone_server = ensemble.servers.into_values().next();
     }
     data_directory::check(&config.data_dir, &config.data_log_dir, values.is_true("datadir.autocreate"))?;
     recover_membership(values, &mut config, warnings)?;

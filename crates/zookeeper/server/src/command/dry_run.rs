@@ -61,6 +61,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
         format!("every {} s, keeps {} snapshots", interval.as_secs(), config.snapshots_kept)
     });
     facts.extend([("autopurge", purge), ("quotas", if config.enforce_quota { "enforced" } else { "only logged" }.to_owned())]);
+    facts.push(("backup", config.backup.as_ref().map_or("off".to_owned(), ToString::to_string)));
     Ok(CheckReport { facts, warnings })
 }
 

@@ -4,6 +4,7 @@ use super::batch_limit::BatchLimit;
 use super::event::{DiskEvent, failure_reporter};
 use crate::engine::Tree;
 use crate::error::FatalError;
+use archive::Backup;
 use consensus::{Persist, Position};
 use health::SyncRecorder;
 use logfile::{Stage, Timeline};
@@ -20,7 +21,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
-use zookeeper_storage::{Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};
+use zookeeper_storage::{BackupNeed, Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};
 
 /// Interval between two [`LogCommand::Maintain`] commands.
 pub(crate) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(5);
@@ -39,6 +40,8 @@ pub(crate) enum LogCommand {
     Roll(PublishedSnapshot),
     /// Remove obsolete files one at a time while no writes are pending.
     Purge,
+    /// Make later purges keep the log files that this backup needs.
+    KeepForBackup(Backup),
     /// Close the files that zkCleanup.sh has removed, purge if the disk is filling up, and sync the log's witness.
     Maintain,
     /// Set a damaged file aside if `snapshot` covers it, and reply whether it does.
@@ -64,7 +67,7 @@ pub(crate) fn start(
     DiskThread::start("log".to_owned(), on_failure, move |commands| {
         let _lock = lock;
         let batch_limit = BatchLimit::new(log.batch_bytes_range(), stall_timeout / BATCHES_PER_STALL_TIMEOUT);
-        let mut writer = LogWorker { log, batch_limit, events, syncs, timeline, space, purge_pending: false };
+        let mut writer = LogWorker { log, batch_limit, events, syncs, timeline, space, backup: None, purge_pending: false };
         write_log(&mut writer, commands).map_err(FatalError::from)?;
         if let Err(error) = writer.log.close() {
             error!(%error, "failed to close the transaction log");
@@ -92,6 +95,7 @@ struct LogWorker {
     syncs: SyncRecorder,
     timeline: Arc<Timeline>,
     space: SpaceMonitor,
+    backup: Option<Backup>,
     /// Whether obsolete files may remain.
     purge_pending: bool,
 }
@@ -125,6 +129,10 @@ impl LogWriter for LogWorker {
                 self.purge_pending = true;
                 Ok(())
             }
+            LogCommand::KeepForBackup(backup) => {
+                self.backup = Some(backup);
+                Ok(())
+            }
             LogCommand::Scrub(step) => {
                 step(&mut self.log);
                 Ok(())
@@ -151,7 +159,7 @@ impl LogWriter for LogWorker {
         if !self.purge_pending {
             return Ok(false);
         }
-        match self.log.purge() {
+        match self.purge() {
             Ok(Some(file)) => info!(file, "purged file that no retained snapshot needs"),
             Ok(None) => self.purge_pending = false,
             // Like Java, continue and retry at the next purge.
@@ -166,6 +174,26 @@ impl LogWriter for LogWorker {
 }
 
 impl LogWorker {
+    /// Removes one file. A disk that is filling up takes precedence over the backup.
+    fn purge(&mut self) -> Result<Option<String>, DiskError> {
+        let needed = self.backup.as_ref().and_then(Backup::needed_from);
+        let has_space = self.space.level() < SpaceLevel::Scarce;
+        self.log.keep_for_backup(needed.filter(|_| has_space).map(BackupNeed::new));
+
+        let previous_base = self.log.base();
+        let removed = self.log.purge();
+        let base = self.log.base();
+        if needed.is_some_and(|needed| base > needed.max(previous_base)) {
+            let reason = if has_space { "their log files exceed 1 GiB" } else { "the disk is nearly full" };
+            warn!(
+                zxid = format_args!("{:x}", base.zxid()),
+                "purging transactions that are not known to be archived, because {reason}. The backup has a gap unless another \
+                 server uploads them"
+            );
+        }
+        removed
+    }
+
     /// Waits before the reserve runs out. A write would wait too, but this thread could then not free any space.
     fn wait_for_space(&mut self) -> Result<(), DiskError> {
         while self.space.level() == SpaceLevel::Exhausted && !self.space.is_stopped() {
@@ -177,7 +205,7 @@ impl LogWorker {
         Ok(())
     }
 
-    /// A purge is brought forward, but removes only what `autopurge` would remove later.
+    /// A purge is brought forward, but removes only what `autopurge` would remove later without a backup.
     fn free_space(&mut self) {
         self.log.close_removed_files();
         self.purge_pending |= self.space.level() >= SpaceLevel::Scarce;

@@ -1,48 +1,69 @@
 //! The server's side of the continuous backup: its transaction log, and snapshots of its tree.
 
-use crate::engine::Tree;
+use crate::config::{BACKUP_STATE_FILE, Config};
+use crate::engine::{Event, Tree};
 use crate::replica_state::ReplicaThreadState;
+use crate::status::SharedStatus;
 use archive::{Backup, BackupGuard, BaseSnapshot, LogLookup, MemberDirs, Product, Result, Source, StateHash};
 use consensus::{Entry, Position, StateMachine};
+use runtime::own_pod::OwnPod;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
+use znodes::{Query, QueryOp};
+use zookeeper_member::Outcome;
 use zookeeper_storage::LogReader;
+use zookeeper_wire::config::{Ensemble, Server};
 
-/// The file in dataDir in which a server remembers its archive.
-const STATE_FILE: &str = "quorate.backup";
 const CHUNK_BYTES: usize = 256 << 10;
+/// Maximum time that a barrier waits for a lagging server.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
-type TreeRequest = Box<dyn FnOnce(&mut Tree) + Send>;
+/// Runs on the replica's thread. It is dropped if the server does not serve.
+type ReplicaRequest = Box<dyn FnOnce(&ReplicaThreadState) + Send>;
 
 struct BackupSource {
     log: LogReader,
-    tree: mpsc::UnboundedSender<TreeRequest>,
+    replica: mpsc::UnboundedSender<ReplicaRequest>,
+    status: Arc<SharedStatus>,
+    site: Site,
+}
+
+/// The settings that distinguish a server from a copy of its data directory.
+struct Site {
+    /// Identifies a server whose membership has no usable address.
+    standalone: Vec<String>,
+    /// The Kubernetes namespace. Short host names are the same in each.
+    namespace: Option<String>,
 }
 
 pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogReader) -> io::Result<BackupGuard> {
-    let (tree, mut requests) = mpsc::unbounded_channel::<TreeRequest>();
+    let (replica, mut requests) = mpsc::unbounded_channel::<ReplicaRequest>();
     let (task_core, facts) = (core.clone(), backup.clone());
     spawn_local(core.panic_watch.task(async move {
         while let Some(request) = requests.recv().await {
             // In read-only mode, the tree may have uncommitted transactions.
             if task_core.serving() {
-                request(task_core.replica.borrow_mut().machine_mut());
+                request(&task_core);
             }
         }
     }));
     core.shared.integrity().report_backup(move || facts.facts());
+
     let config = core.config();
     let data = vec![config.data_dir.clone(), config.data_log_dir.clone()];
-    backup.start(BackupSource { log, tree }, MemberDirs { state_file: config.data_dir.join(STATE_FILE), data })
+    let source = BackupSource { log, replica, status: core.shared.clone(), site: Site::new(config)? };
+    backup.start(source, MemberDirs { state_file: config.data_dir.join(BACKUP_STATE_FILE), data })
 }
 
 impl BackupSource {
     /// Returns `None` if the server does not serve.
     fn with_tree<T: Send + 'static>(&self, read: impl FnOnce(&mut Tree) -> T + Send + 'static) -> Option<T> {
         let (sender, result) = oneshot::channel();
-        self.tree.send(Box::new(move |tree| drop(sender.send(read(tree))))).ok()?;
+        self.replica.send(Box::new(move |core| drop(sender.send(read(core.replica.borrow_mut().machine_mut()))))).ok()?;
         result.blocking_recv().ok()
     }
 
@@ -56,21 +77,44 @@ impl Source for BackupSource {
         Product::ZooKeeper
     }
 
+    fn sync(&self) -> Option<Position> {
+        let (sender, synced) = std::sync::mpsc::channel();
+        let request = move |core: &ReplicaThreadState| {
+            let query = Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } };
+            let outcome = core.own_request(|token| Event::Queries(vec![(token, query)]));
+            spawn_local(async move {
+                if let Ok(Outcome::Read(applied, _)) = outcome.await {
+                    let _ = sender.send(applied);
+                }
+            });
+        };
+        self.replica.send(Box::new(request)).ok()?;
+        synced.recv_timeout(SYNC_TIMEOUT).ok()
+    }
+
+    fn addresses(&self) -> Option<Vec<String>> {
+        Some(self.site.addresses(&self.status.servers()))
+    }
+
     fn find(&self, position: Position) -> Result<LogLookup> {
-        // No transaction has the zxid that starts an epoch. A server has it only from a snapshot.
-        let is_epoch_start = position.index == 0;
-        Ok(match (self.entries(position, position, 0)?.pop(), self.log.base()) {
-            (Some(entry), _) if entry.position == position || is_epoch_start => LogLookup::Found(entry),
+        // No transaction has the zxid that starts an epoch, so only a later one shows that the log has passed it.
+        let last = if position.index == 0 { Position::from_zxid(u64::MAX) } else { position };
+        let mut entries = self.entries(position, last, 0)?;
+        let is_passed = entries.pop_if(|entry| entry.position > position).is_some();
+        Ok(match (entries.pop(), self.log.base()) {
             (_, base) if position < base => LogLookup::Compacted,
-            (_, base) if position == base || is_epoch_start => LogLookup::Start,
+            (Some(entry), _) if entry.position == position || is_passed => LogLookup::Found(entry),
+            (_, base) if position == base || is_passed => LogLookup::Start,
             _ => LogLookup::Absent,
         })
     }
 
     fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>> {
         let mut entries = self.entries(after, last, bytes)?;
+        let is_in_log = after.index == 0 || entries.first().is_some_and(|entry| entry.position == after);
         // A snapshot may have replaced the log meanwhile.
-        let is_continuous = self.log.base() <= after;
+        let base = self.log.base();
+        let is_continuous = base == after || base < after && is_in_log;
         entries.retain(|entry| is_continuous && entry.position > after);
         Ok(entries)
     }
@@ -83,5 +127,53 @@ impl Source for BackupSource {
 
     fn hash(&self) -> Option<StateHash> {
         self.with_tree(|tree| Some(StateHash { point: tree.applied().zxid(), compacted: 0, value: tree.tree_digest()?.value }))?
+    }
+}
+
+impl Site {
+    fn new(config: &Config) -> io::Result<Site> {
+        let data_dir = std::path::absolute(&config.data_dir)?;
+        let client_address = config.client_address.or(config.secure_client_address);
+        let mut standalone = vec![data_dir.display().to_string()];
+        standalone.extend(client_address.map(|address| address.port().to_string()));
+        standalone.extend(config.standalone_server.iter().flat_map(quorum_addresses));
+
+        let pod = config.pod.clone().or_else(|| Some(OwnPod::find()?.name));
+        let namespace = pod.and_then(|pod| pod.to_string().split('.').nth(2).map(str::to_owned));
+        Ok(Site { standalone, namespace })
+    }
+
+    fn addresses(&self, membership: &Ensemble) -> Vec<String> {
+        let members: Vec<String> = membership.servers.values().flat_map(quorum_addresses).collect();
+        let addresses = if members.is_empty() { &self.standalone } else { &members };
+        let suffix = self.namespace.as_ref().map(|namespace| format!(" {namespace}")).unwrap_or_default();
+        addresses.iter().map(|address| format!("{address}{suffix}")).collect()
+    }
+}
+
+fn quorum_addresses(server: &Server) -> impl Iterator<Item = String> {
+    let addresses = server.addresses.iter().map(|address| address.quorum());
+    addresses.filter(|address| !address.is_wildcard()).map(|address| address.to_string().to_lowercase())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use consensus::NodeId;
+    use zookeeper_wire::config::QuorumAndElectionAddress;
+
+    fn membership(hosts: &[&str]) -> Ensemble {
+        let servers = (1..).zip(hosts).map(|(id, &host)| {
+            let address = QuorumAndElectionAddress { host: host.to_owned(), quorum_port: 2888, election_port: 3888 };
+            (NodeId(id), Server { addresses: vec![address], observer: false, client: None })
+        });
+        Ensemble { servers: servers.collect(), ..Ensemble::default() }
+    }
+
+    #[test]
+    fn wildcard_hosts_identify_no_site() {
+        let site = Site { standalone: vec!["/data".to_owned()], namespace: Some("test".to_owned()) };
+        assert_eq!(site.addresses(&membership(&["0.0.0.0", "ZK-2", "::"])), ["zk-2:2888 test"]);
+        assert_eq!(site.addresses(&membership(&["0.0.0.0"])), ["/data test"]);
     }
 }

@@ -278,6 +278,10 @@ fn assemble(
         space,
     )
     .map_err(StartError::Thread)?;
+    if let Some(backup) = &backup {
+        // This must precede the purge at startup.
+        let _ = log.commands.send(disk::log::LogCommand::KeepForBackup(backup.clone()));
+    }
     let schedule = |command: fn() -> disk::log::LogCommand, interval| {
         spawn_local(core.panic_watch.task(disk::log::send_periodically(log.commands.clone(), command, interval)));
     };

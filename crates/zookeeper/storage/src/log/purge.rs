@@ -4,13 +4,17 @@
 //! therefore removed oldest first, with a sync after each, so a contiguous suffix of the history always remains. Snapshots are
 //! removed before log files, because they show where a leader's snapshot covered a gap in the log.
 
+use super::recovery::allocated_bytes;
 use super::{Log, LogFile, file_zxids};
 use crate::directory::{log_path, remove_if_present, sync_version_dir};
+use crate::options::BackupNeed;
 use crate::snapshot::{SnapshotError, Snapshots};
 use consensus::Position;
 use storage::{Disk, DiskError, DiskOperation, disk_error};
 
 /// Purges the directories of a server that may be running, and calls `on_remove` with each path before removing the file.
+///
+/// `backup` may be left over from a backup that was turned off, so it applies only if all its log files exist and fit its limit.
 ///
 /// # Errors
 ///
@@ -19,6 +23,7 @@ pub fn purge_unlocked(
     data: &Disk,
     log: &Disk,
     retain_count: usize,
+    backup: Option<BackupNeed>,
     mut on_remove: impl FnMut(&str),
 ) -> Result<(), SnapshotError> {
     let snapshots = Snapshots::new(data);
@@ -29,8 +34,15 @@ pub fn purge_unlocked(
     // The trailer check can miss corruption, so also retain the snapshot that a restart would load.
     let Some(verified) = snapshots.newest()? else { return Ok(()) };
     let oldest = retained.min(verified.position());
+
+    let needed = first_needed(&zxids, oldest);
+    let kept = backup.and_then(|backup| {
+        let first = first_for_backup(log, &zxids, needed, backup);
+        (*zxids.get(first)? <= backup.from.zxid().saturating_add(1)).then_some(first)
+    });
+
     let old_snapshots = snapshot_files.into_iter().filter(|(position, _)| *position < oldest).map(|(_, path)| (data, path));
-    let old_logs = zxids[..first_needed(&zxids, oldest)].iter().map(|&zxid| (log, log_path(zxid)));
+    let old_logs = zxids[..kept.unwrap_or(needed)].iter().map(|&zxid| (log, log_path(zxid)));
     for (disk, path) in old_snapshots.chain(old_logs) {
         on_remove(&disk.describe(&path));
         remove_if_present(disk, &path)?;
@@ -40,6 +52,11 @@ pub fn purge_unlocked(
 }
 
 impl Log {
+    /// Replaces [`Options::backup`](crate::Options::backup) for later purges.
+    pub fn keep_for_backup(&mut self, backup: Option<BackupNeed>) {
+        self.options.backup = backup;
+    }
+
     /// Durably removes the oldest obsolete file and returns its path. Returns `None` if there is none or purging is disabled.
     ///
     /// The log remains usable if a file cannot be removed.
@@ -52,7 +69,11 @@ impl Log {
             return self.remove_old(&self.snapshots.disk().clone(), &path).map(Some);
         }
         let zxids = file_zxids(&self.disk)?;
-        let needed = first_needed(&zxids, oldest);
+        let mut needed = first_needed(&zxids, oldest);
+        if let Some((backup, readable)) = self.options.backup.zip(self.files.first()) {
+            let from = backup.from.max(readable.first);
+            needed = first_for_backup(&self.disk, &zxids, needed, BackupNeed { from, ..backup });
+        }
         if needed == 0 {
             return Ok(None);
         }
@@ -91,7 +112,21 @@ impl Log {
     }
 }
 
+/// The index of the first log file to keep for `backup`, if the snapshots need the files from the index `needed` on.
+pub(super) fn first_for_backup(disk: &Disk, zxids: &[u64], needed: usize, backup: BackupNeed) -> usize {
+    let wanted = first_needed(zxids, backup.from).min(needed);
+    let mut bytes = 0;
+    for (index, &number) in zxids.iter().enumerate().take(needed).skip(wanted).rev() {
+        // Another process may have purged the file.
+        bytes += disk.open(&log_path(number)).and_then(|file| allocated_bytes(&file)).unwrap_or(0);
+        if bytes > backup.bytes_max {
+            return index + 1;
+        }
+    }
+    wanted
+}
+
 /// The index of the last log file that starts at or before `snapshot`. That file may contain later transactions.
-fn first_needed(zxids: &[u64], snapshot: Position) -> usize {
+pub(super) fn first_needed(zxids: &[u64], snapshot: Position) -> usize {
     zxids.iter().rposition(|&number| Position::from_zxid(number) <= snapshot).unwrap_or(0)
 }

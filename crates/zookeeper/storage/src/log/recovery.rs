@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   1. read the files in zxid order, each up to its first invalid record; skip files older than the newest snapshot, except for the
-//!      most recent ones, which lagging followers may need
+//!      most recent ones, which lagging followers may need, and those that a backup needs
 //!   2. scan each tail; if a record there was ever durable, report corruption and modify nothing, or skip the part of the file
 //!      that the newest snapshot covers
 //!   3. check that zxids are contiguous; a gap is allowed only if the newest snapshot covers it, and the log then starts after it
@@ -38,20 +38,20 @@
 //!   epoch;
 //! - in a Quorate file, corruption of a last transaction that has a sector of zeros, if power failed before the witness and the
 //!   sync mark reached the disk.
-//!
-//! [`Options::batch_bytes`]: crate::Options::batch_bytes
 
 use super::LogFile;
 use super::bound::upper_bound;
 use super::covered::suffix_start;
 use super::index::Index;
 use super::mark::{self, MARK_BYTES};
+use super::purge::{first_for_backup, first_needed};
 use super::reader::{LogReader, entry};
 use super::record::{self, FILE_HEADER_BYTES, WrittenBy};
 use super::set_aside::set_unreadable_aside;
 use super::tail_scan::{TailScan, is_torn, scan_tail};
 use crate::directory::{self, VERSION_DIR, log_path};
 use crate::error::{LogError, Warning};
+use crate::options::Options;
 use crate::witness::{Evidence, Links};
 use consensus::{Entry, Position};
 use std::collections::VecDeque;
@@ -127,12 +127,18 @@ pub(super) fn recover(
     snapshots: &[Position],
     newest: Position,
     batch_bytes: u64,
-    tail_bytes: usize,
+    options: Options,
     evidence: &Evidence,
 ) -> Result<RecoveredLog, LogError> {
     let segments = list(disk)?;
-    let first = first_file_to_read(disk, &segments, newest, tail_bytes as u64)?;
-    let mut scanner = LogScanner::new(disk, snapshots, &evidence.links, newest, tail_bytes);
+    let mut first = first_file_to_read(disk, &segments, newest, options.tail_bytes as u64)?;
+    if let Some(backup) = options.backup {
+        let zxids: Vec<u64> = segments.iter().map(|file| file.number).collect();
+        let retained = snapshots.iter().rev().take(options.snapshot_retain_count.unwrap_or(1)).min().unwrap_or(&newest);
+        first = first.min(first_for_backup(disk, &zxids, first_needed(&zxids, *retained), backup));
+    }
+
+    let mut scanner = LogScanner::new(disk, snapshots, &evidence.links, newest, options);
     let (mut ends, mut warnings) = (Vec::new(), Vec::new());
     ends.resize_with(first, || None);
     for (number, file) in segments.iter().enumerate().skip(first) {
@@ -224,7 +230,7 @@ fn first_file_to_read(disk: &Disk, segments: &[SegmentFile], newest: Position, b
 }
 
 /// Size of a file, excluding holes.
-fn allocated_bytes(file: &File) -> io::Result<u64> {
+pub(super) fn allocated_bytes(file: &File) -> io::Result<u64> {
     let (mut sum, mut at) = (0, 0);
     loop {
         let range = file.next_data_range(at)?;
@@ -349,10 +355,14 @@ struct LogScanner<'a> {
     /// Maximum size of `tail`; `bytes` is its current size.
     tail_bytes: usize,
     bytes: usize,
+    /// Whether a backup needs the log before the oldest snapshot.
+    has_backup: bool,
+    /// Whether transactions may be missing between two epochs after `base`, where only a snapshot would reveal it.
+    may_have_gap: bool,
 }
 
 impl<'a> LogScanner<'a> {
-    fn new(disk: &'a Disk, snapshots: &'a [Position], links: &'a Links, newest: Position, tail_bytes: usize) -> LogScanner<'a> {
+    fn new(disk: &'a Disk, snapshots: &'a [Position], links: &'a Links, newest: Position, options: Options) -> LogScanner<'a> {
         LogScanner {
             disk,
             snapshots,
@@ -365,8 +375,10 @@ impl<'a> LogScanner<'a> {
             before: newest,
             tail: VecDeque::new(),
             reconfigs: Vec::new(),
-            tail_bytes,
+            tail_bytes: options.tail_bytes,
             bytes: 0,
+            has_backup: options.backup.is_some(),
+            may_have_gap: false,
         }
     }
 
@@ -410,6 +422,11 @@ impl<'a> LogScanner<'a> {
         let prior_snapshot = self.snapshots.partition_point(|snapshot| *snapshot < position).checked_sub(1);
         let prior_snapshot = prior_snapshot.map(|number| self.snapshots[number]);
         let lost = self.links.get(&position).copied().filter(|&linked| Some(linked) > self.last);
+        if self.last.is_some_and(|last| last.epoch < position.epoch) {
+            // Quorate leaves no gap within a file, and links each file that starts an epoch to the preceding transaction.
+            let is_within_file = segment.written_by == Some(WrittenBy::Quorate) && offset > segment.start;
+            self.may_have_gap |= !is_within_file && self.links.get(&position).copied() != self.last;
+        }
         match self.last {
             last if lost > Some(self.newest) => return missing(last.unwrap_or(self.newest)),
             _ if lost.is_some() => self.restart(if self.newest < position { self.newest } else { preceding }),
@@ -423,6 +440,7 @@ impl<'a> LogScanner<'a> {
             Some(last) if last.precedes_zxid(position) => match prior_snapshot.filter(|prior_snapshot| *prior_snapshot > last) {
                 Some(prior_snapshot) if prior_snapshot > self.newest => return missing(last),
                 Some(prior_snapshot) => self.restart(self.choose_base(prior_snapshot, preceding)),
+                None if self.has_backup && !self.may_have_gap => {}
                 // The log before the oldest snapshot may have undetectable gaps.
                 None if self.snapshots.first() == Some(&position) => self.restart(preceding),
                 None => {}
@@ -484,6 +502,7 @@ impl<'a> LogScanner<'a> {
         self.tail.clear();
         self.reconfigs.clear();
         self.bytes = 0;
+        self.may_have_gap = false;
         (self.base, self.before, self.last) = (base, base, None);
     }
 

@@ -16,6 +16,7 @@ pub(crate) const SMALL: Options = Options {
     snapshot_retain_count: Some(3),
     autocreate: true,
     trust_empty_snapshot: false,
+    backup: None,
     standalone: false,
 };
 

@@ -19,6 +19,7 @@ const STANDALONE: Options = Options {
     snapshot_retain_count: None,
     autocreate: true,
     trust_empty_snapshot: false,
+    backup: None,
     standalone: true,
 };
 

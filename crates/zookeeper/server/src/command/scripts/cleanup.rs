@@ -1,10 +1,13 @@
 //! `zkCleanup.sh` (Java: `PurgeTxnLog`).
 
 use super::environment::{DataDirs, Environment};
+use crate::config::BACKUP_STATE_FILE;
+use replica::{SpaceLevel, SpaceLimits};
 use std::path::Path;
 use std::process::ExitCode;
 use storage::Disk;
 use zookeeper_config::zk_env::is_same_dir;
+use zookeeper_storage::BackupNeed;
 
 const USAGE: &str = "Usage:
 zkCleanup.sh [--config <conf-dir>] [dataLogDir [snapDir]] -n count
@@ -22,7 +25,10 @@ pub(super) fn run(environment: Environment, arguments: &[String]) -> Result<Exit
         eprintln!("quorate: nothing to remove: {} has no version-2 subdirectory", dir.display());
         return Ok(ExitCode::SUCCESS);
     }
-    zookeeper_storage::purge_unlocked(&Disk::real(&dirs.data), &Disk::real(&dirs.log), count, print_removal)
+
+    let archived = archive::needed_from_file(&dirs.data.join(BACKUP_STATE_FILE));
+    let backup = archived.filter(|_| !is_space_scarce(&dirs.log)).map(BackupNeed::new);
+    zookeeper_storage::purge_unlocked(&Disk::real(&dirs.data), &Disk::real(&dirs.log), count, backup, print_removal)
         .map_err(|error| error.to_string())?;
     Ok(ExitCode::SUCCESS)
 }
@@ -50,6 +56,13 @@ fn parse(environment: &Environment, arguments: &[String]) -> Result<(DataDirs, u
         return Err(format!("Path '{}' does not exist.", dir.display()));
     }
     Ok((dirs, count))
+}
+
+fn is_space_scarce(dir: &Path) -> bool {
+    rustix::fs::statvfs(dir).is_ok_and(|disk| {
+        let limits = SpaceLimits::new(disk.f_blocks.saturating_mul(disk.f_frsize));
+        disk.f_blocks > 0 && limits.level(disk.f_bavail.saturating_mul(disk.f_frsize), SpaceLevel::Enough) >= SpaceLevel::Scarce
+    })
 }
 
 fn print_removal(path: &str) {
