@@ -14,6 +14,7 @@
 extern crate cli;
 
 mod args;
+mod batch;
 mod blocking;
 mod commands;
 mod connection;
@@ -25,6 +26,7 @@ mod password;
 mod user;
 
 pub use args::options::{OutputArgs, TlsArgs};
+pub use batch::{BatchClient, GuardedPut, PutOutcome, prefix_range};
 pub use blocking::{add_member, remove_member, write_key};
 pub use commands::status::{StatusFallback, StatusOptions};
 pub use connection::endpoint::{Endpoint, http_connector};

@@ -45,7 +45,7 @@ pub(super) fn entry(acl: &Acl) -> String {
 }
 
 /// A client that may read a node but not administer it sees `digest:user:x` in place of the hash (Java: `FinalRequestProcessor`).
-pub(super) fn hides_hashes(list: &[Acl]) -> bool {
+pub fn hides_hashes(list: &[Acl]) -> bool {
     list.iter().any(|acl| acl.id.scheme == "digest" && acl.id.id.ends_with(":x"))
 }
 

@@ -15,6 +15,9 @@ mod progress;
 mod quotas;
 mod walk;
 
+pub use compare::is_ephemeral;
+pub(crate) use counters::raise_counter;
+pub use counters::sequence_counter;
 pub(crate) use options::CopyArgs;
 
 use super::actions::{self, print};

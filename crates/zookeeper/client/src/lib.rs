@@ -7,6 +7,7 @@ extern crate cli;
 
 mod access;
 mod actions;
+mod batch;
 mod calls;
 mod connect_string;
 mod connection;
@@ -30,11 +31,15 @@ mod writes;
 
 pub use encryption::ZkTlsArgs;
 
+pub use access::hides_hashes;
+pub use batch::BatchClient;
 pub use connection::{ClientError, Connection, Session};
+pub use copy::{is_ephemeral, sequence_counter};
 pub use options::{ConnectionArgs, ZkSubcommand};
 pub use script::run as run_script;
 pub use snapshot::create_data_dir;
 pub use status::{srvr, status_if_zookeeper};
+pub use tree::{ServerReply, TreeRequestError};
 pub use user::ZkUserArgs;
 pub use writes::write_node;
 

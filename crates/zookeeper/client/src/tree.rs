@@ -20,7 +20,7 @@ const CONNECTION_LOSSES_MAX: usize = 3;
 
 /// A request failure.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum TreeRequestError {
+pub enum TreeRequestError {
     /// The server returned this error code.
     Code(i32),
     /// On every attempt, the server closed the connection or sent an invalid reply.
@@ -28,11 +28,11 @@ pub(super) enum TreeRequestError {
 }
 
 impl TreeRequestError {
-    pub(super) fn is(&self, code: ErrorCode) -> bool {
+    pub fn is(&self, code: ErrorCode) -> bool {
         *self == TreeRequestError::Code(code.number())
     }
 
-    pub(super) fn message(&self) -> String {
+    pub fn message(&self) -> String {
         match self {
             TreeRequestError::Code(code) => show::error(*code),
             TreeRequestError::ConnectionLost(reason) => reason.clone(),
@@ -40,7 +40,7 @@ impl TreeRequestError {
     }
 }
 
-pub(super) type ServerReply = Result<ReplyBody, TreeRequestError>;
+pub type ServerReply = Result<ReplyBody, TreeRequestError>;
 
 pub(super) struct TreeClient {
     connect_string: ConnectString,

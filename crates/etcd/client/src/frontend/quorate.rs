@@ -19,21 +19,15 @@ pub struct Command {
 impl Command {
     /// Runs the command, and reports any error on standard error.
     pub fn run(self, status_fallback: status::StatusFallback) -> ExitCode {
-        let QuorateOptions { write_out, json, timeout, dial_timeout, connection } = self.options;
+        let policy = self.options.policy();
+        let QuorateOptions { write_out, json, connection, .. } = self.options;
         let format = write_out.or(json.then_some(Format::Json)).unwrap_or(match *self.command {
             QuorateCommand::Status { .. } | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => {
                 Format::Columns
             }
             _ => Format::Simple,
         });
-        let timeout = timeout.unwrap_or(Policy::QUORATE.timeout);
-        let connect_timeout = match dial_timeout.filter(|timeout| !timeout.is_zero()) {
-            None => Policy::QUORATE.connect_timeout,
-            Some(dial_timeout) if connection.endpoints.len() == 1 => dial_timeout,
-            // A hung member must leave time to try the others again.
-            Some(dial_timeout) => dial_timeout.min(Policy::QUORATE.connect_timeout.max(timeout / 4)),
-        };
-        let ctx = Context::new(connection, Policy { timeout, connect_timeout, ..Policy::QUORATE }, format, false);
+        let ctx = Context::new(connection, policy, format, false);
         let result = match *self.command {
             QuorateCommand::Shared(command) => commands::run(&ctx, command),
             QuorateCommand::Status { check } => {
@@ -51,6 +45,19 @@ impl Command {
             QuorateCommand::ToEtcd(args) => recover::to_etcd(&args),
         };
         result.map_or_else(|error| error.report(Dialect::Quorate), |()| ExitCode::SUCCESS)
+    }
+}
+
+impl QuorateOptions {
+    pub(crate) fn policy(&self) -> Policy {
+        let timeout = self.timeout.unwrap_or(Policy::QUORATE.timeout);
+        let connect_timeout = match self.dial_timeout.filter(|timeout| !timeout.is_zero()) {
+            None => Policy::QUORATE.connect_timeout,
+            Some(dial_timeout) if self.connection.endpoints.len() == 1 => dial_timeout,
+            // A hung member must leave time to try the others again.
+            Some(dial_timeout) => dial_timeout.min(Policy::QUORATE.connect_timeout.max(timeout / 4)),
+        };
+        Policy { timeout, connect_timeout, ..Policy::QUORATE }
     }
 }
 

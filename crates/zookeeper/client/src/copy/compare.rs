@@ -56,7 +56,7 @@ struct Write {
     op: WriteOp,
 }
 
-pub(super) fn is_ephemeral(stat: &Stat) -> bool {
+pub fn is_ephemeral(stat: &Stat) -> bool {
     matches!(EphemeralOwner::decode(stat.ephemeral_owner, true), EphemeralOwner::Session(_))
 }
 

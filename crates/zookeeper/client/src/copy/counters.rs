@@ -5,6 +5,7 @@
 
 use super::{Copier, CounterPolicy};
 use crate::actions::create_op;
+use crate::tree::TreeClient;
 use bytes::Bytes;
 use znodes::{CreateMode, MultiOpResult, OpResponse, Stat, WriteOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
@@ -25,7 +26,7 @@ pub(super) struct LaggingCounter {
 
 impl Copier {
     pub(super) fn lagging_counter(&mut self, path: &str, source: &Stat, target: &Stat) -> Option<LaggingCounter> {
-        let lag = creations(source).checked_sub(creations(target)).filter(|&lag| lag > 0)?;
+        let lag = sequence_counter(source).checked_sub(sequence_counter(target)).filter(|&lag| lag > 0)?;
         match self.counter_policy {
             CounterPolicy::Ignore => None,
             CounterPolicy::Detect => {
@@ -39,34 +40,46 @@ impl Copier {
 
     pub(super) async fn raise_counters(&mut self, lagging: Vec<LaggingCounter>) -> Result<(), String> {
         for LaggingCounter { path, lag } in lagging {
-            let child = format!("{}/{TEMP_CHILD_NAME}", self.target.absolute_path(&path).trim_end_matches('/'));
-            let pairs_max = u32::try_from(REQUEST_BYTES_MAX / (2 * (child.len() + OP_BYTES))).unwrap_or(u32::MAX).max(1);
-            let mut remaining = lag;
-            while remaining > 0 {
-                let mut calls = Vec::new();
-                while remaining > 0 && calls.len() < CALLS_MAX {
-                    let pairs = remaining.min(pairs_max);
-                    let create = || create_op(&child, Bytes::new(), CreateMode::Persistent { sequential: false });
-                    let pair = || [create(), WriteOp::Delete { path: child.clone(), version: -1 }];
-                    calls.push(RequestWithHeader::write(0, WriteOp::Multi((0..pairs).flat_map(|_| pair()).collect())));
-                    remaining -= pairs;
-                }
-                let replies = self.target.send_batch(&mut calls).await?;
-                if let Some(reason) = replies.iter().find_map(failure) {
-                    self.progress
-                        .record_failure(&path, &format!("cannot raise the sequence counter to the source's value: {reason}"));
-                    break;
-                }
-                self.progress.show_progress();
+            if let Err(reason) = raise_counter(&mut self.target, &path, lag, || self.progress.show_progress()).await? {
+                self.progress
+                    .record_failure(&path, &format!("cannot raise the sequence counter to the source's value: {reason}"));
             }
         }
         Ok(())
     }
 }
 
+/// Raises a node's counter by at least `lag`. The inner error is the server's rejection.
+pub(crate) async fn raise_counter(
+    target: &mut TreeClient,
+    path: &str,
+    lag: u32,
+    mut on_progress: impl FnMut(),
+) -> Result<Result<(), String>, String> {
+    let child = format!("{}/{TEMP_CHILD_NAME}", target.absolute_path(path).trim_end_matches('/'));
+    let pairs_max = u32::try_from(REQUEST_BYTES_MAX / (2 * (child.len() + OP_BYTES))).unwrap_or(u32::MAX).max(1);
+    let create = || create_op(&child, Bytes::new(), CreateMode::Persistent { sequential: false });
+    let pair = || [create(), WriteOp::Delete { path: child.clone(), version: -1 }];
+
+    let mut remaining = lag;
+    while remaining > 0 {
+        let mut calls = Vec::new();
+        while remaining > 0 && calls.len() < CALLS_MAX {
+            let pairs = remaining.min(pairs_max);
+            calls.push(RequestWithHeader::write(0, WriteOp::Multi((0..pairs).flat_map(|_| pair()).collect())));
+            remaining -= pairs;
+        }
+        if let Some(reason) = target.send_batch(&mut calls).await?.iter().find_map(failure) {
+            return Ok(Err(reason));
+        }
+        on_progress();
+    }
+    Ok(Ok(()))
+}
+
 /// Returns the number of children ever created under a node. The reported `cversion` also counts deletions (Java:
 /// `DataNode.copyStat`).
-fn creations(stat: &Stat) -> u32 {
+pub fn sequence_counter(stat: &Stat) -> u32 {
     stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }
 
@@ -89,9 +102,9 @@ mod tests {
     fn sequence_number_counts_all_creations() {
         let stat = |cversion, num_children| Stat { cversion, num_children, ..Stat::default() };
         // Five were created and two of them deleted.
-        assert_eq!(creations(&stat(7, 3)), 5);
-        assert_eq!(creations(&stat(0, 0)), 0);
+        assert_eq!(sequence_counter(&stat(7, 3)), 5);
+        assert_eq!(sequence_counter(&stat(0, 0)), 0);
         // After more than 2^30 creations the reported `cversion` has overflowed.
-        assert_eq!(creations(&stat(i32::MIN + 6, 0)), (1 << 30) + 3);
+        assert_eq!(sequence_counter(&stat(i32::MIN + 6, 0)), (1 << 30) + 3);
     }
 }
