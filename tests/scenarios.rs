@@ -1,6 +1,7 @@
 //! Clusters of both products under faults, on the [harness](crate::harness).
 
 pub mod backup;
+pub mod backup_recover;
 pub mod combined;
 pub mod corruption;
 pub mod dead_host;

@@ -6,13 +6,15 @@ use bytes::Bytes;
 use consensus::{Entry, HardState, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
-use keyspace::ValueStore;
+use keyspace::{KeyValue, Query, RangeCursor, RangeRequest, ValueStore};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use storage::{Disk, Identity, LogOptions};
 
 /// Size of the buffered changes that triggers a flush.
 const FLUSH_BYTES: usize = 16 << 20;
+/// Approximate size of a chunk of a range.
+const CHUNK_BYTES: usize = 4 << 20;
 /// Amount of work per step of a compaction or a hash.
 const STEP_BUDGET: usize = 10_000;
 
@@ -35,6 +37,17 @@ impl Loader for EtcdLoader {
 }
 
 impl EtcdMachine {
+    pub(crate) fn open_range(&self, request: RangeRequest) -> Result<RangeCursor> {
+        let (_, mut cursors) = self.0.read_view().begin_chunked(&Query::Range(request), 0).map_err(text)?;
+        Ok(cursors.pop().expect("one cursor per range"))
+    }
+
+    pub(crate) fn next_chunk(&self, cursor: &mut RangeCursor) -> Result<Vec<KeyValue>> {
+        let view = self.0.read_view();
+        let chunk = view.next_chunk(cursor, CHUNK_BYTES).map_err(text)?;
+        if view.is_intact() { Ok(chunk) } else { Err("cannot read the temporary data file; check the disk of TMPDIR".to_owned()) }
+    }
+
     fn flush(&mut self) -> Result<()> {
         while self.0.sweep(STEP_BUDGET) {}
         let batch = self.0.flush();

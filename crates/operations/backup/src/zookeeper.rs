@@ -17,7 +17,15 @@ impl Loader for TreeLoader {
     type Machine = TreeMachine;
 
     fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<TreeMachine> {
-        Tree::restore_with(Settings::default(), chunks).map(TreeMachine).map_err(|error| error.to_string())
+        // Without extended types, TTL nodes would look ephemeral.
+        let settings = Settings { extended_types: true, ..Settings::default() };
+        Tree::restore_with(settings, chunks).map(TreeMachine).map_err(|error| error.to_string())
+    }
+}
+
+impl TreeMachine {
+    pub(crate) fn into_tree(self) -> Tree {
+        self.0
     }
 }
 

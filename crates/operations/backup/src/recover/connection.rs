@@ -1,0 +1,102 @@
+//! The connection options of both products.
+//!
+//! The clients' options share names but not environment variables, and only the archive determines the product. So the options
+//! are collected here, and parsed by that product's client.
+
+use super::error::{RecoverError, Result};
+use archive::Product;
+use clap::Args;
+use etcd_client::UserArgs;
+
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Connection")]
+pub(super) struct ClusterArgs {
+    /// Comma-separated endpoints of the running cluster [default: as for `quorate get` or `quorate zk`, whose ETCDCTL_* or
+    /// QUORATE_ZK_* variables apply]
+    #[arg(long, visible_alias = "servers")]
+    endpoints: Vec<String>,
+    #[command(flatten)]
+    credentials: UserArgs,
+    /// Timeout for connecting. Afterwards, an unavailable cluster is retried for at least a minute [default: 8]
+    #[arg(long, alias = "command-timeout", value_name = "SECONDS")]
+    timeout: Option<String>,
+    /// CA bundle for verifying server certificates
+    #[arg(long, value_name = "FILE")]
+    cacert: Option<String>,
+    /// Client certificate
+    #[arg(long, value_name = "FILE")]
+    cert: Option<String>,
+    /// Private key of the client certificate
+    #[arg(long, value_name = "FILE")]
+    key: Option<String>,
+    /// Do not verify server certificates
+    #[arg(long)]
+    insecure_skip_tls_verify: bool,
+    /// Timeout for each connection attempt
+    #[arg(long, value_name = "SECONDS", help_heading = "etcd")]
+    dial_timeout: Option<String>,
+    /// Use http:// for endpoints without a scheme, unless a certificate is given
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(help_heading = "etcd")]
+    insecure_transport: Option<String>,
+    /// Use TLS, as required by a secureClientPort. Implied by --cacert and --cert
+    #[arg(long, help_heading = "ZooKeeper")]
+    tls: bool,
+    /// Authenticate with these digest credentials, unchanged
+    #[arg(long, value_name = "USER:PASSWORD", conflicts_with_all = ["user", "password"], help_heading = "ZooKeeper")]
+    digest: Option<String>,
+    /// Authenticate with any scheme, such as "digest:user:password". Can be repeated
+    #[arg(long, value_name = "SCHEME:CREDENTIALS", help_heading = "ZooKeeper")]
+    auth: Vec<String>,
+    /// Properties of Java's client, as for zkCli.sh: TLS with PEM, JKS or PKCS12 stores, and SASL settings
+    #[arg(long, value_name = "FILE", help_heading = "ZooKeeper")]
+    client_configuration: Option<String>,
+    /// Authenticate with the Client section of a JAAS file: DIGEST-MD5 or Kerberos
+    #[arg(long, value_name = "FILE", help_heading = "ZooKeeper")]
+    jaas: Option<String>,
+    /// Authenticate with DIGEST-MD5. Unlike --jaas, this exposes the password in the process list
+    #[arg(long, value_name = "USER:PASSWORD", help_heading = "ZooKeeper")]
+    sasl: Option<String>,
+}
+
+impl ClusterArgs {
+    /// The command line for the client of `product`.
+    pub(super) fn arguments(&self, product: Product) -> Result<Vec<String>> {
+        let options = [
+            ("endpoints", self.endpoints.as_slice(), product),
+            ("user", self.credentials.user.as_slice(), product),
+            ("password", self.credentials.password.as_slice(), product),
+            ("timeout", self.timeout.as_slice(), product),
+            ("cacert", self.cacert.as_slice(), product),
+            ("cert", self.cert.as_slice(), product),
+            ("key", self.key.as_slice(), product),
+            ("dial-timeout", self.dial_timeout.as_slice(), Product::Etcd),
+            ("insecure-transport", self.insecure_transport.as_slice(), Product::Etcd),
+            ("digest", self.digest.as_slice(), Product::ZooKeeper),
+            ("auth", self.auth.as_slice(), Product::ZooKeeper),
+            ("client-configuration", self.client_configuration.as_slice(), Product::ZooKeeper),
+            ("jaas", self.jaas.as_slice(), Product::ZooKeeper),
+            ("sasl", self.sasl.as_slice(), Product::ZooKeeper),
+        ];
+        let flags = [("insecure-skip-tls-verify", self.insecure_skip_tls_verify, product), ("tls", self.tls, Product::ZooKeeper)];
+        let spell = |option: &'static str, owner: Product| {
+            if owner != product {
+                return Err(RecoverError::OtherProduct { option, product: product.name().to_owned() });
+            }
+            Ok(format!("--{option}"))
+        };
+
+        let mut arguments = Vec::new();
+        for (option, values, owner) in options {
+            for value in values {
+                arguments.push(format!("{}={value}", spell(option, owner)?));
+            }
+        }
+        for (flag, is_set, owner) in flags {
+            if is_set {
+                arguments.push(spell(flag, owner)?);
+            }
+        }
+        Ok(arguments)
+    }
+}

@@ -1,0 +1,25 @@
+//! The failures of a recovery.
+
+pub(super) type Result<T> = std::result::Result<T, RecoverError>;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RecoverError {
+    #[error("{0}")]
+    Archive(String),
+    #[error("--{option} does not apply: the archive is a backup of {product}")]
+    OtherProduct { option: &'static str, product: String },
+    #[error("invalid path {0:?}: expected an absolute path, such as /app")]
+    InvalidPath(String),
+    #[error("/zookeeper belongs to the ensemble and cannot be recovered; set quotas with `quorate zk quota set`")]
+    ReservedPath,
+    #[error("cannot connect to the cluster: {0}")]
+    Connect(String),
+    #[error("cannot read from the cluster: {0}")]
+    Read(String),
+    #[error("cannot write to the cluster: {0}")]
+    Write(String),
+    #[error("the archive has nothing under \"{selection}\" at {point}; check the name, or choose a point before the deletion")]
+    EmptySelection { selection: String, point: String },
+    #[error("{cause}. {written} of {planned} planned writes are confirmed; fix the cause, and repeat the command to continue")]
+    Incomplete { cause: String, written: u64, planned: u64 },
+}
