@@ -1,28 +1,50 @@
 //! The storage of an archive.
 
+mod clock;
+mod conditional;
+mod connector;
 mod directory;
+mod environment;
+mod failure;
 mod http;
+mod proxy;
+mod retry;
 mod s3;
 mod signing;
 
 use crate::Result;
 use bytes::Bytes;
+use retry::Retries;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Whole objects by name. Every call may block.
+/// An opaque token for the state of an object. Equal contents may have the same version.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Version(pub String);
+
+/// Whole objects by name. Every call may block, and calls from several threads run in parallel.
 pub trait Store: Send + Sync {
     /// Writes an object durably. It appears completely or not at all.
     fn put(&self, name: &str, contents: Bytes) -> Result<()>;
 
+    /// Writes if the object still has the version `expected`, or does not exist if that is `None`. Returns `None` on a conflict,
+    /// which may be with this call's own write if a response was lost. Not every store compares and writes atomically.
+    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>>;
+
     fn get(&self, name: &str) -> Result<Option<Bytes>>;
+
+    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>>;
 
     /// Lists the objects below a top-level directory whose names sort after `after`, in any order.
     fn list(&self, dir: &str, after: &str) -> Result<Vec<String>>;
 
     /// Succeeds if the object does not exist.
     fn delete(&self, name: &str) -> Result<()>;
+
+    /// Bounds of the archive's own clock now, in milliseconds since the Unix epoch, if known. Sends no S3 request.
+    fn clock_ms(&self) -> Option<RangeInclusive<u64>>;
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -63,17 +85,21 @@ impl Location {
         std::path::absolute(path).map(Location::Directory).map_err(|error| error.to_string())
     }
 
-    /// Opens an existing archive.
+    /// Opens an existing archive for a command, which retries transient errors for about two minutes.
     pub fn open(&self) -> Result<Arc<dyn Store>> {
-        self.open_for_member(false, &[])
+        self.open_with(false, &[], Retries::COMMAND)
     }
 
     /// A missing directory is created only if `is_new`: it may be a mount that has failed. The archive leaves space for the
     /// member's directories if it shares a file system with one.
     pub(crate) fn open_for_member(&self, is_new: bool, member_dirs: &[PathBuf]) -> Result<Arc<dyn Store>> {
+        self.open_with(is_new, member_dirs, Retries::MEMBER)
+    }
+
+    fn open_with(&self, is_new: bool, member_dirs: &[PathBuf], retries: Retries) -> Result<Arc<dyn Store>> {
         Ok(match self {
             Location::Directory(root) => Arc::new(directory::Directory::open(root, is_new, member_dirs)?),
-            Location::S3 { bucket, prefix } => Arc::new(s3::Bucket::open(bucket, prefix)?),
+            Location::S3 { bucket, prefix } => Arc::new(s3::Bucket::open(bucket, prefix, retries)?),
         })
     }
 }
@@ -85,6 +111,10 @@ impl fmt::Display for Location {
             Location::S3 { bucket, prefix } => write!(f, "s3://{bucket}/{prefix}"),
         }
     }
+}
+
+fn digest(contents: &[u8]) -> String {
+    tls::crypto::sha256(contents).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

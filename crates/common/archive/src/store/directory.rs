@@ -1,16 +1,29 @@
 //! An archive in a directory, which only its owner can read.
 
-use super::Store;
+use super::{Store, Version, digest};
 use crate::Result;
 use bytes::Bytes;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use rustix::fs::{Mode, OFlags};
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::ops::RangeInclusive;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The directory of the files that are being written.
 const TEMPORARY_DIR: &str = "tmp";
+/// The file that conditional writes lock.
+const LOCK_FILE: &str = "tmp/lock";
+/// Timeout for the lock, after which a write proceeds without it: the holder may be paused.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// Maximum number of retries of an operation that races with a deletion.
+const RETRIES_MAX: u32 = 100;
+/// Maximum error of a modification time with and without a fraction of a second.
+const FINE_TIMESTAMP_ERROR_MS: u64 = 50;
+const COARSE_TIMESTAMP_ERROR_MS: u64 = 2000;
 /// The age at which a temporary file is taken for the remains of a crash.
 const ABANDONED_AGE: Duration = Duration::from_secs(3600);
 /// On a member's file system, the archive leaves this fraction free, but at most `RESERVE_BYTES_MAX`.
@@ -20,7 +33,12 @@ const RESERVE_BYTES_MAX: u64 = 8 << 30;
 pub(super) struct Directory {
     root: PathBuf,
     shares_member_disk: bool,
+    /// Keeps a thread from using a directory that another thread has created, but not yet synced.
+    dir_creation: Mutex<()>,
 }
+
+/// The path of a temporary file, which is removed unless it was renamed.
+struct Temporary(PathBuf);
 
 impl Directory {
     pub(super) fn open(root: &Path, is_new: bool, member_dirs: &[PathBuf]) -> Result<Directory> {
@@ -31,20 +49,68 @@ impl Directory {
         }
         fs::read_dir(root).map_err(failed)?;
         let device = |dir: &Path| fs::metadata(dir).ok().map(|metadata| metadata.dev());
-        Ok(Directory { root: root.to_owned(), shares_member_disk: member_dirs.iter().any(|dir| device(dir) == device(root)) })
+        let shares_member_disk = member_dirs.iter().any(|dir| device(dir) == device(root));
+        Ok(Directory { root: root.to_owned(), shares_member_disk, dir_creation: Mutex::new(()) })
     }
 
     fn write(&self, name: &str, contents: &[u8]) -> io::Result<()> {
         self.check_space(contents.len() as u64)?;
-        let (temporary_dir, path) = (self.root.join(TEMPORARY_DIR), self.root.join(name));
+        let temporary = self.stage(contents)?;
+        let dir = self.publish(&temporary, name)?;
+        self.sync_dir(&dir)
+    }
+
+    /// Ignores the space reserve, so that retention can still run. The lock is not held during a sync.
+    fn write_if(&self, name: &str, contents: &[u8], expected: Option<&Version>) -> io::Result<Option<Version>> {
+        let temporary = self.stage(contents)?;
+
+        let lock = self.lock();
+        if self.read_versioned(name)?.as_ref().map(|(_, version)| version) != expected {
+            return Ok(None);
+        }
+        let dir = self.publish(&temporary, name)?;
+        drop(lock);
+
+        self.sync_dir(&dir)?;
+        Ok(Some(Version(digest(contents))))
+    }
+
+    fn stage(&self, contents: &[u8]) -> io::Result<Temporary> {
+        let dir = self.root.join(TEMPORARY_DIR);
+        self.ensure_dir(&dir)?;
+        let temporary = Temporary::new(&dir);
+        let mut file = self.create_file(&temporary.0)?;
+        remove_abandoned(&dir, file.metadata()?.modified()?);
+
+        file.write_all(contents)?;
+        file.sync_all()?;
+        Ok(temporary)
+    }
+
+    /// Returns the object's directory, which a deletion may remove for as long as it is empty.
+    fn publish(&self, temporary: &Temporary, name: &str) -> io::Result<PathBuf> {
+        let path = self.root.join(name);
         let dir = path.parent().expect("the path is below the root");
-        self.create_dir(&temporary_dir).and_then(|()| self.create_dir(dir))?;
-        remove_abandoned(&temporary_dir);
-        let temporary = temporary_dir.join(format!("{:016x}", runtime::clock::random_u64()));
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        let written = file.write_all(contents).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, &path));
-        written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-        File::open(dir)?.sync_all()
+        retry_while(is_deleted, || self.ensure_dir(dir).and_then(|()| fs::rename(&temporary.0, &path)))?;
+        Ok(dir.to_owned())
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.unless_deleted(|| File::open(dir)?.sync_all()).map(drop)
+    }
+
+    /// Returns `None` after the timeout, or if the file system has no locks.
+    fn lock(&self) -> Option<File> {
+        let path = self.root.join(LOCK_FILE);
+        let file = self.create_file(&path).or_else(|_| OpenOptions::new().write(true).open(&path)).ok()?;
+        let start = Instant::now();
+        loop {
+            match file.try_lock() {
+                Ok(()) => return Some(file),
+                Err(TryLockError::WouldBlock) if start.elapsed() < LOCK_TIMEOUT => std::thread::sleep(LOCK_POLL_INTERVAL),
+                Err(_) => return None,
+            }
+        }
     }
 
     fn check_space(&self, bytes: u64) -> io::Result<()> {
@@ -60,25 +126,71 @@ impl Directory {
         Err(io::Error::other(format!("the last {reserve} of this disk are left to the member; move the archive to another disk")))
     }
 
+    fn ensure_dir(&self, dir: &Path) -> io::Result<()> {
+        let _guard = self.dir_creation.lock().unwrap_or_else(PoisonError::into_inner);
+        self.create_dir(dir)
+    }
+
     /// Durably creates a directory and its parents, but not the root.
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
         let Some(parent) = dir.parent().filter(|_| dir != self.root && !dir.is_dir()) else { return Ok(()) };
         self.create_dir(parent)?;
         match DirBuilder::new().mode(0o700).create(dir) {
-            Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
-            _ => File::open(parent)?.sync_all(),
+            Ok(()) => {
+                let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+                self.set_owner(&File::from(rustix::fs::open(dir, flags, Mode::empty())?));
+            }
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(error),
         }
+        File::open(parent)?.sync_all()
+    }
+
+    fn create_file(&self, path: &Path) -> io::Result<File> {
+        OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).inspect(|file| self.set_owner(file))
+    }
+
+    /// Gives a file that the superuser has created to the members' user. If the superuser owns the root, as with a Kubernetes
+    /// volume, the temporary directory identifies that user.
+    fn set_owner(&self, file: &File) {
+        if !rustix::process::geteuid().is_root() {
+            return;
+        }
+        let dirs = [fs::metadata(&self.root), fs::symlink_metadata(self.root.join(TEMPORARY_DIR))];
+        if let Some(dir) = dirs.into_iter().flatten().find(|dir| dir.uid() != 0) {
+            // A file system that maps all users to one rejects the change, and does not need it.
+            let _ = fchown(file, Some(dir.uid()), Some(dir.gid()));
+        }
+    }
+
+    fn read_versioned(&self, name: &str) -> io::Result<Option<(Bytes, Version)>> {
+        // Opening the directory makes an NFS client revalidate its cached entries.
+        File::open(&self.root)?;
+        let Some(contents) = self.read(name)? else { return Ok(None) };
+        let version = Version(digest(&contents));
+        Ok(Some((contents, version)))
+    }
+
+    fn read(&self, name: &str) -> io::Result<Option<Bytes>> {
+        self.unless_deleted(|| fs::read(self.root.join(name)).map(Bytes::from))
     }
 
     /// The paths in `dir`, relative to the root.
     fn children(&self, dir: &str) -> io::Result<Vec<String>> {
-        let entries = match fs::read_dir(self.root.join(dir)) {
+        let path = |entry: fs::DirEntry| format!("{dir}/{}", entry.file_name().to_string_lossy());
+        let read = || -> io::Result<Vec<String>> { fs::read_dir(self.root.join(dir))?.map(|entry| entry.map(path)).collect() };
+        self.unless_deleted(read).map(Option::unwrap_or_default)
+    }
+
+    /// Returns `None` if the operation's file is missing, but fails if the root is. A stale NFS handle means that the file was
+    /// deleted or replaced, and a retry shows which.
+    fn unless_deleted<T>(&self, operation: impl FnMut() -> io::Result<T>) -> io::Result<Option<T>> {
+        match retry_while(is_stale, operation) {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-                return fs::read_dir(&self.root).map(|_| Vec::new());
+                fs::read_dir(&self.root).map(|_| None)
             }
-            entries => entries?,
-        };
-        entries.map(|entry| Ok(format!("{dir}/{}", entry?.file_name().to_string_lossy()))).collect()
+            result => result.map(Some),
+        }
     }
 
     fn error(&self, action: &str, name: &str, error: &io::Error) -> String {
@@ -91,11 +203,16 @@ impl Store for Directory {
         self.write(name, &contents).map_err(|error| format!("cannot write to {}: {error}", self.root.display()))
     }
 
+    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>> {
+        self.write_if(name, &contents, expected).map_err(|error| format!("cannot write to {}: {error}", self.root.display()))
+    }
+
     fn get(&self, name: &str) -> Result<Option<Bytes>> {
-        match fs::read(self.root.join(name)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            read => read.map(|bytes| Some(bytes.into())).map_err(|error| self.error("read", name, &error)),
-        }
+        self.read(name).map_err(|error| self.error("read", name, &error))
+    }
+
+    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>> {
+        self.read_versioned(name).map_err(|error| self.error("read", name, &error))
     }
 
     fn list(&self, dir: &str, after: &str) -> Result<Vec<String>> {
@@ -109,20 +226,155 @@ impl Store for Directory {
 
     fn delete(&self, name: &str) -> Result<()> {
         let path = self.root.join(name);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(self.error("delete", name, &error)),
+        self.unless_deleted(|| fs::remove_file(&path)).map_err(|error| self.error("delete", name, &error))?;
+        if let Some(dir) = path.parent().filter(|&dir| dir != self.root) {
             // This succeeds only if the directory is empty.
-            _ => path.parent().into_iter().for_each(|dir| drop(fs::remove_dir(dir))),
+            let _ = fs::remove_dir(dir);
         }
         Ok(())
     }
+
+    /// The file stays empty, so that a full disk has a clock too.
+    fn clock_ms(&self) -> Option<RangeInclusive<u64>> {
+        let dir = self.root.join(TEMPORARY_DIR);
+        let temporary = Temporary::new(if dir.is_dir() { &dir } else { &self.root });
+        let start = Instant::now();
+        let metadata = self.create_file(&temporary.0).and_then(|file| file.metadata()).ok()?;
+        drop(temporary);
+
+        let modified = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
+        let error_ms = if modified.subsec_nanos() == 0 { COARSE_TIMESTAMP_ERROR_MS } else { FINE_TIMESTAMP_ERROR_MS };
+        let earliest = (modified.as_millis() as u64).saturating_sub(error_ms);
+        let latest = (modified + start.elapsed()).as_millis() as u64 + error_ms;
+        Some(earliest..=latest)
+    }
 }
 
-fn remove_abandoned(dir: &Path) {
-    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        let age = entry.metadata().and_then(|metadata| metadata.modified()).ok().and_then(|modified| modified.elapsed().ok());
-        if age.is_some_and(|age| age > ABANDONED_AGE) {
+impl Temporary {
+    fn new(dir: &Path) -> Temporary {
+        Temporary(dir.join(format!("{:016x}", runtime::clock::random_u64())))
+    }
+
+    fn is_name(name: &str) -> bool {
+        name.len() == 16 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+    }
+}
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+/// `now` is the file system's time, because a member with a fast clock would remove files that are being written.
+fn remove_abandoned(dir: &Path, now: SystemTime) {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    for entry in entries.filter(|entry| entry.file_name().to_str().is_some_and(Temporary::is_name)) {
+        let modified = entry.metadata().and_then(|metadata| metadata.modified()).unwrap_or(now);
+        if now.duration_since(modified).is_ok_and(|age| age > ABANDONED_AGE) {
             let _ = fs::remove_file(entry.path());
         }
+    }
+}
+
+fn retry_while<T>(is_retryable: fn(&io::Error) -> bool, mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    for _ in 0..RETRIES_MAX {
+        match operation() {
+            Err(error) if is_retryable(&error) => {}
+            result => return result,
+        }
+    }
+    operation()
+}
+
+fn is_deleted(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::NotFound || is_stale(error)
+}
+
+fn is_stale(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::StaleNetworkFileHandle
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tempfile::TempDir;
+
+    fn open() -> (TempDir, Directory) {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Directory::open(&dir.path().join("archive"), true, &[]).unwrap();
+        (dir, store)
+    }
+
+    #[test]
+    fn conditional_write_notices_another_writer_and_outlasts_a_paused_one() {
+        let (_dir, store) = open();
+        let first = store.put_if("manifest", "1".into(), None).unwrap().unwrap();
+        assert_eq!(store.put_if("manifest", "other".into(), None), Ok(None));
+
+        let paused = store.lock().unwrap();
+        let start = Instant::now();
+        let second = store.put_if("manifest", "2".into(), Some(&first)).unwrap().unwrap();
+        assert!(start.elapsed() >= LOCK_TIMEOUT);
+        drop(paused);
+
+        assert_eq!(store.put_if("manifest", "other".into(), Some(&first)), Ok(None));
+        assert_eq!(store.get_versioned("manifest"), Ok(Some((Bytes::from("2"), second))));
+        assert_eq!(store.children(TEMPORARY_DIR).unwrap(), [LOCK_FILE]);
+    }
+
+    #[test]
+    fn root_is_never_removed_or_recreated_and_its_absence_is_an_error() {
+        let (_dir, store) = open();
+        store.delete("manifest").unwrap();
+        assert_eq!(store.get("manifest"), Ok(None));
+
+        fs::remove_dir(&store.root).unwrap();
+        assert!(store.put_if("manifest", "1".into(), None).is_err());
+        assert_eq!(store.clock_ms(), None);
+        assert!(store.get("manifest").is_err() && store.get_versioned("manifest").is_err() && store.list("log", "").is_err());
+    }
+
+    #[test]
+    fn writers_and_readers_survive_deletions_in_their_directory() {
+        let (_dir, store) = open();
+        let churn = |name: &str| {
+            for _ in 0..30 {
+                store.put(name, "x".into()).unwrap();
+                assert!(store.list("log", "").unwrap().iter().any(|listed| listed == name));
+                store.delete(name).unwrap();
+                assert_eq!(store.get(name), Ok(None));
+                store.list("log", "").unwrap();
+            }
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| churn("log/0/a"));
+            churn("log/0/b");
+        });
+    }
+
+    #[test]
+    fn files_are_private_to_the_owner_of_the_root() {
+        let (_dir, store) = open();
+        // Only the superuser can give the directory away.
+        let _ = std::os::unix::fs::chown(&store.root, Some(1234), None);
+        let owner = fs::metadata(&store.root).unwrap().uid();
+        store.put_if("manifest", "1".into(), None).unwrap();
+        store.put("log/0/a", "x".into()).unwrap();
+
+        for name in ["manifest", TEMPORARY_DIR, LOCK_FILE, "log", "log/0", "log/0/a"] {
+            let metadata = fs::metadata(store.root.join(name)).unwrap();
+            assert_eq!((metadata.uid(), metadata.mode() & 0o077), (owner, 0), "{name}");
+        }
+    }
+
+    #[test]
+    fn clock_has_the_current_time_and_leaves_no_file() {
+        let (_dir, store) = open();
+        let now_ms = || UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+        let before = now_ms();
+        let bounds = store.clock_ms().unwrap();
+        assert!(before <= *bounds.end() && *bounds.start() <= now_ms(), "{before} {bounds:?}");
+        assert_eq!(fs::read_dir(&store.root).unwrap().count(), 0);
     }
 }

@@ -1,6 +1,13 @@
-//! The S3 library's HTTP client, on the TLS library and the trusted CAs that the rest of Quorate uses.
+//! The S3 library's HTTP client. It turns an error response into a [`Failure`], because the library's errors hide the status,
+//! the code and the headers, and quote the whole body.
 
+use super::clock::ServerClock;
+use super::connector::Connector;
+use super::failure::{self, Failure, Kind};
+use super::proxy::{Proxies, is_https};
 use async_trait::async_trait;
+use http::header::{AGE, AUTHORIZATION, CONTENT_LENGTH, DATE, ETAG, PROXY_AUTHORIZATION};
+use http::{HeaderValue, Method, StatusCode};
 use http_body_util::BodyExt;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
@@ -9,55 +16,155 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpService,
 };
 use std::error::Error;
-use std::io;
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for a request and its response: a fixed part, and the time of the transfer at a minimum rate.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const BYTES_PER_SECOND_MIN: u64 = 100_000;
 
 #[derive(Clone, Debug)]
-pub(super) struct Connector(Client<tls::HttpConnector, HttpRequestBody>);
-
-impl Connector {
-    pub(super) fn new() -> crate::Result<Connector> {
-        let ca_file = std::env::var_os("AWS_CA_BUNDLE").filter(|path| !path.is_empty()).map(Into::into);
-        let tls = tls::Connector::new(tls::Settings { ca_file, ..tls::Settings::default() }, None);
-        let tls = tls.map_err(|error| format!("cannot load the CAs for S3: {error}"))?;
-        Ok(Connector(Client::builder(TokioExecutor::new()).build(tls::HttpConnector::new(tls, CONNECT_TIMEOUT))))
-    }
+pub(super) enum Server {
+    S3(Arc<ServerClock>),
+    Sts,
+    Container,
+    InstanceMetadata,
 }
 
-impl HttpConnector for Connector {
+/// The client for one server.
+#[derive(Clone, Debug)]
+pub(super) struct Transport {
+    server: Server,
+    client: Client<Connector, HttpRequestBody>,
+    proxies: Arc<Proxies>,
+    has_responded: Arc<AtomicBool>,
+}
+
+impl HttpConnector for Transport {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(self.clone()))
     }
 }
 
 #[async_trait]
-impl HttpService for Connector {
-    /// Reads the whole response, because all objects are small.
+impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = within_timeout(request.body().content_length() as u64, self.0.request(request)).await?;
-        let kind = |is_connect| if is_connect { HttpErrorKind::Connect } else { HttpErrorKind::Request };
-        let (head, body) = response.map_err(|error| root_cause(kind(error.is_connect()), &error))?.into_parts();
-        let length = head.headers.get(http::header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
-        let body = within_timeout(length.unwrap_or(0), body.collect()).await?;
-        let body = body.map_err(|error| root_cause(HttpErrorKind::Interrupted, &error))?;
-        Ok(HttpResponse::from_parts(head, body.to_bytes().into()))
+        let route = self.describe_route(&request);
+        self.send(request).await.map_err(|failure| HttpError::new(HttpErrorKind::Unknown, self.attribute(failure, &route)))
     }
 }
 
-async fn within_timeout<T>(bytes: u64, transfer: impl Future<Output = T>) -> Result<T, HttpError> {
-    let timeout = REQUEST_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
-    let timed_out =
-        |_| HttpError::new(HttpErrorKind::Timeout, io::Error::other(format!("no response in {} s", timeout.as_secs())));
-    tokio::time::timeout(timeout, transfer).await.map_err(timed_out)
+impl Transport {
+    pub(super) fn new(server: Server, tls: tls::Connector) -> Transport {
+        let proxies = Arc::new(match server {
+            Server::S3(_) | Server::Sts => Proxies::from_env(),
+            // These addresses are local to the host, and their responses are plaintext credentials.
+            Server::Container | Server::InstanceMetadata => Proxies::default(),
+        });
+        let client = Client::builder(TokioExecutor::new()).build(Connector { tls, proxies: proxies.clone() });
+        Transport { server, client, proxies, has_responded: Arc::default() }
+    }
+
+    /// Reads the whole response, because all objects are small.
+    async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, Failure> {
+        let is_forwarded = self.authorize(&mut request).map_err(|message| Failure { kind: Kind::Permanent, message })?;
+        let secrets = failure::secrets(request.uri(), request.headers());
+        let is_token_request = matches!(self.server, Server::InstanceMetadata) && request.method() == Method::PUT;
+
+        let sent = Instant::now();
+        let response = transfer(request.body().content_length() as u64, self.client.request(request)).await?;
+        let received = Instant::now();
+        let (mut head, body) = response.into_parts();
+        self.has_responded.fetch_or(head.status.is_success() || !is_forwarded, Ordering::Relaxed);
+        let length = head.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
+        let body = transfer(length.unwrap_or(0), body.collect()).await?.to_bytes();
+
+        // An error without a code may come from a proxy, and a response with an age comes from a cache.
+        let error = (!head.status.is_success()).then(|| String::from_utf8_lossy(&body).into_owned());
+        if error.as_deref().is_none_or(|xml| failure::element(xml, "Code").is_some()) {
+            self.has_responded.store(true, Ordering::Relaxed);
+            if let (Server::S3(clock), Some(date)) = (&self.server, head.headers.get(DATE))
+                && head.headers.get(AGE).is_none_or(|age| age == "0")
+            {
+                clock.record(date.as_bytes(), sent, received);
+            }
+        }
+
+        match error {
+            // The library needs this status for AWS_IMDSV1_FALLBACK.
+            Some(_) if is_token_request && head.status == StatusCode::FORBIDDEN => {
+                Ok(HttpResponse::from_parts(head, String::new().into()))
+            }
+            Some(xml) => Err(Failure::from_response(&head, &xml, &secrets)),
+            None => {
+                // The library requires both headers, but not every server sends them.
+                head.headers.entry(ETAG).or_insert(HeaderValue::from_static(""));
+                head.headers.insert(CONTENT_LENGTH, HeaderValue::from(body.len()));
+                Ok(HttpResponse::from_parts(head, body.into()))
+            }
+        }
+    }
+
+    /// Adds the container's token or the proxy's credentials. Returns whether a proxy forwards the request in plaintext.
+    fn authorize(&self, request: &mut HttpRequest) -> crate::Result<bool> {
+        if matches!(self.server, Server::Container) {
+            request.headers_mut().remove(AUTHORIZATION);
+            if let Some(token) = container_token()? {
+                request.headers_mut().insert(AUTHORIZATION, token);
+            }
+        }
+
+        let Some(proxy) = self.proxies.select(request.uri())?.filter(|_| !is_https(request.uri())) else { return Ok(false) };
+        if let Some(authorization) = proxy.authorization {
+            request.headers_mut().insert(PROXY_AUTHORIZATION, authorization);
+        }
+        Ok(true)
+    }
+
+    /// Omits the path and the query, which may contain a token.
+    fn describe_route(&self, request: &HttpRequest) -> String {
+        let address = request.uri().authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();
+        match self.proxies.select(request.uri()) {
+            Ok(Some(proxy)) => format!("{address} through the proxy {}", proxy.uri),
+            _ => address.to_owned(),
+        }
+    }
+
+    fn attribute(&self, failure: Failure, route: &str) -> Failure {
+        let kind = match (failure.kind, &self.server) {
+            (Kind::Transient, _) if !self.has_responded.load(Ordering::Relaxed) => Kind::Unreachable,
+            (Kind::Transient, _) | (_, Server::S3(_)) => failure.kind,
+            // The status of a credential server says nothing about an object.
+            _ => Kind::Permanent,
+        };
+        let context = match self.server {
+            Server::S3(_) => "",
+            Server::Sts => "no credentials for the web identity from ",
+            Server::Container => "no container credentials from ",
+            Server::InstanceMetadata => "no credentials in the environment, or from the instance metadata service at ",
+        };
+        Failure { kind, message: format!("{context}{route}: {failure}") }
+    }
 }
 
-/// hyper's own message only names the phase that failed.
-fn root_cause(kind: HttpErrorKind, error: &(dyn Error + 'static)) -> HttpError {
-    let cause = std::iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error);
-    HttpError::new(kind, io::Error::other(cause.to_string()))
+/// The file is read for each request, because its token is rotated.
+fn container_token() -> crate::Result<Option<HeaderValue>> {
+    let token = match std::env::var_os("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").filter(|path| !path.is_empty()) {
+        Some(path) => std::fs::read_to_string(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?,
+        None => std::env::var("AWS_CONTAINER_AUTHORIZATION_TOKEN").unwrap_or_default(),
+    };
+    let token = HeaderValue::from_str(token.trim()).map_err(|_| "the authorization token contains a control character")?;
+    Ok((!token.is_empty()).then_some(token))
+}
+
+async fn transfer<T, E: Error + 'static>(bytes: u64, future: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
+    let timeout = REQUEST_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
+    let message = match tokio::time::timeout(timeout, future).await {
+        Ok(Ok(value)) => return Ok(value),
+        // hyper's own message only names the phase that failed.
+        Ok(Err(error)) => failure::causes(&error).last().map(ToString::to_string).unwrap_or_default(),
+        Err(_) => format!("no response in {} s", timeout.as_secs()),
+    };
+    Err(Failure { kind: Kind::Transient, message: failure::printable(&message) })
 }

@@ -1,186 +1,160 @@
-//! An archive in an S3 bucket. The endpoint, the credentials and the encryption come from the `AWS_` environment variables.
+//! An archive in an S3 bucket.
 
-use super::Store;
-use super::http::Connector;
-use super::signing::OpenSsl;
-use crate::Result;
+use super::clock::ServerClock;
+use super::conditional::{self, Conditions, Requests};
+use super::failure::{Failure, Kind};
+use super::retry::Retries;
+use super::{Store, Version, environment};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use configparser::ini::Ini;
-use futures_util::TryStreamExt;
+use http::{HeaderMap, HeaderValue};
+use md5::{Digest, Md5};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
+use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, PutMode};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 use tokio::runtime::Runtime;
 
+/// By URL. A member opens its archive again after each error.
+static OBSERVATIONS: Mutex<BTreeMap<String, Observations>> = Mutex::new(BTreeMap::new());
+
+#[derive(Clone, Default)]
+struct Observations {
+    clock: Arc<ServerClock>,
+    conditions: Arc<Conditions>,
+}
+
 pub(super) struct Bucket {
+    builder: AmazonS3Builder,
     client: AmazonS3,
     prefix: String,
     url: String,
+    /// S3 Express supports neither Content-MD5 nor an offset in a listing.
+    is_express: bool,
+    retries: Retries,
+    observations: Observations,
+    /// Has no thread of its own. Each caller polls its request, and one of the callers drives all connections.
     runtime: Runtime,
 }
 
-pub(super) fn parse_prefix(prefix: &str) -> Result<String> {
+pub(super) fn parse_prefix(prefix: &str) -> crate::Result<String> {
     let path =
         Path::parse(prefix).map_err(|_| "the prefix must not contain control characters, or an empty, `.` or `..` part")?;
     Ok(path.to_string())
 }
 
 impl Bucket {
-    pub(super) fn open(bucket: &str, prefix: &str) -> Result<Bucket> {
+    pub(super) fn open(bucket: &str, prefix: &str, retries: Retries) -> crate::Result<Bucket> {
         let url = format!("s3://{bucket}/{prefix}");
-        let failed = |error: &dyn std::fmt::Display| format!("cannot open {url}: {}", without_secrets(&error.to_string()));
+        let observations = OBSERVATIONS.lock().unwrap_or_else(PoisonError::into_inner).entry(url.clone()).or_default().clone();
+
+        let failed = |error: &dyn std::fmt::Display| format!("cannot open {url}: {error}");
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
-        let builder = with_profile(AmazonS3Builder::from_env()).map_err(|error| failed(&error))?;
-        // The library panics if it cannot put a value into a request, as with the newline at the end of a Kubernetes secret.
-        let keys = [Key::AccessKeyId, Key::SecretAccessKey, Key::Token, Key::Region, Key::Endpoint, Key::S3Endpoint];
-        let builder = keys.into_iter().try_fold(builder, trim_value).map_err(|error| failed(&error))?;
-        let retry = RetryConfig { max_retries: 2, retry_timeout: Duration::from_secs(30), ..RetryConfig::default() };
-        let builder = builder.with_bucket_name(bucket).with_retry(retry).with_disable_bulk_delete(true);
-        let builder = builder.with_crypto_provider(Arc::new(OpenSsl));
-        let client = builder.with_http_connector(Connector::new()?).build().map_err(|error| failed(&error))?;
-        Ok(Bucket { client, prefix: prefix.to_owned(), url, runtime })
+        let builder = environment::configure(bucket, observations.clock.clone()).map_err(|error| failed(&error))?;
+        let client = builder.clone().build().map_err(|error| failed(&error))?;
+
+        let is_express = bucket.ends_with("--x-s3") || bucket.ends_with("--xa-s3");
+        Ok(Bucket { builder, client, prefix: prefix.to_owned(), url, is_express, retries, observations, runtime })
     }
 
     fn path(&self, name: &str) -> Path {
         Path::parse(format!("{}/{name}", self.prefix)).expect("the prefix was validated, and our names are valid")
     }
 
-    fn run<T>(&self, action: &str, request: impl Future<Output = object_store::Result<T>>) -> Result<T> {
-        let result = self.runtime.block_on(request);
-        result.map_err(|error| format!("cannot {action} {}: {}", self.url, without_secrets(&error.to_string())))
+    fn retry<T>(&self, action: &str, attempt: impl FnMut() -> Result<T, Failure>) -> crate::Result<T> {
+        self.retries.run(attempt).map_err(|failure| format!("cannot {action} {}: {failure}", self.url))
+    }
+
+    fn send<T>(&self, request: impl Future<Output = object_store::Result<T>>) -> Result<T, Failure> {
+        self.runtime.block_on(request).map_err(Failure::from)
+    }
+
+    /// Object Lock requires a checksum, and more servers accept Content-MD5 than `x-amz-checksum-*`. The library signs an extra
+    /// header only as a default of a client. The new client shares the connections and the credentials.
+    fn client_for_upload(&self, contents: &[u8]) -> object_store::Result<AmazonS3> {
+        if self.is_express || self.builder.get_config_value(&Key::Checksum).is_some() {
+            return Ok(self.client.clone());
+        }
+
+        let checksum = BASE64_STANDARD.encode(&Md5::digest(contents)[..]);
+        let mut headers = HeaderMap::new();
+        headers.insert("content-md5", HeaderValue::try_from(checksum).expect("Base64 is printable"));
+        self.builder.clone().with_client_options(ClientOptions::new().with_default_headers(headers)).build()
     }
 }
 
 impl Store for Bucket {
-    fn put(&self, name: &str, contents: Bytes) -> Result<()> {
-        self.run("write to", self.client.put(&self.path(name), contents.into())).map(drop)
+    fn put(&self, name: &str, contents: Bytes) -> crate::Result<()> {
+        self.retry("write to", || self.write(name, &contents, PutMode::Overwrite)).map(drop)
     }
 
-    fn get(&self, name: &str) -> Result<Option<Bytes>> {
-        self.run("read from", async {
-            match self.client.get(&self.path(name)).await {
-                Err(object_store::Error::NotFound { .. }) => Ok(None),
-                found => found?.bytes().await.map(Some),
-            }
-        })
+    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> crate::Result<Option<Version>> {
+        self.retry("write to", || self.observations.conditions.put_if(self, name, &contents, expected))
     }
 
-    fn list(&self, dir: &str, after: &str) -> Result<Vec<String>> {
-        let (dir, start) = (self.path(dir), if self.prefix.is_empty() { 0 } else { self.prefix.len() + 1 });
-        let objects = if after.is_empty() {
-            self.client.list(Some(&dir))
-        } else {
-            self.client.list_with_offset(Some(&dir), &self.path(after))
-        };
-        let names = objects.map_ok(|object| object.location.as_ref().get(start..).unwrap_or_default().to_owned());
-        self.run("list", names.try_collect())
+    fn get(&self, name: &str) -> crate::Result<Option<Bytes>> {
+        Ok(self.retry("read from", || self.read(name))?.map(|(contents, _)| contents))
     }
 
-    fn delete(&self, name: &str) -> Result<()> {
-        self.run("delete from", async {
-            match self.client.delete(&self.path(name)).await {
-                Err(object_store::Error::NotFound { .. }) => Ok(()),
-                deleted => deleted,
-            }
-        })
+    fn get_versioned(&self, name: &str) -> crate::Result<Option<(Bytes, Version)>> {
+        let Some((contents, etag)) = self.retry("read from", || self.read(name))? else { return Ok(None) };
+        let version = conditional::version(&contents, &etag);
+        Ok(Some((contents, version)))
     }
-}
 
-fn trim_value(builder: AmazonS3Builder, key: Key) -> Result<AmazonS3Builder> {
-    let Some(value) = builder.get_config_value(&key) else { return Ok(builder) };
-    let (value, name) = (value.trim(), key.as_ref().to_ascii_uppercase());
-    let is_url = |uri: ::http::Uri| matches!(uri.scheme_str(), Some("http" | "https")) && !value.contains(['@', '?']);
-    match key {
-        Key::Endpoint | Key::S3Endpoint if !value.parse().is_ok_and(is_url) => {
-            Err("AWS_ENDPOINT_URL must be a URL without credentials, such as https://s3.example.com:9000".to_owned())
-        }
-        _ if !value.chars().all(|it| it.is_ascii_graphic()) => Err(format!("{name} contains a space or an invalid character")),
-        _ => Ok(builder.with_config(key, value)),
-    }
-}
+    fn list(&self, dir: &str, after: &str) -> crate::Result<Vec<String>> {
+        let prefix = format!("{}/", self.path(dir));
+        let name_start = if self.prefix.is_empty() { 0 } else { self.prefix.len() + 1 };
+        let offset = (!after.is_empty() && !self.is_express).then(|| self.path(after).to_string());
+        let mut options = PaginatedListOptions { offset, ..PaginatedListOptions::default() };
 
-/// Adds the settings of the AWS CLI's files, which the library does not read. The environment takes precedence.
-fn with_profile(mut builder: AmazonS3Builder) -> Result<AmazonS3Builder> {
-    let selected = std::env::var("AWS_PROFILE").ok().filter(|name| !name.is_empty());
-    let profile = selected.as_deref().unwrap_or("default");
-    let credential_keys = [Key::AccessKeyId, Key::WebIdentityTokenFile];
-    let has_credentials = |builder: &AmazonS3Builder| credential_keys.iter().any(|key| builder.get_config_value(key).is_some());
-    let config_section = if profile == "default" { profile.to_owned() } else { format!("profile {profile}") };
-    for (variable, file, section) in
-        [("AWS_SHARED_CREDENTIALS_FILE", "credentials", profile), ("AWS_CONFIG_FILE", "config", &config_section)]
-    {
-        let default = || Some(std::env::home_dir()?.join(".aws").join(file));
-        let Some(path) = std::env::var_os(variable).map(PathBuf::from).or_else(|| default().filter(|path| path.is_file())) else {
-            continue;
-        };
-        let text = cli::text::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        let settings = parse_ini(&text).ok_or_else(|| format!("{} is not an INI file", path.display()))?;
-        let secrets = [
-            (Key::AccessKeyId, "aws_access_key_id"),
-            (Key::SecretAccessKey, "aws_secret_access_key"),
-            (Key::Token, "aws_session_token"),
-        ];
-        let needs_secrets = !has_credentials(&builder);
-        for (key, name) in
-            secrets.into_iter().filter(|_| needs_secrets).chain([(Key::Region, "region"), (Key::Endpoint, "endpoint_url")])
-        {
-            if let Some(value) = ini_value(&settings, section, name).filter(|_| builder.get_config_value(&key).is_none()) {
-                builder = builder.with_config(key, value);
+        let mut names = Vec::new();
+        loop {
+            let page = self.retry("list", || self.send(self.client.list_paginated(Some(prefix.as_str()), options.clone())))?;
+            let listed = page.result.objects.iter().filter_map(|object| object.location.as_ref().get(name_start..));
+            names.extend(listed.filter(|&name| name > after).map(str::to_owned));
+
+            // A page of a versioned bucket is empty if it covers only delete markers.
+            match page.page_token.filter(|token| !token.is_empty()) {
+                None => return Ok(names),
+                token if token == options.page_token => {
+                    return Err(format!("cannot list {}: the server repeats a page", self.url));
+                }
+                token => options.page_token = token,
             }
         }
     }
-    if selected.is_some() && !has_credentials(&builder) {
-        return Err(format!(
-            "the profile {profile:?} of AWS_PROFILE has no aws_access_key_id; roles and SSO in a profile are not supported"
-        ));
-    }
-    Ok(builder)
-}
 
-/// The parser's error is dropped, because it may quote a secret.
-fn parse_ini(text: &[u8]) -> Option<Ini> {
-    let mut settings = Ini::new();
-    settings.read(String::from_utf8_lossy(text).replace('\r', "\n")).ok().map(|_| settings)
-}
-
-fn ini_value(settings: &Ini, section: &str, name: &str) -> Option<String> {
-    Some(settings.get(section, name)?.trim_matches(['"', '\'']).to_owned()).filter(|value| !value.is_empty())
-}
-
-/// Keeps only the code of an error response. Its XML may repeat the access key and the session token.
-fn without_secrets(message: &str) -> String {
-    let Some((start, body)) = message.split_once('<') else { return message.to_owned() };
-    let code = body.split_once("Code>").and_then(|(_, rest)| rest.split_once('<')).map_or("", |(code, _)| code);
-    format!("{start}{code}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn error_keeps_only_the_code_of_the_response() {
-        let message =
-            "403 Forbidden: <?xml?><Error><Code>SignatureDoesNotMatch</Code><AWSAccessKeyId>AKIA</AWSAccessKeyId></Error>";
-        assert_eq!(without_secrets(message), "403 Forbidden: SignatureDoesNotMatch");
+    fn delete(&self, name: &str) -> crate::Result<()> {
+        self.retry("delete from", || unless_missing(self.send(self.client.delete(&self.path(name))))).map(drop)
     }
 
-    #[test]
-    fn profile_is_read_as_people_save_it() {
-        let settings = parse_ini(b"[Prod]\rAWS_ACCESS_KEY_ID=\"id\"\r\nregion =\n").unwrap();
-        assert_eq!(ini_value(&settings, "Prod", "aws_access_key_id").as_deref(), Some("id"));
-        assert_eq!(ini_value(&settings, "Prod", "region"), None);
+    fn clock_ms(&self) -> Option<RangeInclusive<u64>> {
+        self.observations.clock.bounds_ms(Instant::now())
+    }
+}
+
+impl Requests for Bucket {
+    fn read(&self, name: &str) -> Result<Option<(Bytes, String)>, Failure> {
+        let Some(object) = unless_missing(self.send(self.client.get(&self.path(name))))? else { return Ok(None) };
+        let etag = object.meta.e_tag.clone().unwrap_or_default();
+        Ok(Some((self.send(object.bytes())?, etag)))
     }
 
-    #[test]
-    fn values_are_trimmed_or_rejected() {
-        let trim =
-            |key, value| trim_value(AmazonS3Builder::new().with_config(key, value), key).map(|it| it.get_config_value(&key));
-        assert_eq!(trim(Key::AccessKeyId, "id\n"), Ok(Some("id".to_owned())));
-        assert!(trim(Key::Token, "a\nb").is_err());
-        assert!(trim(Key::Endpoint, "host:9000").is_err() && trim(Key::Endpoint, "http://user:password@host").is_err());
+    fn write(&self, name: &str, contents: &Bytes, mode: PutMode) -> Result<String, Failure> {
+        let client = self.client_for_upload(contents)?;
+        let written = self.send(client.put_opts(&self.path(name), contents.clone().into(), mode.into()))?;
+        Ok(written.e_tag.unwrap_or_default())
+    }
+}
+
+fn unless_missing<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(failure) if failure.kind == Kind::Missing => Ok(None),
+        result => result.map(Some),
     }
 }

@@ -1,0 +1,98 @@
+//! Connections to S3, direct or through a proxy, on the TLS library and the trusted CAs that the rest of Quorate uses.
+
+use super::proxy::{Proxies, is_https};
+use futures_util::future::BoxFuture;
+use http::Uri;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
+use hyper_util::rt::TokioIo;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tower::{BoxError, Service};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
+
+#[derive(Clone)]
+pub(super) struct Connector {
+    pub(super) tls: tls::Connector,
+    pub(super) proxies: Arc<Proxies>,
+}
+
+pub(super) struct Stream {
+    inner: tls::Stream,
+    /// Whether the peer is a proxy that forwards plaintext requests, and so needs absolute URLs.
+    is_forwarded: bool,
+}
+
+impl Service<Uri> for Connector {
+    type Response = TokioIo<Stream>;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<TokioIo<Stream>, BoxError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, target: Uri) -> Self::Future {
+        Box::pin(self.clone().open(target))
+    }
+}
+
+impl Connector {
+    async fn open(self, target: Uri) -> Result<TokioIo<Stream>, BoxError> {
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+        tcp.set_keepalive(Some(KEEPALIVE_INTERVAL));
+
+        let proxy = self.proxies.select(&target)?;
+        let is_forwarded = proxy.is_some() && !is_https(&target);
+        let socket = match proxy {
+            None => tcp.call(target.clone()).await?.into_inner(),
+            Some(proxy) if is_forwarded => tcp.call(proxy.uri).await?.into_inner(),
+            Some(proxy) => {
+                let mut tunnel = Tunnel::new(proxy.uri, tcp);
+                if let Some(authorization) = proxy.authorization {
+                    tunnel = tunnel.with_auth(authorization);
+                }
+                tunnel.call(target.clone()).await?.into_inner()
+            }
+        };
+
+        let host = target.host().unwrap_or_default();
+        let inner = if is_https(&target) { self.tls.connect(socket, host).await? } else { tls::Stream::plain(socket) };
+        Ok(TokioIo::new(Stream { inner, is_forwarded }))
+    }
+}
+
+impl Connection for Stream {
+    fn connected(&self) -> Connected {
+        Connected::new().proxy(self.is_forwarded)
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.inner).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_shutdown(cx)
+    }
+}

@@ -1,0 +1,61 @@
+//! Retries of S3 requests, with exponential backoff and jitter.
+
+use super::failure::{Failure, Kind};
+use std::time::{Duration, Instant};
+
+const FIRST_DELAY: Duration = Duration::from_millis(100);
+const DELAY_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy)]
+pub(super) struct Retries {
+    count_max: u32,
+    /// A failure after this time is final.
+    timeout: Duration,
+}
+
+impl Retries {
+    pub(super) const COMMAND: Retries = Retries { count_max: u32::MAX, timeout: Duration::from_secs(120) };
+    /// The uploader has its own retries, at a bounded rate.
+    pub(super) const MEMBER: Retries = Retries { count_max: 2, timeout: Duration::from_secs(30) };
+    const UNREACHABLE: Retries = Retries { count_max: 4, timeout: Duration::from_secs(5) };
+
+    pub(super) fn run<T>(self, mut attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
+        let start = Instant::now();
+        let mut count = 0;
+        let mut delay = FIRST_DELAY;
+        loop {
+            match attempt() {
+                Err(failure) if self.permits(failure.kind, count, start.elapsed()) => {}
+                result => return result,
+            }
+
+            let percent = 50 + (runtime::clock::random_u64() % 51) as u32;
+            std::thread::sleep(delay * percent / 100);
+            count += 1;
+            delay = (delay * 2).min(DELAY_MAX);
+        }
+    }
+
+    fn permits(self, kind: Kind, count: u32, elapsed: Duration) -> bool {
+        let is_within = |limits: Retries| count < limits.count_max && elapsed < limits.timeout;
+        match kind {
+            Kind::Transient | Kind::ConcurrentWrite => is_within(self),
+            Kind::Unreachable => is_within(self) && is_within(Retries::UNREACHABLE),
+            Kind::Missing | Kind::PreconditionFailed | Kind::Unsupported | Kind::Permanent => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_command_keeps_retrying_and_only_if_the_server_has_responded() {
+        let minute = Duration::from_secs(60);
+        assert!(Retries::COMMAND.permits(Kind::Transient, 15, minute));
+        assert!(!Retries::COMMAND.permits(Kind::Transient, 15, minute * 3));
+        assert!(!Retries::COMMAND.permits(Kind::Unreachable, 1, minute));
+        assert!(!Retries::MEMBER.permits(Kind::Unreachable, 2, Duration::ZERO));
+    }
+}
