@@ -10,6 +10,7 @@ pub mod grammar;
 pub mod host_failover;
 pub mod lab;
 pub mod originals;
+pub mod s3;
 pub mod salvage;
 pub mod top;
 pub mod why;
