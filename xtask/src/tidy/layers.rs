@@ -6,8 +6,19 @@ use std::fs;
 use std::path::Path;
 
 /// Crates without the standard library, and therefore without I/O.
-const PURE: [&str; 10] =
-    ["consensus", "identity", "raft", "zab", "keyspace", "znodes", "replica", "reconciler", "etcd-member", "zookeeper-member"];
+const PURE: [&str; 11] = [
+    "archivist",
+    "consensus",
+    "identity",
+    "raft",
+    "zab",
+    "keyspace",
+    "znodes",
+    "replica",
+    "reconciler",
+    "etcd-member",
+    "zookeeper-member",
+];
 
 /// The feature that only a dev-dependency may enable.
 const TEST_FEATURE: &str = "test-hooks";

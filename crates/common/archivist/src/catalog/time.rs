@@ -1,0 +1,220 @@
+//! Finds the state that the cluster had at a time. If the marks or the clocks leave a doubt, the operator chooses.
+
+use super::{Catalog, Run};
+use crate::clock::Period;
+use crate::{Mark, Moment, Segment, SegmentName, TIME_TOLERANCE_MS};
+use alloc::vec::Vec;
+use consensus::{Entry, Position};
+
+/// The number of legacy segments after a time that are searched for the traces of a fast clock.
+const LEGACY_LOOKAHEAD: usize = 16;
+
+pub trait SegmentReader {
+    type Error;
+
+    fn read(&mut self, name: &SegmentName) -> Result<Segment, Self::Error>;
+
+    /// The time that the leader has put into the entry, if the product has one. Only the legacy format relies on it.
+    fn time_ms(&self, entry: &Entry) -> Option<u64>;
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TimeSelection {
+    /// An index into [`Catalog::runs`].
+    pub run: usize,
+    /// The last entry to apply. The run has a base snapshot at or before it.
+    pub position: Position,
+    pub moment: Moment,
+}
+
+/// The variants have the nearest states.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum TimeError<E> {
+    Outside(Vec<Moment>),
+    /// The archive has the writes between two states, but not their times.
+    Unknown(Moment, Moment),
+    /// The clocks or the timelines disagree.
+    Ambiguous(Vec<Moment>),
+    /// A segment could not be read. It follows this state.
+    Read(E, Option<Moment>),
+}
+
+type Found<T, R> = Result<T, TimeError<<R as SegmentReader>::Error>>;
+
+impl Catalog {
+    /// The result has no write that was committed after `time_ms`, and all that precede it by [`TIME_TOLERANCE_MS`].
+    pub fn select_time<R: SegmentReader>(&self, time_ms: u64, reader: &mut R) -> Found<TimeSelection, R> {
+        // The labels as they are, by the archive's clock, and by later corrections of the uploader's.
+        let readings: [fn(&Period, i64) -> i64; 3] = [|_, _| 0, |period, _| period.skew_ms, |_, ahead_ms| ahead_ms];
+
+        let mut found: Vec<TimeSelection> = Vec::new();
+        let mut is_doubtful = false;
+        let mut searched = Vec::new();
+        for reading in readings {
+            let candidates = self.periods_at(time_ms, reading);
+            is_doubtful |= candidates.is_empty();
+            for candidate @ (run, period, label_ms) in candidates {
+                if !searched.contains(&candidate) {
+                    searched.push(candidate);
+                    let state = self.runs[run].state_at(&period, label_ms, reader)?;
+                    is_doubtful |= state.is_none();
+                    found.extend(state.map(|(position, moment)| TimeSelection { run, position, moment }));
+                }
+            }
+        }
+
+        found.sort_by_key(|selection| core::cmp::Reverse((selection.run, selection.position)));
+        found.dedup_by_key(|selection| (selection.run, selection.moment.point));
+        match found[..] {
+            [selection] if !is_doubtful => Ok(selection),
+            [] => Err(self.nearest(time_ms)),
+            _ => Err(TimeError::Ambiguous(found.iter().rev().map(|selection| selection.moment).collect())),
+        }
+    }
+
+    /// The periods that contain a time, each with its run and its label for that time.
+    fn periods_at(&self, time_ms: u64, reading: fn(&Period, i64) -> i64) -> Vec<(usize, Period, u64)> {
+        let mut periods = Vec::new();
+        for (index, run) in self.runs.iter().enumerate() {
+            for &(period, ahead_ms) in &run.periods {
+                let label_ms = time_ms.saturating_add_signed(reading(&period, ahead_ms));
+                periods.extend(run.contains(&period, label_ms).then_some((index, period, label_ms)));
+            }
+        }
+
+        // During an upgrade, both formats have the same writes.
+        if periods.iter().any(|(index, ..)| self.runs[*index].timeline != 0) {
+            periods.retain(|(index, ..)| self.runs[*index].timeline != 0);
+        }
+        periods
+    }
+
+    fn nearest<E>(&self, time_ms: u64) -> TimeError<E> {
+        for (run, range) in self.runs.iter().rev().filter_map(|run| Some((run, run.range()?))) {
+            let ends = run.after(&run.bases[0]).iter().map(|segment| segment.end);
+            let moments: Vec<Moment> = [range.first].into_iter().chain(ends).chain([range.last]).collect();
+            if let Some(pair) = moments.windows(2).find(|pair| (pair[0].time_ms..=pair[1].time_ms).contains(&time_ms)) {
+                return TimeError::Unknown(pair[0], pair[1]);
+            }
+        }
+
+        let ranges = self.ranges();
+        let before = ranges.iter().map(|range| range.last).rfind(|last| last.time_ms < time_ms);
+        let after = ranges.iter().map(|range| range.first).find(|first| first.time_ms > time_ms);
+        TimeError::Outside(before.into_iter().chain(after).collect())
+    }
+}
+
+impl Run {
+    /// A period may extend over several runs of a damaged timeline, and over segments that have expired.
+    fn contains(&self, period: &Period, time_ms: u64) -> bool {
+        let first = self.segments[0];
+        let last = self.last();
+        let from_ms = if first.sequence > period.after { first.end.time_ms } else { period.from_ms };
+        let until_ms = if last.sequence < period.last { last.end.time_ms } else { period.until_ms };
+
+        let overlaps = first.sequence <= period.last && (period.after < last.sequence || period.last == last.sequence);
+        overlaps && (from_ms..=until_ms.min(period.until_ms)).contains(&time_ms)
+    }
+
+    /// Returns `None` if the state precedes the run's base snapshots.
+    fn state_at<R: SegmentReader>(&self, period: &Period, time_ms: u64, reader: &mut R) -> Found<Option<(Position, Moment)>, R> {
+        let Some(base) = self.bases.first() else { return Ok(None) };
+
+        // Only legacy periods have no tenure. The sequence numbers of the two formats are independent.
+        let count_upto = |sequence: u64| {
+            self.segments.partition_point(|segment| (!segment.is_legacy(), segment.sequence) <= (period.tenure != 0, sequence))
+        };
+        let start = count_upto(period.after);
+        let end = count_upto(period.last).max(start);
+        let next = start + self.segments[start..end].partition_point(|segment| segment.end.time_ms <= time_ms);
+
+        let mut search = Search { segments: &self.segments[..end], time_ms, reader };
+        let state = search.state_in(next)?;
+        let is_just_after_base = time_ms.checked_sub(base.moment.time_ms).is_some_and(|age_ms| age_ms <= TIME_TOLERANCE_MS);
+        Ok(match state {
+            Some(mark) if mark.position >= base.position => Some((mark.position, mark.moment)),
+            Some(mark) if mark.moment.point == base.moment.point || is_just_after_base => Some((base.position, base.moment)),
+            _ => None,
+        })
+    }
+}
+
+struct Search<'a, R> {
+    segments: &'a [SegmentName],
+    time_ms: u64,
+    reader: &'a mut R,
+}
+
+impl<R: SegmentReader> Search<'_, R> {
+    /// `next` is the first segment that ends after the time.
+    fn state_in(&mut self, next: usize) -> Found<Option<Mark>, R> {
+        let marks = self.marks(next)?;
+        let count = marks.iter().take_while(|mark| mark.moment.time_ms <= self.time_ms).count();
+        let state = match marks[..count].last() {
+            Some(mark) => Some(*mark),
+            None => self.state_before(next)?,
+        };
+
+        let Some(state) = state else { return Ok(None) };
+        self.check_legacy_clock(state.moment, next)?;
+        if count < marks.len() {
+            self.check_later_marks(state.moment, marks[count..].to_vec(), next)?;
+        }
+        Ok(Some(state))
+    }
+
+    fn state_before(&mut self, next: usize) -> Found<Option<Mark>, R> {
+        for index in (1..next).rev() {
+            if let Some(mark) = self.marks(index)?.pop() {
+                return Ok(Some(mark));
+            }
+        }
+        let first = self.segments[..next].first();
+        Ok(first.map(|first| Mark { position: first.last, moment: first.end, earliest_ms: 0 }))
+    }
+
+    /// Fails if a write after `state` may have been committed before the time. `marks` are the rest of the segment `index`.
+    fn check_later_marks(&mut self, state: Moment, mut marks: Vec<Mark>, index: usize) -> Found<(), R> {
+        let mut latest = state;
+        for next in index + 1..=self.segments.len() {
+            let doubtful = marks.iter().take_while(|it| it.earliest_ms.saturating_add(TIME_TOLERANCE_MS) < self.time_ms).count();
+            latest = marks[..doubtful].last().map_or(latest, |mark| mark.moment);
+            if doubtful < marks.len() || latest.point != state.point {
+                break;
+            }
+            marks = self.marks(next)?;
+        }
+        if latest.point == state.point { Ok(()) } else { Err(TimeError::Unknown(state, latest)) }
+    }
+
+    /// After a fast clock, version 0.2.0 gave all writes the same time until the real time had caught up.
+    fn check_legacy_clock(&self, state: Moment, next: usize) -> Found<(), R> {
+        let is_frozen = |window: &&[SegmentName]| {
+            window[2].is_legacy() && window[0].end.time_ms == window[2].end.time_ms && window[0].end.point < window[2].end.point
+        };
+        let is_jump = self.segments.get(next).is_some_and(|it| it.end.time_ms > self.time_ms.saturating_add(TIME_TOLERANCE_MS));
+        match self.segments[next..].windows(3).take(LEGACY_LOOKAHEAD).rfind(is_frozen) {
+            Some(window) if is_jump => Err(TimeError::Unknown(state, window[2].end)),
+            _ => Ok(()),
+        }
+    }
+
+    fn marks(&mut self, index: usize) -> Found<Vec<Mark>, R> {
+        let previous = index.checked_sub(1).map(|previous| self.segments[previous]);
+        let has_entries = |name: &&SegmentName| previous.is_none_or(|previous| previous.last != name.last);
+        let Some(name) = self.segments.get(index).filter(has_entries) else { return Ok(Vec::new()) };
+        let segment = self.reader.read(name).map_err(|error| TimeError::Read(error, previous.map(|previous| previous.end)))?;
+
+        let own_mark = |entry: &Entry| {
+            let time_ms = self.reader.time_ms(entry)?;
+            Some(Mark {
+                position: entry.position,
+                moment: Moment { time_ms, point: entry.position.zxid() },
+                earliest_ms: time_ms,
+            })
+        };
+        let own_marks = name.is_legacy().then(|| segment.entries.iter().map(own_mark).collect()).flatten();
+        Ok(own_marks.unwrap_or(segment.marks))
+    }
+}

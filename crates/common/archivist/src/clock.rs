@@ -1,0 +1,162 @@
+//! The wall clocks that have labeled a timeline's segments. They can be wrong, and can step in both directions.
+//!
+//! A *period* is a stretch of a timeline in which the labels advanced with real time. A new one begins when the uploader's wall
+//! clock steps against its monotonic clock or against the archive's clock, and with each new process. A restore by time considers
+//! every reading of a period that one of these clocks supports.
+
+use crate::SegmentName;
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
+use serde::{Deserialize, Serialize};
+
+/// Maximum age of a write that a restore by time may lack. Smaller differences between clocks are ignored too.
+pub const TIME_TOLERANCE_MS: u64 = 1000;
+/// Maximum number of periods in a timeline. Above it, the times of the shortest are dropped.
+const PERIODS_MAX: usize = 256;
+
+/// A reading of a process's clocks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Now {
+    pub monotonic_ms: u64,
+    /// Milliseconds since the Unix epoch.
+    pub wall_ms: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Periods(Vec<Period>);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Period {
+    /// The sequence numbers of the head when the period began, and when it ended.
+    pub(crate) after: u64,
+    pub(crate) last: u64,
+    /// The restorable times.
+    pub(crate) from_ms: u64,
+    pub(crate) until_ms: u64,
+    /// The timeline has every write that was committed before this time.
+    pub(crate) confirmed_ms: u64,
+    /// How far the labels are ahead of the archive's clock.
+    pub(crate) skew_ms: i64,
+    /// How far they are ahead of the previous period's, if that is known.
+    pub(crate) step_ms: Option<i64>,
+    pub(crate) tenure: u64,
+    /// The archive's age when the period ended.
+    pub(crate) age_ms: u64,
+}
+
+/// The clock of the member that writes the manifest.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WriterClock {
+    pub(crate) now: Now,
+    /// How far it is ahead of the archive's clock.
+    pub(crate) skew_ms: i64,
+    /// Its reading when this process wrote the previous version of the manifest.
+    pub(crate) previous: Option<Now>,
+    pub(crate) is_new_process: bool,
+}
+
+impl Now {
+    /// The wall time of this reading: as it was read, and as the wall clock of `now` would have shown it. The lower comes first.
+    pub(crate) fn bounds(self, now: Now) -> (u64, u64) {
+        let inferred_ms = now.wall_ms.saturating_sub(now.monotonic_ms.saturating_sub(self.monotonic_ms));
+        (self.wall_ms.min(inferred_ms), self.wall_ms.max(inferred_ms))
+    }
+
+    fn offset_ms(self) -> i64 {
+        difference(self.wall_ms, self.monotonic_ms)
+    }
+}
+
+/// How far `wall_ms` is ahead of the archive's clock. Keeps the `previous` result if possible, so that noise starts no period.
+pub(crate) fn measure_skew(wall_ms: u64, archive_ms: &RangeInclusive<u64>, previous: i64) -> i64 {
+    let error = |skew_ms: i64| {
+        let corrected = wall_ms.saturating_sub_signed(skew_ms);
+        corrected.saturating_sub(*archive_ms.end()).max(archive_ms.start().saturating_sub(corrected))
+    };
+    if error(previous) <= TIME_TOLERANCE_MS && error(previous) <= error(0) {
+        previous
+    } else if error(0) <= TIME_TOLERANCE_MS {
+        0
+    } else {
+        difference(wall_ms, archive_ms.start().midpoint(*archive_ms.end()))
+    }
+}
+
+impl Periods {
+    /// Returns the period of the segment after `head`, which may be a new one.
+    pub(crate) fn resume(&mut self, head: &SegmentName, clock: WriterClock, tenure: u64) -> &mut Period {
+        let last = self.0.last().copied();
+        let skew_change_ms = last.map_or(0, |last| clock.skew_ms - last.skew_ms);
+        let end_ms = match last {
+            Some(last) if last.after == head.sequence => last.until_ms.max(last.from_ms.saturating_sub(1)),
+            _ => head.end.time_ms.max(last.map_or(0, |last| last.until_ms)),
+        };
+
+        // Whatever the measurements say, the labels so far cannot lie in this clock's future.
+        let measured_ms = clock.previous.map_or(skew_change_ms, |previous| clock.now.offset_ms() - previous.offset_ms());
+        let step_ms = Some(measured_ms.min(difference(clock.now.wall_ms, end_ms))).filter(|step_ms| is_large(*step_ms));
+
+        if step_ms.is_some() || is_large(skew_change_ms) || clock.is_new_process || last.is_none_or(|last| last.tenure != tenure)
+        {
+            let end_ms = end_ms.saturating_add_signed(step_ms.unwrap_or(0));
+            self.drop_shortest_if_full();
+            self.0.push(Period {
+                after: head.sequence,
+                last: head.sequence,
+                from_ms: end_ms + u64::from(last.is_some()),
+                confirmed_ms: last.filter(|_| step_ms.is_none()).map_or(0, |last| last.confirmed_ms),
+                skew_ms: clock.skew_ms,
+                step_ms: step_ms.or((!clock.is_new_process).then_some(0)),
+                tenure,
+                ..Period::default()
+            });
+        }
+        self.0.last_mut().expect("a period was added if there was none")
+    }
+
+    /// Each period, and how far its labels are ahead according to later corrections of the same clock.
+    pub(crate) fn with_corrections(&self) -> Vec<(Period, i64)> {
+        let mut periods = Vec::new();
+        for linked in self.0.chunk_by(|_, next| next.step_ms.is_some()) {
+            // A step back is no correction if it left the clock behind the archive's.
+            let mut ahead_ms = linked[linked.len() - 1].skew_ms.min(0);
+            for period in linked.iter().rev() {
+                // Labels that are behind lose no write, and a step forward may be the end of a suspension.
+                periods.push((*period, if is_large(ahead_ms) { ahead_ms.max(0) } else { 0 }));
+                ahead_ms = ahead_ms.saturating_sub(period.step_ms.unwrap_or(0));
+            }
+        }
+        periods
+    }
+
+    pub(crate) fn last(&self) -> Option<&Period> {
+        self.0.last()
+    }
+
+    /// A copy of the cluster cannot know when the original committed its writes.
+    pub(crate) fn forget_tenure(&mut self, tenure: u64) {
+        self.0.retain(|period| period.tenure != tenure);
+    }
+
+    pub(crate) fn forget_before(&mut self, age_ms: u64) {
+        self.0.retain(|period| period.age_ms >= age_ms);
+    }
+
+    fn drop_shortest_if_full(&mut self) {
+        if self.0.len() < PERIODS_MAX {
+            return;
+        }
+        let length = |index: &usize| self.0[*index].until_ms.saturating_sub(self.0[*index].from_ms);
+        let index = (0..self.0.len() - 1).min_by_key(length).unwrap_or(0);
+        let dropped = self.0.remove(index);
+        self.0[index].step_ms = self.0[index].step_ms.zip(dropped.step_ms).map(|(own, dropped)| own + dropped);
+    }
+}
+
+fn difference(a: u64, b: u64) -> i64 {
+    a.wrapping_sub(b).cast_signed()
+}
+
+fn is_large(difference_ms: i64) -> bool {
+    difference_ms.unsigned_abs() > TIME_TOLERANCE_MS
+}

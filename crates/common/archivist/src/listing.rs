@@ -1,0 +1,81 @@
+//! The objects that exist.
+
+use crate::name::{BASE_DIR, LEGACY_BASE_DIR, LEGACY_SEGMENT_DIR, SEGMENT_DIR};
+use crate::{BaseName, PartName, SegmentName};
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+/// The number of names in one response of S3.
+const NAMES_PER_REQUEST: usize = 1000;
+
+/// Includes the objects that are still being uploaded, have lost a race, or have expired.
+#[derive(Clone, Debug, Default)]
+pub struct Listing {
+    pub(crate) segments: Vec<SegmentName>,
+    pub(crate) legacy_segments: Vec<SegmentName>,
+    pub(crate) parts: BTreeMap<BaseName, Vec<PartName>>,
+}
+
+impl Listing {
+    /// The directories to list, in this order and after the manifest was read. An object exists before another refers to it.
+    pub const DIRS: [&str; 4] = [SEGMENT_DIR, LEGACY_SEGMENT_DIR, BASE_DIR, LEGACY_BASE_DIR];
+
+    /// Ignores the names that are not ours.
+    pub fn new(names: impl IntoIterator<Item: AsRef<str>>) -> Listing {
+        let mut listing = Listing::default();
+        for name in names {
+            match (SegmentName::parse(name.as_ref()), PartName::parse(name.as_ref())) {
+                (Some(segment), _) if segment.is_legacy() => listing.legacy_segments.push(segment),
+                (Some(segment), _) => listing.segments.push(segment),
+                (_, Some(part)) => listing.parts.entry(part.base).or_default().push(part),
+                (None, None) => {}
+            }
+        }
+
+        listing.segments.sort_unstable();
+        listing.legacy_segments.sort_unstable();
+        for parts in listing.parts.values_mut() {
+            parts.sort_unstable();
+            parts.dedup();
+        }
+        listing
+    }
+
+    /// Returns `None` if a part is missing.
+    pub fn parts_of(&self, base: &BaseName) -> Option<&[PartName]> {
+        let parts = self.parts.get(base)?;
+        let last = parts.last()?;
+        (last.is_last && last.number == parts.len() as u64 - 1).then_some(parts)
+    }
+
+    /// Whether the archive must have had a manifest. Only its first segment is written before.
+    pub fn needs_manifest(&self) -> bool {
+        self.parts.keys().any(|base| !base.is_legacy)
+    }
+
+    pub(crate) fn complete_bases(&self) -> impl Iterator<Item = BaseName> {
+        self.parts.keys().copied().filter(|base| self.parts_of(base).is_some())
+    }
+
+    /// The approximate number of requests that this listing took.
+    pub(crate) fn requests(&self) -> u64 {
+        let names = self.segments.len() + self.legacy_segments.len() + self.parts.values().map(Vec::len).sum::<usize>();
+        (Listing::DIRS.len() + names / NAMES_PER_REQUEST) as u64
+    }
+
+    /// Follows the parents back from `head`, and continues with any earlier segment if one is missing. Oldest first.
+    pub(crate) fn ancestry(&self, head: &SegmentName) -> Vec<SegmentName> {
+        let segments = if head.is_legacy() { &self.legacy_segments } else { &self.segments };
+        let earlier = &segments[..segments.partition_point(|segment| segment.sequence <= head.sequence)];
+        let is_related =
+            |segment: &&SegmentName| segment.archive == head.archive && (head.is_legacy() || segment.timeline == head.timeline);
+
+        let mut ancestry: Vec<SegmentName> = Vec::new();
+        for rivals in earlier.chunk_by(|a, b| a.sequence == b.sequence).rev() {
+            let expected = ancestry.last().map_or(head.id, |child| child.parent);
+            ancestry.extend(rivals.iter().filter(is_related).max_by_key(|segment| segment.id == expected));
+        }
+        ancestry.reverse();
+        ancestry
+    }
+}

@@ -1,0 +1,89 @@
+//! Compares the manifest with a listing, to find lost objects and those that can be deleted.
+
+use super::{Event, Settings};
+use crate::retention::Legacy;
+use crate::{Catalog, Listing, Manifest, Missing};
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+/// The number of backup intervals between two listings, for each request that one takes.
+const INTERVALS_PER_REQUEST: u64 = 5;
+/// Maximum number of deletions in one job, so that a base snapshot does not wait for all.
+const DELETIONS_MAX: usize = 256;
+
+#[derive(Default)]
+pub(super) struct Audit {
+    due_ms: u64,
+    /// The garbage of the last listing. It is deleted if the next one confirms it.
+    doomed: BTreeSet<String>,
+    deletions: Vec<String>,
+    findings: Option<Findings>,
+}
+
+struct Findings {
+    /// The manifest from before the listing.
+    manifest: Manifest,
+    missing: Vec<Missing>,
+    is_head_lost: bool,
+    legacy: Option<Legacy>,
+}
+
+impl Audit {
+    pub(super) fn is_due(&self, now_ms: u64) -> bool {
+        now_ms >= self.due_ms
+    }
+
+    pub(super) fn next_deletions(&mut self) -> Option<Vec<String>> {
+        let count = self.deletions.len().min(DELETIONS_MAX);
+        (count > 0).then(|| self.deletions.drain(..count).collect())
+    }
+
+    pub(super) fn has_deletions(&self) -> bool {
+        !self.deletions.is_empty()
+    }
+
+    /// `manifest` was read before the listing began.
+    pub(super) fn on_listed(&mut self, manifest: Manifest, listing: Listing, settings: &Settings, now_ms: u64) {
+        let pause_min_ms = listing.requests() * settings.interval_ms;
+        self.due_ms = now_ms + (manifest.retention_ms() / 4).clamp(pause_min_ms, pause_min_ms * INTERVALS_PER_REQUEST);
+
+        let garbage = manifest.garbage(&listing);
+        self.deletions = garbage.iter().filter(|name| self.doomed.contains(*name)).cloned().collect();
+        self.doomed = garbage.into_iter().collect();
+
+        let legacy = Legacy::find(&listing);
+        self.findings = Catalog::of_timelines(&manifest, listing).map(|catalog| Findings {
+            missing: catalog.missing_objects().to_vec(),
+            is_head_lost: catalog.unrestorable_end().is_some() && manifest.newest_base().is_some(),
+            legacy,
+            manifest,
+        });
+    }
+
+    /// Adds the findings to the next manifest.
+    pub(super) fn report(&self, manifest: &mut Manifest, events: &mut Vec<Event>) {
+        let Some(findings) = &self.findings else { return };
+        if let Some(legacy) = findings.legacy {
+            manifest.record_legacy(legacy);
+        }
+
+        // What has expired since is no loss.
+        if findings.manifest.bases().next() == manifest.bases().next() {
+            let new = manifest.record_missing(&findings.missing);
+            events.extend(new.into_iter().map(Event::Lost));
+        }
+        if findings.is_head_lost && findings.manifest.newest_base() == manifest.newest_base() {
+            let generation = manifest.newest_base().map_or(0, |base| base.name.generation() + 1);
+            manifest.next_base.generation_min = manifest.next_base.generation_min.max(generation);
+        }
+    }
+
+    pub(super) fn forget_findings(&mut self) {
+        self.findings = None;
+    }
+
+    pub(super) fn has_findings(&self) -> bool {
+        self.findings.is_some()
+    }
+}

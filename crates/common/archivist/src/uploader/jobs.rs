@@ -1,0 +1,218 @@
+//! The long tasks of the lease's holder: base snapshots, hashes, listings and deletions.
+
+use super::audit::Audit;
+use super::draft::{Attachments, Draft};
+use super::{Failure, Job, JobResult, Settings};
+use crate::{BaseName, Manifest};
+use alloc::boxed::Box;
+use alloc::string::String;
+use consensus::Rng;
+
+/// A base snapshot is due after a quarter of the retention, or after this time.
+const BASE_INTERVAL_MS_MAX: u64 = 24 * 3_600_000;
+/// The number of leases after which another member's claim on the next base snapshot lapses.
+const CLAIM_LEASES: u64 = 4;
+/// The pause after a hash, as a multiple of its duration.
+const HASH_PAUSE_FACTOR: u64 = 100;
+/// The pause after a failed job doubles this many times, from half an interval.
+const RETRY_DOUBLINGS_MAX: u32 = 5;
+
+pub(super) struct Jobs {
+    settings: Settings,
+    process: u64,
+    /// The job, and when it began.
+    running: Option<(Running, u64)>,
+    /// The id of the timeline that the results belong to.
+    timeline: u64,
+    attachments: Attachments,
+    /// The point of the last hash, and the earliest time of the next.
+    hashed: Option<(u64, u64)>,
+    audit: Audit,
+    /// Whether the latest draft has the audit's findings.
+    has_drafted_findings: bool,
+    base_retry: Retry,
+    audit_retry: Retry,
+}
+
+enum Running {
+    Base,
+    Hash {
+        point: u64,
+    },
+    List(Box<Manifest>),
+    Delete,
+    /// Its timeline has ended.
+    Obsolete,
+}
+
+#[derive(Default)]
+struct Retry {
+    failure: Option<(Failure, u64)>,
+    attempts: u32,
+    due_ms: u64,
+}
+
+impl Jobs {
+    pub(super) fn new(settings: Settings, process: u64) -> Jobs {
+        Jobs {
+            settings,
+            process,
+            running: None,
+            timeline: 0,
+            attachments: Attachments::default(),
+            hashed: None,
+            audit: Audit::default(),
+            has_drafted_findings: false,
+            base_retry: Retry::default(),
+            audit_retry: Retry::default(),
+        }
+    }
+
+    /// The holder's next job.
+    pub(super) fn start(&mut self, manifest: &Manifest, rng: &mut Rng, now_ms: u64) -> Option<Job> {
+        if self.running.is_some() || self.attachments.base.is_some() {
+            return None;
+        }
+
+        if self.has_claim(manifest) && now_ms >= self.base_retry.due_ms {
+            self.running = Some((Running::Base, now_ms));
+            return Some(Job::Base { id: BaseName::new_id(manifest.generation, rng.draw()) });
+        }
+
+        let point = manifest.head()?.end.point;
+        if self.attachments.hash.is_none() && self.hashed.is_none_or(|(hashed, due_ms)| hashed < point && due_ms <= now_ms) {
+            self.running = Some((Running::Hash { point }, now_ms));
+            return Some(Job::Hash);
+        }
+        self.start_audit(|| manifest.clone(), now_ms)
+    }
+
+    pub(super) fn start_audit(&mut self, manifest: impl FnOnce() -> Manifest, now_ms: u64) -> Option<Job> {
+        if self.running.is_some() || now_ms < self.audit_retry.due_ms {
+            return None;
+        }
+
+        let (running, job) = match self.audit.next_deletions() {
+            Some(names) => (Running::Delete, Job::Delete(names)),
+            None if self.audit.is_due(now_ms) => (Running::List(Box::new(manifest())), Job::List),
+            None => return None,
+        };
+        self.running = Some((running, now_ms));
+        Some(job)
+    }
+
+    pub(super) fn on_result(&mut self, result: JobResult, now_ms: u64) {
+        let (running, started_ms) = self.running.take().expect("a job is running");
+        let interval_ms = self.settings.interval_ms;
+        match (running, result) {
+            (Running::Base, JobResult::Base { name, bytes }) => {
+                self.attachments.base = Some((name, bytes));
+                self.base_retry = Retry::default();
+                self.hashed = None;
+            }
+            (Running::Base, JobResult::Failed(error)) => self.base_retry.on_failure(error, interval_ms, now_ms),
+            (Running::Hash { point }, result) => {
+                let hash = if let JobResult::Hash(hash) = result { hash } else { None };
+                let pause_ms = interval_ms.max((now_ms - started_ms) * HASH_PAUSE_FACTOR);
+                self.attachments.hash = hash;
+                self.hashed = Some((hash.map_or(point, |hash| hash.point), now_ms + pause_ms));
+            }
+            (Running::List(manifest), JobResult::Listed(listing)) => {
+                self.audit.on_listed(*manifest, listing, &self.settings, now_ms);
+                self.has_drafted_findings = false;
+                if !self.audit.has_deletions() {
+                    self.audit_retry = Retry::default();
+                }
+            }
+            (Running::Delete, JobResult::Deleted) => self.audit_retry = Retry::default(),
+            (Running::List(_) | Running::Delete, JobResult::Failed(error)) => {
+                self.audit_retry.on_failure(error, interval_ms, now_ms);
+            }
+            _ => {}
+        }
+    }
+
+    /// Drops the results that `manifest` has, or has no use for.
+    pub(super) fn on_manifest(&mut self, manifest: &Manifest) {
+        if self.timeline != manifest.timeline_id() {
+            self.reset();
+            self.timeline = manifest.timeline_id();
+        }
+
+        let newest = manifest.newest_base().map(|base| base.name);
+        self.attachments.base.take_if(|(base, _)| newest.is_some_and(|it| base.id <= it.id || base.position < it.position));
+        if !is_base_due(manifest) {
+            self.base_retry = Retry::default();
+        }
+        if manifest.lease.holder != self.process {
+            self.attachments.hash = None;
+            self.audit.forget_findings();
+        }
+    }
+
+    /// Forgets everything about the archive, which is no longer what it was.
+    pub(super) fn reset(&mut self) {
+        let running = self.running.take().map(|(_, started_ms)| (Running::Obsolete, started_ms));
+        *self = Jobs { running, timeline: self.timeline, ..Jobs::new(self.settings, self.process) };
+    }
+
+    pub(super) fn attachments(&self) -> Attachments {
+        self.attachments
+    }
+
+    /// Adds the audit's findings, and claims the next base snapshot if it is due.
+    pub(super) fn complete(&mut self, draft: &mut Draft) {
+        let manifest = &mut draft.manifest;
+        self.audit.report(manifest, &mut draft.events);
+        self.has_drafted_findings = self.audit.has_findings();
+
+        let lapse_ms = CLAIM_LEASES * manifest.lease.duration_ms;
+        let age_ms = manifest.age_ms;
+        manifest.next_base.claim.take_if(|(process, claimed_ms)| *process == self.process || *claimed_ms + lapse_ms < age_ms);
+        if is_base_due(manifest) && draft.view.now.monotonic_ms >= self.base_retry.due_ms {
+            manifest.next_base.claim.get_or_insert((self.process, age_ms));
+        }
+    }
+
+    /// The latest draft was written.
+    pub(super) fn on_committed(&mut self, added_hash: bool) {
+        self.attachments.hash.take_if(|_| added_hash);
+        if self.has_drafted_findings {
+            self.audit.forget_findings();
+        }
+    }
+
+    /// Whether a member that has lost the lease takes it back, so that its base snapshot is not wasted.
+    pub(super) fn needs_lease(&self, manifest: &Manifest) -> bool {
+        self.attachments.base.is_some() || self.has_claim(manifest)
+    }
+
+    pub(super) fn is_base_failing(&self) -> bool {
+        self.base_retry.failure.is_some()
+    }
+
+    pub(super) fn failures(&self, is_holder: bool) -> impl Iterator<Item = &(Failure, u64)> {
+        self.base_retry.failure.iter().chain(self.audit_retry.failure.iter().filter(move |_| is_holder))
+    }
+
+    fn has_claim(&self, manifest: &Manifest) -> bool {
+        manifest.next_base.claim.is_some_and(|(process, _)| process == self.process)
+    }
+}
+
+impl Retry {
+    fn on_failure(&mut self, error: String, interval_ms: u64, now_ms: u64) {
+        let since_ms = self.failure.as_ref().map_or(now_ms, |(_, since_ms)| *since_ms);
+        self.failure = Some((Failure::Io(error), since_ms));
+        self.due_ms = now_ms + (interval_ms << self.attempts) / 2;
+        self.attempts = (self.attempts + 1).min(RETRY_DOUBLINGS_MAX);
+    }
+}
+
+fn is_base_due(manifest: &Manifest) -> bool {
+    let next = manifest.next_base;
+    let interval_ms = (manifest.retention_ms() / 4).min(BASE_INTERVAL_MS_MAX);
+    manifest.newest_base().is_none_or(|base| {
+        base.name.generation() < next.generation_min || next.log_bytes_left == 0 || base.age_ms + interval_ms <= manifest.age_ms
+    })
+}

@@ -1,0 +1,75 @@
+//! A member's state at one moment, and how its log relates to the archive.
+
+use super::{LogLookup, Member};
+use crate::{Manifest, Now, Progress};
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use consensus::{Entry, Position};
+
+pub(super) struct View {
+    pub(super) now: Now,
+    pub(super) progress: Progress,
+    pub(super) applied: Position,
+    pub(super) point: u64,
+    /// The last applied entry with data, unless the log starts after it.
+    pub(super) last: Option<Entry>,
+    pub(super) site: BTreeSet<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Relation {
+    /// The archive has no segment.
+    Empty,
+    /// The log has the archive's last entry.
+    Matches,
+    /// The log starts directly after that entry's position.
+    Adjoins,
+    /// The log starts later.
+    Compacted,
+    /// The member has not applied that position.
+    Behind,
+    /// The cluster has not committed that entry.
+    Diverged,
+}
+
+impl View {
+    /// `progress` was taken from the member at `now`. Returns `None` until the member's log has its applied position: an entry is
+    /// applied once a quorum has it, and until then this log may have uncommitted entries before it.
+    pub(super) fn new(member: &impl Member, progress: &Progress, now: Now) -> Result<Option<View>, String> {
+        let Some((applied, point)) = progress.applied() else { return Ok(None) };
+        let last = match member.find(applied)? {
+            LogLookup::Found(last) => Some(last),
+            LogLookup::Start => None,
+            LogLookup::Compacted | LogLookup::Absent => return Ok(None),
+        };
+        Ok(member.site().map(|site| View { now, progress: progress.clone(), applied, point, last, site }))
+    }
+
+    pub(super) fn relate(&self, member: &impl Member, manifest: &Manifest) -> Result<Relation, String> {
+        let Some(head) = manifest.head() else { return Ok(Relation::Empty) };
+        if head.last > self.applied {
+            return Ok(Relation::Behind);
+        }
+
+        Ok(match member.find(head.last)? {
+            LogLookup::Found(entry) if entry.position == head.last && checksum(&entry) == head.last_checksum => Relation::Matches,
+            LogLookup::Found(_) | LogLookup::Absent => Relation::Diverged,
+            LogLookup::Start => Relation::Adjoins,
+            LogLookup::Compacted => Relation::Compacted,
+        })
+    }
+
+    /// Whether the member has applied no write that the archive lacks.
+    pub(super) fn is_archived(&self, manifest: &Manifest, relation: Relation) -> bool {
+        let Some(head) = manifest.head() else { return self.last.is_none() };
+        match relation {
+            Relation::Matches | Relation::Adjoins => self.last.as_ref().is_none_or(|last| last.position == head.last),
+            Relation::Compacted => self.last.is_none() && self.point == head.end.point,
+            Relation::Empty | Relation::Behind | Relation::Diverged => false,
+        }
+    }
+}
+
+pub(super) fn checksum(entry: &Entry) -> u32 {
+    crc32c::crc32c(&entry.data)
+}
