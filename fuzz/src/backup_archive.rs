@@ -1,8 +1,9 @@
-//! The archive of a continuous backup. The input is the name of an object, and a segment that gets a valid checksum.
+//! The archive of a continuous backup. The input is the name of an object, and a segment or manifest that gets a valid checksum.
 
-use archive::{Catalog, Loader, Machine, Result, StateHash, Store, Target};
+use archive::{Contents, Loader, Machine, Result, StateHash, Store, Target, Version};
 use bytes::Bytes;
 use consensus::Entry;
+use std::ops::RangeInclusive;
 
 const BASE: &str = "base/000000000001-1-1-1/000000.end";
 const SEGMENTS: [&str; 2] =
@@ -15,7 +16,7 @@ struct Counter(u64);
 
 pub(crate) fn run(data: &[u8]) {
     let store = OneSegment(data);
-    let catalog = Catalog::read(&store).expect("the store does not fail").expect("the archive is not empty");
+    let Some(Contents { catalog, .. }) = Contents::read(&store).expect("the store does not fail") else { return };
     let _ = (catalog.ranges(), catalog.missing_objects(), archive::verify(&store, &catalog, &mut Counter(0)));
     for target in [Target::Time(5), Target::Point(2), Target::Latest] {
         let _ = archive::restore(&store, &catalog, target, &mut Counter(0));
@@ -28,7 +29,7 @@ pub(crate) fn examples() -> Vec<Vec<u8>> {
     let segment =
         [&one[..], &numbers(&[1, 2, 2, 3, 3]), &one, &numbers(&[2, 0, 2]), &one, &numbers(&[1, 2]), &[0], &one, b"x"].concat();
     let store = OneSegment(&segment);
-    let catalog = Catalog::read(&store).ok().flatten().expect("the names are valid");
+    let catalog = Contents::read(&store).ok().flatten().expect("the names are valid").catalog;
     assert_eq!(archive::verify(&store, &catalog, &mut Counter(0)).expect("the store does not fail")[0].result, Ok(Some(2)));
     vec![segment, BASE.into(), SEGMENTS[1].into()]
 }
@@ -44,7 +45,19 @@ impl Store for OneSegment<'_> {
         Ok(Some([&body[..], &checksum.to_le_bytes()].concat().into()))
     }
 
-    fn list(&self, dir: &str, _: &str) -> Result<Vec<String>> {
+    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>> {
+        Ok(self.get(name)?.map(|object| (object, Version(String::new()))))
+    }
+
+    fn put_if(&self, _: &str, _: Bytes, _: Option<&Version>) -> Result<Option<Version>> {
+        unreachable!("a restore only reads")
+    }
+
+    fn clock_ms(&self) -> Option<RangeInclusive<u64>> {
+        None
+    }
+
+    fn list(&self, dir: &str) -> Result<Vec<String>> {
         let names = [BASE, SEGMENTS[0], SEGMENTS[1], &String::from_utf8_lossy(self.0)].map(str::to_owned);
         Ok(names.into_iter().filter(|name| name.starts_with(dir)).collect())
     }

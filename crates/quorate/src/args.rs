@@ -55,7 +55,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: Box<zookeeper_client::ZkSubcommand>,
     },
-    /// List, verify and restore the archive of a continuous backup
+    /// Verify and restore a continuous backup, or recover deleted data from it
     Backup {
         #[command(subcommand)]
         action: backup::BackupCommand,

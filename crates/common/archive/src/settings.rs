@@ -1,7 +1,8 @@
 //! The settings of a member's backup.
 
 use crate::{Location, Result};
-use jiff::{Span, SpanRelativeTo};
+use jiff::{Span, SpanRelativeTo, SpanRound, Unit};
+use std::fmt;
 use std::time::Duration;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,6 +38,19 @@ impl BackupSettings {
     }
 }
 
+impl fmt::Display for BackupSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, interval {}, retention {}", self.location, format_duration(self.interval), format_duration(self.retention))
+    }
+}
+
+/// Formats a duration so that [`parse_duration`] accepts it.
+pub fn format_duration(duration: Duration) -> String {
+    let in_days = SpanRound::new().largest(Unit::Day).days_are_24_hours();
+    let span = Span::try_from(duration).and_then(|span| span.round(in_days));
+    span.map_or_else(|_| format!("{}s", duration.as_secs()), |span| format!("{span:#}"))
+}
+
 /// Parses a duration such as `90s`, `1h30m` or `7 days`. A day has 24 hours.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let span: Span = text.trim().parse().ok()?;
@@ -56,6 +70,7 @@ mod tests {
         assert_eq!(parse("", "10s", "7d"), Ok(None));
         let settings = parse("/backup", "1m30s", "2 days").unwrap().unwrap();
         assert_eq!((settings.interval.as_secs(), settings.retention.as_secs()), (90, 2 * 86_400));
+        assert_eq!(settings.to_string(), "/backup, interval 1m 30s, retention 2d");
         assert!(parse("", "5s", "7d").unwrap_err().contains("no effect without url"));
         for (interval, retention) in [("10", "7d"), ("0s", "7d"), ("10s", "-1h"), ("10s", "1 month"), ("2h", "7d")] {
             assert!(parse("/backup", interval, retention).is_err(), "{interval} {retention}");

@@ -37,8 +37,8 @@ pub trait Store: Send + Sync {
 
     fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>>;
 
-    /// Lists the objects below a top-level directory whose names sort after `after`, in any order.
-    fn list(&self, dir: &str, after: &str) -> Result<Vec<String>>;
+    /// Lists the objects below a top-level directory, in any order.
+    fn list(&self, dir: &str) -> Result<Vec<String>>;
 
     /// Succeeds if the object does not exist.
     fn delete(&self, name: &str) -> Result<()>;

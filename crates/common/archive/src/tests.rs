@@ -1,6 +1,5 @@
 //! Members with real threads and a real directory, on a log in memory. Entry `n` has revision `n`.
 
-use crate::name::{BASE_DIR, LOG_DIR, SegmentName};
 use crate::*;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
@@ -10,6 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use tempfile::TempDir;
+
+const LOG_DIR: &str = "segments";
+const BASE_DIR: &str = "snapshots";
 
 type Log = Arc<Mutex<Vec<Bytes>>>;
 
@@ -44,6 +46,14 @@ fn entry(log: &[Bytes], index: u64) -> Entry {
 impl Source for FakeSource {
     fn product(&self) -> Product {
         Product::Etcd
+    }
+
+    fn addresses(&self) -> Option<Vec<String>> {
+        Some(vec!["host:2380".to_owned()])
+    }
+
+    fn sync(&self) -> Option<Position> {
+        Some(Position::new(1, self.log.lock().unwrap().len() as u64))
     }
 
     fn find(&self, position: Position) -> Result<LogLookup> {
@@ -121,18 +131,6 @@ impl Cluster {
         cluster
     }
 
-    /// A cluster with the same log and the same archive, but not the members' files.
-    fn restored_copy(&self) -> Cluster {
-        let log = Arc::new(Mutex::new(self.log.lock().unwrap().clone()));
-        Cluster {
-            dir: TempDir::new().unwrap(),
-            archive: self.archive.clone(),
-            retention: self.retention,
-            log,
-            members: Vec::new(),
-        }
-    }
-
     fn member(&self, number: usize) -> Member {
         let location = Location::Directory(self.archive.clone());
         let backup = Backup::new(BackupSettings { location, interval: Duration::from_millis(100), retention: self.retention });
@@ -159,7 +157,7 @@ impl Cluster {
     }
 
     fn catalog(&self) -> Option<Catalog> {
-        Catalog::read(&*Location::Directory(self.archive.clone()).open().ok()?).unwrap()
+        Some(Contents::read(&*Location::Directory(self.archive.clone()).open().ok()?).unwrap()?.catalog)
     }
 
     fn wait_archived(&self) {
@@ -185,7 +183,7 @@ impl Cluster {
     }
 
     fn objects(&self, dir: &str) -> Vec<PathBuf> {
-        let mut names = self.store().list(dir, "").unwrap();
+        let mut names = self.store().list(dir).unwrap();
         names.sort();
         names.iter().map(|name| self.archive.join(name)).collect()
     }
@@ -290,25 +288,6 @@ fn outage_leaves_a_gap_only_if_every_log_has_moved_on() {
 }
 
 #[test]
-fn restored_copy_cannot_continue_the_archive() {
-    // It has no log for its snapshot, another log, or a shorter one.
-    for (log_base, own_writes) in [(9, 10), (12, 10), (0, 10), (0, 0)] {
-        let mut cluster = Cluster::start(1, LONG);
-        let mut copy = cluster.restored_copy();
-        cluster.write(8);
-        cluster.wait_archived();
-        cluster.members.clear();
-        copy.members.push(Some(copy.member(0)));
-        copy.members[0].as_ref().unwrap().log_base.store(log_base, SeqCst);
-        let (length, different) = (1 + own_writes * 2, Bytes::from_static(b"different"));
-        copy.log.lock().unwrap().resize(length, different);
-        copy.write(0);
-        wait("the archive is rejected", || copy.members[0].as_ref().unwrap().backup.facts().is_failing);
-        assert_eq!(cluster.restore(Target::Latest), Ok(9));
-    }
-}
-
-#[test]
 fn damage_is_an_error_that_names_the_nearest_point() {
     let mut cluster = Cluster::start(1, LONG);
     cluster.write(30);
@@ -343,54 +322,45 @@ fn lost_base_snapshot_is_replaced() {
 }
 
 #[test]
-fn retention_keeps_what_each_retained_point_needs() {
+fn retention_deletes_objects_while_a_reader_sees_no_damage() {
     let mut cluster = Cluster::start(1, Duration::from_secs(1));
-    wait("old points expire", || {
+    let oldest = [cluster.objects(BASE_DIR).remove(0), cluster.objects(LOG_DIR).remove(0)];
+    wait("the oldest objects are deleted", || {
         cluster.write(1);
-        cluster.catalog().unwrap().ranges()[0].first.point > 1
+        assert_eq!(cluster.catalog().unwrap().missing_objects(), []);
+        oldest.iter().all(|path| !path.exists())
     });
+
     cluster.wait_archived();
-    // Whatever the limit, and wherever the deletion is interrupted.
     cluster.members.clear();
-    let copy = Cluster { archive: cluster.dir.path().join("copy"), log: cluster.log.clone(), ..cluster.restored_copy() };
-    fs::rename(&cluster.archive, &copy.archive).unwrap();
-    let range = *copy.catalog().unwrap().ranges().last().unwrap();
-    let middle_ms = range.first.time_ms.midpoint(range.last.time_ms);
-    let expected = copy.restore(Target::Time(middle_ms)).unwrap();
-    for (oldest_ms, target, expected) in
-        [(middle_ms, Target::Time(middle_ms), expected), (u64::MAX, Target::Latest, copy.revision())]
-    {
-        for name in copy.catalog().unwrap().expired(oldest_ms) {
-            copy.store().delete(&name).unwrap();
-            assert_eq!(copy.restore(target), Ok(expected));
-            assert_eq!(copy.catalog().unwrap().missing_objects(), [""; 0]);
-        }
-    }
-    assert_eq!(copy.catalog().unwrap().ranges().iter().map(|range| range.base_snapshots).collect::<Vec<_>>(), [1]);
+    assert_eq!(cluster.restore(Target::Latest), Ok(cluster.revision()));
 }
 
 #[test]
-fn segment_that_arrives_after_retention_is_no_gap() {
-    // Without writes, the late segment fits the remaining base snapshot too.
-    for writes in [0, 5] {
-        let mut cluster = Cluster::start(1, Duration::from_secs(8));
-        let early = cluster.catalog().unwrap().runs[0].last();
-        cluster.write(writes);
-        wait("a later base snapshot", || {
-            let catalog = cluster.catalog().unwrap();
-            catalog.expired(u64::MAX).iter().filter_map(|name| SegmentName::parse(name)).any(|it| it.sequence > early.sequence)
-        });
-        cluster.wait_archived();
-        cluster.members.clear();
-        cluster.catalog().unwrap().expired(u64::MAX).iter().for_each(|name| cluster.store().delete(name).unwrap());
+fn revisions_stay_restorable_without_the_manifest() {
+    let mut cluster = Cluster::start(1, LONG);
+    cluster.write(30);
+    cluster.wait_archived();
+    cluster.members.clear();
 
-        let late = SegmentName { id: early.id + 1, ..early }.to_string();
-        cluster.store().put(&late, Bytes::new()).unwrap();
-        let catalog = cluster.catalog().unwrap();
-        assert_eq!(catalog.missing_objects(), [""; 0]);
-        assert_eq!(catalog.ranges().iter().map(|range| range.follows_missing_object).collect::<Vec<_>>(), [false]);
-        assert!(catalog.expired(0).contains(&late));
-        assert_eq!(cluster.restore(Target::Latest), Ok(cluster.revision()));
+    let manifest = cluster.archive.join(Manifest::NAME);
+    for damage in [flip_bit, |path: &Path| fs::remove_file(path).unwrap()] {
+        damage(&manifest);
+        assert!(Contents::read(&*cluster.store()).unwrap().unwrap().is_manifest_lost);
+        assert_eq!(cluster.restore(Target::Point(12)), Ok(12));
+        assert_eq!(cluster.restore(Target::Latest), Ok(31));
+    }
+}
+
+#[test]
+fn objects_are_compressed() {
+    let dir = TempDir::new().unwrap();
+    let store = Location::Directory(dir.path().to_owned()).open().unwrap();
+    for payload in [vec![0; 1 << 20], b"/registry/pods/default/".repeat(1000)] {
+        let object = format::encode_object("name", &payload);
+        assert!(object.len() < payload.len() / 10);
+        store.put("name", object).unwrap();
+        assert_eq!(format::read_payload(&*store, "name").unwrap(), payload);
     }
 }
 
@@ -403,28 +373,10 @@ fn stopping_member_uploads_its_last_writes() {
 }
 
 #[test]
-fn copied_directory_stays_rejected_after_its_log_has_passed_the_archive() {
-    let mut cluster = Cluster::start(1, LONG);
-    let mut copy = cluster.restored_copy();
-    fs::copy(cluster.dir.path().join("m0"), copy.dir.path().join("m0")).unwrap();
-    cluster.write(8);
-    cluster.wait_archived();
-    cluster.members.clear();
-    copy.members.push(Some(copy.member(0)));
-    copy.write(0);
-    let backup = copy.members[0].as_ref().unwrap().backup.clone();
-    wait("the archive is rejected", || backup.facts().is_failing);
-    copy.members[0].as_ref().unwrap().log_base.store(20, SeqCst);
-    copy.write(30);
-    wait("a gap would be overdue", || backup.facts().lag_ms > 1500);
-    assert_eq!(cluster.restore(Target::Latest), Ok(9));
-}
-
-#[test]
 fn base_snapshot_after_a_damaged_segment_is_restorable() {
     let mut cluster = Cluster::start(1, Duration::from_secs(8));
     cluster.write(5);
-    wait("another base snapshot", || cluster.catalog().unwrap().runs[0].bases.last().unwrap().moment.point == 6);
+    wait("another base snapshot", || cluster.catalog().unwrap().runs()[0].bases.last().unwrap().moment.point == 6);
     cluster.members.clear();
     cluster.objects(LOG_DIR).iter().for_each(|segment| flip_bit(segment));
     assert_eq!(cluster.restore(Target::Point(6)), Ok(6));

@@ -1,37 +1,43 @@
-//! A member's part in the backup. The replica only records when it has applied what. Another thread reads the entries from the
-//! member's log, so the archive delays no write, and a restart leaves no gap.
+//! A member's threads. The replica only records when it has applied what. The entries are read from the member's log, so the archive
+//! delays no write, and a restart leaves no gap.
 //!
-//! | module | responsibility |
+//! | thread | work |
 //! |---|---|
-//! | `timeline` | the applied positions that are not known to be archived, with their times |
-//! | `turn` | when a member contacts the archive, and when it takes over from another |
-//! | `uploader` | appends segments |
-//! | `jobs` | base snapshots, hashes and retention, on a second thread |
-//! | `known` | the archive that this member has found to match its log |
+//! | `backup` | `runner` performs the uploader's requests |
+//! | `backup-job` | `jobs`: base snapshots, hashes, listings and deletions |
+//! | `backup-sync` | repeats [`Source::sync`], even while the archive hangs |
 
 mod jobs;
-mod known;
-mod timeline;
-mod turn;
-mod uploader;
+mod member;
+mod report;
+mod runner;
 
-use crate::{BackupSettings, Product, Result, StateHash};
+use crate::{BackupSettings, Result};
+use archivist::{Failure, LogLookup, Now, Product, Progress, StateHash, Status};
 use bytes::Bytes;
 use consensus::{Entry, Position};
 use health::BackupFacts;
+use runner::Runner;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
-use std::thread::Thread;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use timeline::Timeline;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
+use std::thread::{self, Thread};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use tracing::{info, warn};
-use uploader::Uploader;
+
+/// Timeout for the last upload of a stopping member. The archive may hang.
+const LAST_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member's log and state machine. Every call may block.
 pub trait Source: Send + Sync + 'static {
     fn product(&self) -> Product;
+
+    /// Texts that the members of a cluster share, and a copy at other addresses does not. `None` if they are not known yet.
+    fn addresses(&self) -> Option<Vec<String>>;
+
+    /// Waits until the member has applied everything that was committed before the call, and returns its position.
+    fn sync(&self) -> Option<Position>;
 
     fn find(&self, position: Position) -> Result<LogLookup>;
 
@@ -45,18 +51,6 @@ pub trait Source: Send + Sync + 'static {
     fn hash(&self) -> Option<StateHash>;
 }
 
-/// What a log has at a position.
-pub enum LogLookup {
-    /// The log has the position. This is its last entry with data at or before it.
-    Found(Entry),
-    /// The log continues from the position, but has no entry with data up to it.
-    Start,
-    /// The log starts later.
-    Compacted,
-    /// The log ends earlier, or has another entry instead.
-    Absent,
-}
-
 pub struct BaseSnapshot {
     pub position: Position,
     /// The revision or the zxid.
@@ -64,6 +58,7 @@ pub struct BaseSnapshot {
     pub chunks: Box<dyn Iterator<Item = Result<Bytes>>>,
 }
 
+#[derive(Clone)]
 pub struct MemberDirs {
     /// The file in which the member remembers its archive.
     pub state_file: PathBuf,
@@ -78,33 +73,18 @@ pub struct Backup(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     settings: BackupSettings,
-    state: Mutex<State>,
+    /// The origin of the monotonic clock.
+    created_at: Instant,
+    stopped_at: OnceLock<Instant>,
+    progress: Mutex<Progress>,
+    status: Mutex<Status>,
 }
-
-#[derive(Debug, Default)]
-struct State {
-    timeline: Timeline,
-    /// The last entry of the archive, once it is known.
-    archived: Option<Position>,
-    /// Whether the archive belongs to another cluster, so that the log need not be kept for it.
-    is_rejected: bool,
-    /// The time of the newest archived write.
-    written_ms: Option<u64>,
-    /// Since when the archive has had no base snapshot for its last segments.
-    lacks_base_since_ms: Option<u64>,
-    /// Since when the uploads of segments, and the jobs, have failed.
-    failing_since_ms: [Option<u64>; 2],
-    is_stopped: bool,
-}
-
-/// How long a stopping member waits for its last upload. The archive may hang.
-const LAST_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Uploads the last writes and stops the backup when it is dropped.
 pub struct BackupGuard {
     backup: Backup,
-    thread: Thread,
-    /// Disconnected when the thread ends.
+    threads: Vec<Thread>,
+    /// Disconnected when the uploader ends.
     ended: mpsc::Receiver<()>,
 }
 
@@ -116,7 +96,13 @@ pub struct Recorder {
 
 impl Backup {
     pub fn new(settings: BackupSettings) -> Backup {
-        Backup(Arc::new(Shared { settings, state: Mutex::default() }))
+        Backup(Arc::new(Shared {
+            settings,
+            created_at: Instant::now(),
+            stopped_at: OnceLock::new(),
+            progress: Mutex::default(),
+            status: Mutex::new(Status { needed_from: Some(Position::ZERO), ..Status::default() }),
+        }))
     }
 
     pub fn recorder(&self) -> Recorder {
@@ -124,72 +110,126 @@ impl Backup {
     }
 
     pub fn start(&self, source: impl Source, dirs: MemberDirs) -> io::Result<BackupGuard> {
-        let (backup, source) = (self.clone(), Arc::new(source));
         info!(archive = %self.settings().location, "continuous backup is enabled");
+        let source: Arc<dyn Source> = Arc::new(source);
         let (running, ended) = mpsc::channel();
-        let thread = std::thread::Builder::new().name("backup".to_owned()).spawn(move || {
-            let (mut uploader, _running) = (Uploader::new(backup.clone(), source, dirs), running);
-            while !backup.state().is_stopped {
-                let result = without_panic(|| uploader.step(Instant::now()));
-                std::thread::park_timeout(uploader.pause_after(result));
-            }
-            if let Err(error) = without_panic(|| uploader.finish()) {
-                warn!(error, "the last writes are not archived until a member runs again");
-            }
+        let mut guard = BackupGuard { backup: self.clone(), threads: Vec::new(), ended };
+
+        guard.spawn("backup", source.clone(), move |backup, source| {
+            let _running = running;
+            backup.upload(&source, &dirs);
         })?;
-        Ok(BackupGuard { backup: self.clone(), thread: thread.thread().clone(), ended })
+        guard.spawn("backup-sync", source, |backup, source| backup.repeat_syncs(&*source))?;
+        Ok(guard)
     }
 
     /// The first entry that the member should keep in its log for the backup.
     pub fn needed_from(&self) -> Option<Position> {
-        let state = self.state();
-        (!state.is_rejected).then(|| state.archived.unwrap_or(Position::ZERO))
+        self.status().needed_from
     }
 
     pub fn facts(&self) -> BackupFacts {
-        let (state, now_ms) = (self.state(), now_ms());
-        let interval_ms = u64::try_from(self.settings().interval.as_millis()).unwrap_or(u64::MAX);
-        let age = |times: [Option<u64>; 2]| times.into_iter().flatten().min().map(|since_ms| now_ms.saturating_sub(since_ms));
+        let now = self.now();
+        let status = self.status().clone();
+        let interval_ms = millis(self.settings().interval);
         BackupFacts {
-            newest_write_age_ms: state.written_ms.map(|written_ms| now_ms.saturating_sub(written_ms)),
-            lag_ms: age([state.timeline.oldest_ms(), state.lacks_base_since_ms]).unwrap_or(0),
+            newest_write_age_ms: status.written_ms.map(|written_ms| now.wall_ms.saturating_sub(written_ms)),
+            lag_ms: status.lag_ms(&self.progress(), now),
             interval_ms,
-            is_failing: age(state.failing_since_ms).is_some_and(|age_ms| age_ms >= interval_ms),
+            is_failing: status.is_failing(interval_ms, now),
         }
+    }
+
+    fn upload(&self, source: &Arc<dyn Source>, dirs: &MemberDirs) {
+        let run = || {
+            Runner::new(self.clone(), source.clone(), dirs.clone()).run();
+            Ok(())
+        };
+        while let Err(error) = without_panic(run) {
+            self.status().failure = Some((Failure::Io(error), 0));
+            if self.is_stopping() {
+                return;
+            }
+            thread::park_timeout(self.settings().interval);
+        }
+    }
+
+    fn repeat_syncs(&self, source: &dyn Source) {
+        let interval_ms = Progress::sync_interval_ms(millis(self.settings().interval));
+        while !self.is_stopping() {
+            let started = self.now();
+            if let Some(position) = source.sync() {
+                self.progress().record_sync(position, started, self.now());
+            }
+
+            let pause_ms = (started.monotonic_ms + interval_ms).saturating_sub(self.now().monotonic_ms);
+            thread::park_timeout(Duration::from_millis(pause_ms));
+        }
+    }
+
+    fn now(&self) -> Now {
+        Now { monotonic_ms: millis(self.0.created_at.elapsed()), wall_ms: millis(UNIX_EPOCH.elapsed().unwrap_or_default()) }
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.0.stopped_at.get().is_some()
+    }
+
+    /// Whether the member no longer waits for its last upload.
+    fn is_abandoned(&self) -> bool {
+        self.0.stopped_at.get().is_some_and(|stopped_at| stopped_at.elapsed() >= LAST_UPLOAD_TIMEOUT)
     }
 
     fn settings(&self) -> &BackupSettings {
         &self.0.settings
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.0.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn status(&self) -> MutexGuard<'_, Status> {
+        self.0.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl BackupGuard {
+    fn spawn(
+        &mut self,
+        name: &str,
+        source: Arc<dyn Source>,
+        work: impl FnOnce(Backup, Arc<dyn Source>) + Send + 'static,
+    ) -> io::Result<()> {
+        let backup = self.backup.clone();
+        let handle = thread::Builder::new().name(name.to_owned()).spawn(|| work(backup, source))?;
+        self.threads.push(handle.thread().clone());
+        Ok(())
     }
 }
 
 impl Drop for BackupGuard {
     fn drop(&mut self) {
-        self.backup.state().is_stopped = true;
-        self.thread.unpark();
-        let _ = self.ended.recv_timeout(LAST_UPLOAD_TIMEOUT);
+        self.backup.0.stopped_at.get_or_init(Instant::now);
+        self.threads.iter().for_each(Thread::unpark);
+        if self.ended.recv_timeout(LAST_UPLOAD_TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
+            warn!("the backup's last upload has timed out; the last writes are archived once a member runs");
+        }
     }
 }
 
 impl Recorder {
-    /// Records that the replica has not run for this time, so that it applies the next writes late.
-    pub fn record_pause(&mut self, duration: Duration) {
-        let since_ms = now_ms().saturating_sub(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
-        self.backup.state().timeline.record(None, since_ms);
-        self.last = None;
-    }
-
-    /// Records the applied position with its revision or zxid. `None` while the member has no leader or is catching up.
+    /// Records the applied position with its revision or zxid. `None` while the member has no leader or does not serve.
     pub fn record(&mut self, applied: Option<(Position, u64)>) {
         let position = applied.map(|(position, _)| position);
         if std::mem::replace(&mut self.last, position) != position {
-            self.backup.state().timeline.record(applied, now_ms());
+            self.backup.progress().record(applied, self.backup.now());
         }
     }
+}
+
+/// Like [`Backup::needed_from`], from a member's state file. The result may be some minutes old.
+pub fn needed_from_file(state_file: &Path) -> Option<Position> {
+    runner::read_memory(state_file).archived()
 }
 
 /// A panic in a library must neither stop the member nor end its backup.
@@ -197,6 +237,6 @@ fn without_panic<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err("the backup panicked".to_owned()))
 }
 
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,20 +1,32 @@
 //! The command line of `quorate backup`.
 
+use crate::RecoverArgs;
 use archive::{Product, Result, Target};
 use clap::{Args, Subcommand};
 use etcd_client::OutputArgs;
 use jiff::Timestamp;
 use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum BackupCommand {
     /// List the restorable ranges of time and of revisions or zxids, and the gaps between them
     List(ArchiveArgs),
     /// Replay the archive, and compare the state's hash with the one that the cluster recorded
-    #[command(after_help = "Exit status: 0 if the archive is intact, 1 if it is damaged, 2 if it could not be checked.")]
-    Verify(ArchiveArgs),
+    #[command(
+        after_help = "Exit status: 0 if the archive is intact, 1 if it is damaged or too old, 2 if it could not be checked."
+    )]
+    Verify(VerifyArgs),
     /// Write the state at a time, revision or zxid as an ordinary snapshot
     Restore(RestoreArgs),
+    /// Write a deleted prefix or subtree back into the running cluster
+    Recover(Box<RecoverArgs>),
+    /// Have the cluster upload a base snapshot now, and accept the loss of any missing object
+    Snapshot(SnapshotArgs),
+    /// Give the archive to a cluster that it rejects. The previous owner stops writing to it
+    Adopt(AdoptArgs),
+    /// Apply the members' shorter retention now. This deletes the older points
+    Prune(PruneArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -37,8 +49,56 @@ pub struct RestoreArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-#[group(required = true, multiple = false)]
+pub struct VerifyArgs {
+    #[command(flatten)]
+    pub(crate) archive: ArchiveArgs,
+    /// Fail if the last restorable time is older than this, such as 5m. That time advances even while the cluster is idle
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) max_age: Option<Duration>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct SnapshotArgs {
+    #[command(flatten)]
+    pub(crate) archive: ArchiveArgs,
+    /// Maximum time to wait for the snapshot
+    #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "1h")]
+    pub(crate) timeout: Duration,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct AdoptArgs {
+    #[command(flatten)]
+    pub(crate) archive: ArchiveArgs,
+    /// The id that a rejected member has printed in its log since its last start
+    #[arg(long, value_name = "ID", value_parser = process_id)]
+    pub(crate) member: u64,
+    /// Maximum time to wait for that member
+    #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "1m")]
+    pub(crate) timeout: Duration,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct PruneArgs {
+    #[command(flatten)]
+    pub(crate) archive: ArchiveArgs,
+    /// Shorten the retention. Without this flag, only print the plan
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Args, Clone, Debug)]
 pub(crate) struct TargetArgs {
+    #[command(flatten)]
+    point: PointArgs,
+    /// Use only this timeline [default: the newest that has the point]
+    #[arg(long, value_name = "NUMBER")]
+    pub(crate) timeline: Option<u64>,
+}
+
+#[derive(Args, Clone, Debug)]
+#[group(required = true, multiple = false)]
+struct PointArgs {
     /// A time in RFC 3339, such as 2026-03-01T14:05:00Z, or a duration before now, such as "10m ago"
     #[arg(long, value_name = "TIME", value_parser = |text: &str| time_ms(text, Timestamp::now()))]
     to_time: Option<u64>,
@@ -55,7 +115,7 @@ pub(crate) struct TargetArgs {
 
 impl TargetArgs {
     pub(crate) fn target(&self, product: Product) -> Result<Target> {
-        match (self.to_time, self.to_revision, self.to_zxid, product) {
+        match (self.point.to_time, self.point.to_revision, self.point.to_zxid, product) {
             (Some(time_ms), ..) => Ok(Target::Time(time_ms)),
             (_, Some(point), _, Product::Etcd) | (_, _, Some(point), Product::ZooKeeper) => Ok(Target::Point(point)),
             (_, Some(_), ..) => Err("this is a ZooKeeper archive, which has no revisions; use --to-zxid".to_owned()),
@@ -75,6 +135,15 @@ pub(crate) fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
         "expected a time with its zone, such as 2026-03-01T14:05:00Z or \"2026-03-01 15:05+01:00\", or a duration such as \"10m ago\""
             .to_owned()
     })
+}
+
+fn duration(text: &str) -> Result<Duration> {
+    archive::parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m or 1d".to_owned())
+}
+
+fn process_id(text: &str) -> Result<u64> {
+    let id = u64::from_str_radix(text.trim(), 16).ok().filter(|id| *id != 0);
+    id.ok_or_else(|| "expected the hexadecimal id after --member in the log of a member whose backup fails".to_owned())
 }
 
 fn zxid(text: &str) -> Result<u64> {

@@ -144,6 +144,11 @@ impl Tree {
         }
     }
 
+    /// Returns a node's type, which its Stat hides for containers and TTL nodes.
+    pub fn owner_of(&self, path: &str) -> Option<EphemeralOwner> {
+        self.nodes.find(path).map(|slot| self.owner(&self.nodes.get(slot).stat))
+    }
+
     pub(crate) fn owner(&self, stat: &StoredStat) -> EphemeralOwner {
         EphemeralOwner::decode(stat.owner, self.settings.extended_types)
     }

@@ -215,11 +215,11 @@ impl Store for Directory {
         self.read_versioned(name).map_err(|error| self.error("read", name, &error))
     }
 
-    fn list(&self, dir: &str, after: &str) -> Result<Vec<String>> {
+    fn list(&self, dir: &str) -> Result<Vec<String>> {
         let children = |dir: &str| self.children(dir).map_err(|error| self.error("list", dir, &error));
         let mut names = Vec::new();
-        for group in children(dir)?.iter().filter(|group| group.as_str() > after || after.starts_with(group.as_str())) {
-            names.extend(children(group)?.into_iter().filter(|name| name.as_str() > after));
+        for group in children(dir)? {
+            names.extend(children(&group)?);
         }
         Ok(names)
     }
@@ -332,7 +332,7 @@ mod tests {
         fs::remove_dir(&store.root).unwrap();
         assert!(store.put_if("manifest", "1".into(), None).is_err());
         assert_eq!(store.clock_ms(), None);
-        assert!(store.get("manifest").is_err() && store.get_versioned("manifest").is_err() && store.list("log", "").is_err());
+        assert!(store.get("manifest").is_err() && store.get_versioned("manifest").is_err() && store.list("log").is_err());
     }
 
     #[test]
@@ -341,10 +341,10 @@ mod tests {
         let churn = |name: &str| {
             for _ in 0..30 {
                 store.put(name, "x".into()).unwrap();
-                assert!(store.list("log", "").unwrap().iter().any(|listed| listed == name));
+                assert!(store.list("log").unwrap().iter().any(|listed| listed == name));
                 store.delete(name).unwrap();
                 assert_eq!(store.get(name), Ok(None));
-                store.list("log", "").unwrap();
+                store.list("log").unwrap();
             }
         };
         std::thread::scope(|scope| {

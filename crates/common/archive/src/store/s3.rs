@@ -33,7 +33,7 @@ pub(super) struct Bucket {
     client: AmazonS3,
     prefix: String,
     url: String,
-    /// S3 Express supports neither Content-MD5 nor an offset in a listing.
+    /// S3 Express does not support Content-MD5.
     is_express: bool,
     retries: Retries,
     observations: Observations,
@@ -106,17 +106,16 @@ impl Store for Bucket {
         Ok(Some((contents, version)))
     }
 
-    fn list(&self, dir: &str, after: &str) -> crate::Result<Vec<String>> {
+    fn list(&self, dir: &str) -> crate::Result<Vec<String>> {
         let prefix = format!("{}/", self.path(dir));
         let name_start = if self.prefix.is_empty() { 0 } else { self.prefix.len() + 1 };
-        let offset = (!after.is_empty() && !self.is_express).then(|| self.path(after).to_string());
-        let mut options = PaginatedListOptions { offset, ..PaginatedListOptions::default() };
+        let mut options = PaginatedListOptions::default();
 
         let mut names = Vec::new();
         loop {
             let page = self.retry("list", || self.send(self.client.list_paginated(Some(prefix.as_str()), options.clone())))?;
             let listed = page.result.objects.iter().filter_map(|object| object.location.as_ref().get(name_start..));
-            names.extend(listed.filter(|&name| name > after).map(str::to_owned));
+            names.extend(listed.map(str::to_owned));
 
             // A page of a versioned bucket is empty if it covers only delete markers.
             match page.page_token.filter(|token| !token.is_empty()) {

@@ -1,0 +1,69 @@
+//! `quorate backup list`.
+
+use crate::args::ArchiveArgs;
+use crate::opened::Archive;
+use crate::output::{moment_json, print};
+use archive::{Moment, Origin, Product, Range, Result};
+use serde_json::{Value, json};
+
+struct Output {
+    product: Product,
+    lines: Vec<String>,
+    ranges: Vec<Value>,
+    gaps: Vec<Value>,
+}
+
+pub(crate) fn run(args: &ArchiveArgs) -> Result<()> {
+    let catalog = Archive::open(&args.url)?.contents.catalog;
+    let mut output = Output { product: catalog.product(), lines: Vec::new(), ranges: Vec::new(), gaps: Vec::new() };
+
+    let ranges = catalog.ranges();
+    for (number, range) in ranges.iter().enumerate() {
+        if number > 0 && !ranges.iter().any(|other| bridges(other, range)) {
+            output.add_gap(Some(ranges[number - 1].last), range.first, gap_reason(range));
+        }
+        output.add_range(range);
+    }
+    if let Some(end) = catalog.unrestorable_end() {
+        let reason = "an object is missing, or the base snapshot is still being uploaded";
+        output.add_gap(ranges.last().map(|range| range.last), end, reason);
+    }
+
+    print(args, &output.lines, &json!({"product": output.product.name(), "ranges": output.ranges, "gaps": output.gaps}));
+    Ok(())
+}
+
+/// Whether `other` has the start of `range` in the other format, as around an upgrade from 0.2.0 or a rollback.
+fn bridges(other: &Range, range: &Range) -> bool {
+    let has_start = (other.first.point..=other.last.point).contains(&range.first.point);
+    has_start && (other.timeline == 0) != (range.timeline == 0) && range.origin != Some(Origin::Recovery)
+}
+
+fn gap_reason(range: &Range) -> &'static str {
+    match range.origin {
+        None => "an object is missing",
+        Some(Origin::Recovery) => "the cluster was recovered or restored",
+        Some(Origin::Gap) => "the log had moved on",
+        Some(Origin::Start | Origin::Upgrade) => "the writes were not archived, or have expired",
+    }
+}
+
+impl Output {
+    fn add_range(&mut self, range: &Range) {
+        let Range { timeline, base_snapshots, .. } = *range;
+        let [first, last] = [range.first, range.last].map(|moment| self.product.describe(moment));
+        self.lines.push(format!("restorable  from {first} to {last}; base snapshots: {base_snapshots}; timeline: {timeline}"));
+
+        let [from, to] = [range.first, range.last].map(|moment| moment_json(self.product, moment));
+        self.ranges.push(json!({"from": from, "to": to, "base_snapshots": base_snapshots, "timeline": timeline}));
+    }
+
+    fn add_gap(&mut self, after: Option<Moment>, until: Moment, reason: &str) {
+        let product = self.product;
+        let from = after.map_or_else(|| "the start".to_owned(), |after| product.describe(after));
+        self.lines.push(format!("gap         from {from} to {}: {reason}", product.describe(until)));
+
+        let from = after.map(|after| moment_json(product, after));
+        self.gaps.push(json!({"from": from, "to": moment_json(product, until), "reason": reason}));
+    }
+}

@@ -1,0 +1,107 @@
+//! `quorate backup snapshot`, `adopt` and `prune`. They leave a request in the manifest, so they need no access to the cluster.
+
+use crate::args::{AdoptArgs, PruneArgs, SnapshotArgs};
+use crate::opened::{Archive, parse_location};
+use crate::output::{moment_json, print};
+use archive::{Manifest, Result, Store, edit_manifest, format_duration, read_manifest};
+use cli::progress::with_progress;
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
+/// A cluster counts as stopped if it has not written the manifest for this number of leases, and this time.
+const SILENT_LEASES: u32 = 4;
+const SILENCE_MIN: Duration = Duration::from_secs(20);
+
+pub(crate) fn snapshot(args: &SnapshotArgs) -> Result<()> {
+    let archive = Archive::open(&args.archive.url)?;
+    let store = &*archive.store;
+    let request = || {
+        let mut generation = 0;
+        edit_manifest(store, |manifest| generation = manifest.request_base(archive.contents.catalog.missing_objects()))?;
+        Ok::<u64, String>(generation)
+    };
+    let generation = request()?;
+
+    let mut seen = (generation, Instant::now());
+    let base = wait("waiting for the base snapshot", store, args.timeout, |manifest| {
+        if manifest.generation() != seen.0 {
+            seen = (manifest.generation(), Instant::now());
+        } else if seen.1.elapsed() > SILENCE_MIN.max(Duration::from_millis(manifest.lease_ms()) * SILENT_LEASES) {
+            return Err("no member writes to the archive; check the cluster and its logs. The request stays in place".to_owned());
+        }
+
+        // A server without conditional writes can lose the request.
+        if !manifest.has_requested_base(generation) {
+            request()?;
+        }
+        Ok(manifest.base_since(generation))
+    })?;
+    let base = base.ok_or("the base snapshot is not complete yet; check the members' logs, or raise --timeout")?;
+
+    let product = archive.product();
+    print(&args.archive, &[format!("Archived a base snapshot of {}", product.describe(base))], &moment_json(product, base));
+    Ok(())
+}
+
+pub(crate) fn adopt(args: &AdoptArgs) -> Result<()> {
+    let store = parse_location(&args.archive.url)?.open()?;
+    let offered = archive::offer(&*store, args.member)?.generation();
+
+    let head = wait("waiting for the member", &*store, args.timeout, |manifest| {
+        // A server without conditional writes can lose the offer.
+        if !manifest.is_offered() && !manifest.is_adopted_since(offered) {
+            archive::offer(&*store, args.member)?;
+        }
+        Ok(manifest.head().filter(|_| manifest.is_adopted_since(offered)))
+    })?;
+    let head = head.ok_or(
+        "the member has not taken the archive yet. It needs a leader and a write in its log, and its id changes when it restarts: \
+         take the latest command from its log",
+    )?;
+
+    let line = format!("The member's cluster continues the archive on timeline {}", head.timeline);
+    print(&args.archive, &[line], &json!({"timeline": head.timeline}));
+    Ok(())
+}
+
+pub(crate) fn prune(args: &PruneArgs) -> Result<()> {
+    let store = parse_location(&args.archive.url)?.open()?;
+    let manifest = read_manifest(&*store)?;
+    let duration = |millis| format_duration(Duration::from_millis(millis));
+    let current = duration(manifest.retention_ms());
+
+    let pending = manifest.pending_retention_ms().map(duration);
+    let line = match &pending {
+        None => format!("The retention is {current}. To shorten it, first change the setting of every member."),
+        Some(pending) if !args.yes => {
+            format!("The retention would drop from {current} to {pending}, which deletes the older points. To do so, add --yes.")
+        }
+        Some(_) => {
+            let retention = duration(edit_manifest(&*store, Manifest::shorten_retention)?.retention_ms());
+            format!("The retention is now {retention}. The members delete the older points.")
+        }
+    };
+    print(&args.archive, &[line], &json!({"retention": current, "pending": pending, "applied": args.yes && pending.is_some()}));
+    Ok(())
+}
+
+/// Returns `None` after the timeout.
+fn wait<T>(
+    activity: &'static str,
+    store: &dyn Store,
+    timeout: Duration,
+    mut check: impl FnMut(&Manifest) -> Result<Option<T>>,
+) -> Result<Option<T>> {
+    let start = Instant::now();
+    with_progress(activity, || {
+        loop {
+            let result = check(&read_manifest(store)?)?;
+            if result.is_some() || start.elapsed() >= timeout {
+                return Ok(result);
+            }
+            std::thread::sleep((start.elapsed() / 4).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX));
+        }
+    })
+}

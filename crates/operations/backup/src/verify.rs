@@ -1,0 +1,96 @@
+//! `quorate backup verify`.
+
+use crate::args::VerifyArgs;
+use crate::etcd::EtcdLoader;
+use crate::opened::{Archive, MANIFEST_LOST, REPEATS_MAX};
+use crate::output::{moment_json, print};
+use crate::zookeeper::TreeLoader;
+use archive::{Product, Result, VerifiedRange, format_duration};
+use cli::progress::with_progress;
+use cli::scratch::ScratchDir;
+use serde_json::{Value, json};
+use std::time::{Duration, UNIX_EPOCH};
+
+/// Returns whether the archive is intact and recent enough.
+pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
+    let started = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let mut archive = Archive::open(&args.archive.url)?;
+    let product = archive.product();
+    let outdated = args.max_age.and_then(|max_age| check_age(&archive, started, max_age));
+
+    let verified = verify_retained(&mut archive)?;
+    let mut missing: Vec<String> = archive.contents.catalog.missing_objects().iter().map(ToString::to_string).collect();
+    missing.extend(archive.contents.is_manifest_lost.then(|| MANIFEST_LOST.to_owned()));
+    let is_intact = missing.is_empty() && verified.iter().all(|range| range.result.is_ok());
+    if is_intact && outdated.is_none() && archive.contents.catalog.unrestorable_end().is_some() {
+        return Err("the archive has no base snapshot yet for its latest writes; try again when it is uploaded".to_owned());
+    }
+
+    let (mut lines, ranges): (Vec<String>, Vec<Value>) = verified.iter().map(|range| describe(product, range)).unzip();
+    lines.extend(missing.iter().map(|problem| format!("damaged  {problem}")));
+    lines.extend(outdated.iter().map(|problem| format!("stale    {problem}")));
+    if !is_intact {
+        lines.push("If the cluster runs, `quorate backup snapshot` makes its current state restorable.".to_owned());
+    }
+
+    let json = json!({"product": product.name(), "intact": is_intact, "ranges": ranges, "missing": missing, "stale": outdated});
+    print(&args.archive, &lines, &json);
+    Ok(is_intact && outdated.is_none())
+}
+
+/// Omits the ranges that retention deletes meanwhile.
+fn verify_retained(archive: &mut Archive) -> Result<Vec<VerifiedRange>> {
+    let scratch = ScratchDir::inside(&std::env::temp_dir())?;
+    for _ in 0..=REPEATS_MAX {
+        let catalog = &archive.contents.catalog;
+        let mut verified = with_progress("verifying the archive", || match catalog.product() {
+            Product::Etcd => archive::verify(&*archive.store, catalog, &mut EtcdLoader(scratch.path().join("member"))),
+            Product::ZooKeeper => archive::verify(&*archive.store, catalog, &mut TreeLoader),
+        })?;
+        if verified.iter().all(|range| range.result.is_ok()) {
+            return Ok(verified);
+        }
+
+        archive.contents = archive.read_again()?;
+        let bases = || archive.contents.catalog.runs().iter().flat_map(|run| &run.bases);
+        verified.retain(|range| bases().any(|base| base.moment == range.first));
+        if !verified.is_empty() {
+            return Ok(verified);
+        }
+    }
+    Err("the archive expires faster than it can be verified; raise the members' retention".to_owned())
+}
+
+/// Returns the problem, if there is one. `started` is the time before the archive was read.
+fn check_age(archive: &Archive, started: Duration, max_age: Duration) -> Option<String> {
+    let Some(end) = archive.contents.catalog.ranges().last().map(|range| range.last) else {
+        return Some("nothing can be restored".to_owned());
+    };
+
+    let end_time = Duration::from_millis(end.time_ms);
+    let (distance, advice) = match started.checked_sub(end_time) {
+        Some(age) => (age, "ago; check the members' logs"),
+        None => (end_time.saturating_sub(UNIX_EPOCH.elapsed().unwrap_or_default()), "in the future; check the clocks"),
+    };
+    let end = archive.product().describe(end);
+    (distance > max_age).then(|| format!("the archive ends with {end}, more than {} {advice}", format_duration(max_age)))
+}
+
+fn describe(product: Product, range: &VerifiedRange) -> (String, Value) {
+    let (state, detail) = match &range.result {
+        Ok(Some(point)) => ("ok", format!("the hash at {} matches the cluster's", product.point(*point))),
+        Ok(None) => ("ok", "the checksums match; the cluster recorded no hash in this range".to_owned()),
+        Err(error) => ("damaged", error.clone()),
+    };
+
+    let line = format!("{state:7}  from {} to {}: {detail}", product.describe(range.first), product.describe(range.last));
+    let json = json!({
+        "timeline": range.timeline,
+        "from": moment_json(product, range.first),
+        "to": moment_json(product, range.last),
+        "state": state,
+        "hash_checked": matches!(range.result, Ok(Some(_))),
+        "detail": detail,
+    });
+    (line, json)
+}
