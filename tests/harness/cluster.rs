@@ -86,12 +86,13 @@ impl Cluster {
             cgroups: Vec::new(),
             proxy,
             certificates,
-            archive: spec.archive.map(Archive::start),
+            archive: None,
             ledger: Arc::default(),
             exits: Vec::new(),
             damage: Vec::new(),
         };
         (0..spec.size).for_each(|member| cluster.equip(spec, member));
+        cluster.archive = spec.archive.map(Archive::start).inspect(|archive| cluster.back_up_to(archive));
         cluster
     }
 
@@ -109,8 +110,12 @@ impl Cluster {
             self.cgroups.push(Cgroup::create(mebibytes).expect("create a cgroup"));
             self.members.set_cgroup(member, &self.cgroups[member].0);
         }
-        if let Some(archive) = self.archive.as_ref().filter(|_| !spec.originals.contains(&member)) {
-            let prefix = spec.product.select("--backup-", "quorate.backup.");
+    }
+
+    /// Configures the backup of the Quorate members for their next start.
+    pub fn back_up_to(&mut self, archive: &Archive) {
+        let prefix = self.product.select("--backup-", "quorate.backup.");
+        for member in self.all_but(&self.originals) {
             self.members.configure(member, &format!("{prefix}url"), &archive.url);
             self.members.configure(member, &format!("{prefix}interval"), "1s");
             self.members.environment(member).extend(archive.environment());
@@ -166,6 +171,12 @@ impl Cluster {
     /// Kills the members at once.
     pub fn kill(&mut self, members: &[usize]) {
         self.signal(members, Signal::KILL);
+        self.wait_for_exit(members);
+    }
+
+    /// Stops the members gracefully.
+    pub fn stop(&mut self, members: &[usize]) {
+        self.signal(members, Signal::TERM);
         self.wait_for_exit(members);
     }
 

@@ -57,7 +57,8 @@ pub fn inflict(member: usize, dir: &Path, eligible: Files, rng: &mut Rng) -> Dam
     }
 }
 
-fn files(dir: &Path) -> Vec<PathBuf> {
+/// All files below `dir`, sorted.
+pub fn files(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut paths: Vec<_> = entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
     paths.sort();

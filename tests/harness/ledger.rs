@@ -2,9 +2,10 @@
 
 use super::client::{Ack, Client, Contents, Failure};
 use super::report::{Finding, Outcome};
+use jiff::Timestamp;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 /// The prefix of the recorded keys. Other clients may use other keys.
 pub const PREFIX: &str = "/k";
@@ -13,14 +14,30 @@ pub const PREFIX: &str = "/k";
 #[derive(Default)]
 pub struct Ledger(Mutex<BTreeMap<String, Vec<Write>>>);
 
+#[derive(Clone)]
 struct Write {
     /// The length of the value, or `None` for a deletion.
     bytes: Option<usize>,
     /// The revision or zxid. A write without a response may take effect at any later time.
     version: Option<u64>,
+    start: Timestamp,
+    end: Option<Timestamp>,
+}
+
+/// A write's revision or zxid, and the times of its request and response.
+#[derive(Clone, Copy)]
+pub struct Acknowledged {
+    pub version: u64,
+    pub start: Timestamp,
+    pub end: Timestamp,
 }
 
 impl Ledger {
+    /// A ledger for a cluster that will return to the current state.
+    pub fn fork(&self) -> Arc<Ledger> {
+        Arc::new(Ledger(Mutex::new(self.0.lock().unwrap().clone())))
+    }
+
     /// Records the write that `send` makes with a unique value, or without a value for a deletion.
     pub fn write(
         &self,
@@ -31,14 +48,18 @@ impl Ledger {
         let mut keys = self.0.lock().unwrap();
         let writes = keys.entry(key.to_owned()).or_default();
         let index = writes.len();
-        writes.push(Write { bytes, version: None });
+        writes.push(Write { bytes, version: None, start: Timestamp::now(), end: None });
         drop(keys);
 
         let result = send(bytes.map(|bytes| value(key, index, bytes)));
+        let end = Timestamp::now();
         let mut keys = self.0.lock().unwrap();
         let writes = keys.get_mut(key).expect("the key is recorded");
         match result {
-            Ok(ack) => writes[index].version = Some(ack.version),
+            Ok(ack) => {
+                writes[index].version = Some(ack.version);
+                writes[index].end = Some(end);
+            }
             // A deletion that stayed on record would excuse the loss of its key.
             Err(Failure::NoEffect) => writes.truncate(index),
             Err(Failure::Unknown) => {}
@@ -46,13 +67,13 @@ impl Ledger {
         result.ok()
     }
 
-    /// The versions of all acknowledged writes.
-    pub fn versions(&self) -> Vec<u64> {
-        self.0.lock().unwrap().values().flatten().filter_map(|write| write.version).collect()
+    pub fn acknowledged(&self) -> Vec<Acknowledged> {
+        let acknowledged = |write: &Write| Some(Acknowledged { version: write.version?, start: write.start, end: write.end? });
+        self.0.lock().unwrap().values().flatten().filter_map(acknowledged).collect()
     }
 
     pub fn last_version(&self) -> u64 {
-        self.versions().into_iter().max().unwrap_or(0)
+        self.acknowledged().iter().map(|write| write.version).max().unwrap_or(0)
     }
 
     /// Reads and checks all keys, even while others write. Returns `None` if the read fails.

@@ -1,5 +1,15 @@
 //! Continuous backup of a mixed cluster under load, leader kills and an outage of the archive. Twenty random points must restore to
 //! exactly what the clients have recorded, and the original server must start from one of them.
+//!
+//! | module | subject |
+//! |---|---|
+//! | `timelines` | recoveries, replacements and copies of the cluster |
+//! | `maintenance` | damage, purges and the operator's checks |
+//! | `faults` | every fault of the harness |
+
+mod faults;
+mod maintenance;
+mod timelines;
 
 use crate::harness::checkers::backup;
 use crate::harness::{ArchiveKind, Cluster, Fault, Keys, Load, Product, Route, Spec, Writer, Writers, for_both_products};
@@ -19,6 +29,14 @@ for_both_products! {
     s3_restores_any_point,
 }
 
+fn with_directory(product: Product, size: usize) -> Spec<'static> {
+    Spec { size, archive: Some(ArchiveKind::Directory), ..Spec::new(product) }
+}
+
+fn archive_dir(cluster: &Cluster) -> PathBuf {
+    PathBuf::from(&cluster.archive.as_ref().unwrap().url)
+}
+
 fn mixed(product: Product, archive: ArchiveKind) -> Spec<'static> {
     Spec { originals: &[2], archive: Some(archive), ..Spec::new(product) }
 }
@@ -27,7 +45,7 @@ fn directory_restores_any_point(product: Product) {
     mixed(product, ArchiveKind::Directory).run(|mut cluster| {
         restores_any_point(&mut cluster);
 
-        let mut paths = vec![PathBuf::from(&cluster.archive.as_ref().unwrap().url)];
+        let mut paths = vec![archive_dir(&cluster)];
         while let Some(path) = paths.pop() {
             assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0, "{}", path.display());
             paths.extend(fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()));
@@ -55,12 +73,8 @@ fn restores_any_point(cluster: &mut Cluster) {
     pause();
     writer.write(1);
 
-    backup::latest(cluster).unwrap();
-    wait("a healthy verdict", || {
-        let status = cluster.status(&[0, 1]);
-        status.contains("failure. The newest archived write is") && !status.contains("backup_")
-    });
-    assert_eq!(backup::query(cluster, "list")["gaps"], Value::Array(Vec::new()));
+    backup::complete(cluster).unwrap();
+    backup::wait_until_healthy(cluster);
     wait("a verified hash", || {
         let output = backup::run(cluster, "verify");
         assert!(output.status.success(), "{output:?}");
@@ -69,14 +83,15 @@ fn restores_any_point(cluster: &mut Cluster) {
     });
     cluster.kill(&cluster.all());
 
-    let mut versions = cluster.ledger.versions();
+    let mut writes = cluster.ledger.acknowledged();
     let mut rng = Rng::new(1);
     for number in 0..RESTORED_POINTS {
-        let version = versions.swap_remove(rng.below(versions.len() as u64) as usize);
+        let version = writes.swap_remove(rng.below(writes.len() as u64) as usize).version;
         backup::point(cluster, version, number == 0).unwrap();
     }
-    backup::restore(cluster, &format!("--to-time {time}"), version_at_time, false).unwrap();
-    let outside = backup::restore(cluster, "--to-time 2020-01-01T00:00:00Z", 0, false).unwrap_err();
+    let before_last_write = cluster.ledger.last_version() - 1;
+    backup::restore(cluster, &format!("--to-time {time}"), version_at_time..=before_last_write, false).unwrap();
+    let outside = backup::read(cluster, "--to-time 2020-01-01T00:00:00Z", false).unwrap_err();
     assert!(outside.subject.contains("outside the archive. The nearest restorable point is"), "{outside}");
 }
 

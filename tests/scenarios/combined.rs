@@ -8,13 +8,13 @@
 //! | `QUORATE_FAULTS_ONLY` | comma-separated parts of the names of the rounds to run | all |
 
 use super::faults::schedule;
+use crate::harness::checkers::backup::BackupChecker;
 use crate::harness::checkers::{self, Checker};
-use crate::harness::report::{FAULTY_MEMBER, Finding, Outcome};
+use crate::harness::report::{FAULTY_MEMBER, Finding, Outcome, Report};
 use crate::harness::{
     ArchiveKind, Cluster, Cut, Disk, Fault, FileSystem, Keys, Load, Network, Product, Round, SAMPLE_TIMEOUTS, Scenario, Spec,
-    Target, Writer, for_both_products, workload,
+    Target, for_both_products, workload,
 };
-use crate::support::wait;
 
 const FAULTS: [Fault; 18] = [
     Fault::Kill,
@@ -37,7 +37,7 @@ const FAULTS: [Fault; 18] = [
     Fault::ArchiveOutage,
 ];
 
-const CHECKERS: &[Checker] = &[checkers::writes, checkers::hashes, checkers::backup::latest];
+const CHECKERS: &[Checker] = &[checkers::writes, checkers::hashes];
 
 /// Nothing compacts the history, so a cluster is replaced before it fills its disks.
 const ROUNDS_PER_CLUSTER: usize = 8;
@@ -51,7 +51,9 @@ for_both_products! {
 fn clock_step_during_a_partition_loses_nothing(product: Product) {
     let spec = Spec { network: Network::Proxy, has_shim: true, archive: Some(ArchiveKind::Directory), ..Spec::new(product) };
     let round = Round::new(Fault::Drop(Cut::Partition), Target::Leader, 3).and(Fault::ClockStep(600), Target::Follower);
-    start(spec).run(round).assert_clean();
+    let mut scenario = start(spec);
+    let mut backup = BackupChecker::start(&scenario.cluster);
+    run(&mut scenario, &mut backup, round).assert_clean();
 }
 
 fn random_pairs_of_faults(product: Product) {
@@ -74,6 +76,7 @@ fn random_pairs_of_faults(product: Product) {
         let mut failures = Vec::new();
         while schedule.peek().is_some() {
             let mut scenario = start(spec);
+            let mut backup = BackupChecker::start(&scenario.cluster);
             scenario.workloads.push(workload::libraries(&scenario.cluster));
 
             for round in schedule.by_ref().take(ROUNDS_PER_CLUSTER) {
@@ -81,7 +84,7 @@ fn random_pairs_of_faults(product: Product) {
                 // These clients outrun a lagging member, and use up the reserve of a full disk.
                 let value_bytes = if round.has(Fault::FullDisk) { 80_000 } else { 10_000 };
                 scenario.workloads.push(Load { keys: Keys::One, value_bytes, ..Load::BALANCED }.workload());
-                let report = scenario.run(round);
+                let report = run(&mut scenario, &mut backup, round);
                 scenario.workloads.pop();
 
                 println!("    {report}");
@@ -90,6 +93,7 @@ fn random_pairs_of_faults(product: Product) {
                     failures.push(format!("{round}: {report}"));
                 }
             }
+            failures.extend(backup.finish().err().map(|finding| finding.to_string()));
             checkers::files(&mut scenario.cluster).unwrap();
         }
         assert!(failures.is_empty(), "{}", failures.join("\n"));
@@ -97,11 +101,14 @@ fn random_pairs_of_faults(product: Product) {
 }
 
 fn start(spec: Spec<'_>) -> Scenario {
-    let cluster = Cluster::start(spec);
-    // An ensemble without a transaction has nothing to archive.
-    Writer::new(&cluster, 0, Load::LIGHT).write(1);
-    wait("the first base snapshot", || checkers::backup::query(&cluster, "list")["ranges"][0].is_object());
-    Scenario::new(cluster, vec![Load::IMPATIENT.workload(), Load::BALANCED.workload()], CHECKERS)
+    Scenario::new(Cluster::start(spec), vec![Load::IMPATIENT.workload(), Load::BALANCED.workload()], CHECKERS)
+}
+
+fn run(scenario: &mut Scenario, backup: &mut BackupChecker, round: Round) -> Report {
+    let mut report = scenario.run(round);
+    let faults: Vec<Fault> = [round.fault].into_iter().chain(round.second.map(|(fault, _)| fault)).collect();
+    backup.check(&scenario.cluster, &faults, &mut report);
+    report
 }
 
 fn pairs() -> Vec<Round> {

@@ -1,8 +1,9 @@
 //! The destination of a continuous backup.
 
 use crate::harness::process::Process;
-use crate::support::{free_ports, network, peer, wait};
+use crate::support::{free_ports, network, peer, quorate_binary, wait};
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -30,6 +31,8 @@ pub enum ArchiveKind {
 pub struct Archive {
     kind: ArchiveKind,
     pub url: String,
+    /// The binary that runs `quorate backup`.
+    pub reader: PathBuf,
     ip: String,
     ports: Vec<u16>,
     server: Option<Process>,
@@ -44,7 +47,8 @@ impl Archive {
         let dir = dir.expect("create temp dir");
         let url = dir.path().join("archive").display().to_string();
         let ip = if network::is_isolated() { network::client_ip() } else { "127.0.0.1".to_owned() };
-        let mut archive = Archive { kind, url, ip, ports: free_ports(PORT_FLAGS.len()), server: None, dir };
+        let mut archive =
+            Archive { kind, url, reader: quorate_binary(), ip, ports: free_ports(PORT_FLAGS.len()), server: None, dir };
 
         if kind == ArchiveKind::S3 {
             archive.url = "s3://bucket/cluster/a".to_owned();
@@ -57,10 +61,18 @@ impl Archive {
         archive
     }
 
+    /// Every AWS address is this server's.
     pub fn environment(&self) -> Vec<(String, String)> {
         let endpoint = self.endpoint();
         let variables = [
             ("AWS_ENDPOINT_URL", &endpoint[..]),
+            ("AWS_ENDPOINT_URL_STS", &endpoint[..]),
+            ("AWS_METADATA_ENDPOINT", &endpoint[..]),
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &endpoint[..]),
+            ("AWS_CONFIG_FILE", "/dev/null"),
+            ("AWS_SHARED_CREDENTIALS_FILE", "/dev/null"),
+            ("NO_PROXY", &self.ip[..]),
+            ("no_proxy", &self.ip[..]),
             ("AWS_ACCESS_KEY_ID", "id"),
             ("AWS_SECRET_ACCESS_KEY", "secret"),
             ("AWS_SERVER_SIDE_ENCRYPTION", "AES256"),
