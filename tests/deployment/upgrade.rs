@@ -2,6 +2,8 @@
 //!
 //! The test clients never retry, so every avoidable failure is counted.
 
+mod backup;
+
 use crate::support::zookeeper::{Ensemble, Kind as Server, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, run_as, signal, wait};
 use crate::zookeeper::elections::LONG_HOLD;
@@ -184,7 +186,7 @@ fn restart_zookeeper_servers(threads: &str) {
     clients.into_iter().for_each(Client::finish);
 }
 
-/// Extracts a data directory written by commit 25df464, captured after the server was killed.
+/// Extracts a directory that an earlier release has written.
 fn unpack(archive_name: &str, dir: &Path) {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases").join(archive_name);
     std::fs::create_dir_all(dir).expect("create directory");
