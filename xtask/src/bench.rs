@@ -4,6 +4,7 @@
 //! rounds, because machine speed varies over time. All results come from `quorate bench`, which can also be run directly. Quorate
 //! is built as for a release, unless a binary is given.
 
+mod backup;
 mod chart;
 mod cores;
 mod etcd;
@@ -98,6 +99,10 @@ impl Round {
 
 /// Runs the named benchmark, or all of them, and writes `docs/bench-*.md` and the charts.
 pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
+    if arguments.first().is_some_and(|name| name == "backup") {
+        return backup::measure(&arguments[1..]);
+    }
+
     let (selected, binary) = match arguments {
         [selected @ .., flag, file] if flag == "--binary" => {
             (selected, Some(fs::canonicalize(file).map_err(|error| format!("cannot use --binary {file}: {error}"))?))
@@ -110,7 +115,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
         [name] if name == "zookeeper" => vec![&zookeeper::PAGE],
         [name] if name == "cores" => Vec::new(),
         _ => {
-            let expected = "[etcd | zookeeper | cores] [--binary FILE]";
+            let expected = "[etcd | zookeeper | cores | backup] [--binary FILE]";
             return Err(format!("unknown benchmark {:?}; expected {expected}", selected.join(" ")));
         }
     };

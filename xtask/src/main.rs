@@ -64,6 +64,8 @@ usage: cargo xtask <command>
   bench [etcd | zookeeper | cores] [--binary FILE]
            benchmark Quorate against etcd and ZooKeeper and write the results to docs/ (about 25 minutes for all
            pages); uses a release build of HEAD unless `--binary` is given
+  bench backup [--binary FILE] [--quick] [--pairs 3] [--seconds 10] [--megabytes 1000] [--writes 500000]
+           print the cost of the continuous backup: write throughput, a restore, and the archive's size
   fix      format, apply Clippy's automatic fixes, and regenerate docs/reference/ and the protobuf code
   tidy     check crate dependencies, file conventions and links
   lint-scripts

@@ -93,6 +93,9 @@ pub struct ZooKeeperBenchArgs {
     /// Also report the latency of a separate client that sends one setData at a time during the workload
     #[arg(long)]
     pub(crate) writer: bool,
+    /// Fill half of each measured write's value with random bytes, so that it compresses to about half its size
+    #[arg(long)]
+    pub(crate) random_values: bool,
     /// Data size per znode, in bytes
     #[arg(long, default_value_t = 256)]
     pub(crate) value_size: usize,

@@ -137,6 +137,9 @@ pub struct KeyWorkloadArgs {
     /// Number of keys to write in transactions immediately before the measurement; `range` writes at least --keys
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=9_999_999_999))]
     pub(crate) fill: u64,
+    /// Fill half of each measured write's value with random bytes, so that it compresses to about half its size
+    #[arg(long)]
+    pub(crate) random_values: bool,
     #[command(flatten)]
     pub(crate) servers: ServerArgs,
 }

@@ -51,7 +51,15 @@ async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result
         fill(&connections, filled, clients.key_size, &value, BATCH, &progress(filled)).await?;
     }
     let (total, keys, key_size) = (options.total, options.keys, clients.key_size);
-    let workload = crate::load::etcd::RequestWorkload { kind, clients: clients.clients, total, keys, key_size, value };
+    let workload = crate::load::etcd::RequestWorkload {
+        kind,
+        clients: clients.clients,
+        total,
+        keys,
+        key_size,
+        value,
+        random_values: options.random_values,
+    };
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
     let stats = workload.run(&connections, progress_callback(&bar)).await?;

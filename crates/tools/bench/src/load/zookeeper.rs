@@ -1,6 +1,6 @@
 //! ZooKeeper workload of one client, with a fixed number of requests in flight.
 
-use crate::load::{PROGRESS_EVERY, ProgressCallback, RequestStats};
+use crate::load::{PROGRESS_EVERY, ProgressCallback, RequestStats, randomize};
 use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -36,6 +36,8 @@ pub(crate) struct ClientWorkload {
     /// Maximum number of requests in flight.
     pub(crate) window: usize,
     pub(crate) value: Bytes,
+    /// The seed of the first value, if the values are random.
+    pub(crate) seed: Option<u64>,
 }
 
 impl ClientWorkload {
@@ -89,17 +91,14 @@ impl ClientWorkload {
 
     fn encode(&self, number: u64, out: &mut BytesMut) {
         let xid = i32::try_from(number % (1 << 30)).expect("value is below 2^30") + 1000;
-        let set = || {
-            RequestWithHeader::write(
-                xid,
-                WriteOp::SetData { path: self.node.clone(), data: Some(self.value.clone()), version: -1 },
-            )
-        };
+        let value = || randomize(&self.value, self.seed.map(|seed| seed + number));
+        let set =
+            || RequestWithHeader::write(xid, WriteOp::SetData { path: self.node.clone(), data: Some(value()), version: -1 });
         let get = || RequestWithHeader::read(xid, QueryOp::GetData { path: self.node.clone() }, false);
         let request = match self.kind {
             Kind::Get => get(),
             Kind::Set => set(),
-            Kind::Create => RequestWithHeader::write(xid, create(format!("{}-{number}", self.node), &self.value)),
+            Kind::Create => RequestWithHeader::write(xid, create(format!("{}-{number}", self.node), &value())),
             Kind::Mixed if number % 10 < 3 => set(),
             Kind::Mixed => get(),
         };
@@ -133,7 +132,8 @@ mod tests {
         for code in [-101, 0, -102] {
             server.write_all(&[16, 1000, 0, 1, code].map(i32::to_be_bytes).concat()).await.unwrap();
         }
-        let workload = ClientWorkload { kind: Kind::Get, node: "/a".to_owned(), count: 3, window: 3, value: Bytes::new() };
+        let workload =
+            ClientWorkload { kind: Kind::Get, node: "/a".to_owned(), count: 3, window: 3, value: Bytes::new(), seed: None };
         let stats = RefCell::default();
         workload.run((&mut stream, &mut BytesMut::new()), &stats, Rc::new(drop)).await.unwrap();
         let stats = stats.into_inner();

@@ -76,6 +76,7 @@ pub(super) async fn run(
             count: request_count,
             window: options.window as usize,
             value: value.clone(),
+            seed: options.random_values.then_some((index as u64) << 32),
         };
         let (stats, progress) = (Rc::clone(&stats), progress_callback(bar));
         running.push(tasks.spawn_local(async move { requests.run(client.raw(), &stats, progress).await.map(|()| client) }));
@@ -98,7 +99,7 @@ pub(super) async fn run(
 pub(super) async fn write_until(mut client: Connection, value: &Bytes, is_done: &Cell<bool>) -> Result<RequestStats, String> {
     let stats = RefCell::new(RequestStats::default());
     while !is_done.get() {
-        let write = ClientWorkload { kind: Kind::Set, node: root(), count: 1, window: 1, value: value.clone() };
+        let write = ClientWorkload { kind: Kind::Set, node: root(), count: 1, window: 1, value: value.clone(), seed: None };
         write.run(client.raw(), &stats, Rc::new(drop)).await?;
     }
     client.close().await;

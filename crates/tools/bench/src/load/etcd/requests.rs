@@ -2,7 +2,7 @@
 
 use super::keys::{self, key};
 use super::{Connection, LoadClient, drive};
-use crate::load::{ProgressCallback, RequestStats};
+use crate::load::{ProgressCallback, RequestStats, randomize};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -34,6 +34,7 @@ pub(crate) struct RequestWorkload {
     /// Key size in bytes.
     pub(crate) key_size: u16,
     pub(crate) value: Bytes,
+    pub(crate) random_values: bool,
 }
 
 impl RequestWorkload {
@@ -45,6 +46,7 @@ impl RequestWorkload {
             keys: self.keys,
             key_size: self.key_size,
             value: self.value.clone(),
+            random_values: self.random_values,
             txn_key: key(index as u64, self.key_size),
             mod_revision: 0,
         });
@@ -58,6 +60,7 @@ struct RequestClient {
     keys: u64,
     key_size: u16,
     value: Bytes,
+    random_values: bool,
     /// Key for transactions. No other client writes it.
     txn_key: Bytes,
     /// Last known mod revision of `txn_key`.
@@ -69,7 +72,7 @@ impl LoadClient for RequestClient {
         match self.kind {
             Kind::Put => {
                 let put =
-                    PutRequest { key: key(number % self.keys, self.key_size), value: self.value.clone(), ..Default::default() };
+                    PutRequest { key: key(number % self.keys, self.key_size), value: self.value(number), ..Default::default() };
                 self.client.put(put).await.map(drop)
             }
             Kind::Range | Kind::SerializableRange => {
@@ -83,14 +86,18 @@ impl LoadClient for RequestClient {
                 let response = self.client.range(range).await?;
                 if response.get_ref().kvs.len() == 1 { Ok(()) } else { Err(Status::not_found("key not found")) }
             }
-            Kind::Txn => self.compare_and_set().await,
+            Kind::Txn => self.compare_and_set(number).await,
         }
     }
 }
 
 impl RequestClient {
+    fn value(&self, number: u64) -> Bytes {
+        randomize(&self.value, self.random_values.then_some(number))
+    }
+
     /// Writes the key only if its mod revision is unchanged, as Kubernetes does.
-    async fn compare_and_set(&mut self) -> Result<(), Status> {
+    async fn compare_and_set(&mut self, number: u64) -> Result<(), Status> {
         let compare = Compare {
             result: CompareResult::Equal.into(),
             target: CompareTarget::Mod.into(),
@@ -98,7 +105,7 @@ impl RequestClient {
             target_union: Some(TargetUnion::ModRevision(self.mod_revision)),
             ..Default::default()
         };
-        let put = PutRequest { key: self.txn_key.clone(), value: self.value.clone(), ..Default::default() };
+        let put = PutRequest { key: self.txn_key.clone(), value: self.value(number), ..Default::default() };
         let get = RangeRequest { key: self.txn_key.clone(), ..Default::default() };
         let request = TxnRequest {
             compare: vec![compare],

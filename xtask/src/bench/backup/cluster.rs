@@ -1,0 +1,209 @@
+//! A cluster on loopback, with or without a backup, and the load on it.
+
+use super::Result;
+use crate::bench::count_failures;
+use crate::shell::read;
+use serde_json::Value;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Timeout for a member to start, and for the archive to catch up.
+const TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const ETCD_QUOTA_BYTES: u64 = 64 << 30;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Product {
+    Etcd,
+    ZooKeeper,
+}
+
+/// The program and the directory of a product's clusters.
+pub(super) struct Site<'a> {
+    pub(super) program: &'a Path,
+    pub(super) product: Product,
+    pub(super) dir: PathBuf,
+}
+
+/// The members are killed on drop.
+pub(super) struct Cluster<'a> {
+    site: &'a Site<'a>,
+    members: Vec<Addresses>,
+    processes: Vec<Child>,
+}
+
+struct Addresses {
+    client: SocketAddr,
+    peer: SocketAddr,
+    election: SocketAddr,
+}
+
+impl Product {
+    pub(super) fn name(self) -> &'static str {
+        if self == Product::Etcd { "etcd" } else { "zookeeper" }
+    }
+}
+
+impl Site<'_> {
+    pub(super) fn archive(&self) -> PathBuf {
+        self.dir.join("archive")
+    }
+
+    pub(super) fn member_dir(&self, member: usize) -> PathBuf {
+        self.dir.join(format!("m{member}"))
+    }
+}
+
+impl<'a> Cluster<'a> {
+    /// Creates the site's directory, and starts no member.
+    pub(super) fn create(site: &'a Site<'a>, size: usize) -> Result<Cluster<'a>> {
+        fs::create_dir(&site.dir)?;
+        let listeners = (0..3 * size).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<Vec<_>>>()?;
+        let addresses = listeners.iter().map(TcpListener::local_addr).collect::<io::Result<Vec<_>>>()?;
+        let members = addresses.chunks(3).map(|chunk| Addresses { client: chunk[0], peer: chunk[1], election: chunk[2] });
+        Ok(Cluster { site, members: members.collect(), processes: Vec::new() })
+    }
+
+    /// Starts new processes for all members, and waits until they serve.
+    pub(super) fn restart(&mut self, has_backup: bool) -> Result<()> {
+        self.kill();
+        for member in 0..self.members.len() {
+            let dir = self.site.member_dir(member);
+            fs::create_dir_all(&dir)?;
+            let mut command = Command::new(self.site.program);
+            command.arg(self.site.product.name()).current_dir(&dir);
+            if self.site.product == Product::Etcd {
+                command.args(self.etcd_flags(member, has_backup));
+            } else {
+                fs::write(dir.join("myid"), (member + 1).to_string())?;
+                fs::write(dir.join("zoo.cfg"), self.zookeeper_config(member, has_backup))?;
+                command.arg("zoo.cfg");
+            }
+
+            let log = File::create(dir.join("output"))?;
+            self.processes.push(command.stdout(log.try_clone()?).stderr(log).spawn()?);
+        }
+        wait("the members to serve", || self.version().is_ok())
+    }
+
+    /// Creates keys that [`Self::overwrite`] leaves alone.
+    pub(super) fn insert(&self, count: u64, value_bytes: u64) -> Result<()> {
+        let workload = match self.site.product {
+            Product::Etcd => format!("put --clients 20 --key-size 32 --keys {count}"),
+            Product::ZooKeeper => "create --connections 2 --window 10".to_owned(),
+        };
+        self.bench(&workload, count, value_bytes).map(drop)
+    }
+
+    /// Returns the writes per second.
+    pub(super) fn overwrite(&self, count: u64, value_bytes: u64) -> Result<f64> {
+        let workload = if self.site.product == Product::Etcd { "put --clients 100" } else { "set --connections 100 --window 10" };
+        self.bench(workload, count, value_bytes)
+    }
+
+    /// The highest revision or zxid. Fails unless all members serve.
+    pub(super) fn version(&self) -> Result<u64> {
+        self.members.iter().try_fold(0, |highest: u64, member| Ok(highest.max(self.version_at(member.client)?)))
+    }
+
+    /// Waits until the archive's first range reaches `version`. After a gap, it never does.
+    pub(super) fn wait_for_archive(&self, version: u64) -> Result<()> {
+        let archived = || {
+            let output =
+                read(Command::new(self.site.program).args(["backup", "list", "--json"]).arg(self.site.archive())).ok()?;
+            let list: Value = serde_json::from_str(&output).ok()?;
+            let end = &list["ranges"][0]["to"];
+            end["revision"].as_u64().or_else(|| parse_zxid(end["zxid"].as_str()?))
+        };
+        wait("the archive to have all writes without a gap", || archived() >= Some(version))
+    }
+
+    fn etcd_flags(&self, member: usize, has_backup: bool) -> Vec<String> {
+        let Addresses { client, peer, .. } = &self.members[member];
+        let peers: Vec<String> = self.members.iter().zip(0..).map(|(other, id)| format!("m{id}=http://{}", other.peer)).collect();
+
+        let mut flags = vec![
+            format!("--name=m{member}"),
+            format!("--initial-cluster={}", peers.join(",")),
+            format!("--quota-backend-bytes={ETCD_QUOTA_BYTES}"),
+        ];
+        flags.extend(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls=http://{client}")));
+        flags.extend(["listen-peer", "initial-advertise-peer"].map(|flag| format!("--{flag}-urls=http://{peer}")));
+        flags.extend(has_backup.then(|| format!("--backup-url={}", self.site.archive().display())));
+        flags
+    }
+
+    fn zookeeper_config(&self, member: usize, has_backup: bool) -> String {
+        let mut lines = vec![
+            "dataDir=.\ntickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxClientCnxns=0\nadmin.enableServer=false".to_owned(),
+            format!("clientPortAddress=127.0.0.1\nclientPort={}", self.members[member].client.port()),
+        ];
+        if self.members.len() == 1 {
+            // A single server only fills the archive, and snapshots of its large tree would fill the disk.
+            lines.push("snapCount=1000000000".to_owned());
+        } else {
+            let servers = self.members.iter().zip(1..);
+            lines.extend(servers.map(|(server, id)| format!("server.{id}={}:{}", server.peer, server.election.port())));
+        }
+        lines.extend(has_backup.then(|| format!("quorate.backup.url={}", self.site.archive().display())));
+        lines.join("\n")
+    }
+
+    fn bench(&self, workload: &str, count: u64, value_bytes: u64) -> Result<f64> {
+        let endpoints: Vec<String> = self.members.iter().map(|member| member.client.to_string()).collect();
+        let options = format!("--total {count} --value-size {value_bytes} --random-values --endpoints {}", endpoints.join(","));
+        let report = self.query(&format!("bench {} {workload} {options} --keep --json", self.site.product.name()))?;
+
+        let rate = report["requests_per_second"].as_f64().filter(|_| count_failures(&report) == 0);
+        rate.ok_or_else(|| format!("the workload `{workload}` failed: {report}").into())
+    }
+
+    fn version_at(&self, address: SocketAddr) -> Result<u64> {
+        let mut stream = TcpStream::connect(address)?;
+        let version = if self.site.product == Product::Etcd {
+            self.query(&format!("get none -w json --endpoints {address}"))?["header"]["revision"].as_u64()
+        } else {
+            stream.set_read_timeout(Some(TIMEOUT))?;
+            stream.write_all(b"srvr")?;
+            io::read_to_string(stream)?.lines().find_map(|line| parse_zxid(line.strip_prefix("Zxid: ")?))
+        };
+        version.ok_or_else(|| format!("{address} does not serve").into())
+    }
+
+    fn query(&self, arguments: &str) -> Result<Value> {
+        let output = read(Command::new(self.site.program).args(arguments.split(' ')))?;
+        Ok(serde_json::from_str(&output)?)
+    }
+
+    fn kill(&mut self) {
+        for mut process in self.processes.drain(..) {
+            let _ = process.kill().and_then(|()| process.wait());
+        }
+    }
+}
+
+impl Drop for Cluster<'_> {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+fn parse_zxid(text: &str) -> Option<u64> {
+    u64::from_str_radix(text.strip_prefix("0x")?, 16).ok()
+}
+
+fn wait(what: &str, condition: impl Fn() -> bool) -> Result<()> {
+    let start = Instant::now();
+    while !condition() {
+        if start.elapsed() > TIMEOUT {
+            return Err(format!("timed out waiting for {what}").into());
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
