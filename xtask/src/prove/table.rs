@@ -56,7 +56,15 @@ pub(super) static STAGES: [Stage; 28] = [
     stage("diagnosis", |options| {
         ignored(options, || test::install_tools(test::FAULT_TOOLS), &["--test-threads=2", "scenarios::diagnosis::"])
     }),
-    stage("backup", |options| ignored(options, conda::fetch_seaweedfs, &["scenarios::backup::"])),
+    stage("backup", |options| {
+        test::install_tools(test::FAULT_TOOLS)?;
+        test::install_tools(test::DISK_TOOLS)?;
+        conda::fetch_seaweedfs()?;
+        // Version 0.2.0 writes the legacy format.
+        let legacy = other_builds::build_commit("75898aa7")?.display().to_string();
+        let filter = ["--include-ignored", "--test-threads=4", "scenarios::backup::", "deployment::upgrade::backup::"];
+        processes(options, &filter, &[("QUORATE_OTHER_BINARY", &legacy)])
+    }),
     stage("ipv6", |options| processes(options, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")])),
     group("upgrades", |options| other_builds::upgrades(options.select(1, usize::MAX), || options.binary())),
     stage("architectures", |options| other_builds::architectures(&options.binary()?, options.other_binary.clone())),
