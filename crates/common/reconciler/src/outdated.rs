@@ -4,7 +4,7 @@
 //! only lags has witnesses too, until it catches up. But a leader has the latest committed membership (Raft §5.4, Zab's primary
 //! integrity), so one that a quorum confirms after a witness has reported leads a second cluster.
 
-use crate::{Lineage, Member, PodNames, Poll, ServerState, Sizes, Volume};
+use crate::{Lineage, Member, PodNames, Poll, SIZE_MAX, ServerState, Sizes, Volume};
 
 pub(crate) struct Comparison<'a> {
     pub(crate) names: &'a PodNames,
@@ -12,6 +12,7 @@ pub(crate) struct Comparison<'a> {
     /// Observed after the poll.
     pub(crate) server: &'a ServerState,
     pub(crate) poll: &'a Poll,
+    pub(crate) freshness: &'a Freshness,
 }
 
 impl Comparison<'_> {
@@ -34,12 +35,17 @@ impl Comparison<'_> {
         let is_unheard = |&ordinal: &u8| {
             self.poll.report(ordinal).is_none_or(|report| {
                 matches!(report.volume, Volume::Data(lineage) if lineage.is_compatible(self.lineage))
-                    && !report.is_excluded
-                    && report.server.as_ref().is_none_or(may_lack_membership)
+                    && report.server.as_ref().is_none_or(|other| !self.has_caught_up(ordinal, other))
             })
         };
         let outside = || (0..sizes.desired.max(sizes.replicas)).filter(|&pod| self.server.member_of(self.names, pod).is_none());
         outside().find(is_unheard).filter(|_| outside().count() >= self.server.voters().count())
+    }
+
+    /// Whether a server has found a leader since this process started, and has not learned of a later membership from it.
+    /// A joining server learns of its own addition late, so no other report shows that it is still outside the membership.
+    fn has_caught_up(&self, ordinal: u8, other: &ServerState) -> bool {
+        other.is_serving && self.freshness.is_fresh(ordinal) && !other.members.is_empty() && other.version <= self.server.version
     }
 
     fn later(&self) -> impl Iterator<Item = (u8, &ServerState)> {
@@ -51,7 +57,36 @@ impl Comparison<'_> {
     }
 }
 
-/// A joining server learns of its own addition late. Its report counts once it has a leader.
-fn may_lack_membership(server: &ServerState) -> bool {
-    server.members.is_empty() || !server.is_serving && server.members.iter().all(|member| member.id != server.id)
+/// Tracks which pods' reports of a leader are newer than this process.
+///
+/// A server notices the loss of its leader late, and a stalled pod repeats its last report. So a pod that has served in the same
+/// epoch in all its reports may refer to the process that ran here before the restore.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Freshness([Sighting; SIZE_MAX as usize]);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Sighting {
+    #[default]
+    Unseen,
+    AlwaysServing {
+        epoch: u64,
+    },
+    Fresh,
+}
+
+impl Freshness {
+    pub(crate) fn record(&mut self, poll: &Poll) {
+        for (ordinal, report) in poll.reports() {
+            let sighting = &mut self.0[usize::from(ordinal)];
+            let latest = match &report.server {
+                Some(server) if server.is_serving => Sighting::AlwaysServing { epoch: server.position.0 },
+                _ => Sighting::Fresh,
+            };
+            *sighting = if [Sighting::Unseen, latest].contains(sighting) { latest } else { Sighting::Fresh };
+        }
+    }
+
+    fn is_fresh(&self, ordinal: u8) -> bool {
+        self.0.get(usize::from(ordinal)) == Some(&Sighting::Fresh)
+    }
 }

@@ -2,7 +2,7 @@
 
 use crate::attempts::Attempts;
 use crate::leader::Leader;
-use crate::outdated::Comparison;
+use crate::outdated::{Comparison, Freshness};
 use crate::recovery::best_survivor;
 use crate::rivals::{Rival, has_no_rival};
 use crate::traffic::{Drain, Gate};
@@ -66,6 +66,7 @@ pub struct Pod {
     /// The observation that ended the last round, if a quorum confirmed it.
     confirmed: Option<ServerState>,
     poll: Poll,
+    freshness: Freshness,
     admission: Option<Admission>,
     attempts: Attempts,
     obstacle: Option<String>,
@@ -91,6 +92,7 @@ impl Pod {
             server: None,
             confirmed: None,
             poll,
+            freshness: Freshness::default(),
             admission: None,
             attempts: Attempts::default(),
             obstacle: None,
@@ -108,7 +110,8 @@ impl Pod {
     pub fn observe(&mut self, now: Duration, server: Option<ServerState>) {
         self.server = server;
         if let (Volume::Data(lineage), Some(server)) = (self.volume, &self.server) {
-            self.gate.update(now, self.sizes, &Comparison { names: &self.names, lineage, server, poll: &self.poll });
+            let comparison = Comparison { names: &self.names, lineage, server, poll: &self.poll, freshness: &self.freshness };
+            self.gate.update(now, self.sizes, &comparison);
         }
     }
 
@@ -143,6 +146,7 @@ impl Pod {
         let earlier_poll = core::mem::replace(&mut self.poll, poll);
         let earlier_server = core::mem::replace(&mut self.confirmed, server.clone().filter(|server| server.is_confirmed));
         (self.sizes, self.admission, self.obstacle) = (sizes, None, None);
+        self.freshness.record(&self.poll);
         self.observe(now, server);
         self.drain.update(now, self.ordinal, sizes, &self.poll);
 
@@ -295,7 +299,7 @@ impl Pod {
     fn outdated_by(&self, lineage: Lineage) -> Option<u8> {
         if let Some(server) = &self.confirmed {
             // A cluster that was rolled back on purpose must survive a scale-up onto one retained volume.
-            let comparison = Comparison { names: &self.names, lineage, server, poll: &self.poll };
+            let comparison = Comparison { names: &self.names, lineage, server, poll: &self.poll, freshness: &self.freshness };
             return comparison.witness().filter(|_| !matches!(self.gate, Gate::Open) || comparison.has_later_quorum());
         }
         // The server starts again, behind its closed ports, once the operator has deleted the witness or its volume.

@@ -321,6 +321,57 @@ fn server_that_has_not_read_its_membership_counts_as_silent() {
     assert_eq!(admits(Marks::default(), [(0, running(OLD, server(0, &[], false))), (1, empty(0, 10))]), [false, true]);
 }
 
+/// Pod 0 as a follower of the sole member, from outside the membership.
+fn joiner(is_serving: bool, position: (u64, u64)) -> Probe {
+    running(OLD, ServerState { is_serving, position, ..server(0, &[2], false) })
+}
+
+#[test]
+fn outdated_report_of_a_joiner_does_not_open_a_restored_pod() {
+    let rounds = [(0, joiner(true, (1, 1))), (1, Probe::Absent), (2, joiner(true, (1, 2))), (3, later(0))];
+    assert_eq!(admits(Marks::default(), rounds), [false; 4]);
+}
+
+#[test]
+fn learner_that_was_added_after_the_snapshot_does_not_open_a_restored_pod() {
+    let learner = |is_serving| {
+        let mut server = ServerState { is_serving, version: 1, ..server(0, &[0, 2], false) };
+        server.members[0].is_voter = false;
+        running(OLD, server)
+    };
+    assert_eq!(admits(Marks::default(), [(0, learner(false)), (1, learner(true))]), [false; 2]);
+}
+
+#[test]
+fn sole_member_opens_once_its_joiner_has_found_a_leader_again() {
+    let unchanged = |seconds| (seconds, joiner(true, (1, 1)));
+    assert_eq!(admits(Marks::default(), [unchanged(0), (1, joiner(false, (1, 1))), unchanged(2)]), [false, false, true]);
+    assert_eq!(admits(Marks::default(), [unchanged(0), (1, joiner(true, (2, 1)))]), [false, true]);
+    assert_eq!(admits(Marks::default(), [0, 39, 40].map(unchanged)), [false, false, true]);
+}
+
+#[test]
+fn poll_before_the_server_starts_shows_that_a_joiner_lost_its_leader() {
+    let mut pod = stopped(2, OLD, Marks::default());
+    round(&mut pod, [joiner(false, (1, 1)), empty(1, 11)], None);
+    round(&mut pod, [joiner(true, (1, 1)), empty(1, 11)], Some(server(2, &[2], true)));
+    assert!(pod.admits_clients());
+}
+
+/// Such a pod starts its server as soon as it sees a leader of its own lineage.
+#[test]
+fn excluded_pod_of_the_same_lineage_may_have_a_later_membership() {
+    let excluded = |lineage| Probe::Responded(stopped(0, lineage, Marks { is_foreign: true, ..Marks::default() }).report());
+    assert_eq!(admits(Marks::default(), [(0, excluded(OLD)), (1, excluded(OTHER))]), [false, true]);
+}
+
+#[test]
+fn majority_does_not_wait_for_a_joiner() {
+    let mut pod = stopped(2, OLD, Marks::default());
+    round(&mut pod, [joiner(true, (1, 1)), Probe::Absent], Some(server(2, &[1, 2], true)));
+    assert!(pod.admits_clients());
+}
+
 #[test]
 fn witness_outlasts_a_failed_probe() {
     let rounds = [(0, later(0)), (100, later(0)), (101, Probe::Absent), (140, Probe::Absent)];

@@ -49,6 +49,7 @@ fn simulate(joining: Joining) {
         world.scale_down_without_faults();
         world.grow_and_restore();
         world.recover_and_return();
+        world.restore_beside_outdated_reports();
         world.events.iter().for_each(|event| *counts.entry(event).or_default() += 1);
     }
 

@@ -14,6 +14,8 @@ const CONVERGENCE_STEPS_MAX: usize = 60_000;
 const RESTORE_STEPS_MAX: usize = 6_000;
 /// Number of steps between the operator's checks.
 const OPERATOR_STEPS: usize = 500;
+/// Number of steps in which one member usually grows to three.
+const GROWTH_STEPS: usize = 1_000;
 const STEP: Duration = Duration::from_millis(50);
 const READINESS_INTERVAL: Duration = Duration::from_secs(2);
 /// Time from a pod's last successful readiness probe until it gets no more clients: three failures, and the proxies' delay.
@@ -191,6 +193,24 @@ impl World {
         self.run_up_to(1_000);
 
         self.slots[0].dns = Dns::Current;
+        self.run_up_to(500);
+        self.converge();
+    }
+
+    /// A sole member's volume returns after a scale-up, while the other pods still report the state in which they joined.
+    pub fn restore_beside_outdated_reports(&mut self) {
+        self.scale(1);
+        (1..PODS).for_each(|ordinal| self.replace_volume(ordinal));
+        let index = self.snapshots.len();
+        self.take_snapshots();
+
+        self.sizes.desired = 3;
+        for _ in 0..GROWTH_STEPS {
+            self.step();
+            self.slots[1..].iter_mut().for_each(|slot| slot.is_paused = slot.is_paused || slot.reports_serving());
+        }
+
+        self.restore_snapshots(index);
         self.run_up_to(500);
         self.converge();
     }
@@ -387,5 +407,9 @@ impl World {
 impl Slot {
     fn is_ready(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.pod.wait().is_none())
+    }
+
+    fn reports_serving(&self) -> bool {
+        self.process.as_ref().and_then(|process| process.pod.report().server).is_some_and(|server| server.is_serving)
     }
 }
