@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 pub const TIME_TOLERANCE_MS: u64 = 1000;
 /// Maximum number of periods in a timeline. Above it, the times of the shortest are dropped.
 const PERIODS_MAX: usize = 256;
+/// Maximum jump of the labels with which another member continues a period. A longer one may be a difference between the clocks.
+const TAKEOVER_JUMP_MS_MAX: u64 = 60_000;
 
 /// A reading of a process's clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,6 +35,8 @@ pub(crate) struct Period {
     /// The restorable times.
     pub(crate) from_ms: u64,
     pub(crate) until_ms: u64,
+    /// The time of the first upload. Earlier times are restorable only if this clock agrees with the previous period's.
+    pub(crate) began_ms: u64,
     /// The timeline has every write that was committed before this time.
     pub(crate) confirmed_ms: u64,
     /// How far the labels are ahead of the archive's clock.
@@ -96,17 +100,29 @@ impl Periods {
         let measured_ms = clock.previous.map_or(skew_change_ms, |previous| clock.now.offset_ms() - previous.offset_ms());
         let step_ms = Some(measured_ms.min(difference(clock.now.wall_ms, end_ms))).filter(|step_ms| is_large(*step_ms));
 
-        if step_ms.is_some() || is_large(skew_change_ms) || clock.is_new_process || last.is_none_or(|last| last.tenure != tenure)
-        {
-            let end_ms = end_ms.saturating_add_signed(step_ms.unwrap_or(0));
+        let wall_ms = clock.now.wall_ms;
+        let end_ms = end_ms.saturating_add_signed(step_ms.unwrap_or(0));
+        let has_jumped = clock.previous.is_none() && wall_ms.saturating_sub(end_ms) > TAKEOVER_JUMP_MS_MAX;
+        let is_other_clock = clock.is_new_process || has_jumped;
+        let is_continuous = last.is_some_and(|last| last.tenure == tenure && last.last == head.sequence);
+
+        if step_ms.is_some() || is_large(skew_change_ms) || is_other_clock || !is_continuous {
+            // A jump over times that another period has is no pause of the cluster: one of the clocks was wrong.
+            let skipped = end_ms.saturating_add(TIME_TOLERANCE_MS)..wall_ms;
+            let skips_period = step_ms.is_none() && self.0.iter().any(|period| skipped.contains(&period.until_ms));
+            for period in self.0.iter_mut().filter(|it| step_ms.is_some() && (it.from_ms..it.began_ms).contains(&wall_ms)) {
+                period.from_ms = period.began_ms;
+            }
+
             self.drop_shortest_if_full();
             self.0.push(Period {
                 after: head.sequence,
                 last: head.sequence,
-                from_ms: end_ms + u64::from(last.is_some()),
+                from_ms: if skips_period { wall_ms } else { end_ms + u64::from(last.is_some()) },
+                began_ms: wall_ms,
                 confirmed_ms: last.filter(|_| step_ms.is_none()).map_or(0, |last| last.confirmed_ms),
                 skew_ms: clock.skew_ms,
-                step_ms: step_ms.or((!clock.is_new_process).then_some(0)),
+                step_ms: step_ms.or((!is_other_clock).then_some(0)),
                 tenure,
                 ..Period::default()
             });

@@ -5,6 +5,7 @@ use crate::retention::{Legacy, Retention};
 use crate::{BaseName, Listing, Missing, Moment, SegmentName};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use consensus::Position;
 use serde::{Deserialize, Serialize};
 
 /// The number of segments that may follow the head although the manifest is the latest one.
@@ -142,6 +143,16 @@ impl Manifest {
         self.heir.is_some()
     }
 
+    /// Whether an heir has taken the archive after `generation`.
+    pub fn is_adopted_since(&self, generation: u64) -> bool {
+        self.tenure_min > generation
+    }
+
+    /// Whether a base snapshot was requested at `generation` or later.
+    pub fn has_requested_base(&self, generation: u64) -> bool {
+        self.next_base.generation_min >= generation
+    }
+
     /// Requests a base snapshot, and accepts that objects are `missing`. Returns the argument for [`Self::base_since`].
     pub fn request_base(&mut self, missing: &[Missing]) -> u64 {
         self.record_missing(missing);
@@ -182,6 +193,12 @@ impl Manifest {
         recorded
     }
 
+    /// The last position of the newest timeline. Entries without data may lie between its head and a base snapshot.
+    pub(crate) fn end(&self) -> Position {
+        let base = self.newest_base().map(|base| base.name.position);
+        self.head().map(|head| head.last).max(base).unwrap_or(Position::ZERO)
+    }
+
     pub(crate) fn timeline_id(&self) -> u64 {
         self.timelines.last().map_or(0, |timeline| timeline.id)
     }
@@ -193,6 +210,12 @@ impl Manifest {
 
     pub(crate) fn bases(&self) -> impl DoubleEndedIterator<Item = &Base> {
         self.timelines.iter().flat_map(|timeline| &timeline.bases)
+    }
+}
+
+impl Lease {
+    pub(crate) fn start(&self) -> Position {
+        Position::new(self.tenure_start.0, self.tenure_start.1)
     }
 }
 

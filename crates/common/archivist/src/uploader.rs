@@ -402,7 +402,10 @@ impl Uploader {
         if manifest.heir.take_if(|heir| *heir == self.process).is_some() {
             manifest.tenure_min = tenure;
         }
-        if tenure < previous.tenure {
+
+        // A cluster that has committed one of this member's writes is no copy of it.
+        let shares_write = right.new_timeline.is_none() && manifest.head().is_some_and(|head| head.last > previous.start());
+        if tenure < previous.tenure && !shares_write {
             manifest.timelines.iter_mut().for_each(|timeline| timeline.periods.forget_tenure(previous.tenure));
         }
 

@@ -6,7 +6,7 @@
 //! | The member | Its right |
 //! |---|---|
 //! | is in the lease's tenure or an earlier one, and its log continues the archive | It takes turns with the holder |
-//! | has been running since an earlier tenure, and the archive has foreign writes | It is the original, and takes the archive back |
+//! | has been running since an earlier tenure, and the owner has other writes or ignores its own | It is the original, and takes the archive back |
 //! | shares an address with the owner, and stems from its data | After a restart or a recovery: it takes over once the owner is silent |
 //! | has seen the owner run without its writes, or is none of the above | None, until an operator names it as the heir |
 
@@ -86,7 +86,7 @@ impl Ownership {
 
     /// Settles the relations that the log alone leaves open. `manifest` had been read at `read_ms`.
     pub(super) fn refine(&mut self, relation: Relation, view: &View, manifest: &Manifest, read_ms: u64) -> Relation {
-        let last = manifest.head().map_or(Position::ZERO, |head| head.last);
+        let last = manifest.end();
         self.awaited.take_if(|(timeline, position, _)| {
             *timeline != manifest.timeline_id() || *position <= view.applied || *position > last
         });
@@ -139,7 +139,9 @@ impl Ownership {
         }
 
         let tenure = self.tenure(view, manifest);
-        if relation == Relation::Diverged && self.is_witness && tenure.is_some_and(|tenure| tenure < manifest.lease.tenure) {
+        let is_original = self.is_witness && tenure.is_some_and(|tenure| tenure < manifest.lease.tenure);
+        self.count_foreign_renewals(relation, view, manifest, tenure.is_none() || (is_original && new_timeline.is_some()));
+        if is_original && (relation == Relation::Diverged || self.foreign_renewals >= FOREIGN_RENEWALS_MIN) {
             return right(When::Now, tenure);
         }
 
@@ -170,8 +172,7 @@ impl Ownership {
     fn on_match(&mut self, relation: Relation, view: &View, manifest: &Manifest, process: u64) {
         // An entry that neither side can have inherited was committed by a cluster that both are in.
         let lease = &manifest.lease;
-        let tenure_start = Position::new(lease.tenure_start.0, lease.tenure_start.1);
-        let inherited = view.progress.inherited().map(|inherited| inherited.max(tenure_start));
+        let inherited = view.progress.inherited().map(|inherited| inherited.max(lease.start()));
         let shares_new_write = relation == Relation::Matches
             && manifest.head().zip(inherited).is_some_and(|(head, inherited)| head.last > inherited);
 
@@ -216,20 +217,22 @@ impl Ownership {
         if is_replaced && self.memory.has_used(self.settings.location) { Err(Failure::Replaced) } else { Ok(()) }
     }
 
-    fn check_not_foreign(&mut self, relation: Relation, view: &View, manifest: &Manifest) -> Result<(), Failure> {
+    /// An owner that ignores this cluster's writes is foreign, unless the member could take its turn instead of waiting.
+    fn count_foreign_renewals(&mut self, relation: Relation, view: &View, manifest: &Manifest, has_no_turn: bool) {
         let lease = &manifest.lease;
         let last = manifest.head().map(|head| head.last);
-        let has_tenure = self.tenure(view, manifest).is_some();
 
         let previous = self.previous.replace((manifest.generation, last));
         if let Some((_, previous_last)) = previous.filter(|previous| *previous != (manifest.generation, last)) {
             let has_all_writes = lease.is_current && !lease.has_backlog;
             let ignores_own_writes =
                 !view.is_archived(manifest, relation) && (previous_last == last || relation == Relation::Compacted);
-            let is_foreign = relation == Relation::Diverged || (!has_tenure && has_all_writes && ignores_own_writes);
+            let is_foreign = relation == Relation::Diverged || (has_no_turn && has_all_writes && ignores_own_writes);
             self.foreign_renewals = if is_foreign { self.foreign_renewals.saturating_add(1) } else { 0 };
         }
+    }
 
+    fn check_not_foreign(&mut self, relation: Relation, view: &View, manifest: &Manifest) -> Result<(), Failure> {
         // A cluster that has started empty must not replace the latest state, not even once it has as many writes.
         let is_unrelated = !self.knows(manifest) && manifest.head().is_some_and(|head| view.point < head.end.point);
         if is_unrelated || self.foreign_renewals >= FOREIGN_RENEWALS_MIN {
@@ -237,6 +240,8 @@ impl Ownership {
             self.memory.tenure = 0;
         }
 
+        let lease = &manifest.lease;
+        let has_tenure = self.tenure(view, manifest).is_some();
         let has_moved = self.knows(manifest) && self.memory.directory == self.settings.directory;
         // The legacy format names no addresses.
         let is_at_site = if lease.site.is_empty() { self.knows(manifest) } else { !lease.site.is_disjoint(&view.site) };

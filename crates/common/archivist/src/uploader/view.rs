@@ -47,8 +47,17 @@ impl View {
 
     pub(super) fn relate(&self, member: &impl Member, manifest: &Manifest) -> Result<Relation, String> {
         let Some(head) = manifest.head() else { return Ok(Relation::Empty) };
-        if head.last > self.applied {
+        if manifest.end() > self.applied {
             return Ok(Relation::Behind);
+        }
+
+        // A replay on the base snapshot would skip any write that this log has up to its position.
+        if manifest.end() > head.last {
+            match member.find(manifest.end())? {
+                LogLookup::Found(entry) if entry.position != head.last => return Ok(Relation::Diverged),
+                LogLookup::Absent => return Ok(Relation::Diverged),
+                _ => {}
+            }
         }
 
         Ok(match member.find(head.last)? {

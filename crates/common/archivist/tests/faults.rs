@@ -1,0 +1,203 @@
+//! One fault at a time. The model's invariants apply in addition to the assertions.
+
+use crate::model::{Config, DAY, INTERVAL, Link, MINUTE, Role, SECOND, World};
+use archivist::{Event, Failure, Origin, Product};
+
+fn origins(world: &World) -> Vec<Origin> {
+    world.store.catalog().unwrap().ranges().iter().map(|range| range.origin.unwrap()).collect()
+}
+
+#[test]
+fn lagging_holder_reports_its_lag_and_loses_the_lease() {
+    let mut world = World::running(Config::default());
+    let start_ms = world.now_ms;
+    let lagging = world.holder;
+    world.nodes[lagging].lag_ms = 68 * SECOND;
+    world.run(MINUTE);
+
+    assert_ne!(world.holder, lagging);
+    assert!(world.lag_ms(lagging) > 50 * SECOND);
+    assert_eq!(world.restorable_percent(start_ms..=world.now_ms - INTERVAL), 100);
+}
+
+#[test]
+fn write_under_a_fast_clock_does_not_affect_other_times() {
+    for (store_has_clock, restarts) in [(true, false), (true, true), (false, false), (false, true)] {
+        let mut world = World::running(Config { members: 1, store_has_clock, ..Config::default() });
+        let step_ms = world.now_ms;
+        world.oracle.has_hidden_clock_error = true;
+        world.nodes[0].clock_error_ms = DAY.cast_signed();
+        if restarts {
+            world.crash(0);
+            world.start(0);
+        }
+        world.run(2 * INTERVAL);
+        world.converge();
+
+        assert_eq!(world.restorable_percent(step_ms - 2 * INTERVAL..=step_ms - INTERVAL), 100);
+        assert_eq!(world.restorable_percent(step_ms + 3 * INTERVAL..=world.now_ms - INTERVAL), 100);
+    }
+}
+
+#[test]
+fn takeover_from_a_slow_clock_keeps_earlier_times_restorable() {
+    let mut world = World::running(Config { store_has_clock: false, ..Config::default() });
+    let step_ms = world.now_ms;
+    world.nodes[world.holder].clock_error_ms = -DAY.cast_signed();
+    world.run(2 * INTERVAL);
+    world.crash(world.holder);
+    world.converge();
+
+    assert_eq!(world.restorable_percent(step_ms - 2 * INTERVAL..=step_ms - INTERVAL), 100);
+}
+
+#[test]
+fn wrong_clock_is_reported_and_deletes_nothing() {
+    let mut world = World::running(Config { members: 1, ..Config::default() });
+    let start_ms = world.now_ms;
+    world.nodes[0].clock_error_ms = 30 * DAY.cast_signed();
+    world.run(4 * MINUTE);
+
+    assert!(matches!(world.failure(0), Some(Failure::ClockSkew(_))));
+    assert!(world.has_states(start_ms..=world.now_ms - INTERVAL));
+}
+
+#[test]
+fn shorter_retention_waits_for_an_operator_and_its_deletions_are_reported() {
+    let mut world = World::running(Config { retention_ms: 10 * MINUTE, ..Config::default() });
+    let times = world.now_ms..=world.now_ms + INTERVAL;
+    world.crash_all();
+    world.set_retention(0, MINUTE);
+    world.run(5 * MINUTE);
+    assert!(world.has_states(times.clone()));
+    assert!(world.events.contains(&Event::KeepsRetention { retention_ms: 10 * MINUTE }));
+
+    world.shorten_retention();
+    world.run(MINUTE);
+    assert!(!world.has_states(times));
+    assert!(world.events.iter().any(|event| matches!(event, Event::Expired { retention_ms: MINUTE, .. })));
+}
+
+#[test]
+fn rehearsal_leaves_the_archive_of_an_idle_original_alone() {
+    for role in [Role::CopyElsewhere, Role::CopyAtSameAddresses] {
+        let mut world = World::running(Config::default());
+        world.clusters[0].write_pause_ms = None;
+        let copy = world.add_cluster(role, 0);
+        world.start_cluster(copy, Some(SECOND));
+        world.run(MINUTE);
+        world.crash_all();
+        world.run(5 * MINUTE);
+
+        assert_eq!(world.failure(copy), Some(Failure::OtherHistory));
+        assert_eq!(world.latest_state(), Some(world.clusters[0].last().state));
+    }
+}
+
+/// An idle copy writes no entry by which the original could recognize it. An old one is behind the original's log.
+#[test]
+fn original_takes_the_archive_back_from_a_copy() {
+    for product in [Product::Etcd, Product::ZooKeeper] {
+        for (age_ms, write_pause_ms) in [(0, None), (2 * MINUTE, None), (0, Some(SECOND))] {
+            let mut world = World::running(Config { product, ..Config::default() });
+            let copy = world.add_cluster(Role::CopyAtSameAddresses, 0);
+            world.run(age_ms);
+            let partitioned_ms = world.now_ms;
+            world.set_links(Link::Down);
+            world.start_cluster(copy, write_pause_ms);
+            world.run(2 * MINUTE);
+            assert_eq!(world.holder, copy);
+
+            world.converge();
+            assert_ne!(world.holder, copy);
+            assert!(world.restorable_percent(partitioned_ms..=world.now_ms) > 0);
+        }
+    }
+}
+
+#[test]
+fn member_from_before_a_reboot_keeps_the_times_of_its_peers() {
+    let mut world = World::running(Config { members: 2, ..Config::default() });
+    world.crash(0);
+    world.reboot(1);
+    world.start(1);
+    world.run(2 * MINUTE);
+    let times = world.now_ms - MINUTE..=world.now_ms - INTERVAL;
+
+    world.crash(1);
+    world.start(0);
+    world.run(MINUTE);
+    assert_eq!(world.restorable_percent(times), 100);
+}
+
+#[test]
+fn recovery_continues_on_a_new_timeline_and_keeps_the_lost_writes() {
+    let mut world = World::running(Config::default());
+    let lost = world.now_ms..=world.now_ms + 3 * INTERVAL;
+    world.crash(0);
+    world.run(MINUTE);
+    world.recover_from(0);
+    world.converge();
+
+    assert_eq!(origins(&world), [Origin::Start, Origin::Recovery]);
+    assert!(world.has_states(lost));
+}
+
+#[test]
+fn online_restore_and_replacement_of_the_only_member_continue_on_new_timelines() {
+    let mut world = World::running(Config { members: 1, ..Config::default() });
+    world.restore_online();
+    world.converge();
+    world.crash(0);
+    world.run(INTERVAL);
+    world.replace(0);
+    world.converge();
+
+    assert_eq!(origins(&world), [Origin::Start, Origin::Gap, Origin::Gap]);
+}
+
+#[test]
+fn slow_uploads_waste_no_base_snapshot() {
+    for seed in 0..10 {
+        let mut world = World::new(Config { retention_ms: DAY, ..Config::default() }, seed);
+        world.heal();
+        world.set_links(Link::Slow(2 * INTERVAL));
+        world.run(5 * MINUTE);
+
+        assert_eq!(origins(&world), [Origin::Start]);
+        assert_eq!(world.counts.bases_started, 1);
+    }
+}
+
+#[test]
+fn stopping_cluster_archives_its_last_write() {
+    let mut world = World::running(Config::default());
+    world.clusters[0].write_pause_ms = None;
+    world.clusters[0].write(7, world.now_ms);
+    world.run(SECOND / 10);
+    world.members().for_each(|node| world.stop(node));
+    world.run(INTERVAL);
+
+    assert_eq!(world.latest_state(), Some(7));
+}
+
+#[test]
+fn full_archive_resumes_once_objects_expire() {
+    let mut world = World::running(Config::default());
+    world.run(4 * MINUTE);
+    let head = world.store.head();
+    world.store.capacity = Some(world.store.objects.len());
+    world.run(8 * MINUTE);
+
+    assert!(world.store.head() > head);
+}
+
+#[test]
+fn requested_base_snapshot_is_taken_within_two_intervals() {
+    let mut world = World::running(Config { retention_ms: DAY, ..Config::default() });
+    let generation = world.request_base();
+    assert_eq!(world.store.manifest.as_ref().unwrap().base_since(generation), None);
+
+    world.run(2 * INTERVAL);
+    assert!(world.store.manifest.unwrap().base_since(generation).is_some());
+}
