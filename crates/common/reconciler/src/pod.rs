@@ -232,6 +232,7 @@ impl Pod {
             (None, Err(_)) if is_empty && !has_data => Wait::Bootstrap { silent: self.poll.silent(self.sizes).collect() },
             (None, Err(RecoveryRejection::DeletedPod(ordinal))) => Wait::DeletedPod { ordinal },
             (None, Err(RecoveryRejection::MixedHistories)) if !is_empty => Wait::ForeignData,
+            (None, Err(RecoveryRejection::MixedHistories)) if self.has_only_joiners() => Wait::NoMemberLeft,
             (None, Err(RecoveryRejection::NoSurvivor)) => Wait::NoMemberLeft,
             (None, Err(_)) => Wait::NoLeader { silent: self.poll.silent(self.sizes).collect() },
         })
@@ -305,6 +306,15 @@ impl Pod {
         // The server starts again, behind its closed ports, once the operator has deleted the witness or its volume.
         let mut remaining = self.poll.silent(self.sizes).chain(self.poll.lineages().map(|(ordinal, ..)| ordinal));
         remaining.find(|&ordinal| Some(ordinal) == self.marks.outdated_by)
+    }
+
+    /// Whether all pods respond, and each one with data is outside its own membership.
+    fn has_only_joiners(&self) -> bool {
+        let is_joiner = |server: &ServerState| {
+            !server.members.is_empty() && server.pending.is_empty() && server.voters().all(|voter| voter.id != server.id)
+        };
+        self.poll.silent(self.sizes).next().is_none()
+            && self.poll.lineages().all(|(_, _, report)| report.server.as_ref().is_some_and(is_joiner))
     }
 
     fn must_stop(&self) -> bool {

@@ -366,6 +366,15 @@ fn excluded_pod_of_the_same_lineage_may_have_a_later_membership() {
 }
 
 #[test]
+fn empty_pod_reports_that_only_joiners_of_two_histories_are_left() {
+    let mut pod = Pod::new(names(), 2, Joining::AsFollower, THREE, Volume::Empty { ticket: 12 }, Marks::default());
+    for (voter, expected) in [(2, Wait::NoMemberLeft), (1, Wait::NoLeader { silent: Vec::new() })] {
+        round(&mut pod, [joiner(false, (1, 1)), running(OTHER, server(1, &[voter], false))], None);
+        assert_eq!(pod.wait(), Some(expected));
+    }
+}
+
+#[test]
 fn majority_does_not_wait_for_a_joiner() {
     let mut pod = stopped(2, OLD, Marks::default());
     round(&mut pod, [joiner(true, (1, 1)), Probe::Absent], Some(server(2, &[1, 2], true)));
