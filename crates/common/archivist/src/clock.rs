@@ -86,6 +86,13 @@ pub(crate) fn measure_skew(wall_ms: u64, archive_ms: &RangeInclusive<u64>, previ
     }
 }
 
+impl Period {
+    /// The time between the previous period and the first upload.
+    pub(crate) fn jump_ms(&self) -> u64 {
+        self.began_ms.saturating_sub(self.from_ms)
+    }
+}
+
 impl Periods {
     /// Returns the period of the segment after `head`, which may be a new one.
     pub(crate) fn resume(&mut self, head: &SegmentName, clock: WriterClock, tenure: u64) -> &mut Period {
@@ -110,7 +117,10 @@ impl Periods {
             // A jump over times that another period has is no pause of the cluster: one of the clocks was wrong.
             let skipped = end_ms.saturating_add(TIME_TOLERANCE_MS)..wall_ms;
             let skips_period = step_ms.is_none() && self.0.iter().any(|period| skipped.contains(&period.until_ms));
-            for period in self.0.iter_mut().filter(|it| step_ms.is_some() && (it.from_ms..it.began_ms).contains(&wall_ms)) {
+
+            // Nor is a jump that this step takes back.
+            let is_undone = |period: &Period| period.from_ms.abs_diff(wall_ms) < period.jump_ms();
+            for period in self.0.iter_mut().filter(|period| step_ms.is_some() && is_undone(period)) {
                 period.from_ms = period.began_ms;
             }
 

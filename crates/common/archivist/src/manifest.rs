@@ -195,7 +195,8 @@ impl Manifest {
 
     /// The last position of the newest timeline. Entries without data may lie between its head and a base snapshot.
     pub(crate) fn end(&self) -> Position {
-        let base = self.newest_base().map(|base| base.name.position);
+        // Not every ZooKeeper server applies the zxid that starts an epoch.
+        let base = self.newest_base().map(|base| base.name.position).filter(|position| position.index != 0);
         self.head().map(|head| head.last).max(base).unwrap_or(Position::ZERO)
     }
 

@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum retention that is inferred for a legacy archive. It is the default setting.
 const LEGACY_RETENTION_MS_MAX: u64 = 7 * 24 * 3_600_000;
+/// Minimum number of times that a member confirms the retention within its duration.
+const CONFIRMATIONS_MIN: u64 = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Retention {
@@ -46,6 +48,11 @@ impl Retention {
     /// Whether a member must write the manifest so that its setting is honored.
     pub(crate) fn overlooks(&self, setting_ms: u64) -> bool {
         setting_ms > if self.next_ms == 0 { self.duration_ms } else { self.next_ms }
+    }
+
+    /// Whether this setting or a longer one was confirmed recently.
+    pub(crate) fn is_fresh(&self, setting_ms: u64, age_ms: u64) -> bool {
+        setting_ms <= self.duration_ms && age_ms.saturating_sub(self.confirmed_age_ms) < self.duration_ms / CONFIRMATIONS_MIN
     }
 }
 

@@ -349,10 +349,11 @@ impl Uploader {
         }
 
         if let Some(position) = is_archived.then_some(view.applied).or(head.map(|head| head.last)) {
+            let lag_ms = view.progress.lag_ms(view.now);
             view.progress.forget_upto(position);
             member.progress().forget_upto(position);
             let skew_ms = if self.is_holder() { self.skew_ms } else { 0 };
-            self.health.on_archived(&self.manifest, skew_ms, view.now.monotonic_ms);
+            self.health.on_archived(&self.manifest, skew_ms, lag_ms, view.now.monotonic_ms);
         }
     }
 
@@ -360,7 +361,14 @@ impl Uploader {
         if self.is_stopping {
             return view.progress.oldest_ms().is_some();
         }
-        let has_news = self.jobs.needs_lease(&self.manifest) || self.manifest.retention.overlooks(self.settings.retention_ms);
+
+        // An unfit member loses the lease again at once, so it must not repeat its retention in every round.
+        let Manifest { retention, age_ms, .. } = self.manifest;
+        let setting_ms = self.settings.retention_ms;
+        let is_fit = !self.is_impaired() && view.progress.is_current(view.now);
+        let confirms_retention = retention.overlooks(setting_ms) && (is_fit || !retention.is_fresh(setting_ms, age_ms));
+
+        let has_news = self.jobs.needs_lease(&self.manifest) || confirms_retention;
         self.is_holder() || has_news || self.turn.takes_over(&self.manifest, view, self.is_impaired())
     }
 
@@ -440,7 +448,9 @@ impl Uploader {
 
     fn on_committed(&mut self, draft: Draft, member: &impl Member) {
         let Draft { manifest, view, archived, events, .. } = draft;
-        let now_ms = member.now().monotonic_ms;
+        let now = member.now();
+        let now_ms = now.monotonic_ms;
+        let lag_ms = member.progress().lag_ms(now);
         member.progress().forget_upto(archived);
         self.events.extend(events);
         self.written_at = Some(view.now);
@@ -448,7 +458,7 @@ impl Uploader {
         let added = manifest.head().filter(|head| Some(*head) != self.manifest.head());
         self.jobs.on_committed(added.is_some_and(|segment| segment.has_hash));
         self.ownership.join(&manifest, &view);
-        self.health.on_archived(&manifest, self.skew_ms, now_ms);
+        self.health.on_archived(&manifest, self.skew_ms, lag_ms, now_ms);
         self.turn.on_read(true, self.sent_ms, now_ms);
 
         let pause_ms = if manifest.lease.has_backlog { 0 } else { self.turn.round_ms() };

@@ -1,7 +1,7 @@
 //! One fault at a time. The model's invariants apply in addition to the assertions.
 
 use crate::model::{Config, DAY, INTERVAL, Link, MINUTE, Role, SECOND, World};
-use archivist::{Event, Failure, Origin, Product};
+use archivist::{Event, Failure, Origin, Product, TimeError};
 
 fn origins(world: &World) -> Vec<Origin> {
     world.store.catalog().unwrap().ranges().iter().map(|range| range.origin.unwrap()).collect()
@@ -40,7 +40,7 @@ fn write_under_a_fast_clock_does_not_affect_other_times() {
 }
 
 #[test]
-fn takeover_from_a_slow_clock_keeps_earlier_times_restorable() {
+fn takeover_from_a_slow_clock_claims_no_earlier_time() {
     let mut world = World::running(Config { store_has_clock: false, ..Config::default() });
     let step_ms = world.now_ms;
     world.nodes[world.holder].clock_error_ms = -DAY.cast_signed();
@@ -48,7 +48,9 @@ fn takeover_from_a_slow_clock_keeps_earlier_times_restorable() {
     world.crash(world.holder);
     world.converge();
 
-    assert_eq!(world.restorable_percent(step_ms - 2 * INTERVAL..=step_ms - INTERVAL), 100);
+    // The step back may have been a correction, so the operator has to confirm the only candidate.
+    let result = world.store.restore_time(&world.store.catalog().unwrap(), step_ms - INTERVAL);
+    assert!(matches!(&result, Err(TimeError::Ambiguous(states)) if states.len() == 1), "{result:?}");
 }
 
 #[test]
@@ -113,6 +115,34 @@ fn original_takes_the_archive_back_from_a_copy() {
             assert!(world.restorable_percent(partitioned_ms..=world.now_ms) > 0);
         }
     }
+}
+
+#[test]
+fn idle_original_takes_the_lease_back_from_an_idle_copy() {
+    let mut world = World::running(Config { retention_ms: DAY, ..Config::default() });
+    world.clusters[0].write_pause_ms = None;
+    world.run(INTERVAL);
+    let copy = world.add_cluster(Role::CopyAtSameAddresses, 0);
+    world.set_links(Link::Down);
+    world.start_cluster(copy, None);
+    world.run(MINUTE);
+    assert_eq!(world.holder, copy);
+
+    world.set_links(Link::Working);
+    world.run(INTERVAL);
+    assert_ne!(world.holder, copy);
+}
+
+#[test]
+fn lag_continues_until_a_new_timeline_has_a_base_snapshot() {
+    let mut world = World::running(Config { members: 1, ..Config::default() });
+    world.restore_online();
+    world.set_links(Link::Slow(2 * SECOND));
+    while world.store.head().unwrap().timeline == 1 {
+        world.run(SECOND);
+    }
+
+    assert!(!world.is_green(0));
 }
 
 #[test]

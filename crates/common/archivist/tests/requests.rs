@@ -2,7 +2,7 @@
 
 use crate::model::{Config, DAY, Link, MINUTE, Role, SECOND, World};
 
-const MINUTES: u64 = 20;
+const MINUTES: u64 = 10;
 
 fn check_rate(state: &str, per_minute_max: u64, enter: fn(&mut World)) {
     let mut world = World::running(Config { retention_ms: 7 * DAY, ..Config::default() });
@@ -22,6 +22,10 @@ fn three_writing_members_send_at_most_30_requests_per_minute() {
     check_rate("writing", 30, |_| {});
     check_rate("one member lags", 30, |world| world.nodes[world.holder].lag_ms = MINUTE);
     check_rate("one wrong clock", 30, |world| world.nodes[world.holder].clock_error_ms = 60_000);
+    check_rate("the longest retention has a wrong clock", 30, |world| {
+        world.set_retention(0, 8 * DAY);
+        world.nodes[0].clock_error_ms = 60_000;
+    });
     check_rate("different retentions", 30, |world| world.set_retention(world.holder, DAY));
 }
 

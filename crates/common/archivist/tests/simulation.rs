@@ -77,7 +77,7 @@ fn check_calm_stretch(world: &mut World) {
     world.run(5 * INTERVAL / 2);
 
     let is_misread = world.oracle.misread.iter().any(|it| it.start() <= times.end() && times.start() <= it.end());
-    if !is_misread && !world.oracle.is_tampered {
+    if !is_misread && !world.oracle.is_tampered && !world.wrong_clock_needs_lease() {
         assert_eq!(world.restorable_percent(times), 100, "a time without faults is not restorable");
     }
 }

@@ -58,7 +58,12 @@ pub(super) fn join(mut legacy: Vec<Run>, mut current: Vec<Run>, manifest: &Manif
 
             let lead_ms = manifest.lease_ms().saturating_mul(LEAD_LEASES_MAX);
             let branch = &legacy[index];
-            if branch.last().last <= upgrade.last().last && branch.end.time_ms <= upgrade.end.time_ms.saturating_add(lead_ms) {
+            let is_covered =
+                branch.last().last <= upgrade.last().last && branch.end.time_ms <= upgrade.end.time_ms.saturating_add(lead_ms);
+            // Only the legacy format has the times between a rollback and the next upgrade.
+            let follows_rollback =
+                |period: &Period| period.from_ms.saturating_add(lead_ms) < period.began_ms.min(branch.end.time_ms);
+            if is_covered && !upgrade.periods.iter().any(|(period, _)| follows_rollback(period)) {
                 legacy.remove(index);
             }
         }
@@ -84,8 +89,15 @@ fn prepend(legacy: &Run, upgrade: &mut Run) {
     upgrade.bases.extend(legacy.bases.iter().filter(is_reached));
     upgrade.bases.sort_by_key(|base| (base.position, !base.is_legacy));
 
-    let from_ms = upgrade.periods.iter().find(|(period, _)| period.after < first.sequence).map(|(period, _)| period.from_ms);
-    let until_ms = from_ms.filter(|_| last.id != first.parent).unwrap_or(u64::MAX).min(last.end.time_ms);
+    // The legacy labels reach beyond the upgrade after a lost race, or after a fast clock.
+    let next = upgrade
+        .periods
+        .iter()
+        .map(|(period, _)| period)
+        .filter(|period| period.after < first.sequence)
+        .min_by_key(|period| period.age_ms);
+    let upgraded_ms = next.map(|period| period.from_ms.saturating_sub_signed(period.skew_ms));
+    let until_ms = upgraded_ms.filter(|time_ms| *time_ms >= earlier[0].end.time_ms).unwrap_or(u64::MAX).min(last.end.time_ms);
     upgrade.periods.push((period(earlier, until_ms), 0));
     upgrade.segments.splice(..0, earlier.iter().copied());
     upgrade.origin = legacy.origin;

@@ -82,10 +82,11 @@ impl Catalog {
             }
         }
 
-        // During an upgrade, both formats have the same writes.
-        if periods.iter().any(|(index, ..)| self.runs[*index].timeline != 0) {
-            periods.retain(|(index, ..)| self.runs[*index].timeline != 0);
-        }
+        // During an upgrade, both formats have the same writes. The current one takes precedence if it had an uploader at that time.
+        let is_legacy = |index: &usize| self.runs[*index].timeline == 0;
+        let has_uploader = periods.iter().any(|(index, period, label_ms)| !is_legacy(index) && *label_ms >= period.began_ms);
+        let prefers_legacy = !has_uploader && periods.iter().any(|(index, ..)| is_legacy(index));
+        periods.retain(|(index, ..)| is_legacy(index) == prefers_legacy);
         periods
     }
 
@@ -93,7 +94,8 @@ impl Catalog {
         for (run, range) in self.runs.iter().rev().filter_map(|run| Some((run, run.range()?))) {
             let ends = run.after(&run.bases[0]).iter().map(|segment| segment.end);
             let moments: Vec<Moment> = [range.first].into_iter().chain(ends).chain([range.last]).collect();
-            if let Some(pair) = moments.windows(2).find(|pair| (pair[0].time_ms..=pair[1].time_ms).contains(&time_ms)) {
+            let around = moments.windows(2).filter(|pair| (pair[0].time_ms..=pair[1].time_ms).contains(&time_ms));
+            if let Some(pair) = around.min_by_key(|pair| pair[1].time_ms - pair[0].time_ms) {
                 return TimeError::Unknown(pair[0], pair[1]);
             }
         }

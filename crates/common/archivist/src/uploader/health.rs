@@ -42,14 +42,15 @@ impl Health {
     }
 
     /// `manifest` has this cluster's writes. `skew_ms` is that of the member's clock if it holds the lease.
-    pub(super) fn on_archived(&mut self, manifest: &Manifest, skew_ms: i64, now_ms: u64) {
+    /// `lag_ms` is the lag before these writes were archived. It continues until they have a base snapshot.
+    pub(super) fn on_archived(&mut self, manifest: &Manifest, skew_ms: i64, lag_ms: u64, now_ms: u64) {
         let Some(head) = manifest.head() else { return };
         self.archived = Some(head.last);
         self.written_ms = Some(head.written_ms);
 
         let continues_legacy = manifest.timelines.last().is_none_or(|timeline| timeline.origin == Origin::Upgrade);
         let has_base = head.base_id != 0 || (continues_legacy && manifest.legacy.is_some_and(|it| it.head.base_id != 0));
-        self.lacks_base_since_ms = (!has_base).then(|| self.lacks_base_since_ms.unwrap_or(now_ms));
+        self.lacks_base_since_ms = (!has_base).then(|| self.lacks_base_since_ms.unwrap_or(now_ms.saturating_sub(lag_ms)));
 
         let skew = (skew_ms != 0).then_some(Failure::ClockSkew(skew_ms));
         update(&mut self.contents, manifest.is_damaged.then_some(Failure::Damaged).or(skew), now_ms);

@@ -6,7 +6,7 @@
 //! | The member | Its right |
 //! |---|---|
 //! | is in the lease's tenure or an earlier one, and its log continues the archive | It takes turns with the holder |
-//! | has been running since an earlier tenure, and the owner has other writes or ignores its own | It is the original, and takes the archive back |
+//! | has been running since an earlier tenure, and the owner has none of its new writes | It is the original, and takes the archive back |
 //! | shares an address with the owner, and stems from its data | After a restart or a recovery: it takes over once the owner is silent |
 //! | has seen the owner run without its writes, or is none of the above | None, until an operator names it as the heir |
 
@@ -141,7 +141,8 @@ impl Ownership {
         let tenure = self.tenure(view, manifest);
         let is_original = self.is_witness && tenure.is_some_and(|tenure| tenure < manifest.lease.tenure);
         self.count_foreign_renewals(relation, view, manifest, tenure.is_none() || (is_original && new_timeline.is_some()));
-        if is_original && (relation == Relation::Diverged || self.foreign_renewals >= FOREIGN_RENEWALS_MIN) {
+        let is_foreign = relation == Relation::Diverged || self.foreign_renewals >= FOREIGN_RENEWALS_MIN;
+        if is_original && (is_foreign || (new_timeline.is_none() && view.progress.is_current(view.now))) {
             return right(When::Now, tenure);
         }
 

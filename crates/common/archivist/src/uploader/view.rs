@@ -52,10 +52,10 @@ impl View {
         }
 
         // A replay on the base snapshot would skip any write that this log has up to its position.
-        if manifest.end() > head.last {
-            match member.find(manifest.end())? {
+        if let Some(base) = manifest.newest_base().map(|base| base.name.position).filter(|base| *base > head.last) {
+            match member.find(base.min(self.applied))? {
                 LogLookup::Found(entry) if entry.position != head.last => return Ok(Relation::Diverged),
-                LogLookup::Absent => return Ok(Relation::Diverged),
+                LogLookup::Absent if base.index != 0 => return Ok(Relation::Diverged),
                 _ => {}
             }
         }

@@ -109,8 +109,12 @@ impl World {
     pub(super) fn check_tick(&mut self) {
         let state = self.clusters[0].last().state;
         if self.oracle.history.last().is_none_or(|record| record.state != state) {
-            let fit = self.fit_members().filter(|_| self.oracle.is_settled).map(|node| self.nodes[node].retention_ms);
-            let retention_ms = fit.max().or(self.nodes.iter().map(|node| node.retention_ms).min()).unwrap();
+            let fit = self
+                .fit_members()
+                .map(|node| &self.nodes[node])
+                .filter(|node| self.oracle.is_settled && node.clock_error_ms == 0);
+            let retention_ms =
+                fit.map(|node| node.retention_ms).max().or(self.nodes.iter().map(|node| node.retention_ms).min()).unwrap();
             self.oracle.history.push(Record { state, since_ms: self.now_ms, retention_ms, was_restorable: false });
         }
 
@@ -202,11 +206,10 @@ impl World {
             return;
         }
 
-        let lacks_base = self.store.head().is_none_or(|head| head.base_id == 0);
         let lag_ms = self.lag_ms(node);
         let mut states = self.oracle.states_during(self.now_ms - lag_ms - TIME_TOLERANCE_MS - TICK, self.now_ms);
         let is_restorable = states.any(|state| Some(state) == latest);
-        assert!(is_restorable || (lacks_base && lag_ms > 0), "green but not restorable: m{node} with lag {lag_ms}");
+        assert!(is_restorable, "green but not restorable: m{node} with lag {lag_ms}");
     }
 
     fn check_timeliness(&self) {
@@ -231,7 +234,10 @@ impl World {
         };
 
         let is_unknowable = self.oracle.unknowable.iter().any(|times| times.contains(&time_ms));
-        let mut states = self.oracle.states_during(time_ms - TIME_TOLERANCE_MS - TICK, time_ms + TICK);
+        // The store's clock shows whole seconds, so the correction of a wrong clock is inexact.
+        let is_corrected = !self.oracle.misread.is_empty() || self.nodes.iter().any(|node| node.clock_error_ms != 0);
+        let error_ms = if is_corrected { SECOND } else { TICK };
+        let mut states = self.oracle.states_during(time_ms - TIME_TOLERANCE_MS - error_ms, time_ms + error_ms);
         if !is_unknowable && !states.any(|it| it == state) {
             let found = self.oracle.history.iter().find(|record| record.state == state).map(|record| record.since_ms - START);
             panic!("a restore by time is wrong: {offset_ms} selects the state of {found:?}");

@@ -156,7 +156,9 @@ impl World {
         let mut red_ms = self.now_ms;
         while self.now_ms < red_ms.max(self.oracle.lost_update_ms) + 4 * INTERVAL {
             self.run(SECOND);
-            if let Some(node) = self.members().find(|node| !self.is_green(*node)) {
+            let reports_clock =
+                |node| self.wrong_clock_needs_lease() && matches!(self.failure(node), Some(Failure::ClockSkew(_)));
+            if let Some(node) = self.members().find(|node| !self.is_green(*node) && !reports_clock(*node)) {
                 red_ms = self.now_ms;
                 assert!(red_ms < deadline_ms, "a member stays red: m{node} {:?}, lag {}", self.failure(node), self.lag_ms(node));
             }
@@ -165,6 +167,11 @@ impl World {
         self.oracle.is_tampered = false;
         self.oracle.is_settled = true;
         self.check_archive(16);
+    }
+
+    /// A member with a wrong clock takes the lease now and then, if the holder's retention is shorter than its own.
+    pub fn wrong_clock_needs_lease(&self) -> bool {
+        self.config.clock_error_ms != 0 && self.members().any(|node| self.nodes[node].retention_ms < self.nodes[0].retention_ms)
     }
 
     fn edit_manifest(&mut self) -> &mut Manifest {
