@@ -203,6 +203,8 @@ preUpgradeJob:
   annotations: {}
   podLabels: {}
   podAnnotations: {}
+  # Replaces the default of 10m and 32Mi, which a LimitRange may reject. Also applies to volumePermissions.
+  resources: {}
 
 podAnnotations: {}
 podLabels: {}

@@ -284,6 +284,8 @@ fn hooks_of_the_chart_can_run_in_a_governed_namespace() {
         let metadata = &pod["metadata"];
         assert!(selects(&json!({"team": "007", "owner": "8", "tier": "10"}), pod), "{metadata}");
         assert!(metadata["labels"]["sidecar.istio.io/inject"].is_null(), "{metadata}");
+        assert!(metadata["labels"]["istio.io/rev"].is_null(), "{metadata}");
+        assert_eq!(pod["spec"]["containers"][0]["resources"], json!({"requests": {"cpu": "50m"}}));
         assert!(
             metadata["annotations"]["linkerd.io/inject"] == "disabled" && metadata["annotations"]["audit"] == "no",
             "{metadata}"
@@ -307,6 +309,26 @@ fn chart_with_the_legacy_selector_selects_pods_without_a_component() {
     for name in ["r-etcd", "r-etcd-headless"] {
         assert_eq!(find(&objects, "Service", name)["spec"]["selector"], expected);
     }
+}
+
+#[test]
+fn chart_lets_openshift_assign_the_user_as_bitnami_does() {
+    let Some(helm) = Helm::find() else { return };
+    let has_user = |mode: &str, api: &str| {
+        let mode = format!("--set=global.compatibility.openshift.adaptSecurityContext={mode}");
+        helm.template(&[mode.as_str(), "--api-versions", api]).contains("runAsUser")
+    };
+
+    let modes = ["auto", "force", "disabled"];
+    assert_eq!(modes.map(|mode| has_user(mode, "security.openshift.io/v1")), [false, false, true]);
+    assert_eq!(modes.map(|mode| has_user(mode, "v1")), [true, false, true]);
+}
+
+#[test]
+fn chart_accepts_optional_keys_without_a_value() {
+    let Some(helm) = Helm::find() else { return };
+    let values = ["--set=product=zookeeper,jvmFlags=-Da=b,tickTime=1000", "--values=empty-keys.yaml"];
+    assert_eq!(helm.template(&values), helm.template(&values[..1]));
 }
 
 #[test]

@@ -20,7 +20,7 @@ own: [
   persistence.accessModes, persistence.annotations, persistence.labels, persistence.selector, persistence.size,
   persistence.storageClass,
   podSecurityContext.enabled, podSecurityContext.fsGroup, podSecurityContext.runAsGroup, podSecurityContext.runAsUser,
-  preUpgradeJob.annotations, preUpgradeJob.podAnnotations, preUpgradeJob.podLabels,
+  preUpgradeJob.annotations, preUpgradeJob.podAnnotations, preUpgradeJob.podLabels, preUpgradeJob.resources,
   service.annotations, service.clusterIP, service.externalIPs, service.externalTrafficPolicy, service.loadBalancerClass,
   service.loadBalancerIP, service.loadBalancerSourceRanges, service.nodePorts.client, service.nodePorts.tls,
   service.ports.client, service.ports.tls, service.sessionAffinity, service.type,

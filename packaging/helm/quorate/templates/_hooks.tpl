@@ -41,7 +41,7 @@ spec:
 {{- $optOuts := list "false" "disabled" }}
 {{- $labels := dict }}
 {{- range $key, $value := merge (dict) $v.podLabels $v.commonLabels }}
-{{- if or (not (contains "inject" $key)) (has $value $optOuts) }}{{ $_ := set $labels $key $value }}{{ end }}
+{{- if or (not (regexMatch `inject|^istio\.io/rev$` $key)) (has $value $optOuts) }}{{ $_ := set $labels $key $value }}{{ end }}
 {{- end }}
 {{- $annotations := dict }}
 {{- range $key, $value := $v.podAnnotations }}

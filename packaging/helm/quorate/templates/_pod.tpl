@@ -47,9 +47,13 @@ securityContext:
 {{/* Resources of the hook and the test. A ResourceQuota that requires limits of the members also requires them here. */}}
 {{- define "quorate.toolResources" -}}
 resources:
+  {{- with .Values.preUpgradeJob.resources }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
   requests: {cpu: 10m, memory: 32Mi}
   {{- if (.Values.resources | default dict).limits }}
   limits: {cpu: 500m, memory: 128Mi}
+  {{- end }}
   {{- end }}
 {{- end }}
 

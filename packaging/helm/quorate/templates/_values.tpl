@@ -15,6 +15,7 @@
 {{- include "quorate.setDefaults" . }}
 {{- include "quorate.resolveKeys" (list . (.Files.Get "files/keys.yaml" | fromYaml) "" (omit $given "jvmFlags") "") }}
 {{- if not .Chart.IsRoot }}{{ include "quorate.resolveParent" . }}{{ end }}
+{{- include "quorate.adaptToOpenShift" . }}
 {{- with .Values.jvmFlags }}
 {{- $_ := set $.Values "extraEnvVars" (append $.Values.extraEnvVars (dict "name" "JVMFLAGS" "value" .)) }}
 {{- end }}
@@ -22,17 +23,22 @@
 {{- end }}
 {{- end }}
 
-{{/* Values can be absent after `helm upgrade --reuse-values`, and Bitnami's charts use "" for a default. */}}
+{{/* Values can be absent after `helm upgrade --reuse-values` or as an empty YAML key, and Bitnami's charts use "" for a default. */}}
 {{- define "quorate.setDefaults" -}}
 {{- $v := .Values }}
 {{- $defaults := list
   (list $v "product" (ternary "zookeeper" "etcd" (eq .Chart.Name "zookeeper")))
   (list $v "adoption" dict)
+  (list $v "affinity" dict)
   (list $v "autoCompactionMode" "periodic")
   (list $v "autoCompactionRetention" 0)
   (list $v "commonAnnotations" dict)
   (list $v "commonLabels" dict)
   (list $v "containerPorts" dict)
+  (list $v "extraConfig" dict)
+  (list $v "extraEnvVars" list)
+  (list $v "podAnnotations" dict)
+  (list $v "podLabels" dict)
   (list $v "preUpgradeJob" dict)
   (list $v "shutdownDelaySeconds" 5)
   (list $v "terminationGracePeriodSeconds" 300)
@@ -107,6 +113,14 @@
 {{- $_ := set $v.image "repository" "quorate" }}
 {{- $_ := set $v.image "tag" "" }}
 {{- $_ := set .State "ignored" (concat .State.ignored (list "image.repository" "image.tag") | sortAlpha) }}
+{{- end }}
+{{- end }}
+
+{{/* OpenShift rejects a pod with fixed IDs. Bitnami's parent charts set this value to `auto`. */}}
+{{- define "quorate.adaptToOpenShift" -}}
+{{- $mode := (((.Values.global).compatibility).openshift).adaptSecurityContext | toString }}
+{{- if or (eq $mode "force") (and (eq $mode "auto") (.Capabilities.APIVersions.Has "security.openshift.io/v1")) }}
+{{- $_ := set .Values.podSecurityContext "enabled" false }}
 {{- end }}
 {{- end }}
 

@@ -18,10 +18,10 @@ metrics:
   dashboard: {enabled: true}
 podAntiAffinityPreset: hard
 podAnnotations: {port: "2381", enabled: "true", linkerd.io/inject: disabled}
-podLabels: {team: "007", sidecar.istio.io/inject: "true"}
+podLabels: {team: "007", sidecar.istio.io/inject: "true", istio.io/rev: stable}
 commonLabels: {owner: "8"}
 commonAnnotations: {contact: "9"}
-preUpgradeJob: {podLabels: {tier: "10"}, podAnnotations: {audit: "no"}}
+preUpgradeJob: {podLabels: {tier: "10"}, podAnnotations: {audit: "no"}, resources: {requests: {cpu: 50m}}}
 adoption: {legacySelector: true}
 service: {type: LoadBalancer, nodePorts: {client: "32379"}, loadBalancerSourceRanges: [192.0.2.0/24]}
 networkPolicy: {allowExternal: false, allowExternalEgress: false, extraEgress: [{ports: [{port: 443}]}]}
