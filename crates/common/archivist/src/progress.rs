@@ -23,8 +23,8 @@ pub struct Progress {
     /// The last sync whose position is recorded as applied, and a later one whose position is not.
     sync: Option<Barrier>,
     next_sync: Option<Barrier>,
-    /// The applied position after the first sync. Later entries cannot stem from a copied data directory.
-    inherited: Option<Position>,
+    /// The value of `applied` after the first sync. Later entries cannot stem from a copied data directory.
+    inherited: Option<(Position, u64)>,
     /// Since when the member has had a leader.
     led_since_ms: Option<u64>,
 }
@@ -103,7 +103,7 @@ impl Progress {
         self.applied
     }
 
-    pub(crate) fn inherited(&self) -> Option<Position> {
+    pub(crate) fn inherited(&self) -> Option<(Position, u64)> {
         self.inherited
     }
 
@@ -167,10 +167,10 @@ impl Progress {
     }
 
     fn complete_sync(&mut self) {
-        let Some((applied, _)) = self.applied else { return };
+        let Some((applied, point)) = self.applied else { return };
         if let Some(sync) = self.next_sync.take_if(|sync| sync.position <= applied) {
             self.sync = Some(sync);
-            self.inherited.get_or_insert(applied);
+            self.inherited.get_or_insert((applied, point));
         }
     }
 

@@ -6,7 +6,7 @@
 //! - The manifest stops naming an object some time before the object is deleted, so readers can finish.
 
 use crate::manifest::Base;
-use crate::{Listing, Manifest, Moment, SegmentName};
+use crate::{Listing, Manifest, Missing, Moment, SegmentName};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -109,6 +109,20 @@ impl Manifest {
         oldest.is_trimmed = true;
         oldest.periods.forget_before(oldest.bases[0].age_ms.saturating_sub(self.retention.duration_ms));
         Some(oldest.bases[0].name.moment)
+    }
+
+    /// False if the object has expired.
+    pub(crate) fn needs(&self, object: &Missing) -> bool {
+        let timeline_of =
+            |segment: &SegmentName| self.timelines.iter().find(|timeline| timeline.head.timeline == segment.timeline);
+        match object {
+            Missing::Base { id, .. } => self.bases().any(|base| base.name.id == *id),
+            Missing::Head(segment) => timeline_of(segment).is_some(),
+            Missing::ParentOf(segment) => timeline_of(segment).is_some_and(|timeline| {
+                let oldest = timeline.bases.first().filter(|_| timeline.is_trimmed);
+                oldest.is_none_or(|base| segment.follows(&base.name) || segment.base_id > base.name.id)
+            }),
+        }
     }
 
     /// Keeps the legacy objects for another retention if they have grown.

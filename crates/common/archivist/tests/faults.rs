@@ -146,6 +146,17 @@ fn lag_continues_until_a_new_timeline_has_a_base_snapshot() {
 }
 
 #[test]
+fn empty_cluster_is_rejected_even_if_it_overtakes_the_archive_between_two_reads() {
+    let mut world = World::running(Config::default());
+    let empty = world.add_cluster(Role::EmptyAtSameAddresses, 0);
+    world.crash_all();
+    world.start_cluster(empty, Some(SECOND / 10));
+    world.run(MINUTE);
+
+    assert_eq!(world.failure(empty), Some(Failure::OtherHistory));
+}
+
+#[test]
 fn member_from_before_a_reboot_keeps_the_times_of_its_peers() {
     let mut world = World::running(Config { members: 2, ..Config::default() });
     world.crash(0);

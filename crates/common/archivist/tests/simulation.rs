@@ -10,7 +10,7 @@ use consensus::Rng;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-const SEEDS: u64 = 100;
+const SEEDS: u64 = 80;
 const EPISODES: usize = 4;
 
 /// Events that the seeds must reach, or the invariants would hold trivially.

@@ -69,10 +69,9 @@ impl Audit {
         }
 
         // What has expired since is no loss.
-        if findings.manifest.bases().next() == manifest.bases().next() {
-            let new = manifest.record_missing(&findings.missing);
-            events.extend(new.into_iter().map(Event::Lost));
-        }
+        let missing: Vec<Missing> = findings.missing.iter().copied().filter(|object| manifest.needs(object)).collect();
+        events.extend(manifest.record_missing(&missing).into_iter().map(Event::Lost));
+
         if findings.is_head_lost && findings.manifest.newest_base() == manifest.newest_base() {
             let generation = manifest.newest_base().map_or(0, |base| base.name.generation() + 1);
             manifest.next_base.generation_min = manifest.next_base.generation_min.max(generation);

@@ -173,7 +173,7 @@ impl Ownership {
     fn on_match(&mut self, relation: Relation, view: &View, manifest: &Manifest, process: u64) {
         // An entry that neither side can have inherited was committed by a cluster that both are in.
         let lease = &manifest.lease;
-        let inherited = view.progress.inherited().map(|inherited| inherited.max(lease.start()));
+        let inherited = view.progress.inherited().map(|(inherited, _)| inherited.max(lease.start()));
         let shares_new_write = relation == Relation::Matches
             && manifest.head().zip(inherited).is_some_and(|(head, inherited)| head.last > inherited);
 
@@ -235,7 +235,8 @@ impl Ownership {
 
     fn check_not_foreign(&mut self, relation: Relation, view: &View, manifest: &Manifest) -> Result<(), Failure> {
         // A cluster that has started empty must not replace the latest state, not even once it has as many writes.
-        let is_unrelated = !self.knows(manifest) && manifest.head().is_some_and(|head| view.point < head.end.point);
+        let point = view.progress.inherited().filter(|_| relation == Relation::Diverged).map_or(view.point, |(_, point)| point);
+        let is_unrelated = !self.knows(manifest) && manifest.head().is_some_and(|head| point < head.end.point);
         if is_unrelated || self.foreign_renewals >= FOREIGN_RENEWALS_MIN {
             self.memory.rejected = manifest.archive;
             self.memory.tenure = 0;

@@ -53,6 +53,7 @@ pub struct Process {
     /// The commit that the sync in flight waits for, and its start.
     sync: Option<(usize, Now)>,
     next_sync_ms: u64,
+    has_leader: bool,
 }
 
 pub struct Replica<'a> {
@@ -79,6 +80,7 @@ impl Node {
             stop_deadline_ms: None,
             sync: None,
             next_sync_ms: 0,
+            has_leader: false,
         }
     }
 
@@ -89,8 +91,11 @@ impl Node {
     pub fn replicate(&mut self, process: &mut Process, cluster: &Cluster, now_ms: u64) {
         let now = self.now(now_ms);
         let progress = process.progress.get_mut();
-        if !cluster.has_quorum || process.stop_deadline_ms.is_some() {
+        let has_leader = cluster.has_quorum && process.stop_deadline_ms.is_none();
+        if !std::mem::replace(&mut process.has_leader, has_leader) || !has_leader {
             self.leaderless_ms = now_ms;
+        }
+        if !has_leader {
             process.sync = None;
             return progress.record(None, now);
         }

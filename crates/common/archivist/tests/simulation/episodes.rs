@@ -309,6 +309,8 @@ fn roll_back(world: &mut World, node: usize) {
 }
 
 fn slow_uploads(world: &mut World) {
+    // The uploads must keep up with the writes.
+    world.clusters[0].write_pause_ms = world.clusters[0].write_pause_ms.map(|pause_ms| pause_ms.max(3 * SECOND));
     let before = world.counts;
     for node in world.members() {
         world.nodes[node].link = Link::Slow(pick(&mut world.rng, &[6 * SECOND, 12 * SECOND, 20 * SECOND]));
