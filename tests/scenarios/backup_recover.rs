@@ -157,6 +157,52 @@ fn zookeeper_resumes_under_a_read_only_acl_and_continues_the_sequence() {
 }
 
 #[test]
+fn zookeeper_leaves_a_protected_parent_to_a_run_with_credentials() {
+    single(Product::ZooKeeper).run(|cluster| {
+        run_all(&cluster, &["create /app", "create /app/leaf --acl world:anyone:r"]);
+        run_all(&cluster, &["create /app/local --acl ip:127.0.0.0/8:cdrwa", "create /app/local/child"]);
+        run_all(&cluster, &["create /app/own --acl digest:bob:hash:cdrwa", "create /app/own/a", "create /app/own/a/b data"]);
+        let archived_acl = cluster.run(0, "acl get /app/own");
+        let arguments = format!("/app {}", archived_point(&cluster));
+        cluster.run(0, "rm -r /app");
+
+        let plan = &recover(&cluster, 0, &arguments)["plan"];
+        assert_eq!(plan["needs_credentials"]["sample"], json!(["/app/own", "/app/own/a", "/app/own/a/b"]));
+        let error = failure(&cluster, &format!("{arguments} --yes"));
+        assert!(error.contains("cannot recover /app/own without a digest or SASL"), "{error}");
+        assert_eq!(cluster.run(0, "ls /app"), "leaf\nlocal\n");
+
+        let result = &recover(&cluster, 0, &format!("{arguments} --yes --digest ann:secret"))["result"];
+        assert_eq!(result["created"], plan["needs_credentials"]);
+        assert_eq!(value(&cluster, 0, "/app/own/a/b"), "data");
+        assert_eq!(cluster.run(0, "acl get /app/own"), archived_acl);
+    });
+}
+
+#[test]
+fn zookeeper_raises_a_counter_only_for_a_sequential_child() {
+    single(Product::ZooKeeper).run(|cluster| {
+        cluster.run(0, "create /app");
+        for parent in ["/app/locks", "/app/plain", "/app/queue"] {
+            run_all(&cluster, &[&format!("create {parent}"), &format!("create {parent}/old"), &format!("rm {parent}/old")]);
+        }
+        run_all(&cluster, &["create /app/plain/child-123456789", "create -s /app/queue/item-"]);
+        let _holder = hold(&cluster, 0, "/app/locks/lock-0000000001");
+        let arguments = format!("/app {}", archived_point(&cluster));
+        cluster.run(0, "rm -r /app");
+
+        let plan = &recover(&cluster, 0, &arguments)["plan"];
+        assert_eq!(plan["raise_counter"], json!({"count": 2, "sample": ["/app/locks", "/app/queue"], "writes": 6}));
+        let output = succeeded("the recovery", &command(&cluster, &[0], &arguments).arg("--yes").output().unwrap());
+        assert!(output.contains("by 6 writes in total"), "{output}");
+
+        for (prefix, next) in [("/app/locks/n", 2), ("/app/plain/n", 1), ("/app/queue/n", 2)] {
+            assert_eq!(cluster.run(0, &format!("create -s {prefix}")).trim(), format!("{prefix}{next:010}"));
+        }
+    });
+}
+
+#[test]
 fn zookeeper_keeps_node_types_and_null_data() {
     Spec { environment: &[("JVMFLAGS", "-Dznode.container.checkIntervalMs=100")], ..single(Product::ZooKeeper) }.run(|cluster| {
         let path = "/container/ttl/null";

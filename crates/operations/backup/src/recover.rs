@@ -128,7 +128,10 @@ fn recover<R: Recovery>(args: &RecoverArgs, moment: Moment, recovery: &mut R) ->
     let cause = match (result, done.first(Category::Failed).or(plan.first(Category::Failed))) {
         (Err(error), _) => error.to_string(),
         (Ok(()), Some(failure)) => format!("cannot recover {failure}"),
-        (Ok(()), None) => return Ok(()),
+        (Ok(()), None) => match plan.first(Category::NeedsCredentials) {
+            Some(path) => format!("cannot recover {path} without a digest or SASL: its archived ACL denies CREATE"),
+            None => return Ok(()),
+        },
     };
     Err(RecoverError::Incomplete { cause, written: done.writes(), planned: plan.writes() })
 }

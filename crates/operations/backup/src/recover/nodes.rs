@@ -2,7 +2,8 @@
 //!
 //! An archived ACL may forbid the creation of the node's children. An authenticated client therefore creates such a node with a
 //! temporary ACL: the archived entries, all permissions for its own identities, and a marker that grants nothing. By the marker,
-//! a repeated run finds the ACLs that an interrupted one has left.
+//! a repeated run finds the ACLs that an interrupted one has left. A client without credentials skips the node and its subtree, because
+//! the archived ACL would also reject a repeated run with credentials.
 
 mod archived;
 mod execute;

@@ -22,6 +22,7 @@ pub(super) enum Category {
     EphemeralNow,
     Leased,
     Ephemeral,
+    NeedsCredentials,
     DifferentAcl,
     RaiseCounter,
     RaisedCounter,
@@ -47,6 +48,10 @@ impl Category {
             Category::EphemeralNow => ("ephemeral_now", "skipped: the node or an ancestor is ephemeral in the cluster"),
             Category::Leased => ("leased", "skipped: leased in the archive"),
             Category::Ephemeral => ("ephemeral", "skipped: ephemeral in the archive"),
+            Category::NeedsCredentials => (
+                "needs_credentials",
+                "skipped: the archived ACL of the node or an ancestor denies CREATE; authenticate with a digest or SASL",
+            ),
             Category::DifferentAcl => ("different_acl", "with a different ACL, which is kept"),
             Category::RaiseCounter => ("raise_counter", "with a sequence counter to raise"),
             Category::RaisedCounter => ("raised_counter", "with a raised sequence counter"),
@@ -69,6 +74,8 @@ pub(super) struct Report(BTreeMap<Category, Group>);
 struct Group {
     count: u64,
     sample: Vec<String>,
+    /// The number of creates and deletes that raise sequence counters.
+    counter_writes: u64,
 }
 
 impl Report {
@@ -78,6 +85,11 @@ impl Report {
 
     pub(super) fn add_failure(&mut self, name: impl AsRef<[u8]>, reason: &str) {
         self.record(Category::Failed, || format!("{}: {reason}", printable_name(name.as_ref())));
+    }
+
+    pub(super) fn add_lagging_counter(&mut self, path: &str, lag: u32) {
+        self.add(Category::RaiseCounter, path);
+        self.0.entry(Category::RaiseCounter).or_default().counter_writes += 2 * u64::from(lag);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -96,8 +108,12 @@ impl Report {
 
     pub(super) fn lines(&self, heading: String) -> Vec<String> {
         let mut lines = vec![heading];
-        for (category, Group { count, sample }) in &self.0 {
-            lines.push(format!("  {count} {}", category.labels().1));
+        for (category, Group { count, sample, counter_writes }) in &self.0 {
+            let cost = match counter_writes {
+                0 => String::new(),
+                writes => format!(", by {writes} writes in total, which trigger watches"),
+            };
+            lines.push(format!("  {count} {}{cost}", category.labels().1));
             lines.extend(sample.iter().map(|name| format!("      {name}")));
             let omitted = count - sample.len() as u64;
             if omitted > 0 {
@@ -108,10 +124,15 @@ impl Report {
     }
 
     pub(super) fn json(&self) -> Value {
-        self.0
-            .iter()
-            .map(|(category, group)| (category.labels().0, json!({"count": group.count, "sample": group.sample})))
-            .collect()
+        let mut groups = json!({});
+        for (category, group) in &self.0 {
+            let field = category.labels().0;
+            groups[field] = json!({"count": group.count, "sample": group.sample});
+            if group.counter_writes > 0 {
+                groups[field]["writes"] = group.counter_writes.into();
+            }
+        }
+        groups
     }
 
     fn record(&mut self, category: Category, text: impl FnOnce() -> String) {

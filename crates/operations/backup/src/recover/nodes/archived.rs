@@ -56,17 +56,27 @@ impl ArchivedTree {
         acl
     }
 
-    /// The value that the node's sequence counter must reach.
+    /// The value that the node's sequence counter must reach. Raising a counter triggers watches, so it is 0 without a sequential child.
     pub(super) fn counter(&self, path: &str) -> u32 {
         let (mut children, stat) = self.tree.children(path, &[]).expect("the node is archived");
         let is_needed = if self.is_above_root(path) {
             self.root[path.len()..].split('/').find(|name| !name.is_empty()).is_some_and(is_sequential)
         } else {
             // Raising the counter of an empty container would make the leader delete it.
-            self.tree.owner_of(path) != Some(EphemeralOwner::Container)
-                || children.any(|name| !self.is_ephemeral(&format!("{path}/{name}")))
+            children.any(is_sequential)
+                && (self.tree.owner_of(path) != Some(EphemeralOwner::Container) || self.has_persistent_child(path))
         };
         if is_needed { sequence_counter(&stat) } else { 0 }
+    }
+
+    /// Whether the node, once created with its archived ACL, would reject this client's creation of its children.
+    pub(super) fn needs_credentials(&self, path: &str) -> bool {
+        // Only the server knows whether an entry of another scheme, such as `ip` or `x509`, matches this client.
+        let may_permit =
+            |entry: &Acl| entry.permissions.any_of(Permissions::CREATE) && !matches!(entry.id.scheme.as_str(), "digest" | "sasl");
+        !self.has_credentials
+            && !self.acl(path).iter().any(may_permit)
+            && (self.has_persistent_child(path) || self.counter(path) > 0)
     }
 
     pub(super) fn needs_temporary_acl(&self, path: &str) -> bool {
@@ -91,6 +101,11 @@ impl ArchivedTree {
             _ => (CreateMode::Persistent { sequential: false }, opcode::CREATE),
         };
         WriteOp::Create { path: path.to_owned(), data: self.data(path), acl, mode, op }
+    }
+
+    fn has_persistent_child(&self, path: &str) -> bool {
+        let (mut children, _) = self.tree.children(path, &[]).expect("the node is archived");
+        children.any(|name| !self.is_ephemeral(&format!("{}/{name}", path.trim_end_matches('/'))))
     }
 }
 

@@ -136,7 +136,7 @@ impl NodeRecovery<'_> {
         let parents: Vec<&str> = ancestors(path).take_while(|ancestor| self.archived.may_expire(ancestor)).collect();
         self.temporary_acls.extend(parents.iter().copied().map(str::to_owned));
         for &expired in &parents {
-            if !self.lagging_counters.iter().any(|lagging| lagging == expired) {
+            if self.archived.counter(expired) > 0 && !self.lagging_counters.iter().any(|lagging| lagging == expired) {
                 self.lagging_counters.push(expired.to_owned());
             }
         }

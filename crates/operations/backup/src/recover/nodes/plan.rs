@@ -14,6 +14,8 @@ struct Comparison {
     plan: Report,
     /// The nodes that are ephemeral in the ensemble, and so cannot have children.
     ephemerals: BTreeSet<String>,
+    /// The missing nodes that are skipped for lack of credentials.
+    protected: BTreeSet<String>,
     /// The lag of each sequence counter after the creations that are planned so far.
     counter_lags: BTreeMap<String, u32>,
 }
@@ -29,8 +31,8 @@ impl NodeRecovery<'_> {
         for (path, lag) in counter_lags {
             if lag > COUNTER_LAG_MAX {
                 plan.add(Category::CounterTooHigh, path);
-            } else if lag > 0 {
-                plan.add(Category::RaiseCounter, &path);
+            } else if lag > 0 && !self.unfinished.contains(&path) {
+                plan.add_lagging_counter(&path, lag);
                 self.lagging_counters.push(path);
             }
         }
@@ -73,6 +75,13 @@ impl NodeRecovery<'_> {
     }
 
     fn plan_creation(&mut self, path: &str, comparison: &mut Comparison) {
+        if parent(path).is_some_and(|parent| comparison.protected.contains(parent)) || self.archived.needs_credentials(path) {
+            comparison.plan.add(Category::NeedsCredentials, path);
+            comparison.protected.insert(path.to_owned());
+            self.unfinished.extend(parent(path).map(str::to_owned));
+            return;
+        }
+
         comparison.plan.add(Category::Create, path);
         self.writes.push(PlannedWrite { path: path.to_owned(), seen: None });
         if self.archived.needs_temporary_acl(path) {
