@@ -150,6 +150,37 @@ fn zookeeper_pods_restore_a_backup() {
 }
 
 #[test]
+fn pod_restores_the_given_point_and_timeline() {
+    network::run(&HOSTS[..1], || {
+        let mut set = StatefulSet::new(Product::Etcd, false);
+        let archive = set.path("archive");
+        set.set_size(1);
+        set.backup = Some(archive.clone());
+        set.start(0);
+        set.wait_ready(1);
+        set.write(0, "revision-2");
+        let verify = || Command::new(quorate_binary()).args(["backup", "verify"]).arg(&archive).output().unwrap().status;
+        wait("a base snapshot", || verify().success());
+        set.write(0, "revision-3");
+        set.write(0, "revision-4");
+        set.stop(0);
+        set.lose_volume(0);
+
+        (set.backup, set.restore) = (None, Some(archive));
+        set.variables = vec![("QUORATE_POD_RESTORE_TIMELINE", "7")];
+        set.start(0);
+        wait("the rejection", || fs::read_to_string(set.path("0.log")).unwrap().contains("the archive has no timeline 7"));
+        set.kill(0);
+
+        set.variables = vec![("QUORATE_POD_RESTORE_TIMELINE", "1"), ("QUORATE_POD_RESTORE_TO_POINT", "3")];
+        set.start(0);
+        set.wait_ready(1);
+        let keys = String::from_utf8(set.client(0, true, &["get", "--prefix", "/"]).stdout).unwrap();
+        assert!(keys.contains("revision-3") && !keys.contains("revision-4"), "{keys}");
+    });
+}
+
+#[test]
 fn zookeeper_pod_rejects_a_membership_that_java_may_have_changed() {
     network::run(&HOSTS[..1], || {
         let mut set = StatefulSet::new(Product::ZooKeeper, false);
@@ -177,6 +208,10 @@ fn conflicting_settings_are_rejected() {
         ("etcd --size 3 --dir pod -- --force-new-cluster", "--force-new-cluster is not supported"),
         ("etcd --size 3 --dir e/pod -- --data-dir=e", "outside that directory"),
         ("etcd --size 3 --dir pod --root-password-file absent", "cannot read the root password"),
+        ("etcd --size 3 --dir pod --restore-to-point 0x1f", "--restore-from"),
+        ("etcd --size 3 --dir pod --restore-timeline 1", "--restore-from"),
+        ("etcd --size 3 --dir pod --restore-from a --restore-to-point 1e+06", "expected a revision"),
+        ("etcd --size 3 --dir pod --restore-from a --restore-to-point 1 --restore-to-time now", "cannot be used with"),
         ("etcd --size-file size --dir pod", "invalid size \"12\""),
         ("etcd --size-file absent --dir pod", "write the desired size into it"),
         ("zookeeper --size 3 --dir pod servers.cfg", "server.1 is not supported"),

@@ -119,6 +119,10 @@ restore:
   url: ""
   # RFC 3339. Defaults to the end of the archive.
   toTime: ""
+  # Instead of toTime: a revision, or a zxid such as "0x100000002".
+  toPoint: ""
+  # A number from `quorate backup list`. Defaults to the newest timeline that has the point.
+  timeline: ""
 
 metrics:
   enabled: false

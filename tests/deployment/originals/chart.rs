@@ -195,6 +195,19 @@ fn chart_keeps_text_and_scopes_its_alerts() {
 }
 
 #[test]
+fn chart_restores_an_exact_point_from_its_own_backup_url() {
+    let Some(helm) = Helm::find() else { return };
+    // As in a values file, a number in --set-json is a float64.
+    for point in ["4294967298", r#""0x100000002""#, r#""9007199254740993""#] {
+        let numbers = format!("--set-json=restore.toPoint={point},restore.timeline=2");
+        let objects = helm.objects(&["--set=backup.url=s3://b/a,restore.url=s3://b/a", numbers.as_str()]);
+        let variables: Vec<_> = variables(find(&objects, "StatefulSet", "r-etcd")).collect();
+        assert!(variables.contains(&("QUORATE_POD_RESTORE_TO_POINT", point.trim_matches('"'))), "{variables:?}");
+        assert!(variables.contains(&("QUORATE_POD_RESTORE_TIMELINE", "2")), "{variables:?}");
+    }
+}
+
+#[test]
 fn subchart_provides_the_addresses_and_password_that_its_parent_derives() {
     let Some(helm) = Helm::find() else { return };
     let root = tempfile::tempdir().expect("create temp dir");

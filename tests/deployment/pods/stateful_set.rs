@@ -26,6 +26,8 @@ pub struct StatefulSet {
     processes: [Option<Child>; 3],
     pub backup: Option<PathBuf>,
     pub restore: Option<PathBuf>,
+    /// Further environment variables of the members.
+    pub variables: Vec<(&'static str, &'static str)>,
 }
 
 impl StatefulSet {
@@ -41,6 +43,7 @@ impl StatefulSet {
             processes: Default::default(),
             backup: None,
             restore: None,
+            variables: Vec::new(),
         }
     }
 
@@ -67,6 +70,7 @@ impl StatefulSet {
     pub fn start(&mut self, ordinal: usize) {
         let (mut command, data) = (self.pod(ordinal), self.path(&format!("{ordinal}/data")));
         command.envs(self.restore.iter().map(|archive| ("QUORATE_POD_RESTORE_FROM", archive)));
+        command.envs(self.variables.iter().copied());
         if self.product == Product::Etcd {
             command.args(["etcd", "--", "--listen-client-urls=http://0.0.0.0:2379"]).env("ETCD_DATA_DIR", data);
             command.arg(format!("--advertise-client-urls=http://{}:2379", HOSTS[ordinal]));
@@ -166,7 +170,7 @@ impl StatefulSet {
         }
     }
 
-    fn client(&self, ordinal: usize, as_root: bool, arguments: &[&str]) -> Output {
+    pub fn client(&self, ordinal: usize, as_root: bool, arguments: &[&str]) -> Output {
         let mut command = Command::new(quorate_binary());
         match self.product {
             Product::Etcd => command.args(arguments).arg(format!("--endpoints={}:2379", HOSTS[ordinal])),

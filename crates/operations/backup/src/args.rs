@@ -100,7 +100,7 @@ pub(crate) struct TargetArgs {
 #[group(required = true, multiple = false)]
 struct PointArgs {
     /// A time in RFC 3339, such as 2026-03-01T14:05:00Z, or a duration before now, such as "10m ago"
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| time_ms(text, Timestamp::now()))]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     to_time: Option<u64>,
     /// An etcd revision. Its write is included
     #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(u64).range(1..))]
@@ -125,7 +125,17 @@ impl TargetArgs {
     }
 }
 
-pub(crate) fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
+/// Parses a time in RFC 3339, or a duration before now, into milliseconds since the Unix epoch.
+pub fn parse_time(text: &str) -> Result<u64> {
+    time_ms(text, Timestamp::now())
+}
+
+/// Parses a revision or a zxid.
+pub fn parse_point(text: &str) -> Result<u64> {
+    zxid(text).map_err(|_| "expected a revision such as 4711, or a zxid such as 0x100000002".to_owned())
+}
+
+fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
     let text = text.trim();
     let time = match text.strip_suffix("ago") {
         Some(duration) => archive::parse_duration(duration).and_then(|duration| now.checked_sub(duration).ok()),

@@ -16,7 +16,9 @@ mod restore;
 mod verify;
 mod zookeeper;
 
-pub use args::{AdoptArgs, ArchiveArgs, BackupCommand, PruneArgs, RestoreArgs, SnapshotArgs, VerifyArgs};
+pub use args::{
+    AdoptArgs, ArchiveArgs, BackupCommand, PruneArgs, RestoreArgs, SnapshotArgs, VerifyArgs, parse_point, parse_time,
+};
 pub use recover::RecoverArgs;
 pub use restore::restore_file;
 

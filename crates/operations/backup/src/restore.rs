@@ -1,7 +1,7 @@
 //! `quorate backup restore`.
 
 use crate::Export;
-use crate::args::{self, RestoreArgs};
+use crate::args::RestoreArgs;
 use crate::etcd::EtcdLoader;
 use crate::opened::Archive;
 use crate::output::{moment_json, print};
@@ -11,16 +11,15 @@ use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
 use std::path::{Path, PathBuf};
 
-/// Writes the snapshot of `url` at `time`, or at its end, to `output`. Fails if the archive is another product's.
-pub fn restore_file(url: &str, product: Product, time: Option<&str>, output: &Path) -> Result<()> {
-    let target = time.map_or(Ok(Target::Latest), |time| args::time_ms(time, jiff::Timestamp::now()).map(Target::Time))?;
+/// Writes the snapshot of `url` at `target` to `output`. Fails if the archive is another product's.
+pub fn restore_file(url: &str, product: Product, target: Target, timeline: Option<u64>, output: &Path) -> Result<()> {
     let archive = Archive::open(url)?;
     if archive.product() != product {
         return Err(format!("the archive is a backup of {}, not of {}", archive.product().name(), product.name()));
     }
 
     let scratch = ScratchDir::beside(output)?;
-    let built = build(&archive, target, None, &scratch)?.machine;
+    let built = build(&archive, target, timeline, &scratch)?.machine;
     scratch.publish(&built, output)
 }
 

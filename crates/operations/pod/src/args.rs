@@ -1,5 +1,6 @@
 //! Command-line arguments. Each has a variable, so that a command in a pod needs none.
 
+use archive::Target;
 use clap::{Args, Subcommand};
 use reconciler::PodNames;
 use std::path::PathBuf;
@@ -110,7 +111,23 @@ pub struct MemberArgs {
     pub(crate) restore_from: Option<String>,
     /// The time to restore, such as 2026-03-01T14:05:00Z [default: the end of the archive]
     #[arg(long, env = "QUORATE_POD_RESTORE_TO_TIME", value_name = "TIME", requires = "restore_from")]
-    pub(crate) restore_to_time: Option<String>,
+    restore_to_time: Option<String>,
+    /// The revision or zxid to restore, in decimal or with 0x. Its write is included
+    #[arg(long, env = "QUORATE_POD_RESTORE_TO_POINT", value_name = "REVISION_OR_ZXID", value_parser = backup::parse_point)]
+    #[arg(requires = "restore_from", conflicts_with = "restore_to_time")]
+    restore_to_point: Option<u64>,
+    /// Restore only from this timeline [default: the newest that has the point]
+    #[arg(long, env = "QUORATE_POD_RESTORE_TIMELINE", value_name = "NUMBER", requires = "restore_from")]
+    pub(crate) restore_timeline: Option<u64>,
+}
+
+impl MemberArgs {
+    pub(crate) fn restore_target(&self) -> Result<Target, String> {
+        match &self.restore_to_time {
+            Some(time) => backup::parse_time(time).map(Target::Time),
+            None => Ok(self.restore_to_point.map_or(Target::Latest, Target::Point)),
+        }
+    }
 }
 
 fn duration(text: &str) -> Result<Duration, String> {

@@ -151,8 +151,7 @@ fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: 
             info!("all pods have empty volumes: bootstrapping a new cluster");
             dir.set_lineage(*lineage)?;
             if let Some(url) = &args.restore_from {
-                restore(url, args.restore_to_time.as_deref(), dir, product)
-                    .map_err(|error| format!("cannot restore the backup: {error}"))?;
+                restore(url, args, dir, product).map_err(|error| format!("cannot restore the backup: {error}"))?;
                 // A restore installs signal handlers that exit at once, which would prevent a graceful shutdown.
                 return Ok(Next::Restart);
             }
@@ -162,11 +161,11 @@ fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: 
 }
 
 /// The data appears in one step, so an interrupted restore leaves an empty volume, and is repeated.
-fn restore<P: Product>(url: &str, time: Option<&str>, dir: &PodDir, product: &P) -> Result<(), String> {
+fn restore<P: Product>(url: &str, args: &MemberArgs, dir: &PodDir, product: &P) -> Result<(), String> {
     info!("restoring the backup");
     let scratch = dir.create_scratch()?;
     let (snapshot, restored, data) = (scratch.join("snapshot"), scratch.join("data"), product.data());
-    backup::restore_file(url, P::ARCHIVE, time, &snapshot)?;
+    backup::restore_file(url, P::ARCHIVE, args.restore_target()?, args.restore_timeline, &snapshot)?;
     product.restore(&snapshot, &restored)?;
     storage::Disk::private(product.data_dir())
         .create_dir("")

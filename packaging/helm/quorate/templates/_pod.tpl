@@ -214,5 +214,13 @@ resources:
 - name: QUORATE_POD_RESTORE_TO_TIME
   value: {{ quote . }}
 {{- end }}
+{{- with .Values.restore.toPoint }}
+- name: QUORATE_POD_RESTORE_TO_POINT
+  value: {{ include "quorate.scalar" . | quote }}
+{{- end }}
+{{- with .Values.restore.timeline }}
+- name: QUORATE_POD_RESTORE_TIMELINE
+  value: {{ include "quorate.scalar" . | quote }}
+{{- end }}
 {{- include (printf "quorate.%s.env" .Values.product) . }}
 {{- end }}

@@ -91,9 +91,6 @@
 {{- $errors = append $errors (printf "%s is a directory: set backup.existingClaim to a claim that all members can mount" $key) }}
 {{- end }}
 {{- end }}
-{{- if and $v.backup.url (eq (trimSuffix "/" $v.backup.url) (trimSuffix "/" $v.restore.url)) }}
-{{- $errors = append $errors "backup.url equals restore.url: a restored cluster cannot continue the old archive, so give it a new backup.url" }}
-{{- end }}
 {{- if and (or $v.backup.existingSecret $v.backup.existingClaim) (not (or $v.backup.url $v.restore.url)) }}
 {{- $errors = append $errors "backup has settings, but no archive: set backup.url, or remove them" }}
 {{- end }}
@@ -102,8 +99,13 @@
 {{- $errors = append $errors "networkPolicy.allowExternalEgress=false blocks S3: allow it in networkPolicy.extraEgress" }}
 {{- end }}
 {{- end }}
-{{- if and $v.restore.toTime (not $v.restore.url) }}
-{{- $errors = append $errors "restore.toTime needs an archive: set restore.url" }}
+{{- range list "toTime" "toPoint" "timeline" }}
+{{- if and (get $v.restore .) (not $v.restore.url) }}
+{{- $errors = append $errors (printf "restore.%s needs an archive: set restore.url" .) }}
+{{- end }}
+{{- end }}
+{{- if and $v.restore.toTime $v.restore.toPoint }}
+{{- $errors = append $errors "restore.toTime and restore.toPoint exclude each other: remove one" }}
 {{- end }}
 
 {{- range list "serviceMonitor" "prometheusRule" "dashboard" }}
