@@ -94,7 +94,8 @@ class Writers:
                     is_at_ready_pod = was_serving and self.is_serving(target, uid)
                     self.writes.append(Write(name, target, started, time.monotonic(), position, is_at_ready_pod))
         except Exception as error:
-            if target == SERVICE or (was_serving and self.is_serving(target, uid)):
+            is_at_ready_pod = was_serving and self.is_serving(target, uid)
+            if target == SERVICE or (is_at_ready_pod and not self.namespace.is_deleted(target, uid)):
                 self.record_failure(target, error)
 
     def record_failure(self, target, error):

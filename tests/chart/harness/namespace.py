@@ -77,6 +77,11 @@ class Namespace:
         pod = self.pod(name)
         return pod is not None and "deletionTimestamp" not in pod["metadata"] and is_ready(pod)
 
+    def is_deleted(self, name: str, uid: str) -> bool:
+        """Asks the API server, because the kubelet may stop a pod before the watch reports its deletion."""
+        pods = self.api.get(f"{self.path}/pods?fieldSelector=metadata.name%3D{name}")["items"]
+        return not any(pod["metadata"]["uid"] == uid and "deletionTimestamp" not in pod["metadata"] for pod in pods)
+
     def wait_ready(self, *pods):
         self.wait(f"{', '.join(pods)} to be ready", lambda: all(map(self.is_ready, pods)))
 
