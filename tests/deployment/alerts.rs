@@ -100,11 +100,11 @@ const BOTH: &[Case] = &[
     ("StorageRepaired warning", "quorate_storage_recent_repairs 1", "quorate_storage_recent_repairs 0"),
     ("StorageRepairStuck critical", "quorate_storage_repairing 1", "quorate_storage_repairing 0"),
     ("ScrubFailing warning", "quorate_scrub_failing 1", "quorate_scrub_failing 0"),
-    // Quiet: one member lags, and another has no backup.
+    // Quiet: one member of an idle cluster is partitioned, and another has no backup.
     (
         "BackupBehind warning",
         "quorate_backup_lag_seconds 90 90 0; quorate_backup_newest_write_age_seconds 95 95 0",
-        "quorate_backup_lag_seconds 90 0 0; quorate_backup_newest_write_age_seconds 95 3 0",
+        "quorate_backup_lag_seconds 90 0 0; quorate_backup_newest_write_age_seconds 95 95 0",
     ),
     // The archive was never reachable. Quiet: the cluster is idle.
     (

@@ -136,11 +136,11 @@ groups:
           runbook_url: docs/zookeeper/monitoring.md#storage-alerts
 
       - alert: ZooKeeperBackupBehind
-        # Some member has had an unarchived write for a minute, and none knows of a newer archived one.
+        # Some member lags by a minute, and so does every member that has found its writes in the archive.
         expr: |
           min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_lag_seconds{job=~".*zookeeper.*"} > 0) > 60
           unless
-          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_newest_write_age_seconds{job=~".*zookeeper.*"} > 0) <= 60
+          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_lag_seconds{job=~".*zookeeper.*"} and quorate_backup_newest_write_age_seconds{job=~".*zookeeper.*"} > 0) <= 60
         for: 5m
         labels: { severity: warning }
         annotations:
