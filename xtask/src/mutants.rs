@@ -24,7 +24,7 @@ const BUILD_DIR: &str = "target/mutants/build";
 const BASE_TAG: &str = "refs/tags/base";
 
 /// Packages that have mutation tests, each in a test binary of the same name.
-const TESTED_PACKAGES: [&str; 5] = ["sim", "raft", "zab", "identity", "reconciler"];
+const TESTED_PACKAGES: [&str; 6] = ["sim", "raft", "zab", "identity", "archivist", "reconciler"];
 
 /// Filter for the modules that contain mutation tests.
 const TEST_FILTER: &str = "mutants::";

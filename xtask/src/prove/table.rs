@@ -151,7 +151,7 @@ fn rounds(options: &Options, tests: &str, gate_seconds: u64, full_seconds: u64) 
     processes(options, &filter, &variables)
 }
 
-/// The simulator's slow tests, and new seeds for the simulations of identities and pods.
+/// The simulator's slow tests, and new seeds for the simulations of identities, pods and backups.
 fn seeds(options: &Options) -> Stages {
     let first = options.seed.to_string();
     let count = options.select("300", "5000");
@@ -160,6 +160,8 @@ fn seeds(options: &Options) -> Stages {
         ("QUORATE_IDENTITY_SEEDS", count),
         ("QUORATE_POD_FIRST_SEED", first.as_str()),
         ("QUORATE_POD_SEEDS", count),
+        ("QUORATE_BACKUP_FIRST_SEED", first.as_str()),
+        ("QUORATE_BACKUP_SEEDS", count),
     ];
 
     let mut stages = Stages::default();
@@ -167,6 +169,7 @@ fn seeds(options: &Options) -> Stages {
     stages.run("identities and pods", || {
         cargo_test(&["--workspace", "--test", "identity", "--test", "reconciler"], &["simulation::"], &variables)
     });
+    stages.run("backups", || cargo_test(&["--workspace", "--test", "archivist"], &["simulation::"], &variables));
     stages
 }
 

@@ -142,11 +142,11 @@ impl Uploader {
                 self.phase = Phase::Uploaded(draft);
             }
             (Phase::Committing(draft), Response::Written) => {
-                self.turn.on_uploaded(draft.took_ms + took_ms);
+                self.turn.on_uploaded(draft.took_ms + took_ms, now_ms);
                 self.on_committed(*draft, member);
             }
             (Phase::Committing(draft), Response::Conflict) => {
-                self.turn.on_uploaded(draft.took_ms + took_ms);
+                self.turn.on_uploaded(draft.took_ms + took_ms, now_ms);
                 self.unfinished = Some(draft);
                 let delay_ms = self.turn.on_failure();
                 self.phase = Phase::Waiting { until_ms: if self.is_stopping { now_ms } else { now_ms + delay_ms } };
@@ -327,6 +327,7 @@ impl Uploader {
             },
         }
 
+        self.turn.forget_outdated_upload_time(now_ms);
         let draft = match self.unfinished.take() {
             Some(draft) => draft,
             None => Box::new(self.draft(right, view, member)?),

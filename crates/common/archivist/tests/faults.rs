@@ -211,6 +211,20 @@ fn slow_uploads_waste_no_base_snapshot() {
 }
 
 #[test]
+fn slow_uploads_of_the_past_do_not_extend_a_lease() {
+    let mut world = World::running(Config { members: 2, retention_ms: DAY, ..Config::default() });
+    let slow = world.holder;
+    world.nodes[slow].link = Link::Slow(2 * INTERVAL);
+    world.run(2 * MINUTE);
+    world.converge();
+
+    world.crash(1 - slow);
+    world.run(2 * INTERVAL);
+    assert_eq!(world.holder, slow);
+    assert!(world.store.manifest.unwrap().lease_ms() <= INTERVAL);
+}
+
+#[test]
 fn stopping_cluster_archives_its_last_write() {
     let mut world = World::running(Config::default());
     world.clusters[0].write_pause_ms = None;

@@ -23,6 +23,8 @@ const LEGACY_LEASE_PERCENT: u64 = 350;
 const RETRY_PERCENT: u64 = 5;
 /// Maximum average number of listing requests in a round.
 const REQUESTS_PER_ROUND_MAX: u64 = 4;
+/// The number of rounds after which the time of an upload no longer extends a lease.
+const UPLOAD_TIME_ROUNDS: u64 = 6;
 
 pub(super) struct Turn {
     settings: Settings,
@@ -36,6 +38,8 @@ pub(super) struct Turn {
     probed_until_ms: Option<u64>,
     /// A decaying maximum of the time that this member's uploads took.
     upload_ms: u64,
+    /// When the last of them ended.
+    uploaded_ms: u64,
     failures: u32,
 }
 
@@ -57,6 +61,7 @@ impl Turn {
             unchanged_since_ms: None,
             probed_until_ms: None,
             upload_ms: 0,
+            uploaded_ms: 0,
             failures: 0,
         }
     }
@@ -135,7 +140,14 @@ impl Turn {
         self.probed_until_ms = Some(now_ms + 2 * self.lease_ms(manifest) + 2 * took_ms);
     }
 
-    pub(super) fn on_uploaded(&mut self, took_ms: u64) {
+    pub(super) fn forget_outdated_upload_time(&mut self, now_ms: u64) {
+        if now_ms > self.uploaded_ms + UPLOAD_TIME_ROUNDS * self.round_ms() {
+            self.upload_ms = 0;
+        }
+    }
+
+    pub(super) fn on_uploaded(&mut self, took_ms: u64, now_ms: u64) {
+        self.uploaded_ms = now_ms;
         self.upload_ms = took_ms.max(self.upload_ms * 3 / 4);
     }
 

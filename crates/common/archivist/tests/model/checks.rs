@@ -27,6 +27,8 @@ pub struct Oracle {
     pub unknowable: Vec<RangeInclusive<u64>>,
     /// When an emulated conditional write last replaced another version than it expected.
     pub lost_update_ms: u64,
+    /// When a segment last had the maximum size.
+    pub(super) full_segment_ms: u64,
     settled_ms: u64,
     history: Vec<Record>,
     requests_before_minute: u64,
@@ -217,8 +219,11 @@ impl World {
         if !self.oracle.is_settled || !self.fit_members().any(is_ready) {
             return;
         }
+
+        // A holder with a backlog is replaced only when it is silent. Its successor has to catch up.
+        let grace_ms = if self.now_ms < self.oracle.full_segment_ms + 3 * INTERVAL { 2 * INTERVAL } else { 0 };
         let production = &self.clusters[0];
-        let due = &production.log[..=production.index_at(self.now_ms - ARCHIVED_MS_MAX)];
+        let due = &production.log[..=production.index_at(self.now_ms - ARCHIVED_MS_MAX - grace_ms)];
         let last = due.iter().rfind(|commit| !commit.entry.data.is_empty()).map(|commit| commit.entry.position);
         assert!(last <= self.store.head().map(|head| head.last), "the archive falls behind: {last:?}");
     }

@@ -6,7 +6,7 @@ use archivist::{BaseName, Job, JobResult, Listing, Manifest, Moment, PartName, R
 use std::rc::Rc;
 
 /// Maximum delay of a write that takes effect after it has failed.
-pub const LATE_MS_MAX: u64 = 15 * SECOND;
+const LATE_MS_MAX: u64 = 15 * SECOND;
 
 #[derive(Clone)]
 pub struct Operation {
@@ -72,6 +72,9 @@ impl World {
             Step::Request(Request::Probe, _) => Step::Respond(Response::Written),
             Step::Request(Request::PutSegment(segment), _) => {
                 self.check_writer(node);
+                if segment.1.entries.len() == self.config.read_entries_max {
+                    self.oracle.full_segment_ms = self.now_ms;
+                }
                 self.store.objects.insert(segment.0.to_string(), Object::Segment(segment.1));
                 Step::Respond(Response::Written)
             }
