@@ -384,9 +384,12 @@ impl Uploader {
         let mut draft = Draft::new(self.with_own_lease(right, &view), view);
         draft.events.extend((!self.is_holder()).then_some(Event::TookLease));
 
+        // A slow member first takes the lease without a segment, or its base snapshot would lose against every renewal.
+        let mut attachments = self.jobs.attachments();
+        attachments.base.take_if(|_| !self.is_holder() && self.turn.is_slow());
         match right.new_timeline.zip(draft.view.last.clone()) {
             Some((origin, last)) => draft.begin_timeline(origin, self.settings.product, id, &last, clock),
-            None => draft.extend(member, id, self.jobs.attachments(), clock).map_err(Failure::Io)?,
+            None => draft.extend(member, id, attachments, clock).map_err(Failure::Io)?,
         }
 
         let manifest = &mut draft.manifest;

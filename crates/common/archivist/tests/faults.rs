@@ -225,6 +225,18 @@ fn slow_uploads_of_the_past_do_not_extend_a_lease() {
 }
 
 #[test]
+fn renewals_of_an_idle_cluster_do_not_starve_a_slow_base_snapshot() {
+    let mut world = World::running(Config { retention_ms: DAY, ..Config::default() });
+    world.clusters[0].write_pause_ms = None;
+    world.run(MINUTE);
+    world.set_links(Link::Slow(3 * INTERVAL));
+    world.request_base();
+    world.run(6 * MINUTE);
+
+    assert_eq!((world.counts.bases_started, world.counts.bases_recorded), (2, 2));
+}
+
+#[test]
 fn stopping_cluster_archives_its_last_write() {
     let mut world = World::running(Config::default());
     world.clusters[0].write_pause_ms = None;

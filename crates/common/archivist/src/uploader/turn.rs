@@ -75,6 +75,11 @@ impl Turn {
         self.round_ms() * self.read_requests.div_ceil(REQUESTS_PER_ROUND_MAX)
     }
 
+    /// Whether the holder is likely to renew its lease while this member uploads a segment.
+    pub(super) fn is_slow(&self) -> bool {
+        self.upload_ms > self.round_ms() / 2
+    }
+
     /// A read of an archive without a manifest lists all objects.
     pub(super) fn set_read_cost(&mut self, requests: u64) {
         self.read_requests = requests;
@@ -105,7 +110,8 @@ impl Turn {
 
         let is_fitter = !lease.is_current || (lease.is_impaired && !is_impaired);
         let is_overdue = view.progress.oldest_ms().is_some_and(|oldest_ms| oldest_ms + lease_ms <= self.read_ms);
-        let is_much_faster = lease.upload_ms > (4 * self.upload_ms).max(self.round_ms());
+        let has_writes = view.progress.oldest_ms().is_some();
+        let is_much_faster = has_writes && lease.upload_ms > (4 * self.upload_ms).max(self.round_ms());
         is_fitter || (is_overdue && !lease.has_backlog) || is_much_faster || self.silence_ms() >= lease_ms
     }
 

@@ -117,6 +117,10 @@ impl World {
                 .filter(|node| self.oracle.is_settled && node.clock_error_ms == 0);
             let retention_ms =
                 fit.map(|node| node.retention_ms).max().or(self.nodes.iter().map(|node| node.retention_ms).min()).unwrap();
+
+            // A recovery returns to a state whose retention began earlier.
+            let is_repeated = !self.oracle.is_settled && self.oracle.history.iter().any(|record| record.state == state);
+            let retention_ms = if is_repeated { 0 } else { retention_ms };
             self.oracle.history.push(Record { state, since_ms: self.now_ms, retention_ms, was_restorable: false });
         }
 
