@@ -108,9 +108,12 @@ impl Turn {
             return self.silence_ms() >= 2 * lease_ms;
         }
 
-        let is_fitter = !lease.is_current || (lease.is_impaired && !is_impaired);
-        let is_overdue = view.progress.oldest_ms().is_some_and(|oldest_ms| oldest_ms + lease_ms <= self.read_ms);
+        // While no write waits, even an unfit holder may finish its base snapshot.
         let has_writes = view.progress.oldest_ms().is_some();
+        let may_finish = !has_writes && manifest.next_base.claim.is_some_and(|(process, _)| process == lease.holder);
+
+        let is_fitter = !may_finish && (!lease.is_current || (lease.is_impaired && !is_impaired));
+        let is_overdue = view.progress.oldest_ms().is_some_and(|oldest_ms| oldest_ms + lease_ms <= self.read_ms);
         let is_much_faster = has_writes && lease.upload_ms > (4 * self.upload_ms).max(self.round_ms());
         is_fitter || (is_overdue && !lease.has_backlog) || is_much_faster || self.silence_ms() >= lease_ms
     }

@@ -121,6 +121,8 @@ fn restart_with_faults(world: &mut World) {
 }
 
 fn inject_faults(world: &mut World, count: u64) {
+    // A step also shifts the labels since the last upload, which the earlier faults may have delayed.
+    let since_ms = world.now_ms;
     let mut clock_errors = Vec::new();
     for _ in 0..count {
         let fault = pick_fault(world);
@@ -130,7 +132,7 @@ fn inject_faults(world: &mut World, count: u64) {
         nodes.for_each(|node| inject(world, node, fault));
 
         if let Fault::Clock(error_ms) = fault {
-            clock_errors.push((world.now_ms, error_ms));
+            clock_errors.push(error_ms);
             world.oracle.has_hidden_clock_error = !world.config.store_has_clock;
         }
         let pause_ms_max = pick(&mut world.rng, &[SECOND, INTERVAL, MINUTE]);
@@ -138,7 +140,7 @@ fn inject_faults(world: &mut World, count: u64) {
     }
 
     // A member that loses the lease or exits with a wrong clock never records the correction.
-    for (since_ms, error_ms) in clock_errors {
+    for error_ms in clock_errors {
         record_clock_error(world, since_ms, error_ms, !world.config.store_has_clock);
     }
 }
