@@ -12,7 +12,7 @@ const EDITS_MAX: usize = 50;
 
 pub struct Contents {
     pub catalog: Catalog,
-    /// Whether the manifest is missing or corrupt, so that the catalog stems from the listing alone.
+    /// Whether the manifest is missing, corrupt or outdated, so that the catalog stems from the listing alone.
     pub is_manifest_lost: bool,
 }
 
@@ -35,8 +35,14 @@ impl Contents {
     }
 
     fn read_once(store: &dyn Store) -> Result<Option<Contents>> {
-        let (manifest, version) = fetch_manifest(store)?;
+        let (mut manifest, version) = fetch_manifest(store)?;
         let listing = list(store)?;
+
+        // The members may have continued during the listing.
+        let is_outdated = |manifest: &Option<Manifest>| manifest.as_ref().is_some_and(|it| it.is_older_than(&listing));
+        if is_outdated(&manifest) && is_outdated(&fetch_manifest(store)?.0) {
+            manifest = None;
+        }
 
         let is_manifest_lost = manifest.is_none() && (version.is_some() || listing.needs_manifest());
         let manifest = manifest.unwrap_or_else(|| Manifest::rebuild(&listing, 0));

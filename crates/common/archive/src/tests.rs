@@ -52,6 +52,14 @@ impl Source for FakeSource {
         Some(vec!["host:2380".to_owned()])
     }
 
+    fn history(&self) -> identity::History {
+        identity::History::default()
+    }
+
+    fn started_with_data(&self) -> bool {
+        false
+    }
+
     fn sync(&self) -> Option<Position> {
         Some(Position::new(1, self.log.lock().unwrap().len() as u64))
     }
@@ -337,15 +345,16 @@ fn retention_deletes_objects_while_a_reader_sees_no_damage() {
 }
 
 #[test]
-fn revisions_stay_restorable_without_the_manifest() {
+fn revisions_stay_restorable_with_an_outdated_corrupt_or_missing_manifest() {
     let mut cluster = Cluster::start(1, LONG);
+    let manifest = cluster.archive.join(Manifest::NAME);
+    let outdated = fs::read(&manifest).unwrap();
     cluster.write(30);
     cluster.wait_archived();
     cluster.members.clear();
 
-    let manifest = cluster.archive.join(Manifest::NAME);
-    for damage in [flip_bit, |path: &Path| fs::remove_file(path).unwrap()] {
-        damage(&manifest);
+    for contents in [Some(&outdated[..]), Some(&outdated[1..]), None] {
+        contents.map_or_else(|| fs::remove_file(&manifest), |contents| fs::write(&manifest, contents)).unwrap();
         assert!(Contents::read(&*cluster.store()).unwrap().unwrap().is_manifest_lost);
         assert_eq!(cluster.restore(Target::Point(12)), Ok(12));
         assert_eq!(cluster.restore(Target::Latest), Ok(31));

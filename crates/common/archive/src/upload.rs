@@ -17,6 +17,7 @@ use archivist::{Failure, LogLookup, Now, Product, Progress, StateHash, Status};
 use bytes::Bytes;
 use consensus::{Entry, Position};
 use health::BackupFacts;
+use identity::History;
 use runner::Runner;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -35,6 +36,11 @@ pub trait Source: Send + Sync + 'static {
 
     /// Texts that the members of a cluster share, and a copy at other addresses does not. `None` if they are not known yet.
     fn addresses(&self) -> Option<Vec<String>>;
+
+    fn history(&self) -> History;
+
+    /// False if the member was empty when its process started.
+    fn started_with_data(&self) -> bool;
 
     /// Waits until the member has applied everything that was committed before the call, and returns its position.
     fn sync(&self) -> Option<Position>;
@@ -220,9 +226,10 @@ impl Drop for BackupGuard {
 impl Recorder {
     /// Records the applied position with its revision or zxid. `None` while the member has no leader or does not serve.
     pub fn record(&mut self, applied: Option<(Position, u64)>) {
-        let position = applied.map(|(position, _)| position);
-        if std::mem::replace(&mut self.last, position) != position {
-            self.backup.progress().record(applied, self.backup.now());
+        if let Some((position, point)) = applied
+            && self.last.replace(position) != Some(position)
+        {
+            self.backup.progress().record(position, point, self.backup.now());
         }
     }
 }

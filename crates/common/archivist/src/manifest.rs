@@ -4,8 +4,10 @@ use crate::clock::Periods;
 use crate::retention::{Legacy, Retention};
 use crate::{BaseName, Listing, Missing, Moment, SegmentName};
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use consensus::Position;
+use consensus::{DirIds, Position};
+use identity::{History, Lineage};
 use serde::{Deserialize, Serialize};
 
 /// The number of segments that may follow the head although the manifest is the latest one.
@@ -48,6 +50,7 @@ pub(crate) struct Lease {
     pub(crate) tenure_start: (u64, u64),
     /// Hashes of the cluster's id and addresses.
     pub(crate) site: BTreeSet<u64>,
+    pub(crate) history: StoredHistory,
     /// The time within which the holder archives a write, and renews the lease.
     pub(crate) duration_ms: u64,
     /// The time that the holder needs for an upload.
@@ -58,6 +61,15 @@ pub(crate) struct Lease {
     pub(crate) is_impaired: bool,
     /// Whether the holder has more to upload at once.
     pub(crate) has_backlog: bool,
+}
+
+/// A [`History`] as text.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct StoredHistory {
+    cluster: Option<u64>,
+    dir_ids: String,
+    founders: String,
+    lineage: Option<Lineage>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -130,7 +142,11 @@ impl Manifest {
     /// Whether the manifest was replaced by an old version. `listing` must have been taken before the manifest was read.
     pub fn is_older_than(&self, listing: &Listing) -> bool {
         let newest = listing.segments.iter().rfind(|segment| segment.archive == self.archive);
-        self.head().zip(newest).is_some_and(|(head, newest)| newest.sequence > head.sequence + UNCOMMITTED_SEGMENTS_MAX)
+        self.head().zip(newest).is_some_and(|(head, newest)| {
+            // A member may have uploaded the same writes again, in fewer segments.
+            let has_later_writes = (newest.timeline, newest.last) > (head.timeline, head.last);
+            has_later_writes && newest.sequence.saturating_sub(head.sequence) > UNCOMMITTED_SEGMENTS_MAX
+        })
     }
 
     /// Gives the archive to the cluster of the process `heir`.
@@ -217,6 +233,18 @@ impl Manifest {
 impl Lease {
     pub(crate) fn start(&self) -> Position {
         Position::new(self.tenure_start.0, self.tenure_start.1)
+    }
+}
+
+impl StoredHistory {
+    pub(crate) fn new(history: &History) -> StoredHistory {
+        let History { cluster, dir_ids, founders, lineage } = history;
+        StoredHistory { cluster: *cluster, dir_ids: dir_ids.to_string(), founders: founders.to_string(), lineage: *lineage }
+    }
+
+    pub(crate) fn contradicts(&self, other: &History) -> bool {
+        let [dir_ids, founders] = [&self.dir_ids, &self.founders].map(|text| DirIds::parse(text).unwrap_or_default());
+        History { cluster: self.cluster, dir_ids, founders, lineage: self.lineage }.compare(other).is_err()
     }
 }
 

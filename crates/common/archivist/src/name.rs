@@ -75,9 +75,10 @@ pub enum SegmentFormat {
     Legacy {
         bytes_until_base: u64,
     },
-    /// The entries follow the position `after`.
+    /// The entries follow the position `after`, and their data has `bytes` before compression.
     Current {
         after: Position,
+        bytes: u64,
     },
 }
 
@@ -137,7 +138,7 @@ impl SegmentName {
             fields.split_first_chunk()?;
         let (format, has_hash) = match *rest {
             [bytes_until_base, has_hash] => (SegmentFormat::Legacy { bytes_until_base }, has_hash),
-            [epoch, index, has_hash] => (SegmentFormat::Current { after: Position { epoch, index } }, has_hash),
+            [epoch, index, bytes, has_hash] => (SegmentFormat::Current { after: Position { epoch, index }, bytes }, has_hash),
             _ => return None,
         };
 
@@ -167,7 +168,7 @@ impl SegmentName {
     pub(crate) fn start(&self) -> Position {
         match self.format {
             SegmentFormat::Legacy { .. } => self.last,
-            SegmentFormat::Current { after } => after,
+            SegmentFormat::Current { after, .. } => after,
         }
     }
 
@@ -189,7 +190,7 @@ impl fmt::Display for SegmentName {
         }
         match self.format {
             SegmentFormat::Legacy { bytes_until_base } => write!(f, "-{bytes_until_base:x}")?,
-            SegmentFormat::Current { after } => write!(f, "-{:x}-{:x}", after.epoch, after.index)?,
+            SegmentFormat::Current { after, bytes } => write!(f, "-{:x}-{:x}-{bytes:x}", after.epoch, after.index)?,
         }
         write!(f, "-{}.{}", u8::from(self.has_hash), self.product.name())
     }

@@ -23,10 +23,8 @@ pub struct Progress {
     /// The last sync whose position is recorded as applied, and a later one whose position is not.
     sync: Option<Barrier>,
     next_sync: Option<Barrier>,
-    /// The value of `applied` after the first sync. Later entries cannot stem from a copied data directory.
-    inherited: Option<(Position, u64)>,
-    /// Since when the member has had a leader.
-    led_since_ms: Option<u64>,
+    /// The applied position after the first sync. Later entries cannot stem from a copied data directory.
+    inherited: Option<Position>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -54,13 +52,8 @@ impl Progress {
         (interval_ms / 4).clamp(50, 400)
     }
 
-    /// Records the applied position with its revision or zxid, or `None` while the member has no leader.
-    pub fn record(&mut self, applied: Option<(Position, u64)>, now: Now) {
-        let Some((position, point)) = applied else {
-            self.led_since_ms = None;
-            return;
-        };
-        self.led_since_ms.get_or_insert(now.monotonic_ms);
+    /// Records the applied position with its revision or zxid.
+    pub fn record(&mut self, position: Position, point: u64, now: Now) {
         if self.applied.replace((position, point)).is_some_and(|(previous, _)| previous == position) {
             return;
         }
@@ -103,7 +96,7 @@ impl Progress {
         self.applied
     }
 
-    pub(crate) fn inherited(&self) -> Option<(Position, u64)> {
+    pub(crate) fn inherited(&self) -> Option<Position> {
         self.inherited
     }
 
@@ -160,17 +153,17 @@ impl Progress {
         }
     }
 
-    /// Since when the leader may have committed writes that this member lacks, unless it is current.
+    /// Since when the cluster may have committed writes that this member lacks, unless it is current.
     fn unsynced_since_ms(&self, now: Now) -> Option<u64> {
         let synced_ms = self.sync.map_or(0, |sync| sync.started.monotonic_ms);
-        self.led_since_ms.filter(|_| !self.is_current(now)).map(|led_since_ms| led_since_ms.max(synced_ms))
+        (!self.is_current(now)).then_some(synced_ms)
     }
 
     fn complete_sync(&mut self) {
-        let Some((applied, point)) = self.applied else { return };
+        let Some((applied, _)) = self.applied else { return };
         if let Some(sync) = self.next_sync.take_if(|sync| sync.position <= applied) {
             self.sync = Some(sync);
-            self.inherited.get_or_insert((applied, point));
+            self.inherited.get_or_insert(applied);
         }
     }
 
@@ -208,7 +201,7 @@ mod tests {
     }
 
     fn apply(progress: &mut Progress, index: u64, monotonic_ms: u64) {
-        progress.record(Some((Position::new(1, index), index)), at(monotonic_ms));
+        progress.record(Position::new(1, index), index, at(monotonic_ms));
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub use memory::Memory;
 pub use report::{Event, Failure};
 
 use crate::clock::{WriterClock, measure_skew};
-use crate::manifest::Lease;
+use crate::manifest::{Lease, StoredHistory};
 use crate::{Manifest, Now, Origin, Progress};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -430,6 +430,7 @@ impl Uploader {
                 (view.applied.epoch, view.applied.index)
             },
             site: view.site.clone(),
+            history: StoredHistory::new(&view.history),
             is_current: view.progress.is_current(view.now) && !self.is_stopping,
             is_impaired: self.is_impaired(),
             ..Lease::default()

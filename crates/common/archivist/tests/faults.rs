@@ -1,7 +1,8 @@
 //! One fault at a time. The model's invariants apply in addition to the assertions.
 
 use crate::model::{Config, DAY, INTERVAL, Link, MINUTE, Role, SECOND, World};
-use archivist::{Event, Failure, Origin, Product, TimeError};
+use archivist::{Event, Failure, Origin, Product, Segment, SegmentName, SegmentReader, TimeError};
+use consensus::Entry;
 
 fn origins(world: &World) -> Vec<Origin> {
     world.store.catalog().unwrap().ranges().iter().map(|range| range.origin.unwrap()).collect()
@@ -154,6 +155,85 @@ fn empty_cluster_is_rejected_even_if_it_overtakes_the_archive_between_two_reads(
     world.run(MINUTE);
 
     assert_eq!(world.failure(empty), Some(Failure::OtherHistory));
+}
+
+#[test]
+fn empty_cluster_stays_rejected_after_it_has_replaced_its_member() {
+    let mut world = World::running(Config::default());
+    let empty = world.add_cluster(Role::EmptyAtSameAddresses, 0);
+    world.crash_all();
+    world.start_cluster(empty, Some(SECOND / 10));
+    world.run(2 * MINUTE);
+
+    world.replace(empty);
+    world.start(empty);
+    world.run(2 * MINUTE);
+    assert_eq!(world.failure(empty), Some(Failure::OtherHistory));
+}
+
+#[test]
+fn empty_cluster_is_rejected_even_if_it_restarts_before_it_reaches_the_archive() {
+    let mut world = World::running(Config::default());
+    let empty = world.add_cluster(Role::EmptyAtSameAddresses, 0);
+    world.crash_all();
+    world.start_cluster(empty, Some(SECOND));
+    world.run(3 * SECOND);
+
+    world.crash(empty);
+    world.start(empty);
+    world.run(2 * MINUTE);
+    assert_eq!(world.failure(empty), Some(Failure::OtherHistory));
+}
+
+#[test]
+fn cluster_restored_from_an_older_snapshot_continues_at_the_same_addresses() {
+    let mut world = World::running(Config::default());
+    world.crash(0);
+    world.run(MINUTE);
+    world.recover_from(0);
+    world.reboot(0);
+    world.nodes[0].memory.clear();
+    world.converge();
+
+    assert_eq!(origins(&world), [Origin::Start, Origin::Recovery]);
+}
+
+#[test]
+fn member_without_a_leader_reports_the_writes_that_it_may_miss() {
+    let mut world = World::running(Config { members: 1, ..Config::default() });
+    world.clusters[0].has_quorum = false;
+    world.run(MINUTE);
+
+    assert!(world.lag_ms(0) >= MINUTE - SECOND);
+}
+
+#[test]
+fn time_is_rejected_if_the_next_leader_dates_its_first_write_earlier() {
+    struct Dated<R>(R, u64);
+
+    impl<R: SegmentReader> SegmentReader for Dated<R> {
+        type Error = R::Error;
+
+        fn read(&mut self, name: &SegmentName) -> Result<Segment, R::Error> {
+            self.0.read(name)
+        }
+
+        fn time_ms(&self, _: &Entry) -> Option<u64> {
+            Some(self.1)
+        }
+    }
+
+    let mut world = World::running(Config { product: Product::ZooKeeper, ..Config::default() });
+    world.clusters[0].write_pause_ms = None;
+    world.run(INTERVAL);
+    let elected_ms = world.now_ms;
+    world.clusters[0].elect(elected_ms);
+    world.converge();
+
+    let catalog = world.store.catalog().unwrap();
+    let select = |written_ms| catalog.select_time(elected_ms - 2 * SECOND, &mut Dated(&world.store, written_ms));
+    assert!(select(elected_ms).is_ok());
+    assert!(matches!(select(elected_ms - 5 * SECOND), Err(TimeError::Unknown(..))));
 }
 
 #[test]

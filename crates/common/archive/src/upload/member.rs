@@ -4,6 +4,7 @@ use super::{Backup, Source};
 use crate::{Result, Store};
 use archivist::{LogLookup, Member, Now, Progress, SEGMENT_BYTES};
 use consensus::{Entry, Position};
+use identity::History;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs;
@@ -43,6 +44,10 @@ impl Member for LocalMember {
         let mut site = self.site.borrow_mut();
         *site = addresses.map(|addresses| addresses.iter().map(|address| hash(address)).collect()).or(site.take());
         site.clone()
+    }
+
+    fn history(&self) -> History {
+        self.source.history()
     }
 
     fn find(&self, position: Position) -> Result<LogLookup> {

@@ -7,7 +7,7 @@ use super::{Backup, MemberDirs, Source, millis, without_panic};
 use crate::contents::{fetch_manifest, list};
 use crate::format::{encode_manifest, encode_segment};
 use crate::{Result, Store, Version};
-use archivist::{Manifest, Memory, Request, Response, SEGMENT_BYTES, Settings, Uploader};
+use archivist::{Failure, Manifest, Memory, Request, Response, SEGMENT_BYTES, Settings, Uploader};
 use runtime::clock::random_u64;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,6 +15,8 @@ use std::time::Duration;
 use tracing::warn;
 
 const PROBE_NAME: &str = "probe";
+/// Time after which a request in flight counts as failing.
+const HANG_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
@@ -37,6 +39,7 @@ impl Runner {
         let configured = backup.settings();
         let settings = Settings {
             product: source.product(),
+            has_data: source.started_with_data(),
             interval_ms: millis(configured.interval),
             retention_ms: millis(configured.retention),
             location: crc32c::crc32c(configured.location.to_string().as_bytes()).into(),
@@ -143,9 +146,13 @@ impl Runner {
             warn!(%error, "failed to store the backup's state; after a restart, this member may not recognize its archive");
         }
 
-        let status = self.uploader.status();
+        let mut status = self.uploader.status();
         self.uploader.take_events().into_iter().for_each(|event| self.reporter.log_event(event));
         self.reporter.log_failure(status.failure.as_ref().map(|(failure, _)| failure));
+
+        // This thread publishes nothing more if a mount hangs.
+        let deadline_ms = self.member.backup.now().monotonic_ms + millis(HANG_TIMEOUT);
+        status.failure.get_or_insert_with(|| (Failure::Io("the archive does not respond".to_owned()), deadline_ms));
         *self.member.backup.status() = status;
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Catalog, Run};
 use crate::clock::Period;
-use crate::{Mark, Moment, Segment, SegmentName, TIME_TOLERANCE_MS};
+use crate::{Mark, Moment, Product, Segment, SegmentName, TIME_TOLERANCE_MS};
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
 
@@ -14,7 +14,7 @@ pub trait SegmentReader {
 
     fn read(&mut self, name: &SegmentName) -> Result<Segment, Self::Error>;
 
-    /// The time that the leader has put into the entry, if the product has one. Only the legacy format relies on it.
+    /// The time that the leader has put into the entry, if the product has one.
     fn time_ms(&self, entry: &Entry) -> Option<u64>;
 }
 
@@ -133,12 +133,28 @@ impl Run {
 
         let mut search = Search { segments: &self.segments[..end], time_ms, reader };
         let state = search.state_in(next)?;
+        state.map_or(Ok(()), |state| self.check_next_epoch(state, time_ms, reader))?;
+
         let is_just_after_base = time_ms.checked_sub(base.moment.time_ms).is_some_and(|age_ms| age_ms <= TIME_TOLERANCE_MS);
         Ok(match state {
             Some(mark) if mark.position >= base.position => Some((mark.position, mark.moment)),
             Some(mark) if mark.moment.point == base.moment.point || is_just_after_base => Some((base.position, base.moment)),
             _ => None,
         })
+    }
+
+    /// A deposed Java leader still answers syncs, so the marks may place its successor's first writes too late.
+    fn check_next_epoch<R: SegmentReader>(&self, state: Mark, time_ms: u64, reader: &mut R) -> Found<(), R> {
+        let epoch = state.position.epoch;
+        let next = self.segments.iter().find(|segment| segment.last > state.position);
+        let Some(name) = next.filter(|name| name.product == Product::ZooKeeper && name.last.epoch > epoch) else { return Ok(()) };
+
+        let segment = reader.read(name).map_err(|error| TimeError::Read(error, Some(state.moment)))?;
+        let first = segment.entries.iter().find(|entry| entry.position.epoch > epoch);
+        match first.and_then(|entry| reader.time_ms(entry)) {
+            Some(own_ms) if own_ms.saturating_add(TIME_TOLERANCE_MS) < time_ms => Err(TimeError::Unknown(state.moment, name.end)),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -56,7 +56,7 @@ impl Draft {
             base_id: 0,
             has_hash: false,
             product,
-            format: SegmentFormat::Current { after: last.position },
+            format: SegmentFormat::Current { after: last.position, bytes: 0 },
         };
 
         let mut timeline = Timeline::new(name, origin);
@@ -82,7 +82,9 @@ impl Draft {
     ) -> Result<(), String> {
         let head = self.manifest.head().expect("the log continues a head");
         let entries = self.read_entries(member, head.last)?;
-        let mut name = child_of(&head, id, entries.last());
+        let bytes = entries.iter().map(|entry| entry.data.len() as u64).sum();
+        let mut name = child_of(&head, id, entries.last(), bytes);
+
         let manifest = &mut self.manifest;
         if head.is_legacy() {
             manifest.timelines.push(Timeline::new(name, Origin::Upgrade));
@@ -105,7 +107,7 @@ impl Draft {
         }
 
         let next_base = &mut manifest.next_base;
-        next_base.log_bytes_left = next_base.log_bytes_left.saturating_sub(entries.iter().map(|it| it.data.len() as u64).sum());
+        next_base.log_bytes_left = next_base.log_bytes_left.saturating_sub(bytes);
         let base = attachments.base.filter(|(base, _)| base.position <= self.archived);
         if let Some((base, bytes)) = base {
             name.base_id = base.id;
@@ -141,7 +143,7 @@ impl Draft {
     }
 }
 
-fn child_of(head: &SegmentName, id: u64, last: Option<&Entry>) -> SegmentName {
+fn child_of(head: &SegmentName, id: u64, last: Option<&Entry>, bytes: u64) -> SegmentName {
     SegmentName {
         sequence: head.sequence + 1,
         last: last.map_or(head.last, |last| last.position),
@@ -150,7 +152,7 @@ fn child_of(head: &SegmentName, id: u64, last: Option<&Entry>) -> SegmentName {
         parent: head.id,
         timeline: if head.is_legacy() { 1 } else { head.timeline },
         base_id: if head.is_legacy() { 0 } else { head.base_id },
-        format: SegmentFormat::Current { after: head.last },
+        format: SegmentFormat::Current { after: head.last, bytes },
         ..*head
     }
 }

@@ -8,6 +8,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
 use core::ops::{DerefMut, RangeInclusive};
+use identity::History;
 
 /// Approximate maximum size of a segment's entries.
 pub const SEGMENT_BYTES: usize = 8 << 20;
@@ -21,6 +22,8 @@ pub struct Settings {
     pub location: u64,
     /// Identifies the data directory until the machine restarts. No copy of it has the same value.
     pub directory: u64,
+    /// Whether the member has started with data, which an operator may have restored.
+    pub has_data: bool,
 }
 
 /// A running member. Errors are only displayed.
@@ -35,6 +38,8 @@ pub trait Member {
 
     /// Hashes of the cluster's id and addresses. Equal addresses prove nothing, but a cluster that shares none is a copy.
     fn site(&self) -> Option<BTreeSet<u64>>;
+
+    fn history(&self) -> History;
 
     fn find(&self, position: Position) -> Result<LogLookup, String>;
 

@@ -1,7 +1,7 @@
 //! What a member remembers about its archive, as one line in its data directory:
 //!
 //! ```text
-//!   LOCATION ARCHIVE 0 generation=N archived=EPOCH-INDEX directory=N site=N tenure=N rejected=ARCHIVE
+//!   LOCATION ARCHIVE 0 generation=N archived=EPOCH-INDEX directory=N site=N tenure=N rejected=ARCHIVE empty=1
 //! ```
 //!
 //! Numbers are hexadecimal, and 0 or a missing word means none. Version 0.2.0 reads and writes only the first three.
@@ -24,6 +24,8 @@ pub struct Memory {
     pub(super) tenure: u64,
     /// An archive whose owner is another cluster. The member leaves it alone even when that cluster stops.
     pub(super) rejected: u64,
+    /// Whether the member has started without data, and has not matched an archive since.
+    pub(super) started_empty: bool,
 }
 
 impl Memory {
@@ -42,6 +44,7 @@ impl Memory {
             site: hex(value("site")),
             tenure: hex(value("tenure")),
             rejected: hex(value("rejected")),
+            started_empty: hex(value("empty")) != 0,
         }
     }
 
@@ -57,10 +60,15 @@ impl Memory {
 
 impl fmt::Display for Memory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Memory { location, archive, generation, archived: Position { epoch, index }, directory, site, tenure, rejected } =
-            self;
+        let Memory {
+            location, archive, generation, archived: Position { epoch, index }, directory, site, tenure, rejected, ..
+        } = self;
         write!(f, "{location:x} {archive:x} 0 generation={generation:x} archived={epoch:x}-{index:x} ")?;
-        writeln!(f, "directory={directory:x} site={site:x} tenure={tenure:x} rejected={rejected:x}")
+        writeln!(
+            f,
+            "directory={directory:x} site={site:x} tenure={tenure:x} rejected={rejected:x} empty={}",
+            u8::from(self.started_empty)
+        )
     }
 }
 

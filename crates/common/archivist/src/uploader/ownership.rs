@@ -7,7 +7,7 @@
 //! |---|---|
 //! | is in the lease's tenure or an earlier one, and its log continues the archive | It takes turns with the holder |
 //! | has been running since an earlier tenure, and the owner has none of its new writes | It is the original, and takes the archive back |
-//! | shares an address with the owner, and stems from its data | After a restart or a recovery: it takes over once the owner is silent |
+//! | shares an address with the owner, and has started with data or has joined its cluster | After a restart, a recovery or a restore: it takes over once the owner is silent |
 //! | has seen the owner run without its writes, or is none of the above | None, until an operator names it as the heir |
 
 use super::view::{Relation, View};
@@ -58,7 +58,7 @@ impl Ownership {
     pub(super) fn new(settings: Settings, memory: Memory) -> Ownership {
         Ownership {
             settings,
-            memory,
+            memory: Memory { started_empty: memory.started_empty || !settings.has_data, ..memory },
             is_witness: false,
             has_seen_manifest: false,
             generation: memory.generation,
@@ -173,7 +173,7 @@ impl Ownership {
     fn on_match(&mut self, relation: Relation, view: &View, manifest: &Manifest, process: u64) {
         // An entry that neither side can have inherited was committed by a cluster that both are in.
         let lease = &manifest.lease;
-        let inherited = view.progress.inherited().map(|(inherited, _)| inherited.max(lease.start()));
+        let inherited = view.progress.inherited().map(|inherited| inherited.max(lease.start()));
         let shares_new_write = relation == Relation::Matches
             && manifest.head().zip(inherited).is_some_and(|(head, inherited)| head.last > inherited);
 
@@ -198,6 +198,7 @@ impl Ownership {
         }
         self.generation = self.generation.max(manifest.generation);
         self.memory.location = self.settings.location;
+        self.memory.started_empty = false;
 
         let step = if self.memory.generation <= LOST_GENERATIONS_MAX { 0 } else { REMEMBER_GENERATIONS };
         if self.generation >= self.memory.generation + step {
@@ -234,9 +235,12 @@ impl Ownership {
     }
 
     fn check_not_foreign(&mut self, relation: Relation, view: &View, manifest: &Manifest) -> Result<(), Failure> {
-        // A cluster that has started empty must not replace the latest state, not even once it has as many writes.
-        let point = view.progress.inherited().filter(|_| relation == Relation::Diverged).map_or(view.point, |(_, point)| point);
-        let is_unrelated = !self.knows(manifest) && manifest.head().is_some_and(|head| point < head.end.point);
+        // A member that has started empty may only replace one of the owner's. A cluster that has started empty must not replace
+        // the latest state, not even once it has as many writes.
+        let is_other_cluster = relation == Relation::Diverged
+            || manifest.head().is_some_and(|head| view.point < head.end.point)
+            || manifest.lease.history.contradicts(&view.history);
+        let is_unrelated = is_other_cluster && !self.knows(manifest) && self.memory.started_empty;
         if is_unrelated || self.foreign_renewals >= FOREIGN_RENEWALS_MIN {
             self.memory.rejected = manifest.archive;
             self.memory.tenure = 0;

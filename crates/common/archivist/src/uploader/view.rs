@@ -5,6 +5,7 @@ use crate::{Manifest, Now, Progress};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use consensus::{Entry, Position};
+use identity::History;
 
 pub(super) struct View {
     pub(super) now: Now,
@@ -14,6 +15,7 @@ pub(super) struct View {
     /// The last applied entry with data, unless the log starts after it.
     pub(super) last: Option<Entry>,
     pub(super) site: BTreeSet<u64>,
+    pub(super) history: History,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,7 +44,15 @@ impl View {
             LogLookup::Start => None,
             LogLookup::Compacted | LogLookup::Absent => return Ok(None),
         };
-        Ok(member.site().map(|site| View { now, progress: progress.clone(), applied, point, last, site }))
+        Ok(member.site().map(|site| View {
+            now,
+            progress: progress.clone(),
+            applied,
+            point,
+            last,
+            site,
+            history: member.history(),
+        }))
     }
 
     pub(super) fn relate(&self, member: &impl Member, manifest: &Manifest) -> Result<Relation, String> {

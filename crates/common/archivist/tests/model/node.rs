@@ -4,6 +4,7 @@ use super::cluster::{Cluster, Role};
 use super::{Config, INTERVAL, SECOND};
 use archivist::{JobResult, LogLookup, Manifest, Member, Memory, Now, Progress, Response, Settings, Uploader};
 use consensus::{Entry, Position};
+use identity::{History, Lineage};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ops::{DerefMut, RangeInclusive};
@@ -17,6 +18,8 @@ pub struct Node {
     /// The member's log has the commits after `compacted`, up to `applied`.
     pub compacted: usize,
     pub applied: usize,
+    /// Whether the member starts empty, and receives its data from the leader.
+    pub is_joining: bool,
     pub memory: String,
     pub directory: u64,
     pub retention_ms: u64,
@@ -67,7 +70,9 @@ pub struct Replica<'a> {
 impl Node {
     pub fn start(&mut self, config: &Config, seed: u64, now_ms: u64) -> Process {
         let Node { retention_ms, directory, .. } = *self;
-        let settings = Settings { product: config.product, interval_ms: INTERVAL, retention_ms, location: LOCATION, directory };
+        let has_data = self.applied > 0 && !std::mem::take(&mut self.is_joining);
+        let settings =
+            Settings { product: config.product, interval_ms: INTERVAL, retention_ms, location: LOCATION, directory, has_data };
         self.started_ms = now_ms;
         self.leaderless_ms = now_ms;
         self.faulty_ms = now_ms;
@@ -97,7 +102,7 @@ impl Node {
         }
         if !has_leader {
             process.sync = None;
-            return progress.record(None, now);
+            return;
         }
 
         while let Some(commit) = cluster.log.get(self.applied + 1).filter(|commit| commit.time_ms + self.lag_ms <= now_ms) {
@@ -107,7 +112,7 @@ impl Node {
             }
         }
         let applied = &cluster.log[self.applied];
-        progress.record(Some((applied.entry.position, applied.point)), now);
+        progress.record(applied.entry.position, applied.point, now);
 
         if process.sync.is_none() && now_ms >= process.next_sync_ms {
             process.sync = Some((cluster.log.len() - 1, now));
@@ -142,6 +147,10 @@ impl Member for Replica<'_> {
 
     fn site(&self) -> Option<BTreeSet<u64>> {
         Some(if self.cluster.role == Role::CopyElsewhere { [8, 16, 32] } else { [1, 2, 4] }.into())
+    }
+
+    fn history(&self) -> History {
+        History { lineage: Some(Lineage::new(self.cluster.log[0].state)), ..History::default() }
     }
 
     fn find(&self, position: Position) -> Result<LogLookup, String> {

@@ -41,8 +41,8 @@ impl World {
     /// The new member receives a snapshot.
     pub fn replace(&mut self, node: usize) {
         self.reboot(node);
-        let applied = self.clusters[0].log.len() - 1;
-        self.nodes[node] = Node { applied, compacted: applied, memory: String::new(), ..self.nodes[node] };
+        let applied = self.clusters[self.nodes[node].cluster].log.len() - 1;
+        self.nodes[node] = Node { is_joining: true, applied, compacted: applied, memory: String::new(), ..self.nodes[node] };
     }
 
     pub fn set_retention(&mut self, node: usize, retention_ms: u64) {

@@ -13,8 +13,11 @@ impl Judgement<'_> {
         let names = failing.iter().map(|member| self.name(member)).collect::<Vec<_>>().join(", ");
         let failure = (!failing.is_empty()).then(|| format!("the backup fails on {names}; the log has the reason"));
         let members = failing.iter().map(|member| member.id.clone()).collect();
+
+        // Without a leader, the members report a lag although nothing is committed.
+        let may_lag = self.leader.is_some() || failure.is_some();
         let (kind, text) = match failure {
-            _ if best.lag_ms >= best.interval_ms.saturating_mul(LAG_INTERVALS_MAX) => {
+            _ if may_lag && best.lag_ms >= best.interval_ms.saturating_mul(LAG_INTERVALS_MAX) => {
                 let lag = format!("the writes of the last {} cannot be restored from the archive", duration(best.lag_ms));
                 (Kind::BackupBehind, [lag].into_iter().chain(failure).collect::<Vec<_>>().join(": "))
             }
@@ -29,11 +32,12 @@ impl Judgement<'_> {
         self.backups().filter_map(|(_, backup)| backup.newest_write_age_ms).min()
     }
 
-    /// A member without a leader sees no writes, and so no lag.
+    /// Without a leader, a member of version 0.2.0 reports no lag.
     fn backups(&self) -> impl Iterator<Item = (&Member, BackupFacts)> {
         self.cluster.members.iter().filter_map(|member| {
-            let facts = member.facts.as_ref().filter(|facts| facts.leader.is_some() || self.leader.is_none())?;
-            Some((member, facts.backup?))
+            let facts = member.facts.as_ref()?;
+            let backup = facts.backup.filter(|backup| facts.leader.is_some() || self.leader.is_none() || backup.lag_ms > 0)?;
+            Some((member, backup))
         })
     }
 }

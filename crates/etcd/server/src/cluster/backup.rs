@@ -2,12 +2,14 @@
 
 use crate::config::Config;
 use crate::disk::SnapshotTransfers;
+use crate::peer::TransportState;
 use crate::shared::handle::{Operation, ReplicaHandle, RequestOutcome};
 use crate::shared::status::SharedStatus;
 use archive::{BaseSnapshot, LogLookup, Product, Result, Source, StateHash};
 use consensus::{Entry, NodeId, Position};
 use etcd_member::StartupState;
 use etcd_storage::SnapshotStream;
+use identity::History;
 use keyspace::Member;
 use replica::{Rejection, SpaceLevel};
 use runtime::integrity::Integrity;
@@ -40,6 +42,8 @@ pub(crate) struct BackupSource {
     pub(crate) replica: ReplicaHandle,
     pub(crate) status: SharedStatus,
     pub(crate) site: Site,
+    pub(crate) transport: Weak<TransportState>,
+    pub(crate) started_with_data: bool,
     pub(crate) runtime: Handle,
 }
 
@@ -129,6 +133,14 @@ impl Source for BackupSource {
         let replica = self.replica.clone();
         let membership = self.wait_for(MEMBERS_TIMEOUT, async move { replica.members().await })??;
         Some(self.site.addresses(&membership.members))
+    }
+
+    fn history(&self) -> History {
+        self.transport.upgrade().map(|transport| transport.own_identity().history).unwrap_or_default()
+    }
+
+    fn started_with_data(&self) -> bool {
+        self.started_with_data
     }
 
     fn find(&self, position: Position) -> Result<LogLookup> {

@@ -54,7 +54,7 @@ impl TransportState {
         }
     }
 
-    fn own_identity(&self) -> identity::Identity {
+    pub(crate) fn own_identity(&self) -> identity::Identity {
         self.identity.with_dir_ids(self.known_members.known().clone())
     }
 }

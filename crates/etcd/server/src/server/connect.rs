@@ -205,6 +205,8 @@ impl Wiring<'_> {
             replica: member.replica.clone(),
             status: member.status.clone(),
             site: Site::new(self.config, member.transport.shared.identity.cluster, self.me),
+            transport: Arc::downgrade(&member.transport.shared),
+            started_with_data: member.status.revision() > 1,
             runtime: tokio::runtime::Handle::current(),
         };
         let data = [self.config.data_dir.clone()].into_iter().chain(self.config.wal_dir.clone()).collect();

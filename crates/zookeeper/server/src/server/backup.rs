@@ -6,16 +6,18 @@ use crate::replica_state::ReplicaThreadState;
 use crate::status::SharedStatus;
 use archive::{Backup, BackupGuard, BaseSnapshot, LogLookup, MemberDirs, Product, Result, Source, StateHash};
 use consensus::{Entry, Position, StateMachine};
+use identity::{Claim, History, Lineage};
 use runtime::own_pod::OwnPod;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::Disk;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 use znodes::{Query, QueryOp};
 use zookeeper_member::Outcome;
-use zookeeper_storage::LogReader;
+use zookeeper_storage::{LogReader, read_identity};
 use zookeeper_wire::config::{Ensemble, Server};
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -30,6 +32,9 @@ struct BackupSource {
     replica: mpsc::UnboundedSender<ReplicaRequest>,
     status: Arc<SharedStatus>,
     site: Site,
+    data: Disk,
+    lineage: Option<Lineage>,
+    started_with_data: bool,
 }
 
 /// The settings that distinguish a server from a copy of its data directory.
@@ -55,7 +60,15 @@ pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogRead
 
     let config = core.config();
     let data = vec![config.data_dir.clone(), config.data_log_dir.clone()];
-    let source = BackupSource { log, replica, status: core.shared.clone(), site: Site::new(config)? };
+    let source = BackupSource {
+        log,
+        replica,
+        status: core.shared.clone(),
+        site: Site::new(config)?,
+        data: Disk::real(&config.data_dir),
+        lineage: config.lineage,
+        started_with_data: core.tree().applied() > Position::ZERO,
+    };
     backup.start(source, MemberDirs { state_file: config.data_dir.join(BACKUP_STATE_FILE), data })
 }
 
@@ -96,6 +109,15 @@ impl Source for BackupSource {
         Some(self.site.addresses(&self.status.servers()))
     }
 
+    fn history(&self) -> History {
+        let stored = read_identity(&self.data).ok().flatten().and_then(|text| Claim::decode(&text));
+        History { lineage: self.lineage, ..stored.map(|claim| claim.sender.history).unwrap_or_default() }
+    }
+
+    fn started_with_data(&self) -> bool {
+        self.started_with_data
+    }
+
     fn find(&self, position: Position) -> Result<LogLookup> {
         // No transaction has the zxid that starts an epoch, so only a later one shows that the log has passed it.
         let last = if position.index == 0 { Position::from_zxid(u64::MAX) } else { position };
@@ -134,8 +156,9 @@ impl Site {
     fn new(config: &Config) -> io::Result<Site> {
         let data_dir = std::path::absolute(&config.data_dir)?;
         let client_address = config.client_address.or(config.secure_client_address);
-        let mut standalone = vec![data_dir.display().to_string()];
-        standalone.extend(client_address.map(|address| address.port().to_string()));
+        let host = dns_lookup::get_hostname()?;
+        let mut standalone = vec![format!("{host} {}", data_dir.display())];
+        standalone.extend(client_address.map(|address| format!("{host}:{}", address.port())));
         standalone.extend(config.standalone_server.iter().flat_map(quorum_addresses));
 
         let pod = config.pod.clone().or_else(|| Some(OwnPod::find()?.name));
