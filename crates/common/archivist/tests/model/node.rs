@@ -76,8 +76,11 @@ impl Node {
         self.started_ms = now_ms;
         self.leaderless_ms = now_ms;
         self.faulty_ms = now_ms;
+
+        let uploader = Uploader::new(settings, Memory::parse(&self.memory), seed);
+        self.memory = uploader.memory().to_string();
         Process {
-            uploader: Uploader::new(settings, Memory::parse(&self.memory), seed),
+            uploader,
             progress: RefCell::default(),
             version: None,
             response: None,

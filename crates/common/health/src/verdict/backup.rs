@@ -11,20 +11,30 @@ impl Judgement<'_> {
         let Some(best) = self.backups().map(|(_, backup)| backup).min_by_key(|backup| backup.lag_ms) else { return };
         let failing: Vec<&Member> = self.backups().filter(|(_, backup)| backup.is_failing).map(|(member, _)| member).collect();
         let names = failing.iter().map(|member| self.name(member)).collect::<Vec<_>>().join(", ");
-        let failure = (!failing.is_empty()).then(|| format!("the backup fails on {names}; the log has the reason"));
-        let members = failing.iter().map(|member| member.id.clone()).collect();
+        let members: Vec<_> = failing.iter().map(|member| member.id.clone()).collect();
 
         // Without a leader, the members report a lag although nothing is committed.
-        let may_lag = self.leader.is_some() || failure.is_some();
-        let (kind, text) = match failure {
-            _ if may_lag && best.lag_ms >= best.interval_ms.saturating_mul(LAG_INTERVALS_MAX) => {
-                let lag = format!("the writes of the last {} cannot be restored from the archive", duration(best.lag_ms));
-                (Kind::BackupBehind, [lag].into_iter().chain(failure).collect::<Vec<_>>().join(": "))
-            }
-            Some(failure) => (Kind::BackupFailing, failure),
-            None => return,
+        let may_lag = self.leader.is_some() || !members.is_empty();
+        let is_behind = may_lag && best.lag_ms >= best.interval_ms.saturating_mul(LAG_INTERVALS_MAX);
+
+        let mut add = |kind: Kind, text| {
+            self.problems.push(Problem {
+                kind,
+                severity: Severity::Warning,
+                members: members.clone(),
+                text,
+                manual: kind.manual(),
+            });
         };
-        self.problems.push(Problem { kind, severity: Severity::Warning, members, text, manual: kind.manual() });
+        if is_behind {
+            add(
+                Kind::BackupBehind,
+                format!("the writes of the last {} cannot be restored from the archive", duration(best.lag_ms)),
+            );
+        }
+        if !members.is_empty() {
+            add(Kind::BackupFailing, format!("the backup fails on {names}; the log has the reason"));
+        }
     }
 
     /// The age of the newest archived write.

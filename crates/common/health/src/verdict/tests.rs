@@ -57,6 +57,17 @@ fn tolerance_counts_only_voters_that_could_lead() {
 }
 
 #[test]
+fn backup_is_behind_if_its_only_member_has_lost_the_leader_and_failing_too() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 1).leader = None;
+    facts(&mut cluster, 1).backup =
+        Some(crate::BackupFacts { lag_ms: 30, interval_ms: 10, is_failing: true, ..Default::default() });
+
+    let (kinds, ..) = outcome(&cluster);
+    assert!(kinds.contains(&Kind::BackupBehind) && kinds.contains(&Kind::BackupFailing), "{kinds:?}");
+}
+
+#[test]
 fn compaction_alone_is_advised_only_if_the_leader_can_pass_it_on() {
     let mut cluster = cluster(3);
     let full = facts(&mut cluster, 1);
