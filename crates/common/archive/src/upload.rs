@@ -217,8 +217,9 @@ impl Drop for BackupGuard {
     fn drop(&mut self) {
         self.backup.0.stopped_at.get_or_init(Instant::now);
         self.threads.iter().for_each(Thread::unpark);
-        if self.ended.recv_timeout(LAST_UPLOAD_TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
-            warn!("the backup's last upload has timed out; the last writes are archived once a member runs");
+        let _ = self.ended.recv_timeout(LAST_UPLOAD_TIMEOUT);
+        if self.backup.progress().has_unarchived_writes() {
+            warn!("the backup may lack the last writes until a member runs again");
         }
     }
 }

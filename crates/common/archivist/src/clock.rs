@@ -124,11 +124,14 @@ impl Periods {
                 period.from_ms = period.began_ms;
             }
 
+            // Nothing relates this clock to the head's if its period was dropped.
+            let is_detached = !head.is_legacy() && last.is_none_or(|last| last.last != head.sequence);
+
             self.drop_shortest_if_full();
             self.0.push(Period {
                 after: head.sequence,
                 last: head.sequence,
-                from_ms: if skips_period { wall_ms } else { end_ms + u64::from(last.is_some()) },
+                from_ms: if skips_period || is_detached { wall_ms } else { end_ms + u64::from(last.is_some()) },
                 began_ms: wall_ms,
                 confirmed_ms: last.filter(|_| step_ms.is_none()).map_or(0, |last| last.confirmed_ms),
                 skew_ms: clock.skew_ms,

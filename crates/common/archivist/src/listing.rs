@@ -73,7 +73,11 @@ impl Listing {
         let mut ancestry: Vec<SegmentName> = Vec::new();
         for rivals in earlier.chunk_by(|a, b| a.sequence == b.sequence).rev() {
             let expected = ancestry.last().map_or(head.id, |child| child.parent);
-            ancestry.extend(rivals.iter().filter(is_related).max_by_key(|segment| segment.id == expected));
+            let found = rivals.iter().filter(is_related).max_by_key(|segment| segment.id == expected);
+
+            // The rival of a missing segment has lost its race, and its times belong to no period.
+            let sequence = ancestry.last().map_or(head.sequence, |child| child.sequence - 1);
+            ancestry.extend(found.filter(|segment| segment.id == expected || segment.sequence != sequence || head.is_legacy()));
         }
         ancestry.reverse();
         ancestry

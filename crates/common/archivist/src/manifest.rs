@@ -48,7 +48,7 @@ pub(crate) struct Lease {
     pub(crate) tenure: u64,
     /// The epoch and index that the cluster had reached when its tenure took the lease.
     pub(crate) tenure_start: (u64, u64),
-    /// Hashes of the cluster's id and addresses.
+    /// Hashes of the cluster's addresses.
     pub(crate) site: BTreeSet<u64>,
     pub(crate) history: StoredHistory,
     /// The time within which the holder archives a write, and renews the lease.
@@ -113,6 +113,8 @@ pub(crate) struct NextBase {
     pub(crate) log_bytes_left: u64,
     /// The process that uploads one, and the archive's age when it last said so.
     pub(crate) claim: Option<(u64, u64)>,
+    /// That process's data directory. Its next process need not wait for the claim to lapse.
+    pub(crate) claim_directory: u64,
 }
 
 impl Manifest {

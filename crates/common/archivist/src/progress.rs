@@ -86,6 +86,10 @@ impl Progress {
         self.complete_sync();
     }
 
+    pub fn has_unarchived_writes(&self) -> bool {
+        !self.batches.is_empty()
+    }
+
     /// The age of the oldest write that the cluster may have committed, and that is not known to be archived.
     pub(crate) fn lag_ms(&self, now: Now) -> u64 {
         let since_ms = self.batches.front().map(|batch| batch.lags_since_ms).or(self.unsynced_since_ms(now));

@@ -67,8 +67,8 @@ pub struct Uploader {
     is_stopping: bool,
     /// How far the wall clock is ahead of the archive's.
     skew_ms: i64,
-    /// The clocks at this process's last write.
-    written_at: Option<Now>,
+    /// The clocks at this process's last write, and the archive's age in it.
+    written_at: Option<(Now, u64)>,
     ownership: Ownership,
     turn: Turn,
     jobs: Jobs,
@@ -80,8 +80,10 @@ enum Phase {
     Waiting {
         until_ms: u64,
     },
-    /// Another member of this cluster holds the lease.
-    StandingBy,
+    /// Another member of this cluster holds the lease. If this one has overdue writes but was not current, it reads once it is.
+    StandingBy {
+        awaits_sync: bool,
+    },
     Reading,
     /// Waits until the log has what the member had applied at a moment.
     Deciding(Box<Progress>, Now),
@@ -231,7 +233,8 @@ impl Uploader {
         match mem::replace(&mut self.phase, Phase::Stopped) {
             Phase::Waiting { .. } | Phase::Holding { .. } if self.is_stopping && oldest_ms.is_none() => Ok(None),
             Phase::Waiting { until_ms } if now_ms >= until_ms && has_synced => Ok(Some(self.read())),
-            Phase::StandingBy if now_ms >= self.turn.next_read_ms(&self.manifest, oldest_ms) => Ok(Some(self.read())),
+            Phase::StandingBy { awaits_sync: true } if member.progress().is_current(member.now()) => Ok(Some(self.read())),
+            Phase::StandingBy { .. } if now_ms >= self.turn.next_read_ms(&self.manifest, oldest_ms) => Ok(Some(self.read())),
             Phase::Holding { until_ms } if now_ms >= until_ms || is_urgent || self.is_stopping => {
                 self.begin_decision(member);
                 self.next_request(member)
@@ -316,7 +319,10 @@ impl Uploader {
         match right.when {
             When::Now => {}
             When::InTurn if self.is_turn(&view) => {}
-            When::InTurn => return Ok(self.rest(Phase::StandingBy, now_ms)),
+            When::InTurn => {
+                let awaits_sync = !view.progress.is_current(view.now) && self.turn.is_overdue(&self.manifest, &view);
+                return Ok(self.rest(Phase::StandingBy { awaits_sync }, now_ms));
+            }
             When::OwnerIsSilent => match self.turn.vacancy(&self.manifest, right.new_timeline == Some(Origin::Gap)) {
                 Vacancy::ReadAgainAt(until_ms) => return Ok(self.rest(Phase::Waiting { until_ms }, now_ms)),
                 Vacancy::Probe => {
@@ -377,7 +383,10 @@ impl Uploader {
         let clock = WriterClock {
             now: view.now,
             skew_ms: self.skew_ms,
-            previous: self.written_at.filter(|_| self.is_holder()),
+            previous: self
+                .written_at
+                .filter(|(_, age_ms)| self.is_holder() && *age_ms == self.manifest.age_ms)
+                .map(|(now, _)| now),
             is_new_process: self.written_at.is_none(),
         };
         let id = new_id(&mut self.rng);
@@ -400,7 +409,7 @@ impl Uploader {
             draft.events.push(Event::KeepsRetention { retention_ms });
         }
 
-        self.jobs.complete(&mut draft);
+        self.jobs.complete(&mut draft, self.is_stopping);
         Ok(draft)
     }
 
@@ -458,7 +467,7 @@ impl Uploader {
         let lag_ms = member.progress().lag_ms(now);
         member.progress().forget_upto(archived);
         self.events.extend(events);
-        self.written_at = Some(view.now);
+        self.written_at = Some((view.now, manifest.age_ms));
 
         let added = manifest.head().filter(|head| Some(*head) != self.manifest.head());
         self.jobs.on_committed(added.is_some_and(|segment| segment.has_hash));
@@ -482,7 +491,7 @@ impl Uploader {
         // The write has taken effect although it has failed.
         if let Some(draft) = self.unfinished.take().filter(|draft| draft.manifest == manifest) {
             self.events.extend(draft.events);
-            self.written_at = Some(draft.view.now);
+            self.written_at = Some((draft.view.now, manifest.age_ms));
         }
         self.manifest = manifest;
         self.manifest_ms = known_since_ms;
@@ -491,7 +500,7 @@ impl Uploader {
     fn hurry(&mut self) {
         match &mut self.phase {
             Phase::Waiting { until_ms } | Phase::Holding { until_ms } => *until_ms = 0,
-            Phase::StandingBy => self.phase = Phase::Waiting { until_ms: 0 },
+            Phase::StandingBy { .. } => self.phase = Phase::Waiting { until_ms: 0 },
             _ => {}
         }
     }

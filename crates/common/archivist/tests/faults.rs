@@ -186,6 +186,40 @@ fn empty_cluster_is_rejected_even_if_it_restarts_before_it_reaches_the_archive()
 }
 
 #[test]
+fn restarted_member_repeats_its_base_snapshot_at_once() {
+    let mut world = World::running(Config { members: 1, ..Config::default() });
+    let started = world.counts.bases_started;
+    let generation = world.request_base();
+    while world.counts.bases_started == started {
+        world.run(SECOND / 10);
+    }
+
+    world.crash(0);
+    world.start(0);
+    world.run(2 * INTERVAL);
+    assert!(world.store.manifest.as_ref().unwrap().base_since(generation).is_some());
+}
+
+#[test]
+fn member_takes_over_as_soon_as_an_election_has_ended() {
+    let mut world = World::running(Config::default());
+    world.clusters[0].write_pause_ms = Some(SECOND / 10);
+    let head = world.store.head();
+    while world.store.head() == head {
+        world.run(SECOND / 10);
+    }
+
+    let failed = world.holder;
+    world.crash(failed);
+    world.run(6 * SECOND);
+    world.clusters[0].has_quorum = false;
+    world.run(5 * SECOND);
+    world.clusters[0].has_quorum = true;
+    world.run(2 * SECOND);
+    assert_ne!(world.holder, failed);
+}
+
+#[test]
 fn cluster_restored_from_an_older_snapshot_continues_at_the_same_addresses() {
     let mut world = World::running(Config::default());
     world.crash(0);
@@ -216,6 +250,10 @@ fn time_is_rejected_if_the_next_leader_dates_its_first_write_earlier() {
 
         fn read(&mut self, name: &SegmentName) -> Result<Segment, R::Error> {
             self.0.read(name)
+        }
+
+        fn now_ms(&self) -> u64 {
+            self.0.now_ms()
         }
 
         fn time_ms(&self, _: &Entry) -> Option<u64> {

@@ -104,6 +104,17 @@ fn legacy_fast_clock_fails_a_restore_by_time_until_the_upgrade() {
     assert_eq!(world.restorable_percent(upgraded_ms + SECOND..=world.now_ms - INTERVAL), 100);
 }
 
+#[test]
+fn legacy_segment_from_the_future_fails_a_restore_by_time() {
+    let mut world = legacy_world();
+    let step_ms = world.now_ms;
+    world.oracle.has_hidden_clock_error = true;
+    run_legacy(&mut world, ROUND_MS, DAY);
+
+    let result = world.store.restore_time(&world.store.catalog().unwrap(), step_ms + ROUND_MS);
+    assert!(matches!(result, Err(TimeError::Unknown(..))), "{result:?}");
+}
+
 #[track_caller]
 fn assert_complete(world: &World) {
     let times = RESTORABLE_MS..=world.now_ms - INTERVAL;

@@ -47,7 +47,7 @@ pub fn run(command: &BackupCommand) -> ExitCode {
     };
     result.map_or_else(
         |error| {
-            eprintln!("quorate backup: {}", storage::escape_controls(&error, &[]));
+            eprintln!("quorate backup: {}", storage::escape_controls(&error.replace('\n', " "), &[]));
             if matches!(command, BackupCommand::Verify(_)) { EXIT_UNCHECKED.into() } else { ExitCode::FAILURE }
         },
         |is_success| u8::from(!is_success).into(),

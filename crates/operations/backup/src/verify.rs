@@ -29,7 +29,9 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
     let (mut lines, ranges): (Vec<String>, Vec<Value>) = verified.iter().map(|range| describe(product, range)).unzip();
     lines.extend(missing.iter().map(|problem| format!("damaged  {problem}")));
     lines.extend(outdated.iter().map(|problem| format!("stale    {problem}")));
-    if !is_intact {
+    let is_latest_lost =
+        archive.contents.catalog.unrestorable_end().is_some() || verified.last().is_some_and(|it| it.result.is_err());
+    if is_latest_lost {
         lines.push("If the cluster runs, `quorate backup snapshot` makes its current state restorable.".to_owned());
     }
 

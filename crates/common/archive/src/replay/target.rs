@@ -78,6 +78,10 @@ impl SegmentReader for Reader<'_> {
         read_segment(self.store, name)
     }
 
+    fn now_ms(&self) -> u64 {
+        jiff::Timestamp::now().as_millisecond().try_into().unwrap_or(0)
+    }
+
     fn time_ms(&self, entry: &Entry) -> Option<u64> {
         (self.time_ms)(entry)
     }

@@ -14,6 +14,9 @@ pub trait SegmentReader {
 
     fn read(&mut self, name: &SegmentName) -> Result<Segment, Self::Error>;
 
+    /// The reader's wall clock. A later label stems from a fast clock.
+    fn now_ms(&self) -> u64;
+
     /// The time that the leader has put into the entry, if the product has one.
     fn time_ms(&self, entry: &Entry) -> Option<u64>;
 }
@@ -131,7 +134,15 @@ impl Run {
         let end = count_upto(period.last).max(start);
         let next = start + self.segments[start..end].partition_point(|segment| segment.end.time_ms <= time_ms);
 
-        let mut search = Search { segments: &self.segments[..end], time_ms, reader };
+        // A jump into the future is no pause of the cluster.
+        let now_ms = reader.now_ms().saturating_add_signed(period.skew_ms);
+        if time_ms < period.began_ms && period.began_ms > now_ms.saturating_add(TIME_TOLERANCE_MS) {
+            return Ok(None);
+        }
+
+        let current = self.periods.iter().map(|(period, _)| period).filter(|period| period.tenure != 0);
+        let upgraded_ms = current.min_by_key(|period| period.age_ms).map_or(now_ms, |period| period.began_ms);
+        let mut search = Search { segments: &self.segments[..end], time_ms, legacy_end_ms: upgraded_ms.min(now_ms), reader };
         let state = search.state_in(next)?;
         state.map_or(Ok(()), |state| self.check_next_epoch(state, time_ms, reader))?;
 
@@ -161,6 +172,8 @@ impl Run {
 struct Search<'a, R> {
     segments: &'a [SegmentName],
     time_ms: u64,
+    /// The time by which the legacy segments were written.
+    legacy_end_ms: u64,
     reader: &'a mut R,
 }
 
@@ -208,6 +221,13 @@ impl<R: SegmentReader> Search<'_, R> {
 
     /// After a fast clock, version 0.2.0 gave all writes the same time until the real time had caught up.
     fn check_legacy_clock(&self, state: Moment, next: usize) -> Found<(), R> {
+        let is_in_future =
+            |it: &&SegmentName| it.is_legacy() && it.end.time_ms > self.legacy_end_ms.saturating_add(TIME_TOLERANCE_MS);
+        if let Some(last) = self.segments[next..].iter().take_while(is_in_future).last().filter(|it| it.end.point != state.point)
+        {
+            return Err(TimeError::Unknown(state, last.end));
+        }
+
         let is_frozen = |window: &&[SegmentName]| {
             window[2].is_legacy() && window[0].end.time_ms == window[2].end.time_ms && window[0].end.point < window[2].end.point
         };

@@ -36,7 +36,7 @@ pub trait Member {
     /// The replica waits while the result is held.
     fn progress(&self) -> impl DerefMut<Target = Progress>;
 
-    /// Hashes of the cluster's id and addresses. Equal addresses prove nothing, but a cluster that shares none is a copy.
+    /// Hashes of the cluster's addresses. Equal addresses prove nothing, but a cluster that shares none is a copy.
     fn site(&self) -> Option<BTreeSet<u64>>;
 
     fn history(&self) -> History;

@@ -161,16 +161,19 @@ impl Jobs {
     }
 
     /// Adds the audit's findings, and claims the next base snapshot if it is due.
-    pub(super) fn complete(&mut self, draft: &mut Draft) {
+    pub(super) fn complete(&mut self, draft: &mut Draft, is_stopping: bool) {
         let manifest = &mut draft.manifest;
         self.audit.report(manifest, &mut draft.events);
         self.has_drafted_findings = self.audit.has_findings();
 
         let lapse_ms = CLAIM_LEASES * manifest.lease.duration_ms;
         let age_ms = manifest.age_ms;
-        manifest.next_base.claim.take_if(|(process, claimed_ms)| *process == self.process || *claimed_ms + lapse_ms < age_ms);
-        if is_base_due(manifest) && draft.view.now.monotonic_ms >= self.base_retry.due_ms {
-            manifest.next_base.claim.get_or_insert((self.process, age_ms));
+        let is_due = is_base_due(manifest) && draft.view.now.monotonic_ms >= self.base_retry.due_ms;
+        let next = &mut manifest.next_base;
+        next.claim.take_if(|(_, claimed_ms)| next.claim_directory == self.settings.directory || *claimed_ms + lapse_ms < age_ms);
+        if is_due && !is_stopping && next.claim.is_none() {
+            next.claim = Some((self.process, age_ms));
+            next.claim_directory = self.settings.directory;
         }
     }
 

@@ -11,9 +11,7 @@ pub enum Failure {
     Io(String),
     #[error("the archive is a backup of {}; give this cluster an empty directory or prefix", .0.name())]
     OtherProduct(Product),
-    #[error(
-        "the archive belongs to a cluster with another id or other addresses; give this cluster an empty directory or prefix"
-    )]
+    #[error("the archive belongs to a cluster at other addresses; give this cluster an empty directory or prefix")]
     OtherSite,
     #[error("the archive belongs to a cluster with other writes; give this cluster an empty directory or prefix")]
     OtherHistory,

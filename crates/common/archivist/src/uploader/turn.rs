@@ -113,9 +113,14 @@ impl Turn {
         let may_finish = !has_writes && manifest.next_base.claim.is_some_and(|(process, _)| process == lease.holder);
 
         let is_fitter = !may_finish && (!lease.is_current || (lease.is_impaired && !is_impaired));
-        let is_overdue = view.progress.oldest_ms().is_some_and(|oldest_ms| oldest_ms + lease_ms <= self.read_ms);
+        let is_overdue = self.is_overdue(manifest, view);
         let is_much_faster = has_writes && lease.upload_ms > (4 * self.upload_ms).max(self.round_ms());
         is_fitter || (is_overdue && !lease.has_backlog) || is_much_faster || self.silence_ms() >= lease_ms
+    }
+
+    /// Whether the holder should have archived the member's oldest write before the last read.
+    pub(super) fn is_overdue(&self, manifest: &Manifest, view: &View) -> bool {
+        view.progress.oldest_ms().is_some_and(|oldest_ms| oldest_ms + self.lease_ms(manifest) <= self.read_ms)
     }
 
     /// If the owner is silent only because the archive is full, another member's log may still prevent a gap. So a member that

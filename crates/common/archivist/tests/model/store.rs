@@ -9,6 +9,8 @@ use std::rc::Rc;
 
 #[derive(Clone, Default)]
 pub struct Store {
+    /// The real time, for readers.
+    pub now_ms: u64,
     pub manifest: Option<Rc<Manifest>>,
     pub objects: BTreeMap<String, Object>,
     /// Writes fail while the store has this number of objects.
@@ -71,6 +73,10 @@ impl SegmentReader for &Store {
 
     fn read(&mut self, name: &SegmentName) -> Result<Segment, Infallible> {
         Ok(self.segment(name).clone())
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.now_ms
     }
 
     fn time_ms(&self, _: &Entry) -> Option<u64> {

@@ -128,6 +128,7 @@ impl World {
     pub fn run(&mut self, duration_ms: u64) {
         for _ in 0..duration_ms / TICK {
             self.now_ms += TICK;
+            self.store.now_ms = self.now_ms;
             for cluster in self.clusters.iter_mut().filter(|cluster| cluster.has_quorum) {
                 if cluster.write_pause_ms.is_some_and(|pause_ms| self.rng.one_in(TICK, pause_ms)) {
                     cluster.write(self.rng.draw(), self.now_ms);

@@ -49,7 +49,6 @@ pub(crate) struct BackupSource {
 
 /// The settings that distinguish a member from a copy of its data directory.
 pub(crate) struct Site {
-    cluster: u64,
     me: NodeId,
     /// The configured peer URLs, unless they are the default. The stored ones of a copy are those of its original.
     peer_urls: Option<Vec<String>>,
@@ -58,11 +57,11 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(crate) fn new(config: &Config, cluster: u64, me: NodeId) -> Site {
+    pub(crate) fn new(config: &Config, me: NodeId) -> Site {
         let configured = config.initial_advertise_peer_urls.iter().map(ToString::to_string);
         let peer_urls = (!config.has_default_peer_urls).then(|| configured.collect());
         let namespace = OwnPod::find().and_then(|pod| pod.name.to_string().split('.').nth(2).map(str::to_owned));
-        Site { cluster, me, peer_urls, namespace }
+        Site { me, peer_urls, namespace }
     }
 
     fn addresses(&self, members: &[Member]) -> Vec<String> {
@@ -71,7 +70,7 @@ impl Site {
             Some(configured) if member.id == self.me.0 => configured,
             _ => &member.peer_urls,
         });
-        urls.map(|url| format!("{:x} {url}{suffix}", self.cluster)).collect()
+        urls.map(|url| format!("{url}{suffix}")).collect()
     }
 }
 
@@ -205,10 +204,10 @@ mod tests {
     #[test]
     fn configured_peer_urls_replace_only_the_stored_ones_of_this_member() {
         let members = [1, 2].map(|id| Member { id, peer_urls: vec![format!("http://m{id}:2380")], ..Member::default() });
-        let original = Site { cluster: 0xc1, me: NodeId(1), peer_urls: None, namespace: None };
-        assert_eq!(original.addresses(&members), ["c1 http://m1:2380", "c1 http://m2:2380"]);
+        let original = Site { me: NodeId(1), peer_urls: None, namespace: None };
+        assert_eq!(original.addresses(&members), ["http://m1:2380", "http://m2:2380"]);
 
         let copy = Site { peer_urls: Some(vec!["http://copy:2380".to_owned()]), namespace: Some("test".to_owned()), ..original };
-        assert_eq!(copy.addresses(&members), ["c1 http://copy:2380 test", "c1 http://m2:2380 test"]);
+        assert_eq!(copy.addresses(&members), ["http://copy:2380 test", "http://m2:2380 test"]);
     }
 }

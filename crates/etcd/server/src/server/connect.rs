@@ -204,7 +204,7 @@ impl Wiring<'_> {
             snapshots: member.snapshots.clone(),
             replica: member.replica.clone(),
             status: member.status.clone(),
-            site: Site::new(self.config, member.transport.shared.identity.cluster, self.me),
+            site: Site::new(self.config, self.me),
             transport: Arc::downgrade(&member.transport.shared),
             started_with_data: member.status.revision() > 1,
             runtime: tokio::runtime::Handle::current(),
