@@ -61,6 +61,8 @@ pub(crate) struct Lease {
     pub(crate) is_impaired: bool,
     /// Whether the holder has more to upload at once.
     pub(crate) has_backlog: bool,
+    /// Whether the holder has uploaded a base snapshot, which its next segment adds.
+    pub(crate) has_base: bool,
 }
 
 /// A [`History`] as text.

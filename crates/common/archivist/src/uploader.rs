@@ -395,7 +395,7 @@ impl Uploader {
 
         // A slow member first takes the lease without a segment, or its base snapshot would lose against every renewal.
         let mut attachments = self.jobs.attachments();
-        attachments.base.take_if(|_| !self.is_holder() && self.turn.is_slow());
+        draft.manifest.lease.has_base = attachments.base.take_if(|_| !self.is_holder() && self.turn.is_slow()).is_some();
         match right.new_timeline.zip(draft.view.last.clone()) {
             Some((origin, last)) => draft.begin_timeline(origin, self.settings.product, id, &last, clock),
             None => draft.extend(member, id, attachments, clock).map_err(Failure::Io)?,
@@ -423,6 +423,9 @@ impl Uploader {
         if manifest.heir.take_if(|heir| *heir == self.process).is_some() {
             manifest.tenure_min = tenure;
         }
+
+        // A holder that is too slow to add its base snapshot must not delay the next one.
+        manifest.next_base.claim.take_if(|_| previous.has_base);
 
         // A cluster that has committed one of this member's writes is no copy of it.
         let shares_write = right.new_timeline.is_none() && manifest.head().is_some_and(|head| head.last > previous.start());

@@ -34,6 +34,15 @@ fn backup_survives_random_faults() {
     assert!(seeds < SEEDS || covered.len() == COVERED.len(), "{covered:?}");
 }
 
+/// These need exact interleavings: a takeover from a wrong clock, a lost update, the rival of a deleted segment, and slow members
+/// with finished base snapshots.
+#[test]
+fn seeds_that_have_found_a_bug_pass() {
+    for seed in [155_250_977, 155_251_663, 155_251_782, 155_252_927, 155_252_521, 448_770_687] {
+        assert!(simulate(seed).contains(&Event::TookLease));
+    }
+}
+
 fn simulate(seed: u64) -> Vec<Event> {
     let mut rng = Rng::new(seed);
     let mut config = Config {

@@ -187,7 +187,7 @@ impl Jobs {
 
     /// Whether a member that has lost the lease takes it back, so that its base snapshot is not wasted.
     pub(super) fn needs_lease(&self, manifest: &Manifest) -> bool {
-        self.attachments.base.is_some() || self.has_claim(manifest)
+        !manifest.lease.has_base && (self.attachments.base.is_some() || self.has_claim(manifest))
     }
 
     pub(super) fn is_base_failing(&self) -> bool {

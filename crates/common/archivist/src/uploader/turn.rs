@@ -114,7 +114,7 @@ impl Turn {
 
         let is_fitter = !may_finish && (!lease.is_current || (lease.is_impaired && !is_impaired));
         let is_overdue = self.is_overdue(manifest, view);
-        let is_much_faster = has_writes && lease.upload_ms > (4 * self.upload_ms).max(self.round_ms());
+        let is_much_faster = has_writes && !lease.has_base && lease.upload_ms > (4 * self.upload_ms).max(self.round_ms());
         is_fitter || (is_overdue && !lease.has_backlog) || is_much_faster || self.silence_ms() >= lease_ms
     }
 
