@@ -61,7 +61,7 @@ impl Raft {
             AbstentionStage::Persisting(_) => {}
             AbstentionStage::Confirmed { leader, term, index } if *term == self.term => {
                 let campaigns_expired = self.now.since(abstention.since) >= self.config.election_timeout * 2;
-                if campaigns_expired && *index <= self.committed.min(self.disk.synced()) {
+                if campaigns_expired && *index <= self.log.committed().min(self.disk.synced()) {
                     self.vote = self.vote.or(Some(*leader));
                     self.disk.on_hard_state_changed(self.term);
                     self.set_stage(AbstentionStage::Persisting(self.disk.hard_state_ticket()));
@@ -77,7 +77,7 @@ impl Raft {
             }
             AbstentionStage::NoLeader | AbstentionStage::Requested { .. } | AbstentionStage::Confirmed { .. } => {
                 let Some(leader) = leader else { return self.set_stage(AbstentionStage::NoLeader) };
-                let context = self.unique_context();
+                let context = self.reads.unique_context();
                 self.set_stage(AbstentionStage::Requested { leader, context: context.clone(), since: self.now });
                 self.send_without_term(leader, Body::ReadIndex { context });
             }
@@ -98,7 +98,7 @@ impl Raft {
         match &self.abstention {
             Some(Abstention { stage: AbstentionStage::Persisting(ticket), .. }) if self.disk.is_synced(*ticket) => {
                 self.abstention = None;
-                self.explain(Decision::VotesAgain { committed: self.committed });
+                self.explain(Decision::VotesAgain { committed: self.log.committed() });
                 self.restart_election_timer();
             }
             _ => {}

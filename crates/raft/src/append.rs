@@ -21,22 +21,22 @@ impl Raft {
             self.explain(Decision::Nonsense { from: leader, what });
             return;
         }
-        if previous.index < self.committed {
+        if previous.index < self.log.committed() {
             // The append is stale, but all logs match up to the commit index.
-            self.ack_append(leader, self.committed);
+            self.ack_append(leader, self.log.committed());
             return;
         }
-        if !self.history.contains(previous) {
+        if !self.log.contains(previous) {
             self.reject_append(leader, previous);
             return;
         }
         // Keep matching entries: the append may be stale, and the log may have newer entries after it (§5.3).
-        let known = entries.iter().take_while(|entry| self.history.contains(entry.position)).count();
+        let known = entries.iter().take_while(|entry| self.log.contains(entry.position)).count();
         entries.truncate(self.acceptable_entry_count(&entries, known));
         let upto = previous.index + entries.len() as u64;
         if let Some(first) = entries.get(known) {
-            if first.position.index <= self.committed {
-                let (entry, committed) = (first.position, self.committed);
+            if first.position.index <= self.log.committed() {
+                let (entry, committed) = (first.position, self.log.committed());
                 self.explain(Decision::ContradictsCommitted { from: leader, entry, committed });
                 return;
             }
@@ -53,7 +53,7 @@ impl Raft {
     pub(crate) fn on_heartbeat(&mut self, leader: NodeId, commit: u64, context: Bytes) {
         self.follow(leader);
         self.on_witness_heartbeat();
-        if commit > self.history.last().index {
+        if commit > self.log.last().index {
             self.explain(Decision::Nonsense { from: leader, what: "commit index is beyond the end of the local log" });
         } else if self.installing.is_none() {
             self.commit_to(commit);
@@ -79,14 +79,14 @@ impl Raft {
     /// Acknowledges the log up to `upto` once it is durable.
     pub(crate) fn ack_append(&mut self, leader: NodeId, upto: u64) {
         // An abstaining member acknowledges only entries that were committed without it.
-        let upto = if self.abstains() { upto.min(self.committed) } else { upto };
+        let upto = if self.abstains() { upto.min(self.log.committed()) } else { upto };
         let until = self.disk.ticket_for_index(upto).max(self.disk.hard_state_ticket());
         self.send_at(self.term, leader, Body::Appended { upto }, until);
     }
 
     fn reject_append(&mut self, leader: NodeId, previous: Position) {
         // The latest entry that may match: no later than `previous`, and of no higher term (end of §5.3).
-        let hint = self.history.find_conflict_by_term(previous.index.min(self.history.last().index), previous.epoch);
+        let hint = self.log.find_conflict_by_term(previous.index.min(self.log.last().index), previous.epoch);
         self.explain(Decision::RefusedAppend { leader, previous, hint });
         self.send(leader, Body::Refused { previous: previous.index, hint });
     }

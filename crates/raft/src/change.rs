@@ -22,55 +22,15 @@
 //!
 //! The crate also supports joint consensus, for embedders.
 
+use crate::log::is_change;
 use crate::members::Members;
 use crate::role::{DeferredCandidacy, Role};
-use crate::{CampaignReason, Decision, Ineligibility, Joint, Progress, Raft, RaftOutput, StepDownReason};
+use crate::{CampaignReason, Decision, Ineligibility, Joint, Raft, RaftOutput, StepDownReason};
 use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{DropReason, Dropped, Entry, EntryKind, FetchRecipient, Instant, NodeId};
-
-/// The log indexes of membership changes, from the applied index on.
-#[derive(Clone, Debug)]
-pub(crate) struct ConfChangeIndexes {
-    /// Entries up to this index were recovered from disk, so their kind is unknown.
-    unknown_upto: u64,
-    /// Indexes of the membership changes appended since startup.
-    known: Vec<u64>,
-}
-
-impl ConfChangeIndexes {
-    /// Creates the tracker for a log that ends at `last`.
-    pub(crate) fn new(last: u64) -> ConfChangeIndexes {
-        ConfChangeIndexes { unknown_upto: last, known: Vec::new() }
-    }
-
-    /// Records that the log was truncated after `after` and extended with `entries`.
-    pub(crate) fn on_append(&mut self, after: u64, entries: &[Entry]) {
-        self.unknown_upto = self.unknown_upto.min(after);
-        self.known.retain(|&index| index <= after);
-        self.known.extend(entries.iter().filter(|entry| is_change(entry)).map(|entry| entry.position.index));
-    }
-
-    pub(crate) fn on_applied(&mut self, applied: u64) {
-        self.known.retain(|&index| index > applied);
-    }
-
-    /// Whether `(after, upto]` may contain a membership change.
-    pub(crate) fn may_have_change_in(&self, after: u64, upto: u64) -> bool {
-        after < upto.min(self.unknown_upto) || self.has_change_in(after, upto)
-    }
-
-    /// Whether `(after, upto]` is known to contain a membership change.
-    pub(crate) fn has_change_in(&self, after: u64, upto: u64) -> bool {
-        self.known.iter().any(|&index| after < index && index <= upto)
-    }
-}
-
-fn is_change(entry: &Entry) -> bool {
-    entry.kind == EntryKind::Configuration
-}
 
 impl Raft {
     /// Appends a membership change, unless an earlier one may still be pending.
@@ -108,7 +68,7 @@ impl Raft {
 
     fn append_change(&mut self, change: Bytes) {
         self.append_as_leader(EntryKind::Configuration, vec![change]);
-        let last = self.history.last().index;
+        let last = self.log.last().index;
         if let Some(leading) = self.role.leading_mut() {
             leading.pending_conf_index = last;
         }
@@ -118,19 +78,19 @@ impl Raft {
     /// cannot mark its own entries as committed (see `PersistTracker::persistable_commit`), so it must not contain two changes.
     /// The leader resends the rest.
     pub(crate) fn acceptable_entry_count(&self, entries: &[Entry], known: usize) -> usize {
-        let truncates = entries.get(known).is_some_and(|first| first.position.index <= self.history.last().index);
+        let truncates = entries.get(known).is_some_and(|first| first.position.index <= self.log.last().index);
         let second = entries.iter().enumerate().skip(known).filter(|(_, entry)| is_change(entry)).nth(1);
         second.filter(|_| truncates).map_or(entries.len(), |(at, _)| at)
     }
 
     /// Whether a committed change may still be unapplied, which prevents campaigning (rule 3).
     pub(crate) fn has_unapplied_change(&self) -> bool {
-        self.changes.may_have_change_in(self.applied, self.committed)
+        self.log.may_have_change_in(self.applied, self.log.committed())
     }
 
     /// Defers a campaign until the pending change is applied. The campaign is dropped if a leader emerges first.
     pub(crate) fn defer_campaign(&mut self, reason: CampaignReason, transfer: bool) {
-        let (committed, applied) = (self.committed, self.applied);
+        let (committed, applied) = (self.log.committed(), self.applied);
         self.explain(Decision::DidNotStand(Ineligibility::ChangeNotApplied { committed, applied }));
         if !transfer {
             self.become_follower(None);
@@ -261,12 +221,10 @@ impl Raft {
 
     /// Drops all state for a removed member. If it comes back, it is treated as a new member.
     fn remove_peer_state(&mut self, removed: NodeId) {
-        self.incarnations.remove(&removed);
-        self.snapshots_in_flight.remove(&removed);
-        self.log_pins.remove(&removed);
-        self.fetches.remove(&FetchRecipient::Peer(removed));
+        self.peers.remove(removed);
+        self.log.cancel_fetch(FetchRecipient::Peer(removed));
         if let Some(leading) = self.role.leading_mut() {
-            leading.progress.remove(&removed);
+            leading.replication.remove_peer(removed);
             leading.rounds.remove_peer(removed);
             // Only a leader drops withheld messages: a removed leader needs its followers' responses to transfer leadership.
             self.disk.remove_peer(removed);
@@ -302,11 +260,11 @@ impl Raft {
 
     /// Updates the leader's state after a membership change.
     fn update_leader_membership(&mut self, before: &Members) {
-        let (id, now, last) = (self.id(), self.now, self.history.last().index);
+        let (id, now, last) = (self.id(), self.now, self.log.last().index);
         let members: Vec<NodeId> = self.configuration().members().filter(|&member| member != id).collect();
         let Some(leading) = self.role.leading_mut() else { return };
         for &member in &members {
-            let progress = leading.progress.get_or_insert_with(member, || Progress::new(last));
+            let progress = leading.replication.track(member, last);
             if !before.is_voter(member) {
                 // Give a new voter time to respond (etcd: RecentActive of a new member).
                 progress.on_promoted(now);
@@ -321,7 +279,7 @@ impl Raft {
         }
         // The existing acknowledgements may form a quorum of the new configuration.
         self.advance_commit();
-        self.try_complete_round();
+        self.complete_rounds();
         if !self.members.is_voter(id) {
             // Send the commit index to the followers that are up to date.
             self.send_heartbeats();
@@ -348,35 +306,5 @@ impl Raft {
             leading.last_transfer_target = Some(to);
         }
         self.transfer(Some(to), false);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use consensus::Position;
-
-    fn entries(first: u64, kinds: &str) -> Vec<Entry> {
-        let entry = |(index, kind)| Entry {
-            position: Position::new(1, index),
-            kind: if kind == 'c' { EntryKind::Configuration } else { EntryKind::Command },
-            data: Bytes::new(),
-        };
-        (first..).zip(kinds.chars()).map(entry).collect()
-    }
-
-    #[test]
-    fn tracks_change_indexes() {
-        let mut changes = ConfChangeIndexes::new(3);
-        changes.on_append(3, &entries(4, ".c.c"));
-        assert!(changes.may_have_change_in(2, 3), "recovered entries may be changes");
-        assert!(!changes.may_have_change_in(3, 4) && changes.may_have_change_in(3, 5), "appended entries are tracked exactly");
-        assert!(!changes.may_have_change_in(5, 6) && changes.may_have_change_in(5, 7));
-        changes.on_append(5, &entries(6, "c"));
-        assert!(changes.may_have_change_in(5, 6) && !changes.may_have_change_in(6, 9), "the suffix was truncated");
-        changes.on_applied(5);
-        assert_eq!(changes.known, [6]);
-        changes.on_append(1, &entries(2, "."));
-        assert!(changes.may_have_change_in(0, 1) && !changes.may_have_change_in(1, 9));
     }
 }

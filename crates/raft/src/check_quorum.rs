@@ -59,7 +59,7 @@ impl Raft {
 
     /// Steps down if no quorum responds to both appends and heartbeats. Checked before each periodic heartbeat.
     pub(crate) fn check_replication(&mut self) {
-        let Some(leading) = self.role.leading().filter(|leading| leading.heartbeat_at <= self.now) else { return };
+        let Some(leading) = self.role.leading().filter(|leading| leading.replication.heartbeat_at() <= self.now) else { return };
         let timeout = (self.quorum_timeout(leading) * 2).max(RESPONSE_TIMEOUT_MIN);
         let is_active = |id| id != self.id() && self.now.since(self.last_contact(leading, id)) <= self.quorum_timeout(leading);
         let timeout = if self.members.is_quorum(is_active) { timeout } else { timeout.max(INDISPENSABLE_TIMEOUT_MIN) };
@@ -71,11 +71,12 @@ impl Raft {
         let is_excused = self.now < self.pause_grace_until() || self.disk.oldest_write_age(self.now) > timeout;
         if is_excused
             || !self.config.check_quorum
-            || self.members.is_quorum(|id| leading.progress.get(&id).is_none_or(is_responsive))
+            || self.members.is_quorum(|id| leading.replication.follower(id).is_none_or(is_responsive))
         {
             return;
         }
-        let lasted = leading.progress.values().filter(|progress| !is_responsive(progress)).map(waited).min().unwrap_or(timeout);
+        let followers = leading.replication.followers().map(|(_, progress)| progress);
+        let lasted = followers.filter(|progress| !is_responsive(progress)).map(waited).min().unwrap_or(timeout);
         let because = self.quorum_lost(leading, lasted, is_responsive);
         self.explain(Decision::HandsOver { because });
         // The followers hold a lease, which only a transfer bypasses. The target cannot be brought up to date first (thesis §3.10),
@@ -95,7 +96,7 @@ impl Raft {
     pub(crate) fn record_response(&mut self, from: NodeId, kind: RequestKind) {
         let (now, timeout) = (self.now, self.config.election_timeout);
         let Some(leading) = self.role.leading() else { return };
-        let Some(progress) = leading.progress.get(&from) else { return };
+        let Some(progress) = leading.replication.follower(from) else { return };
         let silence = progress.last_contact().map_or(Duration::ZERO, |last_contact| now.since(last_contact));
         let stall_min = (timeout / 4).max(self.config.heartbeat_interval * 2);
         let is_stall = |since: Instant| now.since(since) > stall_min && since >= self.resumed_at;
@@ -143,11 +144,11 @@ impl Raft {
         if id == self.id() {
             return self.now;
         }
-        leading.progress.get(&id).map_or(leading.since, |progress| progress.inactive_since().max(leading.since))
+        leading.replication.follower(id).map_or(leading.since, |progress| progress.inactive_since().max(leading.since))
     }
 
     fn quorum_lost(&self, leading: &LeaderState, lasted: Duration, is_active: impl Fn(&Progress) -> bool) -> StepDownReason {
-        let others = leading.progress.iter().filter(|&(&id, progress)| self.members.is_voter(id) && is_active(progress));
+        let others = leading.replication.followers().filter(|&(id, progress)| self.members.is_voter(id) && is_active(progress));
         let heard = usize::from(self.members.is_voter(self.id())) + others.count();
         StepDownReason::QuorumLost { heard, of: self.members.voters().len(), lasted }
     }

@@ -36,7 +36,10 @@ impl Raft {
 
     /// Handles a peer's report that `entry` is committed.
     pub(crate) fn on_shared_commit(&mut self, from: NodeId, entry: Position) {
-        if entry.index <= self.committed || !self.history.contains(entry) || self.installing.is_some() || self.leader().is_some()
+        if entry.index <= self.log.committed()
+            || !self.log.contains(entry)
+            || self.installing.is_some()
+            || self.leader().is_some()
         {
             return;
         }

@@ -12,7 +12,7 @@
 //! A truncation invalidates earlier tickets for the truncated positions. If entry 12 of term 1 is replaced by entry 12 of term 2
 //! while its write is in flight, the completion of that write does not make the new entry durable.
 
-use crate::cache::entry_size;
+use crate::log::entry_size;
 use crate::{Body, Message};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;

@@ -11,9 +11,10 @@
 //! A leader steps down if it loses contact with a quorum: see [`crate::check_quorum`]. If a follower then responds after all, the
 //! former leader campaigns at once: see [`crate::lease`].
 
-use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role, UncommittedBytes};
+use crate::replicate::Replication;
+use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role};
 use crate::vote::VoteRequest;
-use crate::{Body, CampaignReason, Decision, Ineligibility, Progress, Raft, StepDownReason, VoteKind};
+use crate::{Body, CampaignReason, Decision, Ineligibility, Raft, StepDownReason, VoteKind};
 use alloc::collections::BTreeMap;
 use consensus::{Consensus, DropReason, EntryKind, Instant, LinkLoss, MonitoredLeader, NodeId, SmallMap, VoteResult};
 
@@ -27,7 +28,7 @@ impl Raft {
                 self.check_replication();
                 self.resign_if_not_voter();
                 self.check_disk();
-                if self.role.leading().is_some_and(|leading| leading.heartbeat_at <= self.now) {
+                if self.role.leading().is_some_and(|leading| leading.replication.heartbeat_at() <= self.now) {
                     self.on_heartbeat_due();
                 }
             }
@@ -60,7 +61,7 @@ impl Raft {
         let tick = core::time::Duration::from_nanos(1);
         match &self.role {
             Role::Leader(leading) => {
-                let mut deadline = leading.heartbeat_at;
+                let mut deadline = leading.replication.heartbeat_at();
                 if self.config.check_quorum {
                     if !self.has_quorum_at(leading, deadline)
                         && let Some(last_contact) = self.last_quorum_contact(leading)
@@ -147,7 +148,7 @@ impl Raft {
     /// Withdraws in favor of a higher-ranked concurrent pre-candidate, to avoid a split vote.
     pub(crate) fn yield_to_higher_ranked(&mut self, request: VoteRequest) {
         let VoteRequest { candidate, term, last, .. } = request;
-        let better = (last, candidate) > (self.history.last(), self.id()) && self.members.is_voter(candidate);
+        let better = (last, candidate) > (self.log.last(), self.id()) && self.members.is_voter(candidate);
         if term > self.term && self.started_pre_vote_recently() && better {
             self.become_follower(None);
             self.withdraw_for(candidate, last, false, None);
@@ -361,14 +362,14 @@ impl Raft {
     }
 
     fn request_pre_vote(&mut self, peer: NodeId) {
-        let last = self.history.last();
+        let last = self.log.last();
         self.send_at(self.term + 1, peer, Body::RequestPreVote { last }, self.disk.hard_state_ticket());
     }
 
     /// The request is withheld until term and vote are durable. Otherwise the candidate could vote twice after a crash.
     fn request_vote(&mut self, peer: NodeId) {
         let Role::Candidate(Candidacy { transfer, .. }) = self.role else { return };
-        let last = self.history.last();
+        let last = self.log.last();
         self.send_at(self.term, peer, Body::RequestVote { last, transfer }, self.disk.hard_state_ticket());
     }
 
@@ -403,21 +404,19 @@ impl Raft {
 
     /// Becomes leader and appends a no-op entry. Committing it commits all earlier entries (§5.4.2, §8).
     fn become_leader(&mut self) {
-        let last = self.history.last().index;
+        let last = self.log.last().index;
         let id = self.id();
-        let progress =
-            self.configuration().members().filter(|&member| member != id).map(|member| (member, Progress::new(last))).collect();
+        let followers = self.configuration().members().filter(|&member| member != id);
+        let replication = Replication::new(followers, last, self.now + self.config.heartbeat_interval);
         self.reads.cancel_request();
         self.role = Role::Leader(alloc::boxed::Box::new(LeaderState {
             since: self.now,
-            heartbeat_at: self.now + self.config.heartbeat_interval,
-            progress,
+            replication,
             rounds: Default::default(),
             transfer: None,
             lease_revoked: false,
             lossy_until: Instant::ZERO,
             stalled_write_index: None,
-            uncommitted: UncommittedBytes::default(),
             pending_conf_index: last + 1,
             reported_conf_index: 0,
             last_transfer_target: None,
@@ -433,7 +432,7 @@ impl Raft {
         asked_first: bool,
         reason: Option<CampaignReason>,
     ) {
-        self.explain(Decision::StoodBack { before: candidate, theirs: candidate_last, mine: self.history.last(), asked_first });
+        self.explain(Decision::StoodBack { before: candidate, theirs: candidate_last, mine: self.log.last(), asked_first });
         let election_at = if self.is_promotable() { self.now + self.config.heartbeat_interval } else { Instant::NEVER };
         if let Some(following) = self.role.following_mut() {
             following.election_at = election_at;

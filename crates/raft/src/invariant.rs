@@ -7,20 +7,20 @@ use consensus::Consensus as _;
 impl Raft {
     /// Panics if an invariant is violated, which indicates a bug in this crate. With debug assertions, every step calls it.
     pub fn check(&self) {
-        let last = self.history.last().index;
-        let base = self.history.base().index;
+        let last = self.log.last().index;
+        let base = self.log.base().index;
+        let committed = self.log.committed();
         // applied ≤ committed ≤ last, and by default only locally synced entries are applied (VERIFICATION: 3, 8).
         assert!(base <= self.applied, "log compacted beyond the applied index");
-        assert!(self.applied <= self.committed, "applied index {} exceeds commit index {}", self.applied, self.committed);
-        assert!(self.committed <= last, "commit index {} exceeds last index {last}", self.committed);
+        assert!(self.applied <= committed, "applied index {} exceeds commit index {}", self.applied, committed);
+        assert!(committed <= last, "commit index {committed} exceeds last index {last}");
         assert!(self.disk.synced() <= last, "synced index {} exceeds last index {last}", self.disk.synced());
         assert!(
-            self.applying.is_none_or(|upto| upto <= self.committed && (upto <= self.disk.synced() || self.early_apply_bytes_max.is_some())),
+            self.applying
+                .is_none_or(|upto| upto <= committed && (upto <= self.disk.synced() || self.early_apply_bytes_max.is_some())),
             "applying uncommitted or unsynced entries"
         );
-        // The cache is a suffix of the log and contains all unsynced entries.
-        assert_eq!(self.cache.end(), last + 1, "the cache does not end where the log ends");
-        assert!(self.cache.first() <= self.disk.synced() + 1, "an unsynced entry is missing from the cache");
+        self.log.check_cache(self.disk.synced());
         // Every withheld message is eventually released.
         assert!(self.disk.is_consistent(), "waiting for a write that is not pending");
         assert!(self.outbox.is_empty() && self.out.is_empty(), "outputs left over after a step");
@@ -31,12 +31,15 @@ impl Raft {
                 assert!(self.vote == Some(self.id()), "leader did not vote for itself");
                 assert!(self.installing.is_none(), "leader is installing a snapshot");
                 let others = self.configuration().members().filter(|&member| member != self.id());
-                assert!(leading.progress.keys().copied().eq(others), "progress map does not match the membership");
-                for (id, progress) in &leading.progress {
+                assert!(
+                    leading.replication.followers().map(|(id, _)| id).eq(others),
+                    "progress map does not match the membership"
+                );
+                for (id, progress) in leading.replication.followers() {
                     // VERIFICATION: 19.
                     assert!(progress.matched() < progress.next(), "{id}: match {} is not before next", progress.matched());
                     assert!(progress.next() <= last + 1, "{id}: next {} is beyond the log", progress.next());
-                    assert!(*id != self.id(), "leader tracks itself as a follower");
+                    assert!(id != self.id(), "leader tracks itself as a follower");
                 }
             }
             Role::Candidate(_) => assert!(self.vote == Some(self.id()), "candidate did not vote for itself"),

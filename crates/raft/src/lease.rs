@@ -41,7 +41,7 @@ impl Raft {
             if id == self.id() {
                 Some(self.now)
             } else {
-                leading.progress.get(&id).and_then(|progress| progress.acked_heartbeat_sent_at())
+                leading.replication.follower(id).and_then(|progress| progress.acked_heartbeat_sent_at())
             }
         })??;
         Some(acked + self.config.lease_duration())

@@ -94,7 +94,7 @@
 //! | `members`, `change` | quorums; membership changes |
 //! | `commit_sharing` | sharing the commit index when no leader can be elected |
 //! | `transfer`, `snapshot` | leadership transfer; snapshots for lagging followers |
-//! | `history`, `cache` | the log's terms; its most recent entries |
+//! | `log` | the log's terms, its most recent entries and its commit index |
 //! | `disk` | pending writes and the messages that depend on them |
 //! | `decision` | decisions and their reasons, for diagnostics |
 //! | `invariant` | per-member invariant checks |
@@ -109,7 +109,6 @@ extern crate std;
 
 mod abstain;
 mod append;
-mod cache;
 mod change;
 mod check_quorum;
 mod commit;
@@ -120,9 +119,9 @@ mod disk;
 mod election;
 mod former_names;
 mod forward;
-mod history;
 mod invariant;
 mod lease;
+mod log;
 mod lost_entries;
 mod members;
 mod message;
@@ -148,19 +147,17 @@ pub use progress::{Progress, ReplicationMode};
 
 use abstain::Abstention;
 use alloc::vec::Vec;
-use cache::EntryCache;
-use change::ConfChangeIndexes;
 use consensus::{
-    Configuration, Consensus, DropReason, Dropped, Fetch, FetchRecipient, HardState, Input, Instant, MonitoredLeader, NodeId,
-    Output, Position, Rng, SmallMap, SmallSet, Snapshot, Ticket,
+    Configuration, Consensus, DropReason, Dropped, HardState, Input, Instant, MonitoredLeader, NodeId, Output, Position, Rng,
+    SmallMap, SmallSet, Snapshot, Ticket,
 };
 use core::mem;
 use disk::PersistTracker;
-use history::TermHistory;
+use log::Log;
 use members::Members;
-use read::PendingLocalReads;
+use read::LocalReads;
 use repair::Witness;
-use retention::SnapshotLogPin;
+use replicate::Peers;
 use role::{FollowerState, Role};
 use vote::VoteRequest;
 
@@ -187,18 +184,14 @@ pub struct Raft {
     // Persistent state: see `disk`.
     term: u64,
     vote: Option<NodeId>,
-    history: TermHistory,
-    cache: EntryCache,
+    log: Log,
     disk: PersistTracker,
 
     role: Role,
     /// Membership as of the last applied change.
     members: Members,
-    changes: ConfChangeIndexes,
     /// Last time at which a leader was known.
     leader_seen_at: Instant,
-    /// The incarnation that each peer reported when it last connected.
-    incarnations: SmallMap<NodeId, u64>,
     /// With lease reads, this member grants no vote before this time.
     vote_lease_until: Instant,
     abstention: Option<Abstention>,
@@ -212,22 +205,17 @@ pub struct Raft {
     forwarded_transfer: Option<(NodeId, Instant)>,
     witness: Option<Witness>,
 
-    committed: u64,
     applied: u64,
     /// Last index of the `Output::Apply` in flight.
     applying: Option<u64>,
     /// See [`Consensus::enable_early_apply`].
     early_apply_bytes_max: Option<usize>,
-    /// Log reads in flight.
-    fetches: SmallMap<FetchRecipient, Fetch>,
-    reads: PendingLocalReads,
+
+    reads: LocalReads,
+    peers: Peers,
 
     /// The newest snapshot.
     snapshot: Snapshot,
-    /// Peers with a snapshot transfer in progress.
-    snapshots_in_flight: SmallSet<NodeId>,
-    /// Log retention for peers that are receiving, or have just received, a snapshot.
-    log_pins: SmallMap<NodeId, SnapshotLogPin>,
     /// The snapshot being installed.
     installing: Option<Snapshot>,
 
@@ -255,7 +243,7 @@ impl Raft {
             "log {base}..={last} does not contain the applied position {applied}"
         );
         let mut rng = Rng::new(seed);
-        let reads = PendingLocalReads::new(rng.draw());
+        let reads = LocalReads::new(config.id, rng.draw());
         let committed = hard_state.committed.max(applied.index).min(last);
         let follower = FollowerState {
             leader: None,
@@ -275,15 +263,12 @@ impl Raft {
             resumed_at: Instant::ZERO,
             term: hard_state.epoch,
             vote: hard_state.vote,
-            history: TermHistory::new(base, terms, last),
-            changes: ConfChangeIndexes::new(last),
-            cache: EntryCache::new(last),
+            log: Log::new(base, terms, last, committed),
             disk: PersistTracker::new(last, hard_state.committed),
             role: Role::Follower(follower),
             snapshot: Snapshot { position: applied, configuration: configuration.clone() },
             members: Members::Simple(configuration),
             leader_seen_at: now,
-            incarnations: SmallMap::new(),
             abstention: config.abstains.then(|| Abstention::new(now)),
             lost: None,
             unfit: SmallSet::new(),
@@ -292,13 +277,10 @@ impl Raft {
             config,
             forwarded_transfer: None,
             witness: None,
-            committed,
             applied: applied.index,
             applying: None,
-            fetches: SmallMap::new(),
             reads,
-            snapshots_in_flight: SmallSet::new(),
-            log_pins: SmallMap::new(),
+            peers: Peers::default(),
             installing: None,
             reported_role: (hard_state.epoch, consensus::Role::Follower { leader: None }),
             outbox: Vec::new(),
@@ -331,7 +313,7 @@ impl Consensus for Raft {
     }
 
     fn durable(&self) -> Position {
-        self.history.position(self.disk.synced()).unwrap_or(self.history.base())
+        self.log.position(self.disk.synced()).unwrap_or(self.log.base())
     }
 
     fn binds_forwarded_writes(&self) -> bool {
@@ -351,7 +333,7 @@ impl Consensus for Raft {
 
     fn deadline(&self) -> Instant {
         let transfer = self.forwarded_transfer.map_or(Instant::NEVER, |(_, until)| until);
-        let reads = self.reads.deadline(self.config.heartbeat_interval);
+        let reads = self.reads.deadline(&self.config);
         let due = self.role_deadline().min(transfer).min(reads);
         // A member can start as a non-voter, without a timer, while the entries that make it a voter are still unapplied.
         if due == Instant::NEVER && self.is_apply_ready() { self.now } else { due }
@@ -359,12 +341,13 @@ impl Consensus for Raft {
 
     fn next(&self) -> Option<Position> {
         let leading = self.role.leading()?;
-        let accepts_proposals = leading.transfer.is_none() && leading.uncommitted.bytes() < self.config.uncommitted_bytes_max;
+        let accepts_proposals =
+            leading.transfer.is_none() && leading.replication.uncommitted_bytes() < self.config.uncommitted_bytes_max;
         // Another leader may have been elected during a pause.
         let still_leader = self.now >= self.pause_grace_until() || self.last_quorum_contact(leading) >= Some(self.resumed_at);
         // The next step would start a transfer, and drop the proposal.
         (accepts_proposals && still_leader && !self.is_disk_overdue())
-            .then(|| Position::new(self.term, self.history.last().index + 1))
+            .then(|| Position::new(self.term, self.log.last().index + 1))
     }
 
     fn is_sure(&self) -> bool {
@@ -381,7 +364,7 @@ impl Consensus for Raft {
     }
 
     fn committed(&self) -> Position {
-        self.history.position(self.committed).unwrap_or(self.history.base())
+        self.log.position(self.log.committed()).unwrap_or(self.log.base())
     }
 
     fn log_held_after(&self) -> u64 {
@@ -498,7 +481,7 @@ impl Raft {
             Body::Vote { granted } => self.on_vote_response(from, VoteKind::Real, granted),
             Body::ReadIndexReady { context, index } => {
                 self.on_commit_confirmed(&context, index);
-                self.on_read_index_ready(&context, index);
+                self.reads.on_response(&context, index);
             }
             Body::TransferLeadership { to } => self.on_transfer_leadership(from, to),
             Body::TimeoutNow => self.on_timeout_now(from),
@@ -595,7 +578,7 @@ impl Raft {
             self.reported_role = current;
             self.out.push(Output::ChangeRole { epoch: current.0, role: current.1 });
         }
-        let committed = self.disk.persistable_commit(self.committed);
+        let committed = self.disk.persistable_commit(self.log.committed());
         let hard_state = HardState { epoch: self.term, current: 0, vote: self.vote, committed };
         if let Some(persist) = self.disk.flush(self.now, hard_state) {
             self.out.push(Output::Persist(persist));

@@ -17,7 +17,7 @@ impl Raft {
     /// The recovered term must be later than the term at the time of the loss. That deposes a leader whose match index includes
     /// the lost entries.
     pub fn recover_lost_entries(&mut self, bound: Position) {
-        if bound > self.history.last() {
+        if bound > self.log.last() {
             self.lost = Some(bound);
             self.restart_election_timer();
         }
@@ -30,15 +30,15 @@ impl Raft {
 
     /// The position that a candidate's log must reach to get this member's vote.
     pub(crate) fn voting_position(&self) -> Position {
-        self.history.last().max(self.lost.unwrap_or(Position::ZERO))
+        self.log.last().max(self.lost.unwrap_or(Position::ZERO))
     }
 
     /// Ends the recovery once the synced log has reached the bound. The log then has the lost entries, or comes from a later
     /// leader, which has those that were committed (§5.4.3).
     pub(crate) fn check_lost_entries(&mut self) {
-        if self.lost.is_some() && self.history.position(self.disk.synced()) >= self.lost {
+        if self.lost.is_some() && self.log.position(self.disk.synced()) >= self.lost {
             self.lost = None;
-            self.explain(Decision::VotesAgain { committed: self.committed.min(self.disk.synced()) });
+            self.explain(Decision::VotesAgain { committed: self.log.committed().min(self.disk.synced()) });
             self.restart_election_timer();
         }
     }

@@ -26,8 +26,8 @@ impl Raft {
         let heartbeat = self.config.heartbeat_interval;
         let is_late = |due| self.now.since(due) > heartbeat / 2;
         let (due, last_contact) = match &self.role {
-            Role::Leader(leading) if is_late(leading.heartbeat_at) => {
-                (leading.heartbeat_at, self.last_quorum_contact(leading).unwrap_or(leading.since))
+            Role::Leader(leading) if is_late(leading.replication.heartbeat_at()) => {
+                (leading.replication.heartbeat_at(), self.last_quorum_contact(leading).unwrap_or(leading.since))
             }
             Role::Follower(following) if following.leader.is_some() && is_late(following.election_at) => {
                 (following.election_at, following.last_contact)

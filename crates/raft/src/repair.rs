@@ -59,7 +59,7 @@ impl Raft {
     /// must apply its log up to there before its state is of use.
     pub(crate) fn share_base(&mut self, to: NodeId) {
         if self.is_witness() {
-            self.send_without_term(to, Body::Refused { previous: 0, hint: self.history.base() });
+            self.send_without_term(to, Body::Refused { previous: 0, hint: self.log.base() });
         }
     }
 }

@@ -1,11 +1,18 @@
 //! The leader's side of replication (Raft §5.3).
 
+mod leader;
+mod peers;
+
+pub(crate) use leader::Replication;
+pub(crate) use peers::Peers;
+
 use crate::progress::{RejectionOutcome, RequestKind};
-use crate::{Body, Decision, Raft, ReplicationMode};
+use crate::{Decision, Raft, ReplicationMode};
 use alloc::vec;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Append, DropReason, Dropped, Entry, EntryKind, FetchRecipient, NodeId, Position};
+use leader::ReplicationAction;
 
 impl Raft {
     /// Proposes encoded commands as one log write, and one append to each follower that can accept it.
@@ -23,14 +30,16 @@ impl Raft {
             None if self.leader().is_none() => Some(DropReason::NoLeader),
             None => Some(DropReason::NotLeader),
             Some(leading) if leading.transfer.is_some() => Some(DropReason::Transferring),
-            Some(leading) if leading.uncommitted.bytes() >= self.config.uncommitted_bytes_max => Some(DropReason::Busy),
+            Some(leading) if leading.replication.uncommitted_bytes() >= self.config.uncommitted_bytes_max => {
+                Some(DropReason::Busy)
+            }
             Some(_) => None,
         }
     }
 
     /// Appends entries in the current term, and replicates them in parallel with the local fsync (thesis §10.2.1).
     pub(crate) fn append_as_leader(&mut self, kind: EntryKind, data: Vec<Bytes>) {
-        let after = self.history.last();
+        let after = self.log.last();
         let bytes: usize = data.iter().map(Bytes::len).sum();
         let entry = |(offset, data)| {
             let index = after.index + 1 + offset as u64;
@@ -38,9 +47,9 @@ impl Raft {
         };
         let entries: Vec<Entry> = data.into_iter().enumerate().map(entry).collect();
         self.extend_log(after, entries);
-        let last = self.history.last().index;
+        let last = self.log.last().index;
         if let Some(leading) = self.role.leading_mut() {
-            leading.uncommitted.on_proposed(last, bytes);
+            leading.replication.on_proposed(last, bytes);
         }
         for peer in self.followers() {
             self.replicate(peer, false);
@@ -50,59 +59,40 @@ impl Raft {
 
     /// Updates the in-memory log and schedules the write.
     pub(crate) fn extend_log(&mut self, after: Position, entries: Vec<Entry>) {
-        let truncates = after.index < self.history.last().index;
-        if truncates {
-            assert!(
-                after.index >= self.committed,
-                "cannot truncate committed entries: {after} is before commit index {}",
-                self.committed
-            );
-            self.history.truncate(after.index);
-            self.cache.truncate(after.index);
-        }
-        for entry in &entries {
-            self.history.push(entry.position);
-            self.cache.push(entry.clone());
-        }
-        self.changes.on_append(after.index, &entries);
+        let truncates = self.log.append(after, &entries);
         self.disk.on_append(Append { after, entries }, truncates);
     }
 
     pub(crate) fn on_heartbeat_due(&mut self) {
         let next = self.now + self.config.heartbeat_interval;
         if let Some(leading) = self.role.leading_mut() {
-            leading.heartbeat_at = next;
+            leading.replication.schedule_heartbeat(next);
         }
         self.send_heartbeats();
     }
 
     /// Broadcasts a heartbeat, with the context of the current ReadIndex round if there is one.
     pub(crate) fn send_heartbeats(&mut self) {
-        let round_context = self.role.leading().and_then(|leading| leading.rounds.context().cloned());
-        let context = match round_context {
-            Some(context) => context,
-            None if self.config.lease_reads => self.unique_context(),
+        let Some(leading) = self.role.leading_mut() else { return };
+        let context = match leading.rounds.context() {
+            Some(context) => context.clone(),
+            None if self.config.lease_reads => self.reads.unique_context(),
             None => Bytes::new(),
         };
-        let (now, retention, leased) = (self.now, self.config.election_timeout, self.config.lease_reads);
-        if let Some(leading) = self.role.leading_mut().filter(|_| leased) {
-            leading.rounds.on_heartbeat_sent(&context, now, retention);
+        if self.config.lease_reads {
+            leading.rounds.on_heartbeat_sent(&context, self.now, self.config.election_timeout);
         }
-        for peer in self.followers() {
-            let Some(progress) = self.role.leading_mut().and_then(|leading| leading.progress.get_mut(&peer)) else { continue };
-            // Cap the commit index at the match index: the follower's later entries may be from another leader (§5.3).
-            let commit = self.committed.min(progress.matched());
-            progress.on_commit_sent(commit);
-            progress.expect_response(RequestKind::Heartbeat, now);
-            self.send(peer, Body::Heartbeat { commit, context: context.clone() });
+
+        for (to, heartbeat) in leading.replication.prepare_heartbeats(&context, self.log.committed(), self.now) {
+            self.send(to, heartbeat);
         }
     }
 
     pub(crate) fn on_heartbeat_ack(&mut self, from: NodeId, context: &Bytes) {
-        let last = self.history.last().index;
+        let last = self.log.last().index;
         self.record_response(from, RequestKind::Heartbeat);
         let Some(leading) = self.role.leading_mut() else { return };
-        let Some(progress) = leading.progress.get_mut(&from) else { return };
+        let Some(progress) = leading.replication.follower_mut(from) else { return };
         progress.resume();
         if !context.is_empty()
             && let Some(sent) = leading.rounds.heartbeat_sent_at(context)
@@ -120,7 +110,7 @@ impl Raft {
 
     /// Handles a follower's acknowledgement up to `upto`.
     pub(crate) fn on_appended(&mut self, from: NodeId, upto: u64) {
-        let (last, base) = (self.history.last().index, self.history.base().index);
+        let (last, base) = (self.log.last().index, self.log.base().index);
         if upto > last {
             self.explain(Decision::Nonsense { from, what: "acknowledged index is beyond the end of the leader's log" });
             return;
@@ -130,7 +120,7 @@ impl Raft {
         progress.on_appended(upto, base);
         self.record_quorum_ack();
         self.advance_commit();
-        let committed = self.committed;
+        let committed = self.log.committed();
         let send_commit = self.follower(from).is_some_and(|progress| progress.can_learn_commit(committed));
         self.replicate(from, send_commit);
         self.advance_transfer();
@@ -145,9 +135,9 @@ impl Raft {
         }
         // Our entries with a term above the hint's cannot match, so each probe skips a whole term on both sides (end of §5.3). A
         // hint without a term only gives the end of the follower's log.
-        let conflict = if hint.epoch > 0 { self.history.find_conflict_by_term(hint.index, hint.epoch).index } else { hint.index };
-        let conflict = conflict.min(self.history.last().index);
-        let reports_restarts = self.incarnations.get(&from).is_some_and(|&known| known != 0);
+        let conflict = if hint.epoch > 0 { self.log.find_conflict_by_term(hint.index, hint.epoch).index } else { hint.index };
+        let conflict = conflict.min(self.log.last().index);
+        let reports_restarts = self.peers.reports_restarts(from);
         let Some(progress) = self.follower(from) else { return };
         let matched = progress.matched();
         match progress.on_rejected(previous, conflict, reports_restarts) {
@@ -160,10 +150,8 @@ impl Raft {
     }
 
     pub(crate) fn on_follower_connected(&mut self, peer: NodeId, incarnation: u64) {
-        // Incarnation 0 is unknown and leaves the progress unchanged. The first known incarnation may follow a restart, so treat
-        // it as one.
-        let restarted = incarnation != 0 && self.incarnations.insert(peer, incarnation) != Some(incarnation);
-        let last = self.history.last().index;
+        let restarted = self.peers.on_connected(peer, incarnation);
+        let last = self.log.last().index;
         let Some(progress) = self.follower(peer) else { return };
         if restarted {
             progress.reset(last);
@@ -181,38 +169,18 @@ impl Raft {
     /// Sends missing entries to a follower, up to its window. With `even_if_empty`, sends an empty append if no entries can be
     /// sent.
     pub(crate) fn replicate(&mut self, to: NodeId, mut even_if_empty: bool) {
-        loop {
-            let last = self.history.last().index;
-            let (messages_max, bytes_max) = (self.config.inflight_messages_max, self.config.inflight_bytes_max);
-            let message_bytes_max = self.config.message_bytes_max;
-            let Some(progress) = self.follower(to) else { return };
-            if progress.is_paused() {
-                return;
-            }
-            let next = progress.next();
-            let full = progress.is_full(messages_max, bytes_max);
-            let budget = progress.send_budget(message_bytes_max, bytes_max);
-            if self.history.term_at(next - 1).is_none() {
-                self.send_snapshot(to);
-                return;
-            }
-            let mut entries = Vec::new();
-            if next <= last && !full {
-                match self.cache.slice(next, last, message_bytes_max) {
-                    Some(cached) => entries = cached,
-                    None => {
-                        let upto = last.min(self.cache.first() - 1);
-                        // Read ahead a full window, so that disk latency does not limit throughput.
-                        self.fetch(FetchRecipient::Peer(to), next, upto, budget);
-                        return;
-                    }
+        while let Some(leading) = self.role.leading()
+            && let Some(action) = leading.replication.next_action(to, &self.log, &self.config)
+        {
+            match action {
+                ReplicationAction::Append(entries) if entries.is_empty() && !even_if_empty => return,
+                ReplicationAction::Append(entries) => self.send_append(to, entries),
+                ReplicationAction::Fetch { first, budget } => {
+                    return self.fetch(FetchRecipient::Peer(to), first, self.log.last().index, budget);
                 }
-            }
-            if entries.is_empty() && !even_if_empty {
-                return;
+                ReplicationAction::Snapshot => return self.send_snapshot(to),
             }
             even_if_empty = false;
-            self.send_append(to, entries);
         }
     }
 
@@ -240,26 +208,19 @@ impl Raft {
     }
 
     fn send_append(&mut self, to: NodeId, entries: Vec<Entry>) {
-        let (commit, last, now) = (self.committed, self.history.last().index, self.now);
-        let Some(next) = self.follower(to).map(|progress| progress.next()) else { return };
-        // The preceding entry may have been compacted during the fetch. Nothing is sent in that case.
-        let Some(previous) = self.history.position(next - 1) else { return };
-        let Some(progress) = self.follower(to) else { return };
-        progress.on_sent(entries.len() as u64, entries.iter().map(|entry| entry.data.len()).sum(), commit);
-        // An append that only announces the commit index is not repeated if it is lost.
-        if progress.matched() < last {
-            progress.expect_response(RequestKind::Append, now);
+        let Some(leading) = self.role.leading_mut() else { return };
+        if let Some(append) = leading.replication.prepare_append(to, entries, &self.log, self.now) {
+            self.send(to, append);
         }
-        self.send(to, Body::Append { previous, entries, commit });
     }
 
     /// The progress of `id`, if this member is the leader.
     pub(crate) fn follower(&mut self, id: NodeId) -> Option<&mut crate::Progress> {
-        self.role.leading_mut()?.progress.get_mut(&id)
+        self.role.leading_mut()?.replication.follower_mut(id)
     }
 
     /// This leader's followers and learners, ordered by id.
     pub(crate) fn followers(&self) -> Vec<NodeId> {
-        self.role.leading().map(|leading| leading.progress.keys().copied().collect()).unwrap_or_default()
+        self.role.leading().map(|leading| leading.replication.followers().map(|(id, _)| id).collect()).unwrap_or_default()
     }
 }

@@ -11,35 +11,24 @@
 //! A follower that is down, paused or too slow does not delay compaction, and gets a snapshot instead.
 
 use crate::Raft;
-use consensus::Instant;
-
-/// Keeps the log entries that follow a snapshot sent to a peer.
-#[derive(Clone, Debug)]
-pub(crate) struct SnapshotLogPin {
-    /// At most the snapshot's index.
-    pub(crate) after: u64,
-    pub(crate) until: Instant,
-}
 
 impl Raft {
     /// The index after which followers still need the log.
     pub(crate) fn retain_after(&self) -> u64 {
-        let pinned = self.log_pins.values().filter(|pin| pin.until > self.now).map(|pin| pin.after);
-        let (last, timeout) = (self.history.last().index, self.config.election_timeout);
-        let followers = self.role.leading().into_iter().flat_map(|leading| leading.progress.values());
+        let (last, timeout) = (self.log.last().index, self.config.election_timeout);
+        let followers = self.progress().map(|(_, progress)| progress);
         let catching_up = followers
             .filter(|progress| progress.last_contact().is_some_and(|last_contact| self.now.since(last_contact) <= timeout))
             .filter(|progress| progress.is_catching_up(last))
             .map(|progress| progress.matched());
-        pinned.chain(catching_up).min().unwrap_or(u64::MAX)
+        catching_up.chain(self.peers.pinned_after(self.now)).min().unwrap_or(u64::MAX)
     }
 
     /// Records each follower's lag at a compaction. A follower with less lag at the next one is catching up.
     pub(crate) fn record_follower_lag(&mut self) {
-        self.log_pins.retain(|_, pin| pin.until > self.now);
-        let last = self.history.last().index;
-        for progress in self.role.leading_mut().into_iter().flat_map(|leading| leading.progress.values_mut()) {
-            progress.on_compaction(last);
+        self.peers.expire_pins(self.now);
+        if let Some(leading) = self.role.leading_mut() {
+            leading.replication.on_compaction(self.log.last().index);
         }
     }
 }

@@ -1,10 +1,11 @@
 //! The roles of a member, and the state of each role.
 
+use crate::CampaignReason;
 use crate::read::ReadIndexRounds;
+use crate::replicate::Replication;
 use crate::transfer::LeaderTransfer;
-use crate::{CampaignReason, Progress};
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 use consensus::{Instant, NodeId, Position, SmallMap, Ticket};
 
 /// A role with its state. A role can use only the state in its own variant.
@@ -83,10 +84,7 @@ pub(crate) struct Candidacy {
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderState {
     pub(crate) since: Instant,
-    /// When the next heartbeat is due.
-    pub(crate) heartbeat_at: Instant,
-    /// Progress of all other members.
-    pub(crate) progress: SmallMap<NodeId, Progress>,
+    pub(crate) replication: Replication,
     pub(crate) rounds: ReadIndexRounds,
     pub(crate) transfer: Option<LeaderTransfer>,
     /// Set once `TimeoutNow` is sent. The target may then campaign at any time in this term, so the lease is no longer valid.
@@ -95,42 +93,12 @@ pub(crate) struct LeaderState {
     pub(crate) lossy_until: Instant,
     /// Last index of the stalled write that has already triggered a transfer attempt.
     pub(crate) stalled_write_index: Option<u64>,
-    pub(crate) uncommitted: UncommittedBytes,
     /// Membership changes are rejected until this index is applied.
     pub(crate) pending_conf_index: u64,
     /// The index last reported in `Decision::ChangeWaits`.
     pub(crate) reported_conf_index: u64,
     /// The last transfer target tried since this leader stopped being a voter.
     pub(crate) last_transfer_target: Option<NodeId>,
-}
-
-/// Tracks the size of uncommitted proposals.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct UncommittedBytes {
-    /// (last index of a proposal, its bytes).
-    proposals: VecDeque<(u64, usize)>,
-    bytes: usize,
-}
-
-impl UncommittedBytes {
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    pub(crate) fn on_proposed(&mut self, last: u64, bytes: usize) {
-        self.proposals.push_back((last, bytes));
-        self.bytes += bytes;
-    }
-
-    pub(crate) fn on_committed(&mut self, committed: u64) {
-        while let Some(&(last, bytes)) = self.proposals.front() {
-            if last > committed {
-                break;
-            }
-            self.proposals.pop_front();
-            self.bytes -= bytes;
-        }
-    }
 }
 
 impl Role {

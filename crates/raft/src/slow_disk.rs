@@ -45,7 +45,7 @@ impl Raft {
     /// Marks the pending local writes that a quorum of followers has acknowledged.
     pub(crate) fn record_quorum_ack(&mut self) {
         let Some(leading) = self.role.leading().filter(|_| self.disk.oldest_append().is_some()) else { return };
-        let matched = |id| leading.progress.get(&id).map_or(0, |progress| progress.matched());
+        let matched = |id| leading.replication.matched(id);
         let upto = self.members.reached(matched).unwrap_or(0);
         self.disk.on_quorum_acked(upto, self.now);
     }

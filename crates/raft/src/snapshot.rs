@@ -7,10 +7,9 @@
 
 use crate::members::Members;
 use crate::progress::RequestKind;
-use crate::retention::SnapshotLogPin;
 use crate::{Body, Decision, Message, Raft};
 use alloc::vec::Vec;
-use consensus::{DropReason, Dropped, Instant, NodeId, Output, Snapshot};
+use consensus::{DropReason, Dropped, NodeId, Output, Snapshot};
 
 impl Raft {
     /// Compacts the log up to `compact_index` once a local snapshot is durable.
@@ -20,19 +19,15 @@ impl Raft {
             self.snapshot = snapshot;
         }
         self.record_follower_lag();
-        let compact_index = compact_index.min(self.applied).min(self.disk.synced());
-        if compact_index > self.history.base().index {
-            self.history.compact(compact_index);
-            self.cache.compact(compact_index);
-        }
+        self.log.compact(compact_index.min(self.applied).min(self.disk.synced()));
     }
 
     /// Sends a snapshot to a follower that needs compacted entries.
     pub(crate) fn send_snapshot(&mut self, to: NodeId) {
         let (now, timeout) = (self.now, self.config.election_timeout);
-        let base = self.history.base().index;
+        let base = self.log.base().index;
         let index = self.snapshot.position.index.max(base);
-        let sending = self.snapshots_in_flight.contains(&to);
+        let sending = self.peers.is_sending_snapshot(to);
         let Some(progress) = self.follower(to) else { return };
         // No append is sent until the transfer ends, however long it takes.
         progress.stop_response_timer(RequestKind::Append);
@@ -42,18 +37,15 @@ impl Raft {
         }
         let needs = progress.next();
         progress.become_snapshot(index);
-        self.snapshots_in_flight.insert(to);
-        self.log_pins.insert(to, SnapshotLogPin { after: index, until: Instant::NEVER });
+        self.peers.start_snapshot(to, index);
         self.explain(Decision::SendsSnapshot { to, needs, base });
         let message = Message { term: self.term, body: Body::InstallSnapshot { snapshot: self.snapshot.clone() } };
         self.out.push(Output::SendSnapshot { to, message });
     }
 
     pub(crate) fn on_snapshot_sent(&mut self, to: NodeId, delivered: bool) {
-        self.snapshots_in_flight.remove(&to);
-        if let Some(pin) = self.log_pins.get_mut(&to) {
-            pin.until = if delivered { self.now + self.config.catching_up } else { self.now };
-        }
+        let pinned_until = if delivered { self.now + self.config.catching_up } else { self.now };
+        self.peers.finish_snapshot(to, pinned_until);
         if let Some(progress) = self.follower(to) {
             progress.on_snapshot_sent(delivered);
         }
@@ -66,14 +58,14 @@ impl Raft {
             self.drop_snapshot(DropReason::Busy);
             return;
         }
-        if position.index > self.committed && self.history.contains(position) {
+        if position.index > self.log.committed() && self.log.contains(position) {
             // The log already has these entries, and the snapshot proves that they are committed.
             self.commit_to(position.index);
         }
-        if position.index <= self.committed {
+        if position.index <= self.log.committed() {
             self.reject_snapshot(from, position.index, DropReason::Stale);
             if let Some(leader) = self.leader() {
-                self.ack_append(leader, self.committed);
+                self.ack_append(leader, self.log.committed());
             }
             return;
         }
@@ -94,7 +86,7 @@ impl Raft {
     }
 
     pub(crate) fn reject_snapshot(&mut self, from: NodeId, index: u64, reason: DropReason) {
-        self.explain(Decision::RefusedSnapshot { from, index, committed: self.committed });
+        self.explain(Decision::RefusedSnapshot { from, index, committed: self.log.committed() });
         self.drop_snapshot(reason);
     }
 
@@ -104,16 +96,13 @@ impl Raft {
         if self.installing.take().is_none() {
             return;
         }
-        assert!(position.index > self.committed, "installed snapshot {position} is not ahead of the commit index");
+        assert!(position.index > self.log.committed(), "installed snapshot {position} is not ahead of the commit index");
         // The snapshot's configuration replaces the entire membership.
         self.members = Members::Simple(snapshot.configuration.clone());
         self.snapshot = snapshot;
-        self.history.reset(position);
-        self.changes = crate::change::ConfChangeIndexes::new(position.index);
-        self.log_pins.clear();
-        self.cache = crate::cache::EntryCache::new(position.index);
+        self.log.reset(position);
+        self.peers.clear_pins();
         self.disk.on_installed(position.index);
-        self.committed = position.index;
         self.applied = position.index;
         self.applying = None;
         // The new configuration may make this member a voter, a learner or neither.

@@ -36,22 +36,22 @@ impl Raft {
 
     /// The position just before the log's first entry: [`Position::ZERO`], or the last compacted entry.
     pub fn base(&self) -> Position {
-        self.history.base()
+        self.log.base()
     }
 
     /// The last entry of the log, whether it is synced or not.
     pub fn last(&self) -> Position {
-        self.history.last()
+        self.log.last()
     }
 
     /// The term of the entry at `index`; `None` before [`base`](Raft::base) and after [`last`](Raft::last).
     pub fn term_at(&self, index: u64) -> Option<u64> {
-        self.history.term_at(index)
+        self.log.term_at(index)
     }
 
     /// The index of the last entry that is known to be committed. [`Consensus::committed`](consensus::Consensus::committed) has its term, too.
     pub fn commit_index(&self) -> u64 {
-        self.committed
+        self.log.committed()
     }
 
     /// The index of the last entry that was applied, as the driver reported with `Input::Applied`.
@@ -83,6 +83,6 @@ impl Raft {
 
     /// The replication progress of every other member, ordered by id. Empty unless this member is the leader.
     pub fn progress(&self) -> impl Iterator<Item = (NodeId, &Progress)> {
-        self.role.leading().into_iter().flat_map(|leading| &leading.progress).map(|(&id, progress)| (id, progress))
+        self.role.leading().into_iter().flat_map(|leading| leading.replication.followers())
     }
 }

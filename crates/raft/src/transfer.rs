@@ -76,11 +76,11 @@ impl Raft {
 
     /// Sends `TimeoutNow` once the target has caught up.
     pub(crate) fn advance_transfer(&mut self) {
-        let last = self.history.last().index;
+        let last = self.log.last().index;
         let Some(leading) = self.role.leading_mut() else { return };
         let Some(transfer) = &mut leading.transfer else { return };
         let to = transfer.to;
-        if transfer.timeout_now_sent || leading.progress.get(&to).is_none_or(|progress| progress.matched() < last) {
+        if transfer.timeout_now_sent || leading.replication.follower(to).is_none_or(|progress| progress.matched() < last) {
             return;
         }
         transfer.timeout_now_sent = true;
@@ -98,7 +98,7 @@ impl Raft {
 
     pub(crate) fn transfer(&mut self, to: Option<NodeId>, local: bool) {
         let now = self.now;
-        let last = self.history.last().index;
+        let last = self.log.last().index;
         let Some(to) = to.or_else(|| self.best_successor()) else {
             self.drop_transfer(DropReason::BadTarget);
             return;
@@ -131,7 +131,7 @@ impl Raft {
             None => {}
         }
         let Some(leading) = self.role.leading_mut() else { return };
-        let matched = leading.progress.get(&to).map_or(0, |progress| progress.matched());
+        let matched = leading.replication.matched(to);
         leading.transfer =
             Some(LeaderTransfer { to, deadline: now + self.config.election_timeout, timeout_now_sent: false, local });
         self.explain(Decision::Transfers { to, matched, last });
@@ -153,11 +153,11 @@ impl Raft {
     /// Like `best_successor`, but returns `avoid` only if there is no alternative.
     pub(crate) fn best_successor_avoiding(&self, avoid: Option<NodeId>) -> Option<NodeId> {
         let leading = self.role.leading()?;
-        let voters = leading.progress.iter().filter(|&(&id, _)| self.members.is_voter(id) && !self.unfit.contains(&id));
+        let voters = leading.replication.followers().filter(|&(id, _)| self.members.is_voter(id) && !self.unfit.contains(&id));
         let active = voters.filter(|(_, progress)| {
             progress.last_contact().is_some_and(|active| self.now.since(active) <= self.config.election_timeout)
         });
-        active.rev().max_by_key(|&(&id, progress)| (Some(id) != avoid, progress.matched())).map(|(&id, _)| id)
+        active.rev().max_by_key(|&(id, progress)| (Some(id) != avoid, progress.matched())).map(|(id, _)| id)
     }
 
     fn drop_transfer(&mut self, reason: DropReason) {

@@ -136,7 +136,7 @@ impl Raft {
         }
         // Concurrent pre-candidates that granted each other's requests would split the vote, so only the higher-ranked one
         // proceeds.
-        if kind == VoteKind::Pre && self.started_pre_vote_recently() && (last, candidate) < (self.history.last(), self.id()) {
+        if kind == VoteKind::Pre && self.started_pre_vote_recently() && (last, candidate) < (self.log.last(), self.id()) {
             return Some(VoteRejection::StandsItself);
         }
         None

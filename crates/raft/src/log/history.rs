@@ -10,7 +10,7 @@ use consensus::Position;
 ///
 /// Invariants: runs ascend in index and in term; the first begins at `base.index + 1`; none is empty; no term is below the base's.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct TermHistory {
+pub(super) struct TermHistory {
     base: Position,
     /// (first index of the run, its term).
     runs: Vec<(u64, u64)>,
@@ -19,7 +19,7 @@ pub(crate) struct TermHistory {
 
 impl TermHistory {
     /// The history of a log that begins after `base` and ends at `last`. `runs` as in [`crate::Recovered::terms`].
-    pub(crate) fn new(base: Position, runs: Vec<(u64, u64)>, last: u64) -> TermHistory {
+    pub(super) fn new(base: Position, runs: Vec<(u64, u64)>, last: u64) -> TermHistory {
         assert!(last >= base.index, "last index {last} is before the log base {base}");
         assert_eq!(runs.is_empty(), last == base.index, "term runs must be empty exactly when the log is empty");
         if let (Some(&(first, _)), Some(&(final_run, _))) = (runs.first(), runs.last()) {
@@ -30,17 +30,17 @@ impl TermHistory {
     }
 
     /// The position just before the first entry.
-    pub(crate) fn base(&self) -> Position {
+    pub(super) fn base(&self) -> Position {
         self.base
     }
 
     /// The end of the log.
-    pub(crate) fn last(&self) -> Position {
+    pub(super) fn last(&self) -> Position {
         Position::new(self.runs.last().map_or(self.base.epoch, |&(_, term)| term), self.last)
     }
 
     /// The term of the entry at `index`. `None` before the base and after the end.
-    pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
+    pub(super) fn term_at(&self, index: u64) -> Option<u64> {
         if index == self.base.index {
             return Some(self.base.epoch);
         }
@@ -52,19 +52,19 @@ impl TermHistory {
     }
 
     /// The position of the entry at `index`.
-    pub(crate) fn position(&self, index: u64) -> Option<Position> {
+    pub(super) fn position(&self, index: u64) -> Option<Position> {
         self.term_at(index).map(|term| Position::new(term, index))
     }
 
     /// Whether the log contains this entry. Two logs that share an entry are identical up to it (Log Matching, Raft §5.3).
-    pub(crate) fn contains(&self, position: Position) -> bool {
+    pub(super) fn contains(&self, position: Position) -> bool {
         self.term_at(position.index) == Some(position.epoch)
     }
 
     /// Returns the last entry at or before `index` whose term is at most `term`, or the base if there is none. This is the last
     /// point at which the log can match one that has `term` at `index`, so probing skips a whole term at a time (end of §5.3). An
     /// `index` before the base is returned unchanged with term 0, since its term is unknown.
-    pub(crate) fn find_conflict_by_term(&self, index: u64, term: u64) -> Position {
+    pub(super) fn find_conflict_by_term(&self, index: u64, term: u64) -> Position {
         if index < self.base.index {
             return Position::new(0, index);
         }
@@ -79,7 +79,7 @@ impl TermHistory {
         }
     }
 
-    pub(crate) fn push(&mut self, position: Position) {
+    pub(super) fn push(&mut self, position: Position) {
         let last = self.last();
         assert!(position.index == last.index + 1, "{position} does not follow {last}");
         assert!(position.epoch >= last.epoch, "{position} has a lower term than {last}");
@@ -90,7 +90,7 @@ impl TermHistory {
     }
 
     /// Drops the entries after `index`.
-    pub(crate) fn truncate(&mut self, index: u64) {
+    pub(super) fn truncate(&mut self, index: u64) {
         assert!(index >= self.base.index, "cannot truncate below the log base");
         self.last = self.last.min(index);
         while self.runs.last().is_some_and(|&(first, _)| first > self.last) {
@@ -99,7 +99,7 @@ impl TermHistory {
     }
 
     /// Drops the entries up to `index`, which becomes the base.
-    pub(crate) fn compact(&mut self, index: u64) {
+    pub(super) fn compact(&mut self, index: u64) {
         let Some(base) = self.position(index) else { return };
         self.base = base;
         let compacted_runs = self.runs.partition_point(|&(first, _)| first <= index + 1);
@@ -113,7 +113,7 @@ impl TermHistory {
     }
 
     /// Resets to an empty log at `base`.
-    pub(crate) fn reset(&mut self, base: Position) {
+    pub(super) fn reset(&mut self, base: Position) {
         *self = TermHistory::new(base, Vec::new(), base.index);
     }
 }

@@ -10,7 +10,7 @@ use consensus::Entry;
 ///
 /// Invariant: indexes are consecutive and end where the log ends.
 #[derive(Clone, Debug)]
-pub(crate) struct EntryCache {
+pub(super) struct EntryCache {
     entries: VecDeque<Entry>,
     /// Index of the first cached entry, or of the next entry if the cache is empty.
     first: u64,
@@ -24,28 +24,28 @@ pub(crate) fn entry_size(entry: &Entry) -> usize {
 
 impl EntryCache {
     /// Creates an empty cache for a log that ends at `last`.
-    pub(crate) fn new(last: u64) -> EntryCache {
+    pub(super) fn new(last: u64) -> EntryCache {
         EntryCache { entries: VecDeque::new(), first: last + 1, bytes: 0 }
     }
 
     /// Index of the first cached entry; equal to `end()` if the cache is empty.
-    pub(crate) fn first(&self) -> u64 {
+    pub(super) fn first(&self) -> u64 {
         self.first
     }
 
     /// The log's last index plus one.
-    pub(crate) fn end(&self) -> u64 {
+    pub(super) fn end(&self) -> u64 {
         self.first + self.entries.len() as u64
     }
 
-    pub(crate) fn push(&mut self, entry: Entry) {
+    pub(super) fn push(&mut self, entry: Entry) {
         assert_eq!(entry.position.index, self.end(), "cached entries must be contiguous");
         self.bytes += entry_size(&entry);
         self.entries.push_back(entry);
     }
 
     /// Drops the entries after `index`.
-    pub(crate) fn truncate(&mut self, index: u64) {
+    pub(super) fn truncate(&mut self, index: u64) {
         while self.end() > index + 1 {
             match self.entries.pop_back() {
                 Some(entry) => self.bytes -= entry_size(&entry),
@@ -55,19 +55,19 @@ impl EntryCache {
     }
 
     /// Drops the entries up to and including `index`.
-    pub(crate) fn compact(&mut self, index: u64) {
+    pub(super) fn compact(&mut self, index: u64) {
         while self.first <= index && self.pop() {}
     }
 
     /// Evicts the oldest entries until at most `bytes_max` remain. Entries after `evictable_upto` stay, as they may exist nowhere
     /// else.
-    pub(crate) fn shrink(&mut self, bytes_max: usize, evictable_upto: u64) {
+    pub(super) fn shrink(&mut self, bytes_max: usize, evictable_upto: u64) {
         while self.bytes > bytes_max && self.first <= evictable_upto && self.pop() {}
     }
 
     /// Returns entries `first..=last`, limited to `budget` payload bytes but including at least the first. Returns `None` if
     /// `first` has been evicted.
-    pub(crate) fn slice(&self, first: u64, last: u64, budget: usize) -> Option<Vec<Entry>> {
+    pub(super) fn slice(&self, first: u64, last: u64, budget: usize) -> Option<Vec<Entry>> {
         let skip = usize::try_from(first.checked_sub(self.first)?).ok()?;
         let mut remaining = budget;
         // Count first, to allocate only once.

@@ -1,0 +1,126 @@
+//! The rounds of heartbeats in which a quorum confirms a leader's read indexes.
+//!
+//! One round is in flight at a time. Callers do not depend on that limit: they start a round when
+//! [`ReadIndexRounds::should_start`] allows it, and collect confirmed rounds until none is left.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use bytes::Bytes;
+use consensus::{Instant, NodeId, ReadId, SmallSet};
+use core::mem;
+use core::time::Duration;
+
+/// Maximum number of queued ReadIndex requests from followers.
+const FOLLOWER_REQUESTS_MAX: usize = 1 << 12;
+/// Maximum size of a ReadIndex context. etcd uses 8 bytes.
+const CONTEXT_BYTES_MAX: usize = 1 << 10;
+
+/// A leader's ReadIndex rounds.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ReadIndexRounds {
+    /// Follower requests queued for the next round.
+    waiting: Vec<(NodeId, Bytes)>,
+    current: Option<ReadIndexRound>,
+    /// Context and first send time of recent heartbeats. Used only for lease reads.
+    heartbeats: VecDeque<(Bytes, Instant)>,
+}
+
+/// One ReadIndex round, in which a quorum confirms the leader's leadership.
+#[derive(Clone, Debug)]
+struct ReadIndexRound {
+    context: Bytes,
+    acks: SmallSet<NodeId>,
+    batch: ReadBatch,
+}
+
+/// The reads that share a round, and their read index.
+#[derive(Clone, Debug)]
+pub(super) struct ReadBatch {
+    pub(super) index: u64,
+    pub(super) reads: Vec<ReadId>,
+    pub(super) follower_requests: Vec<(NodeId, Bytes)>,
+}
+
+/// The reason for rejecting a follower's ReadIndex request.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum RequestRejection {
+    ContextTooLong,
+    QueueFull,
+}
+
+impl ReadIndexRounds {
+    /// Queues a follower's request for the next round, unless it is already queued.
+    pub(super) fn enqueue(&mut self, from: NodeId, context: Bytes) -> Result<(), RequestRejection> {
+        if context.len() > CONTEXT_BYTES_MAX {
+            return Err(RequestRejection::ContextTooLong);
+        }
+        if self.waiting.len() >= FOLLOWER_REQUESTS_MAX {
+            return Err(RequestRejection::QueueFull);
+        }
+
+        let request = (from, context);
+        if !self.waiting.contains(&request) {
+            self.waiting.push(request);
+        }
+        Ok(())
+    }
+
+    /// Whether a new round is both needed and allowed.
+    pub(super) fn should_start(&self, has_local_reads: bool) -> bool {
+        self.current.is_none() && (has_local_reads || !self.waiting.is_empty())
+    }
+
+    /// Starts a round that confirms `index` for the local `reads` and the queued follower requests.
+    pub(super) fn start(&mut self, context: Bytes, index: u64, reads: Vec<ReadId>) {
+        let batch = ReadBatch { index, reads, follower_requests: mem::take(&mut self.waiting) };
+        self.current = Some(ReadIndexRound { context, acks: SmallSet::new(), batch });
+    }
+
+    /// Records a heartbeat response. Returns true if its context belongs to a round in flight.
+    pub(super) fn on_ack(&mut self, from: NodeId, context: &Bytes) -> bool {
+        let Some(round) = self.current.as_mut().filter(|round| round.context == *context) else { return false };
+        round.acks.insert(from);
+        true
+    }
+
+    /// Completes the oldest round if `is_confirmed` accepts the followers that have acknowledged it.
+    pub(super) fn pop_confirmed(&mut self, is_confirmed: impl FnOnce(&SmallSet<NodeId>) -> bool) -> Option<ReadBatch> {
+        self.current.take_if(|round| is_confirmed(&round.acks)).map(|round| round.batch)
+    }
+
+    /// Drops all rounds and follower requests. Returns the local reads in order of arrival.
+    pub(super) fn abandon(&mut self) -> Vec<ReadId> {
+        mem::take(self).current.map(|round| round.batch.reads).unwrap_or_default()
+    }
+
+    /// The context for the next heartbeat, if a round is in flight.
+    pub(crate) fn context(&self) -> Option<&Bytes> {
+        self.current.as_ref().map(|round| &round.context)
+    }
+
+    pub(crate) fn on_heartbeat_sent(&mut self, context: &Bytes, now: Instant, retention: Duration) {
+        // A round repeats its context until it completes, and a response could be to any of these heartbeats. So the first send
+        // time stays, however old it is (thesis §6.4.1).
+        if self.heartbeats.back().is_some_and(|(latest, _)| latest == context) {
+            return;
+        }
+
+        while self.heartbeats.front().is_some_and(|(_, sent)| now.since(*sent) > retention) {
+            self.heartbeats.pop_front();
+        }
+        self.heartbeats.push_back((context.clone(), now));
+    }
+
+    /// Drops the requests of a removed follower.
+    pub(crate) fn remove_peer(&mut self, peer: NodeId) {
+        self.waiting.retain(|(from, _)| *from != peer);
+        if let Some(round) = &mut self.current {
+            round.batch.follower_requests.retain(|(from, _)| *from != peer);
+        }
+    }
+
+    /// Time at which a heartbeat with this context was first sent.
+    pub(crate) fn heartbeat_sent_at(&self, context: &Bytes) -> Option<Instant> {
+        self.heartbeats.iter().find(|(known, _)| known == context).map(|&(_, sent)| sent)
+    }
+}
