@@ -226,6 +226,7 @@ mod tests {
             repairing: None,
             log: store.log,
             retention: Retention::default(),
+            published_base: None,
             events,
             metrics: Arc::new(Metrics::new(NodeId(2))),
         };
