@@ -204,7 +204,10 @@ fn check_shows_limits_and_security() {
     let words = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let flags = "--quota-backend-bytes=-1 --auto-compaction-mode=revision --auto-compaction-retention=50";
     let etcd = words(stdout(&format!("check -- --data-dir={} {flags}", path("etcd")), &[]));
-    assert!(etcd.contains("quota none compaction automatic, keeps 50 revisions client TLS off peer TLS off"), "{etcd}");
+    assert!(
+        etcd.contains("quota none compaction automatic, keeps 50 revisions backup off client TLS off peer TLS off"),
+        "{etcd}"
+    );
 
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
     fs::write(path("jaas.conf"), format!("\u{feff}Server {{\r\n  {module} required\r\n  user_bob=\"hunter2\";\r\n}};\r\n"))
