@@ -8,10 +8,6 @@ use raft::Body;
 
 pub(crate) fn run(data: &[u8]) {
     let Ok(ReceivedMessage::Message(mut envelope)) = decode(NodeId(2), data) else { return };
-    // This message is encoded without a term, even if the sender set one.
-    if let Body::ReadIndex { .. } = envelope.message.body {
-        envelope.message.term = 0;
-    }
     let mut bytes = BytesMut::new();
     encode(&envelope, &mut bytes);
     assert_eq!(bytes.len(), encoded_len(&envelope));

@@ -12,7 +12,7 @@ pub struct Config {
     /// Interval between the leader's heartbeats. etcd: 100 ms.
     pub heartbeat_interval: Duration,
     /// Base of the election timer. A follower without leader contact campaigns after a random 1.35 to 1.75 times this duration
-    /// (§5.2). etcd: 1000 ms.
+    /// (§5.2), or 1 to 2 times after repeated split votes. etcd: 1000 ms.
     pub election_timeout: Duration,
     /// For tests only: replaces the randomized election timer, to control which member campaigns first. Leave it `None`
     /// otherwise, because equal timers repeatedly split the vote.

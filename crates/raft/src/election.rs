@@ -18,6 +18,9 @@ use crate::{Body, CampaignReason, Decision, Ineligibility, Raft, StepDownReason,
 use alloc::collections::BTreeMap;
 use consensus::{Consensus, DropReason, EntryKind, Instant, LinkLoss, MonitoredLeader, NodeId, SmallMap, VoteResult};
 
+/// Number of terms without an entry after which the election timers spread further.
+const SPLIT_TERMS_MIN: u64 = 3;
+
 impl Raft {
     /// Handles expired timers. Runs at the start of every step, so that a paused process does not act on an outdated role.
     pub(crate) fn check_timers(&mut self) {
@@ -244,8 +247,9 @@ impl Raft {
 
     /// Records contact with the leader of the current term.
     pub(crate) fn follow(&mut self, leader: NodeId) {
-        let (now, election_at) = (self.now, self.random_election_deadline());
+        let now = self.now;
         self.vote_lease_until = now + self.config.election_timeout;
+        let election_at = self.random_election_deadline();
         match self.role.following_mut() {
             Some(following) if following.leader.is_none_or(|known| known == leader) => {
                 following.leader = Some(leader);
@@ -297,9 +301,20 @@ impl Raft {
     /// about to resume.
     pub(crate) fn random_election_deadline(&mut self) -> Instant {
         let timeout = self.config.election_timeout;
-        let randomized = self.rng.between(timeout * 27 / 20, timeout * 35 / 20);
+        let randomized = if self.has_repeated_split_votes() {
+            self.rng.between(timeout, timeout * 2)
+        } else {
+            self.rng.between(timeout * 27 / 20, timeout * 35 / 20)
+        };
         let delay = self.config.election_timer.unwrap_or(randomized);
         if self.is_promotable() { self.now + delay } else { Instant::NEVER }
+    }
+
+    /// Whether several terms in a row have had no leader. The latency is then probably close to the spread of the timers, which
+    /// must be much larger (thesis §9.2), so the timers use etcd's wider range.
+    fn has_repeated_split_votes(&self) -> bool {
+        // The vote lease is renewed at every leader contact.
+        self.term >= self.log.last().epoch + SPLIT_TERMS_MIN && self.vote_lease_until < self.now
     }
 
     /// Whether this member may campaign: it is a voter in its own configuration and has lost no data.
@@ -408,7 +423,7 @@ impl Raft {
         let id = self.id();
         let followers = self.configuration().members().filter(|&member| member != id);
         let replication = Replication::new(followers, last, self.now + self.config.heartbeat_interval);
-        self.reads.cancel_request();
+        self.reads.cancel_requests();
         self.role = Role::Leader(alloc::boxed::Box::new(LeaderState {
             since: self.now,
             replication,

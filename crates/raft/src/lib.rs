@@ -333,8 +333,7 @@ impl Consensus for Raft {
 
     fn deadline(&self) -> Instant {
         let transfer = self.forwarded_transfer.map_or(Instant::NEVER, |(_, until)| until);
-        let reads = self.reads.deadline(&self.config);
-        let due = self.role_deadline().min(transfer).min(reads);
+        let due = self.role_deadline().min(transfer).min(self.read_deadline());
         // A member can start as a non-voter, without a timer, while the entries that make it a voter are still unapplied.
         if due == Instant::NEVER && self.is_apply_ready() { self.now } else { due }
     }
@@ -431,7 +430,7 @@ impl Raft {
         match body {
             // These messages are exempt from the term rules.
             Body::Propose { proposals } => return self.on_forwarded(from, term, proposals),
-            Body::ReadIndex { context } => return self.on_read_index(from, context),
+            Body::ReadIndex { context } => return self.on_read_index(from, term, context),
             Body::Refused { previous: 0, hint } if term == 0 => return self.on_shared_commit(from, hint),
             Body::TransferLeadership { to } if term <= self.term => return self.on_transfer_leadership(from, to),
             // Snapshots must arrive through `SnapshotArrived`.
@@ -481,7 +480,7 @@ impl Raft {
             Body::Vote { granted } => self.on_vote_response(from, VoteKind::Real, granted),
             Body::ReadIndexReady { context, index } => {
                 self.on_commit_confirmed(&context, index);
-                self.reads.on_response(&context, index);
+                self.reads.on_response(self.now, from, &context, index);
             }
             Body::TransferLeadership { to } => self.on_transfer_leadership(from, to),
             Body::TimeoutNow => self.on_timeout_now(from),

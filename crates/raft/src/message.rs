@@ -91,16 +91,17 @@ pub enum Body {
         proposals: Vec<(EntryKind, Bytes)>,
     },
     /// Requests the leader's commit index. The leader responds once a quorum has confirmed its leadership (MsgReadIndex; thesis
-    /// §6.4).
+    /// §6.4). With a term, it also shows that the sender is in that term, and may be sent to the other voters as a poll; see
+    /// [`Raft::set_accepts_bound_reads`](crate::Raft::set_accepts_bound_reads).
     ReadIndex {
         /// A request id chosen by the sender.
         context: Bytes,
     },
     /// Response to `ReadIndex` (MsgReadIndexResp).
     ReadIndexReady {
-        /// The request's context.
+        /// The request's context. A response to a poll appends `?`, and confirms the read only together with a quorum of others.
         context: Bytes,
-        /// The commit index. The read can be served once this entry is applied.
+        /// The commit index. The read can be served once this entry is applied. 0 if the sender does not lead.
         index: u64,
     },
     /// Requests a leadership transfer (MsgTransferLeader).

@@ -12,6 +12,7 @@
 
 use alloc::collections::VecDeque;
 use consensus::Instant;
+use core::time::Duration;
 
 /// The leader's view of one follower. Invariant: `matched < next`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -33,6 +34,8 @@ pub struct Progress {
     voter_since: Instant,
     /// Send time of the latest acknowledged heartbeat, for lease reads.
     acked_heartbeat_sent_at: Option<Instant>,
+    /// Earliest time at which the response to a ReadIndex round may cause a retransmission.
+    retransmit_at: Instant,
     /// The highest commit index sent to the follower.
     commit_sent: u64,
     /// Unacknowledged appends, as (last index, bytes).
@@ -95,6 +98,7 @@ impl Progress {
             append_bytes_max: 0,
             voter_since: Instant::ZERO,
             acked_heartbeat_sent_at: None,
+            retransmit_at: Instant::ZERO,
             commit_sent: 0,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
@@ -140,6 +144,15 @@ impl Progress {
     /// Send time of the latest acknowledged heartbeat.
     pub(crate) fn acked_heartbeat_sent_at(&self) -> Option<Instant> {
         self.acked_heartbeat_sent_at
+    }
+
+    /// Returns true at most once per `interval`.
+    pub(crate) fn try_retransmit(&mut self, now: Instant, interval: Duration) -> bool {
+        let is_due = self.retransmit_at <= now;
+        if is_due {
+            self.retransmit_at = now + interval;
+        }
+        is_due
     }
 
     /// Records a response of any kind.

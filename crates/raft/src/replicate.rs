@@ -71,7 +71,7 @@ impl Raft {
         self.send_heartbeats();
     }
 
-    /// Broadcasts a heartbeat, with the context of the current ReadIndex round if there is one.
+    /// Broadcasts a heartbeat, with the context of the newest ReadIndex round if there is one.
     pub(crate) fn send_heartbeats(&mut self) {
         let Some(leading) = self.role.leading_mut() else { return };
         let context = match leading.rounds.context() {
@@ -93,16 +93,21 @@ impl Raft {
         self.record_response(from, RequestKind::Heartbeat);
         let Some(leading) = self.role.leading_mut() else { return };
         let Some(progress) = leading.replication.follower_mut(from) else { return };
-        progress.resume();
         if !context.is_empty()
             && let Some(sent) = leading.rounds.heartbeat_sent_at(context)
         {
             progress.on_heartbeat_acked(sent);
         }
-        // Appends may have been lost. Send the missing entries, or an empty append if the window is full.
-        if progress.matched() < last || matches!(progress.mode(), ReplicationMode::Probe { .. }) {
-            self.replicate(from, true);
+
+        // Appends may have been lost. Send the missing entries, or an empty append if the window is full. Reads cause many
+        // heartbeats, which must not multiply these retransmissions.
+        if context.is_empty() || progress.try_retransmit(self.now, self.config.heartbeat_interval / 2) {
+            progress.resume();
+            if progress.matched() < last || matches!(progress.mode(), ReplicationMode::Probe { .. }) {
+                self.replicate(from, true);
+            }
         }
+
         if !context.is_empty() {
             self.on_context_echoed(from, context);
         }

@@ -105,6 +105,8 @@ impl Raft {
         self.disk.on_installed(position.index);
         self.applied = position.index;
         self.applying = None;
+        // No poll may be counted before the driver has restored a joint configuration.
+        self.reads.cancel_requests();
         // The new configuration may make this member a voter, a learner or neither.
         let leader = self.leader();
         let last_contact = self.role.following().map(|following| following.last_contact);

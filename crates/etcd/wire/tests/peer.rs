@@ -79,11 +79,7 @@ fn non_append() -> impl Strategy<Value = Body> {
 }
 
 fn any_message() -> impl Strategy<Value = Envelope> {
-    prop_oneof![append(), (any::<u64>(), non_append())].prop_map(|(term, body)| {
-        // Forwarded requests carry term 0.
-        let term = if matches!(body, Body::ReadIndex { .. }) { 0 } else { term };
-        from_remote(term, body)
-    })
+    prop_oneof![append(), (any::<u64>(), non_append())].prop_map(|(term, body)| from_remote(term, body))
 }
 
 proptest! {
@@ -310,7 +306,7 @@ fn transfer_encodes_transferee_in_from() {
 }
 
 #[test]
-fn only_bound_proposals_carry_a_term() {
+fn only_bound_requests_carry_a_term() {
     let encode = |term, body| {
         let mut out = BytesMut::new();
         message::encode(&from_remote(term, body), &mut out);
@@ -320,7 +316,9 @@ fn only_bound_proposals_carry_a_term() {
     let proposal = || Body::Propose { proposals: vec![(EntryKind::Command, Bytes::from_static(b"x"))] };
     assert_eq!(encode(0, proposal()), (2, 0));
     assert_eq!(encode(5, proposal()), (102, 5));
-    assert_eq!(encode(5, Body::ReadIndex { context: Bytes::from_static(b"12345678") }), (15, 0));
+    let read = || Body::ReadIndex { context: Bytes::from_static(b"12345678") };
+    assert_eq!(encode(0, read()), (15, 0));
+    assert_eq!(encode(5, read()), (115, 5));
 }
 
 #[test]

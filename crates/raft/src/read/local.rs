@@ -1,5 +1,6 @@
 //! This member's own reads, from their arrival until their read index is applied. They survive changes of role and leader.
 
+use super::requests::{Confirmation, Leadership, ReadIndexRequests};
 use crate::Config;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -9,8 +10,6 @@ use core::mem;
 
 /// Maximum number of pending local reads.
 const READS_MAX: usize = 1 << 16;
-/// ReadIndex retry interval, in heartbeat intervals (etcd: 500 ms).
-pub(crate) const READ_INDEX_RETRY_HEARTBEATS: u32 = 5;
 
 #[derive(Clone, Debug)]
 pub(crate) struct LocalReads {
@@ -18,26 +17,19 @@ pub(crate) struct LocalReads {
     member: NodeId,
     /// Reads not yet assigned to a request or round.
     waiting: Vec<ReadId>,
-    in_flight: Option<SentReadIndexRequest>,
+    pub(super) requests: ReadIndexRequests,
     /// Confirmed reads, keyed by the index that must be applied first.
     confirmed: BTreeMap<u64, Vec<ReadId>>,
-    /// Total number of reads, including those in a leader's current round.
+    /// Total number of reads, including those in a leader's rounds.
     count: usize,
     /// Counter for contexts. It starts at a random value, so that contexts are not reused after a restart.
     attempts: u64,
 }
 
-#[derive(Clone, Debug)]
-struct SentReadIndexRequest {
-    leader: NodeId,
-    context: Bytes,
-    since: Instant,
-    reads: Vec<ReadId>,
-}
-
 impl LocalReads {
     pub(crate) fn new(member: NodeId, attempts: u64) -> LocalReads {
-        LocalReads { member, waiting: Vec::new(), in_flight: None, confirmed: BTreeMap::new(), count: 0, attempts }
+        let requests = ReadIndexRequests::default();
+        LocalReads { member, waiting: Vec::new(), requests, confirmed: BTreeMap::new(), count: 0, attempts }
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -58,43 +50,40 @@ impl LocalReads {
         mem::take(&mut self.waiting)
     }
 
-    /// Returns the context of the ReadIndex request to send to `leader`, if a new request or a retry is due.
-    pub(super) fn next_request(&mut self, leader: NodeId, now: Instant, config: &Config) -> Option<Bytes> {
-        if self.in_flight.as_ref().is_some_and(|in_flight| in_flight.leader != leader) {
-            self.cancel_request();
+    /// Sets the recipient of requests. If it has changed, the reads in flight return to the front of the queue.
+    pub(super) fn follow(&mut self, leadership: Option<Leadership>) {
+        if let Some(reads) = self.requests.follow(leadership) {
+            self.requeue(reads);
         }
-        if self.in_flight.is_some() {
-            return self.retry_request(now, config);
-        }
-        if !self.has_waiting() {
-            return None;
+    }
+
+    /// Cancels the requests in flight, and returns their reads to the front of the queue.
+    pub(crate) fn cancel_requests(&mut self) {
+        self.follow(None);
+    }
+
+    /// Returns the context of the ReadIndex request to send, if a new request or a retry is due.
+    pub(super) fn next_request(&mut self, now: Instant, config: &Config) -> Option<Bytes> {
+        if !self.has_waiting() || !self.requests.may_start(now) {
+            return self.requests.retry(now, config);
         }
 
         let context = self.unique_context();
         let reads = self.take_waiting();
-        self.in_flight = Some(SentReadIndexRequest { leader, context: context.clone(), since: now, reads });
+        self.requests.start(now, context.clone(), reads);
         Some(context)
     }
 
-    /// Handles a ReadIndex response. One with another context is stale, and its reads have been resubmitted.
-    pub(crate) fn on_response(&mut self, context: &Bytes, index: u64) {
-        if let Some(request) = self.in_flight.take_if(|in_flight| in_flight.context == *context) {
-            self.confirm(index, request.reads);
+    /// Handles a response to a ReadIndex request or its poll.
+    pub(crate) fn on_response(&mut self, now: Instant, from: NodeId, context: &Bytes, index: u64) {
+        if let Some(confirmation) = self.requests.on_response(now, from, context, index) {
+            self.confirm_requests(confirmation);
         }
     }
 
-    /// The time at which to retry the request in flight.
-    pub(crate) fn deadline(&self, config: &Config) -> Instant {
-        self.in_flight
-            .as_ref()
-            .map_or(Instant::NEVER, |in_flight| in_flight.since + config.heartbeat_interval * READ_INDEX_RETRY_HEARTBEATS)
-    }
-
-    /// Cancels the request in flight, and returns its reads to the front of the queue.
-    pub(crate) fn cancel_request(&mut self) {
-        if let Some(in_flight) = self.in_flight.take() {
-            self.requeue(in_flight.reads);
-        }
+    pub(super) fn confirm_requests(&mut self, confirmation: Confirmation) {
+        let reads = self.requests.take_oldest(confirmation.requests);
+        self.confirm(confirmation.index, reads);
     }
 
     /// Returns the reads of an abandoned round or request to the front of the queue.
@@ -127,14 +116,5 @@ impl LocalReads {
         context.extend_from_slice(&self.member.0.to_be_bytes());
         context.extend_from_slice(&self.attempts.to_be_bytes());
         Bytes::from(context)
-    }
-
-    fn retry_request(&mut self, now: Instant, config: &Config) -> Option<Bytes> {
-        if now < self.deadline(config) {
-            return None;
-        }
-        let in_flight = self.in_flight.as_mut()?;
-        in_flight.since = now;
-        Some(in_flight.context.clone())
     }
 }

@@ -12,7 +12,8 @@
 //! | 8, 9 | Heartbeat, HeartbeatResp | `Heartbeat`, `HeartbeatAck` | commit; context |
 //! | 13 | TransferLeader | `TransferLeadership` | `from` is the transferee |
 //! | 14 | TimeoutNow | `TimeoutNow` | – |
-//! | 15, 16 | ReadIndex, ReadIndexResp | `ReadIndex`, `ReadIndexReady` | the data of the only entry; index |
+//! | 15, 16 | ReadIndex, ReadIndexResp | `ReadIndex`, `ReadIndexReady` | the data of the only entry; index; term 0 in the request |
+//! | 115 | – | `ReadIndex` with a term | the data of the only entry |
 
 use super::raftpb::{BorrowedMessage, EntriesFieldContents, kind};
 use super::reassembly::Frame;
@@ -112,7 +113,8 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
             BorrowedMessage { kind, entries: EntriesFieldContents::Proposals(proposals), ..base }
         }
         Body::ReadIndex { context } => {
-            BorrowedMessage { kind: kind::READ_INDEX, term: 0, entries: EntriesFieldContents::Context(context), ..base }
+            let kind = if *term == 0 { kind::READ_INDEX } else { kind::BOUND_READ_INDEX };
+            BorrowedMessage { kind, entries: EntriesFieldContents::Context(context), ..base }
         }
         Body::ReadIndexReady { context, index } => BorrowedMessage {
             kind: kind::READ_INDEX_RESP,
@@ -153,7 +155,7 @@ fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Mal
     // This type names the transferee instead of the sender.
     let sender = if message.r#type() == kind::TRANSFER_LEADER { remote } else { from };
     let kind = message.r#type();
-    let term = if kind == kind::PROP { 0 } else { message.term() };
+    let term = if matches!(kind, kind::PROP | kind::READ_INDEX) { 0 } else { message.term() };
     Ok(match body(message)? {
         Some(body) => ReceivedMessage::Message(Envelope { from: sender, to, message: Message { term, body } }),
         None => ReceivedMessage::Ignored { kind },
@@ -196,7 +198,7 @@ fn body(message: pb::Message) -> Result<Option<Body>, Malformed> {
         kind::HEARTBEAT_RESP => Body::HeartbeatAck { context },
         kind::SNAP => Body::InstallSnapshot { snapshot: snapshot(message)? },
         kind::PROP | kind::BOUND_PROP => propose(message)?,
-        kind::READ_INDEX => Body::ReadIndex { context: only_entry(message)? },
+        kind::READ_INDEX | kind::BOUND_READ_INDEX => Body::ReadIndex { context: only_entry(message)? },
         kind::READ_INDEX_RESP => Body::ReadIndexReady { index: message.index(), context: only_entry(message)? },
         kind::TRANSFER_LEADER => Body::TransferLeadership { to: NodeId(message.from()) },
         kind::TIMEOUT_NOW => Body::TimeoutNow,

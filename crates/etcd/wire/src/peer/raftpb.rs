@@ -25,6 +25,8 @@ pub(super) mod kind {
     pub(in super::super) const PRE_VOTE_RESP: u32 = 18;
     /// Quorate only. Go members and earlier releases ignore an unknown type, so they can never append such a proposal.
     pub(in super::super) const BOUND_PROP: u32 = 102;
+    /// Quorate only. A Go follower would panic when it forwards a `READ_INDEX` that has a term.
+    pub(in super::super) const BOUND_READ_INDEX: u32 = 115;
 }
 
 /// A raftpb.Message with borrowed fields.
