@@ -250,12 +250,12 @@ impl LeaseExpiryTracker {
         }
     }
 
-    /// Handles a keep-alive. Call only after leadership is confirmed. `applied` is the last applied index.
+    /// Handles a keep-alive. The result is valid only if leadership is confirmed. `applied` is the last applied index.
     pub(crate) fn renew(&mut self, id: i64, stored: StoredLeaseTtl, applied: u64) -> Renewal {
         let Some(timers) = &mut self.timers else { return Renewal::NotLeader };
         let Some(&timer) = timers.by_lease.get(&id) else { return Renewal::NotLeader };
         // etcd's Renew waits for an expired lease to be revoked, whether or not the revocation has been issued yet.
-        if timer.expires_at <= self.now {
+        if timer.expired || timer.expires_at <= self.now {
             return Renewal::Expired;
         }
         // A lease with a pending revocation is not rescheduled.

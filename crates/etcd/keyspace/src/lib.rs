@@ -454,6 +454,9 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
             // An immutable read cannot renew a lease.
             Query::LeaseRenew { .. } => Ok(KeyspaceResponse::LeaseRenewal(Renewal::NotLeader)),
             Query::LeaseRenewBatch(ids) => Ok(KeyspaceResponse::LeaseRenewals(alloc::vec![Some(Renewal::NotLeader); ids.len()])),
+            Query::LeaseTtls(ids) => {
+                Ok(KeyspaceResponse::LeaseTtls(ids.into_iter().map(|id| self.leases.get(id).map(|lease| lease.ttl)).collect()))
+            }
             Query::Leases => Ok(KeyspaceResponse::Leases { revision, ids: self.expiry.sorted_by_expiry(self.leases.ids()) }),
             Query::HashKv { revision } => self.hash_kv(revision).map(KeyspaceResponse::HashKv),
             Query::CompactionHashes => Ok(KeyspaceResponse::CompactionHashes(self.comparable_hashes())),

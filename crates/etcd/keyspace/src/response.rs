@@ -31,13 +31,15 @@ pub enum Query {
         /// Include the attached keys.
         keys: bool,
     },
-    /// A lease keep-alive. Submit it as a linearizable read, so that a deposed leader cannot serve it.
+    /// A lease keep-alive. A linearizable read must confirm it, because a deposed leader would serve it too.
     LeaseRenew {
         /// The lease id.
         id: i64,
     },
     /// Like one `LeaseRenew` for each of these lease ids.
     LeaseRenewBatch(Vec<i64>),
+    /// Returns the granted TTL of each of these lease ids.
+    LeaseTtls(Vec<i64>),
     /// Lists all leases.
     Leases,
     /// Returns this member's lease counters.
@@ -141,6 +143,8 @@ pub enum KeyspaceResponse {
     LeaseRenewal(Renewal),
     /// Response to `Query::LeaseRenewBatch`, in the order of its ids. `None` stands for an unknown lease.
     LeaseRenewals(Vec<Option<Renewal>>),
+    /// Response to `Query::LeaseTtls`, in the order of its ids. `None` stands for an unknown lease.
+    LeaseTtls(Vec<Option<i64>>),
     /// Response to `Query::LeaseCounts`.
     LeaseCounts(Box<LeaseCounts>),
     /// Response to `Query::OperationCounts`.

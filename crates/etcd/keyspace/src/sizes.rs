@@ -72,7 +72,7 @@ pub(crate) fn query_bytes(query: &Query) -> usize {
     match query.inner() {
         Query::Range(range) => range.bytes(),
         Query::Txn(txn) => txn_request_bytes(txn),
-        Query::LeaseRenewBatch(ids) => size_of_val(&ids[..]),
+        Query::LeaseRenewBatch(ids) | Query::LeaseTtls(ids) => size_of_val(&ids[..]),
         Query::CheckPermission(PermissionQuery::Write(command)) => match &**command {
             Command::Txn(txn) => txn_request_bytes(txn),
             _ => 0,
@@ -93,6 +93,7 @@ pub(crate) fn is_throttled(query: &Query) -> bool {
         Query::Lease { keys: false, .. }
         | Query::LeaseRenew { .. }
         | Query::LeaseRenewBatch(_)
+        | Query::LeaseTtls(_)
         | Query::LeaseCounts
         | Query::OperationCounts
         | Query::Members

@@ -14,7 +14,7 @@
 //! leave the member, so each step checks for read errors before it emits its effects.
 //!
 //! The crate also makes the decisions that precede a request: [`MembershipCheck`], [`AutoPromotion`], [`SharedReadIndex`],
-//! [`WriteQueue`], [`CandidateKey`], [`TokenGrace`] and [`SpaceView`].
+//! [`RenewedBatch`], [`WriteQueue`], [`CandidateKey`], [`TokenGrace`] and [`SpaceView`].
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -35,6 +35,7 @@ mod peers;
 mod promotion;
 mod publisher;
 mod read_index;
+mod renewal;
 mod snapshot_search;
 mod space;
 mod startup;
@@ -57,6 +58,7 @@ pub use peers::PeerKinds;
 pub use promotion::{AutoPromotion, LearnerProgress, PendingPromotion, PromotionAction};
 pub use publisher::Publisher;
 pub use read_index::{ReadIndexRequest, SharedReadIndex};
+pub use renewal::{RENEW_SEPARATELY, RenewedBatch};
 pub use snapshot_search::{SearchAction, SnapshotSearch};
 pub use space::{SpaceAction, SpaceView, StorageCondition, TransferBackoff};
 pub use startup::{Startup, StartupState};

@@ -4,19 +4,25 @@
 //! acknowledged before the read arrived.
 
 use alloc::sync::Arc;
-use core::sync::atomic::{AtomicBool, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use keyspace::{PermissionQuery, Query};
 
 /// The latest read index request. `Waiter` is the driver's handle for awaiting its outcome.
 #[derive(Debug)]
 pub struct SharedReadIndex<Waiter> {
-    latest: Option<(Arc<AtomicBool>, Waiter)>,
+    latest: Option<(Arc<RequestState>, Waiter)>,
 }
 
 /// A read index request in the replica's queue.
 #[derive(Debug)]
 pub struct ReadIndexRequest {
-    is_started: Arc<AtomicBool>,
+    state: Arc<RequestState>,
+}
+
+#[derive(Debug, Default)]
+struct RequestState {
+    is_started: AtomicBool,
+    readers: AtomicU32,
 }
 
 impl<Waiter> Default for SharedReadIndex<Waiter> {
@@ -28,19 +34,25 @@ impl<Waiter> Default for SharedReadIndex<Waiter> {
 impl<Waiter: Clone> SharedReadIndex<Waiter> {
     /// Returns the waiter for a read that arrives now. Calls `enqueue` if the read needs a new request.
     pub fn join(&mut self, enqueue: impl FnOnce(ReadIndexRequest) -> Waiter) -> Waiter {
-        self.latest.take_if(|(is_started, _)| is_started.load(Ordering::SeqCst));
-        let (_, waiter) = self.latest.get_or_insert_with(|| {
-            let is_started = Arc::<AtomicBool>::default();
-            (is_started.clone(), enqueue(ReadIndexRequest { is_started }))
+        self.latest.take_if(|(state, _)| state.is_started.load(Ordering::SeqCst));
+        let (state, waiter) = self.latest.get_or_insert_with(|| {
+            let state = Arc::<RequestState>::default();
+            (state.clone(), enqueue(ReadIndexRequest { state }))
         });
+        state.readers.fetch_add(1, Ordering::Relaxed);
         waiter.clone()
     }
 }
 
 impl ReadIndexRequest {
+    /// The number of reads that share this request so far.
+    pub fn readers(&self) -> u32 {
+        self.state.readers.load(Ordering::Relaxed)
+    }
+
     /// Closes the request to further reads. Returns a trivial query, which the replica must serve as a linearizable read.
     pub fn start(self) -> Query {
-        self.is_started.store(true, Ordering::SeqCst);
+        self.state.is_started.store(true, Ordering::SeqCst);
         Query::CheckPermission(PermissionQuery::Authenticated)
     }
 }

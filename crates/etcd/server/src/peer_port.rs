@@ -377,7 +377,7 @@ async fn lease_query(request: Request<Incoming>, ctx: &PeerPortState) -> PeerRes
         return text(StatusCode::BAD_REQUEST, "error reading body\n".to_owned());
     };
     let (reply, content_type) = match head.uri.path() {
-        LEASES_BATCH => (lease::renew_batch(body, &ctx.lessor).await, "application/octet-stream"),
+        LEASES_BATCH => (lease::renew_batch(&head.headers, body, &ctx.lessor).await, "application/octet-stream"),
         LEASES_INTERNAL => (lease::time_to_live(body, &ctx.lessor).await, PROTOBUF),
         _ => (lease::renew(body, &ctx.lessor).await, PROTOBUF),
     };

@@ -8,23 +8,26 @@
 //!
 //! These requests bypass the log, except for one entry when a checkpointed lease is renewed; see [`Renewal::Renewed`].
 //!
-//! Concurrent renewals share one POST and one linearizable read ([`batcher`]). A renewal that its batch does not settle, for any
-//! reason, is repeated separately. All retries and waits are on that path.
+//! Concurrent renewals share one POST and one linearizable read ([`batcher`]), which a follower runs in parallel ([`remote`]). A
+//! renewal that its batch does not settle, for any reason, is repeated separately. All retries and waits are on that path.
 
 mod batcher;
+mod remote;
 
 use crate::peer::Transport;
-use crate::peer::lease::{self, BatchError, LeaderReply, LeaseQuery, RENEW_SEPARATELY};
+use crate::peer::lease::{self, BatchError, ConfirmedBy, LeaderReply, LeaseQuery};
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle, RequestOutcome};
 use crate::shared::status::SharedStatus;
 use batcher::RenewalBatcher;
 use consensus::{NodeId, Position};
+use etcd_member::RenewedBatch;
 use keyspace::{Command, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Query, Renewal};
+use remote::RemoteRenewer;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Delay between retries, as in etcd.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -40,6 +43,7 @@ pub(crate) struct LeaseQueryForwarder {
     handle: ReplicaHandle,
     shared_status: SharedStatus,
     transport: Arc<Transport>,
+    remote: Arc<RemoteRenewer>,
     timeout: Duration,
     forward_permits: Arc<Semaphore>,
     /// `None` in the batcher's own copy, so that its task ends with the last other copy.
@@ -77,6 +81,7 @@ impl LeaseQueryForwarder {
     ) -> LeaseQueryForwarder {
         let batch_timeout = transport.shared.election_timeout;
         let forwarder = LeaseQueryForwarder {
+            remote: Arc::new(RemoteRenewer::new(handle.clone(), transport.clone())),
             handle,
             shared_status,
             transport,
@@ -87,25 +92,20 @@ impl LeaseQueryForwarder {
             term_without_batches: Arc::default(),
         };
         let for_batches = Arc::new(forwarder.clone());
-        let batcher = RenewalBatcher::start(batch_timeout, move |ids| for_batches.clone().renew_batch(ids));
+        let batcher = RenewalBatcher::start(batch_timeout, move |ids| {
+            let forwarder = for_batches.clone();
+            async move { forwarder.renew_batch(ids).await }
+        });
         LeaseQueryForwarder { batcher: Some(batcher), ..forwarder }
     }
 
     /// Renews a lease at the leader. Returns its TTL, or 0 if it does not exist.
     pub(crate) async fn keep_alive(&self, id: i64) -> Result<i64, LeaseQueryError> {
         let deadline = Instant::now() + self.timeout;
-        let mut _lone_renewal = None;
-        if let Some(batcher) = &self.batcher
-            && self.shared_status.term_and_role().term != self.term_without_batches.load(Ordering::Relaxed)
-        {
-            if batcher.is_idle()
-                && let Ok(guard) = self.lone_renewal.try_lock()
-            {
-                _lone_renewal = Some(guard);
-            } else if let Some(ttl @ 0..) = batcher.renew(id).await {
-                return Ok(ttl);
-            }
+        if let Some(ttl @ 0..) = self.renew_in_batch(id).await {
+            return Ok(ttl);
         }
+
         // Boxed, so that a batched renewal needs only a small future.
         Ok(match Box::pin(self.query_until(deadline, LeaseQuery::Renew { id })).await? {
             LeaderReply::Renewed(ttl) => ttl,
@@ -150,29 +150,48 @@ impl LeaseQueryForwarder {
         }
     }
 
-    /// Renews leases after confirming leadership once. Returns for each its TTL, 0 if it does not exist, or [`RENEW_SEPARATELY`].
-    pub(crate) async fn renew_batch_local(&self, ids: Vec<i64>) -> Result<Vec<i64>, LocalLeaseQueryError> {
-        let (_, Ok(KeyspaceResponse::LeaseRenewals(renewals))) = self.read(Query::LeaseRenewBatch(ids)).await? else {
-            return Err(LocalLeaseQueryError::NotLeader);
+    /// Renews leases at this leader, with at most one confirmation of its leadership.
+    pub(crate) async fn renew_batch_local(
+        &self,
+        ids: Vec<i64>,
+        confirmed_by: ConfirmedBy,
+    ) -> Result<RenewedBatch, LocalLeaseQueryError> {
+        let query = Query::LeaseRenewBatch(ids);
+        let operation = match confirmed_by {
+            ConfirmedBy::Leader => Operation::Read(query),
+            ConfirmedBy::Follower => Operation::LocalRead(query),
         };
-        let ttl = |renewal| match renewal {
-            None => 0,
-            Some(Renewal::Renewed { ttl, checkpointed: false }) => ttl,
-            Some(_) => RENEW_SEPARATELY,
-        };
-        Ok(renewals.into_iter().map(ttl).collect())
+        match self.read(operation).await? {
+            (position, Ok(KeyspaceResponse::LeaseRenewals(renewals))) => Ok(RenewedBatch::new(position, renewals)),
+            _ => Err(LocalLeaseQueryError::NotLeader),
+        }
+    }
+
+    /// Makes one attempt to renew a lease as part of a batch. A lone renewal bypasses the batcher's task.
+    async fn renew_in_batch(&self, id: i64) -> Option<i64> {
+        let batcher = self.batcher.as_ref()?;
+        if self.shared_status.term_and_role().term == self.term_without_batches.load(Ordering::Relaxed) {
+            return None;
+        }
+
+        if batcher.is_idle()
+            && let Ok(_guard) = self.lone_renewal.try_lock()
+        {
+            let attempt = timeout(self.transport.shared.election_timeout, Box::pin(self.renew_batch(vec![id])));
+            return attempt.await.ok()??.pop();
+        }
+        batcher.renew(id).await
     }
 
     /// Makes one attempt to renew a batch at the current leader.
-    async fn renew_batch(self: Arc<Self>, ids: Vec<i64>) -> Option<Vec<i64>> {
+    async fn renew_batch(&self, ids: Vec<i64>) -> Option<Vec<i64>> {
         let current = self.shared_status.term_and_role();
         let leader = current.leader?;
         let attempt = async {
             if leader == self.local_id() {
-                return self.renew_batch_local(ids).await.ok();
+                return self.renew_batch_local(ids, ConfirmedBy::Leader).await.ok().map(|batch| batch.ttls);
             }
-            let peer = self.transport.peer(leader)?;
-            let result = lease::renew_batch(&self.transport.shared, &peer, &ids).await;
+            let result = self.remote.renew(leader, &ids).await;
             if result == Err(BatchError::Unsupported) {
                 self.term_without_batches.fetch_max(current.term, Ordering::Relaxed);
             }
@@ -199,7 +218,7 @@ impl LeaseQueryForwarder {
     }
 
     async fn renew(&self, id: i64) -> Result<LeaderReply, LocalLeaseQueryError> {
-        let (position, renewal) = match self.read(Query::LeaseRenew { id }).await? {
+        let (position, renewal) = match self.read(Operation::Read(Query::LeaseRenew { id })).await? {
             (_, Err(KeyspaceError::LeaseNotFound)) => return Ok(LeaderReply::NoLease),
             (position, Ok(KeyspaceResponse::LeaseRenewal(renewal))) => (position, renewal),
             _ => return Err(LocalLeaseQueryError::NotLeader),
@@ -222,19 +241,19 @@ impl LeaseQueryForwarder {
     }
 
     async fn time_to_live(&self, id: i64, keys: bool) -> Result<LeaderReply, LocalLeaseQueryError> {
-        match self.read(Query::Lease { id, keys }).await?.1 {
+        match self.read(Operation::Read(Query::Lease { id, keys })).await?.1 {
             Ok(KeyspaceResponse::Lease { lease: None, .. }) => Ok(LeaderReply::NoLease),
             Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) if lease.expires_in.is_some() => Ok(LeaderReply::Lease(lease)),
             _ => Err(LocalLeaseQueryError::NotLeader),
         }
     }
 
-    /// Reads the local state machine after confirming leadership.
-    async fn read(&self, query: Query) -> Result<(Position, KeyspaceResult), LocalLeaseQueryError> {
+    /// Reads the local state machine, unless another member leads.
+    async fn read(&self, operation: Operation) -> Result<(Position, KeyspaceResult), LocalLeaseQueryError> {
         if self.shared_status.term_and_role().leader != Some(self.local_id()) {
             return Err(LocalLeaseQueryError::NotLeader);
         }
-        match self.handle.outcome(Operation::Read(query)).await.map_err(LocalLeaseQueryError::NoResponse)? {
+        match self.handle.outcome(operation).await.map_err(LocalLeaseQueryError::NoResponse)? {
             RequestOutcome::Read(position, response) => Ok((position, response)),
             RequestOutcome::Rejected(rejection) => Err(LocalLeaseQueryError::NoResponse(NoResponse::Rejected(rejection))),
             _ => Err(LocalLeaseQueryError::NotLeader),

@@ -269,8 +269,9 @@ impl ProtocolIo for ProtocolLoop {
                 }
                 self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
             }
-            PeerEvent::Connected { peer, incarnation, accepts_bound_proposals } => {
-                self.protocol.consensus_mut().set_accepts_bound_proposals(peer, accepts_bound_proposals);
+            PeerEvent::Connected { peer, incarnation, extensions } => {
+                self.protocol.consensus_mut().set_accepts_bound_proposals(peer, extensions.bound_proposals);
+                self.protocol.consensus_mut().set_accepts_bound_reads(peer, extensions.bound_reads);
                 info!("peer-id" = %peer, "peer became active");
                 self.outputs.metrics.peer_connected(me, peer);
                 self.send_to_replica(MessageFromProtocol::Connected { peer, incarnation });

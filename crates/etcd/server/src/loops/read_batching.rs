@@ -1,21 +1,35 @@
-//! Holds the next read index request while the previous one is in flight.
+//! Holds the next read index request while the previous one is in flight, if many reads share each.
 //!
-//! Raft runs one round at a time, so the request would wait there anyway. While it is held here, further reads join it without
-//! waking either loop (`etcd_member::SharedReadIndex`). The delay is bounded, so that on a slow network it misses no round.
+//! While the request is held, further reads join it without waking either loop (`etcd_member::SharedReadIndex`). That saves CPU
+//! time only at a high rate of reads, so the delay grows with the number of reads in the previous request.
 
+use crate::shared::handle::{Operation, ReplicaRequest};
 use consensus::Instant;
 use std::time::Duration;
 
+/// Delay for each read that shared the previous request. Above 5,000 reads per second, the delay grows to its maximum.
+const DELAY_PER_READER: Duration = Duration::from_micros(200);
 const DELAY_MAX: Duration = Duration::from_millis(3);
+
+/// A request that several reads can share.
+pub(crate) trait SharedRequest {
+    fn readers(&self) -> u32;
+}
+
+impl SharedRequest for ReplicaRequest {
+    fn readers(&self) -> u32 {
+        if let Operation::ReadIndex(request) = &self.operation { request.readers() } else { 1 }
+    }
+}
 
 pub(crate) struct ReadBatching<Request> {
     held: Vec<Request>,
-    started_at: Instant,
+    hold_until: Instant,
 }
 
-impl<Request> ReadBatching<Request> {
+impl<Request: SharedRequest> ReadBatching<Request> {
     pub(crate) fn new() -> Self {
-        ReadBatching { held: Vec::new(), started_at: Instant::ZERO }
+        ReadBatching { held: Vec::new(), hold_until: Instant::ZERO }
     }
 
     pub(crate) fn hold(&mut self, requests: impl Iterator<Item = Request>) {
@@ -23,13 +37,14 @@ impl<Request> ReadBatching<Request> {
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        if self.held.is_empty() { Instant::NEVER } else { self.started_at + DELAY_MAX }
+        if self.held.is_empty() { Instant::NEVER } else { self.hold_until }
     }
 
     /// Moves the held requests to `requests` if they must start now.
     pub(crate) fn release(&mut self, now: Instant, has_reads_in_flight: bool, requests: &mut Vec<Request>) {
         if !self.held.is_empty() && (!has_reads_in_flight || self.deadline() <= now) {
-            self.started_at = now;
+            let readers: u32 = self.held.iter().map(SharedRequest::readers).sum();
+            self.hold_until = now + (DELAY_PER_READER * readers).min(DELAY_MAX);
             requests.append(&mut self.held);
         }
     }
@@ -39,18 +54,28 @@ impl<Request> ReadBatching<Request> {
 mod tests {
     use super::*;
 
+    impl SharedRequest for u32 {
+        fn readers(&self) -> u32 {
+            *self
+        }
+    }
+
     #[test]
     fn request_waits_for_the_previous_one_or_the_deadline() {
         let start = Instant::ZERO + Duration::from_secs(1);
-        for (now, has_reads_in_flight) in [(start, false), (start + DELAY_MAX, true)] {
-            let (mut batching, mut started) = (ReadBatching::new(), Vec::new());
-            for request in [1, 2] {
-                batching.hold([request].into_iter());
-                batching.release(start, !started.is_empty(), &mut started);
+        for (readers, delay) in [(1, DELAY_PER_READER), (100, DELAY_MAX)] {
+            for (now, has_reads_in_flight) in [(start, false), (start + delay, true)] {
+                let mut batching = ReadBatching::<u32>::new();
+                let mut started = Vec::new();
+                for request in [readers, 2] {
+                    batching.hold([request].into_iter());
+                    batching.release(start, !started.is_empty(), &mut started);
+                }
+                assert_eq!((&started[..], batching.deadline()), (&[readers][..], start + delay));
+
+                batching.release(now, has_reads_in_flight, &mut started);
+                assert_eq!((&started[..], batching.deadline()), (&[readers, 2][..], Instant::NEVER));
             }
-            assert_eq!((&started[..], batching.deadline()), (&[1][..], start + DELAY_MAX));
-            batching.release(now, has_reads_in_flight, &mut started);
-            assert_eq!((&started[..], batching.deadline()), (&[1, 2][..], Instant::NEVER));
         }
     }
 }

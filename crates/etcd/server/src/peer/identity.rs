@@ -15,6 +15,8 @@ use std::sync::{Arc, RwLock, RwLockReadGuard};
 const INCARNATION: &str = "x-quorate-incarnation";
 /// Announces that the sender accepts proposals that are bound to a term.
 const BOUND_PROPOSALS: &str = "x-quorate-bound-proposals";
+/// Announces that the sender accepts ReadIndex requests that are bound to a term.
+const BOUND_READS: &str = "x-quorate-bound-reads";
 /// Announces that the sender claims the key of a repeated Lock or Campaign call.
 pub(super) const LOCK_CLAIMS: &str = "x-quorate-lock-claims";
 
@@ -142,6 +144,7 @@ impl Identity {
         headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
         headers.insert(LOCK_CLAIMS, HeaderValue::from_static("1"));
         headers.insert(BOUND_PROPOSALS, HeaderValue::from_static("1"));
+        headers.insert(BOUND_READS, HeaderValue::from_static("1"));
     }
 
     /// Adds the cluster id without identifying the sender.
@@ -188,8 +191,17 @@ pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
     headers.get(INCARNATION).and_then(|value| u64::from_str_radix(value.to_str().ok()?, 16).ok()).unwrap_or(0)
 }
 
-pub(super) fn accepts_bound_proposals(headers: &HeaderMap) -> bool {
-    headers.contains_key(BOUND_PROPOSALS)
+/// The additions to etcd's Raft messages that a peer accepts.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RaftExtensions {
+    pub(crate) bound_proposals: bool,
+    pub(crate) bound_reads: bool,
+}
+
+impl RaftExtensions {
+    pub(super) fn announced_in(headers: &HeaderMap) -> RaftExtensions {
+        RaftExtensions { bound_proposals: headers.contains_key(BOUND_PROPOSALS), bound_reads: headers.contains_key(BOUND_READS) }
+    }
 }
 
 /// Returns the sender's advertised URLs. Go members send no index.

@@ -1,5 +1,6 @@
 //! The only queue through which peers' messages reach the protocol.
 
+use super::identity::RaftExtensions;
 use crate::disk::snapshot::IncomingSnapshotPermit;
 use consensus::{HostProbe, LinkLoss, NodeId, ProbeOutcome};
 use raft::Message;
@@ -22,7 +23,7 @@ pub(crate) enum PeerEvent {
     Connected {
         peer: NodeId,
         incarnation: u64,
-        accepts_bound_proposals: bool,
+        extensions: RaftExtensions,
     },
     Disconnected {
         peer: NodeId,

@@ -14,7 +14,7 @@
 //!    └──────────────── (Disconnected: Refused) ─ every address refuses ───┘
 //! ```
 
-use super::identity::{LOCK_CLAIMS, accepts_bound_proposals, incarnation};
+use super::identity::{LOCK_CLAIMS, RaftExtensions, incarnation};
 use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::estimated_size;
 use super::urls::UrlPicker;
@@ -97,10 +97,10 @@ impl Link {
     /// Registers a new stream to or from the peer's process that sent `headers`.
     pub(crate) fn open_stream(self: &Arc<Link>, headers: &HeaderMap) -> OpenStream {
         self.state().claims_lock_keys = headers.contains_key(LOCK_CLAIMS);
-        self.open(incarnation(headers), accepts_bound_proposals(headers))
+        self.open(incarnation(headers), RaftExtensions::announced_in(headers))
     }
 
-    fn open(self: &Arc<Link>, incarnation: u64, accepts_bound_proposals: bool) -> OpenStream {
+    fn open(self: &Arc<Link>, incarnation: u64, extensions: RaftExtensions) -> OpenStream {
         let mut state = self.state();
         // The peer's process was replaced, possibly by the other implementation. The old one is dead even if its streams still
         // look open.
@@ -114,7 +114,7 @@ impl Link {
         if !state.link.is_up() {
             state.link.connect(incarnation);
             state.up_since = Some(Instant::now());
-            self.inbox.send(PeerEvent::Connected { peer: self.peer, incarnation, accepts_bound_proposals });
+            self.inbox.send(PeerEvent::Connected { peer: self.peer, incarnation, extensions });
         }
         OpenStream { link: self.clone(), generation: state.link.generation(), end: StreamEnd::Closed }
     }
@@ -355,7 +355,7 @@ mod tests {
     async fn dead_process_is_reported_as_refused() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let stream = link.open(1, true);
+        let stream = link.open(1, RaftExtensions::default());
         drop(listener);
         stream.end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
@@ -365,7 +365,7 @@ mod tests {
     async fn listening_peer_is_reported_as_lost() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        link.open(1, true).end(StreamEnd::Closed);
+        link.open(1, RaftExtensions::default()).end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
     }
 
@@ -373,8 +373,8 @@ mod tests {
     async fn loss_is_reported_if_a_redial_overtakes_the_probe() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        link.open(1, true).end(StreamEnd::Closed);
-        let redialed = link.open(1, true);
+        link.open(1, RaftExtensions::default()).end(StreamEnd::Closed);
+        let redialed = link.open(1, RaftExtensions::default());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
@@ -385,7 +385,7 @@ mod tests {
     async fn reprobe_detects_listener_that_closes_last() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        link.open(1, true).end(StreamEnd::Closed);
+        link.open(1, RaftExtensions::default()).end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
         drop(listener);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
@@ -396,7 +396,7 @@ mod tests {
         let (listener, port) = listener().await;
         drop(listener);
         let (link, mut events) = link_to(port).await;
-        link.open(1, true).end(StreamEnd::Abandoned);
+        link.open(1, RaftExtensions::default()).end(StreamEnd::Abandoned);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
     }
 
@@ -404,8 +404,8 @@ mod tests {
     async fn link_stays_up_while_one_stream_is_open() {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let remaining = link.open(1, true);
-        link.open(1, true).end(StreamEnd::Closed);
+        let remaining = link.open(1, RaftExtensions::default());
+        link.open(1, RaftExtensions::default()).end(StreamEnd::Closed);
         while link.state().probing {
             tokio::task::yield_now().await;
         }
@@ -419,9 +419,9 @@ mod tests {
     async fn new_incarnation_invalidates_old_streams() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let old = link.open(1, true);
+        let old = link.open(1, RaftExtensions::default());
         let loss = link.next_loss();
-        let new = link.open(2, true);
+        let new = link.open(2, RaftExtensions::default());
         assert!(futures_util::FutureExt::now_or_never(loss).is_some(), "readers of the old streams must wake up");
         assert!(old.is_stale() && !new.is_stale());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
@@ -430,7 +430,7 @@ mod tests {
         drop(old);
         assert!(events.try_recv().is_err(), "closing a stale stream must emit no event");
         // The peer is replaced by a Go member, which sends no incarnation.
-        let go = link.open(0, true);
+        let go = link.open(0, RaftExtensions::default());
         assert!(new.is_stale() && !go.is_stale() && link.incarnation() == 0);
     }
 
@@ -438,7 +438,7 @@ mod tests {
     async fn disconnect_stops_delivery() {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
-        let stream = link.open(1, true);
+        let stream = link.open(1, RaftExtensions::default());
         link.disconnect();
         let message = raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
         assert!(stream.is_stale() && !stream.deliver(Envelope { from: PEER, to: NodeId(1), message }).await);
@@ -453,7 +453,7 @@ mod tests {
         let (_listener, port) = listener().await;
         let (link, _events) = link_to(port).await;
         for (linked, rejected, is_closed) in [(1, 1, true), (1, 0, true), (1, 2, false), (0, 2, false)] {
-            let stream = link.open(linked, true);
+            let stream = link.open(linked, RaftExtensions::default());
             link.disconnect_process(rejected);
             assert_eq!(stream.is_stale(), is_closed, "linked to {linked}, rejected {rejected}");
         }
@@ -465,7 +465,7 @@ mod tests {
         let (link, mut events) = link_to(port).await;
         let message = || raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
         let envelope = || Envelope { from: NodeId(2), to: NodeId(1), message: message() };
-        let _new = link.open(2, true);
+        let _new = link.open(2, RaftExtensions::default());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         link.deliver_posted(envelope(), 1).await;
         assert!(events.try_recv().is_err());
@@ -482,7 +482,7 @@ mod tests {
         let (link, mut events) = link_to(port).await;
         let body = || raft::Body::Heartbeat { commit: 0, context: bytes::Bytes::new() };
         let envelope = || Envelope { from: PEER, to: NodeId(1), message: raft::Message { term: 1, body: body() } };
-        let stream = link.open(1, true);
+        let stream = link.open(1, RaftExtensions::default());
         // Fill the inbox, so that the posted message has to wait.
         let full = link.inbox.space(usize::MAX).await;
         let (to, message) = (link.clone(), envelope());
@@ -496,7 +496,7 @@ mod tests {
         // A message that was still in flight.
         link.deliver_posted(envelope(), 1).await;
         assert!(events.try_recv().is_err());
-        let _next = link.open(2, true);
+        let _next = link.open(2, RaftExtensions::default());
         link.deliver_posted(envelope(), 2).await;
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Received { .. })));

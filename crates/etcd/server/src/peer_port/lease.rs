@@ -1,11 +1,11 @@
 //! Serves the lease queries that followers forward to the leader.
 
 use crate::cluster::lessor::{LeaseQueryForwarder, LocalLeaseQueryError};
-use crate::peer::lease::{LeaderReply, LeaseQuery, decode_batch, encode_batch};
+use crate::peer::lease::{ConfirmedBy, LeaderReply, LeaseQuery, UNCONFIRMED, decode_batch, encode_reply};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
-use hyper::StatusCode;
+use hyper::{HeaderMap, StatusCode};
 use keyspace::TimeToLiveResult;
 use prost::Message;
 use std::time::Duration;
@@ -35,9 +35,11 @@ pub(super) async fn renew(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseRep
 }
 
 /// Handles `/leases/batch`.
-pub(super) async fn renew_batch(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
+pub(super) async fn renew_batch(headers: &HeaderMap, body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let ids = decode_batch(&body).ok_or(UNREADABLE)?;
-    Ok(encode_batch(&with_timeout(lessor.renew_batch_local(ids), StatusCode::BAD_REQUEST).await?).into())
+    let confirmed_by = if headers.contains_key(UNCONFIRMED) { ConfirmedBy::Follower } else { ConfirmedBy::Leader };
+    let batch = with_timeout(lessor.renew_batch_local(ids, confirmed_by), StatusCode::BAD_REQUEST).await?;
+    Ok(encode_reply(&batch, confirmed_by).into())
 }
 
 /// Handles `/leases/internal`.

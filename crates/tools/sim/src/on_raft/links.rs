@@ -222,6 +222,7 @@ pub(crate) fn on_dial<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer:
             // Some processes are Go members or earlier releases, which accept a forwarded write in any term.
             let accepts = !(peer as u64 + incarnation).is_multiple_of(5);
             world.process(member).protocol.consensus_mut().core_mut().set_accepts_bound_proposals(id(peer), accepts);
+            world.process(member).protocol.consensus_mut().core_mut().set_accepts_bound_reads(id(peer), accepts);
             world.step(member, Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation });
             return;
         }

@@ -539,7 +539,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         let protocol = &mut record.protocol;
         protocol.reported_applied = state.applied.index;
         protocol.transfer_term = 0;
-        protocol.round = None;
+        protocol.rounds.clear();
+        protocol.reads.clear();
         protocol.before_snapshot = None;
         protocol.linked_incarnations.fill(0);
         protocol.written_commit = state.hard_state.committed;

@@ -29,6 +29,7 @@ impl<S: Stack> Checker<Raft<S>> {
         record.protocol.leader_term = if record.is_leader() { record.term } else { 0 };
         self.on_input(member, now, input_record);
         self.check_reads_confirmed(member, input_record, outputs);
+        self.check_read_quorums(member, input_record, outputs, raft);
         self.check_learner(member, input_record, outputs);
         for output in outputs {
             match output {

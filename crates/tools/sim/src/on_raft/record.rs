@@ -5,7 +5,7 @@ use crate::member_change::MemberChange;
 use crate::on_raft::input_record::ContextHash;
 use crate::on_raft::{Raft, Stack};
 use crate::plan::Plan;
-use consensus::{Configuration, Instant, NodeId, Position};
+use consensus::{Configuration, Instant, NodeId, Position, ReadId};
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
@@ -29,6 +29,15 @@ pub(crate) struct RaftCheckerState {
     pub(super) contexts: HashMap<(usize, ContextHash), u64>,
     /// The contexts of all heartbeat rounds, finished or not.
     pub(super) rounds: HashSet<ContextHash>,
+    /// Number of reads that have arrived at any member.
+    pub(super) read_count: u64,
+}
+
+/// The cluster's counters at the arrival of a read, including that read.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReadArrival {
+    pub(super) read_count: u64,
+    pub(super) change_count: u64,
 }
 
 /// The members' settings that invariants depend on.
@@ -65,8 +74,12 @@ pub(crate) struct RaftMemberCheckerState {
     /// Local times of the last step and of the last resumption from a pause.
     pub(super) last_step: Instant,
     pub(super) resumed_at: Instant,
-    /// Leader only: the context of the current heartbeat round, and a bitmap of acks.
-    pub(super) round: Option<(ContextHash, u64)>,
+    /// Leader only: the contexts of the heartbeat rounds in flight, oldest first, each with a bitmap of acks.
+    pub(super) rounds: Vec<(ContextHash, u64)>,
+    /// The reads that this member has not released yet.
+    pub(super) reads: HashMap<ReadId, ReadArrival>,
+    /// The cluster's `read_count` when this member last sent a message that can confirm a read.
+    pub(super) confirmed_read_count: u64,
     /// Leader only: the match index of each member.
     pub(super) matched: Vec<u64>,
     /// The incarnation of each connected peer.
@@ -107,6 +120,7 @@ impl RaftCheckerState {
             pre_votes: HashMap::new(),
             contexts: HashMap::new(),
             rounds: HashSet::new(),
+            read_count: 0,
         }
     }
 }
@@ -151,6 +165,11 @@ impl RaftCheckerState {
         self.configurations.iter().rev().nth(1).map(|(_, configuration)| configuration)
     }
 
+    /// The configurations that a leader may have used since `change_count` changes were committed.
+    pub(super) fn configurations_since(&self, change_count: u64) -> impl Iterator<Item = &Configuration> {
+        self.configurations.iter().skip(change_count.saturating_sub(1) as usize).map(|(_, configuration)| configuration)
+    }
+
     /// Number of committed changes.
     pub(super) fn change_count(&self) -> u64 {
         self.configurations.len() as u64 - 1
@@ -174,7 +193,9 @@ impl RaftMemberCheckerState {
             lossy_until: Instant::ZERO,
             last_step: Instant::ZERO,
             resumed_at: Instant::ZERO,
-            round: None,
+            rounds: Vec::new(),
+            reads: HashMap::new(),
+            confirmed_read_count: 0,
             matched: vec![0; members],
             written_commit: 0,
             linked_incarnations: vec![0; members],

@@ -4,17 +4,22 @@
 //! while the previous batch is in flight, but only briefly: neither a hung connection nor a distant leader blocks the next batch.
 
 use crate::peer::lease::BATCH_LEASES_MAX;
+use consensus::RoundPacer;
+use runtime::clock::Clock;
 use runtime::task::spawn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
 
 /// Maximum number of renewals that wait for a batch.
 const QUEUED_MAX: usize = 4 * BATCH_LEASES_MAX;
-/// Maximum number of batches in flight. A batch delays the next by at most its timeout divided by this number.
-const IN_FLIGHT_MAX: u32 = 64;
+/// A batch in flight delays the next by at most its timeout divided by this number.
+const DELAYS_PER_TIMEOUT: u32 = 64;
+/// Minimum of that delay for each renewal in the batch, so that a busy member sends few and large batches.
+const DELAY_PER_RENEWAL: Duration = Duration::from_micros(200);
 /// Minimum pause between batches: the resolution of timers.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// Maximum pause between batches.
@@ -63,11 +68,14 @@ async fn send_batches<F>(
 ) where
     F: Future<Output = Option<Vec<i64>>> + Send + 'static,
 {
+    let clock = Clock::new();
+    let mut pacer = RoundPacer::<AbortHandle>::default();
     let mut batch = Vec::new();
     while let count @ 1.. = queued.recv_many(&mut batch, BATCH_LEASES_MAX).await {
         is_busy.store(true, Ordering::Relaxed);
         let (ids, ttl_senders): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
-        let (started, response) = (Instant::now(), timeout(batch_timeout, send(ids)));
+        let started = clock.now();
+        let response = timeout(batch_timeout, send(ids));
         let in_flight = spawn(async move {
             let Ok(Some(ttls)) = response.await else { return };
             for (ttl_tx, ttl) in ttl_senders.into_iter().zip(ttls) {
@@ -75,9 +83,14 @@ async fn send_batches<F>(
                 let _ = ttl_tx.send(ttl);
             }
         });
-        let is_complete = timeout(batch_timeout / IN_FLIGHT_MAX, in_flight).await.is_ok();
+
+        pacer.retain(|task| !task.is_finished());
+        pacer.start(started, in_flight.abort_handle());
+        let delay = pacer.next_start().since(started).max(DELAY_PER_RENEWAL * count as u32);
+        let is_complete = timeout(delay.min(batch_timeout / DELAYS_PER_TIMEOUT), in_flight).await.is_ok();
+
         // A batch costs as much CPU time as dozens of its renewals. The slower batches are, the more renewals should share one.
-        let pause = (2 * started.elapsed()).min(PAUSE_MAX);
+        let pause = (2 * clock.now().since(started)).min(PAUSE_MAX);
         if is_complete && (PAUSE_RENEWALS_MIN..BATCH_LEASES_MAX).contains(&count) && pause >= PAUSE_MIN {
             sleep(pause).await;
         }

@@ -434,7 +434,8 @@ impl StateMachine for CheckedKeyspace {
         if let Some(detail) = self.lease_audit.on_elected(now, &self.inner) {
             self.with_checker(|keyspace_checker| keyspace_checker.violate_lease_ttl(detail));
         }
-        self.with_checker(KeyspaceChecker::count_leader_term);
+        let term = self.inner.applied().epoch;
+        self.with_checker(|keyspace_checker| keyspace_checker.on_timers_started(term));
     }
 
     fn deadline(&self) -> Instant {

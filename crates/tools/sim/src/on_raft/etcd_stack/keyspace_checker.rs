@@ -34,6 +34,8 @@ pub(crate) struct KeyspaceChecker {
     issued: HashMap<u64, (u64, Instant)>,
     /// Earliest allowed expiry of each lease, based on its last acknowledged keep-alive.
     earliest_expiry: SmallMap<i64, Instant>,
+    /// The highest term whose leader has started its lease timers.
+    pub(super) timers_term: u64,
     /// Clock faults are enabled, so times are not comparable across members.
     pub(super) clocks_are_faulty: bool,
     /// Maximum drift of healthy clocks, in parts per thousand.
@@ -78,7 +80,8 @@ impl KeyspaceChecker {
         *self.checks.get_or_default(name) += 1;
     }
 
-    pub(super) fn count_leader_term(&mut self) {
+    pub(super) fn on_timers_started(&mut self, term: u64) {
+        self.timers_term = self.timers_term.max(term);
         self.count("terms with lease timers");
     }
 

@@ -1,5 +1,6 @@
 //! Clients that acquire a lease, attach keys, keep it alive for a while, and then revoke or abandon it.
 
+use super::follower_renewal::FollowerRenewal;
 use super::server::EtcdEvent;
 use super::{EtcdClientsAndServers, EtcdWorld, Requester, send_command, send_query};
 use crate::fault::Fault;
@@ -24,6 +25,8 @@ pub(super) struct LeaseClient {
     last_confirmed: Instant,
     /// Sequence number of the latest keep-alive.
     keep_alive: u64,
+    /// Present if the client's member confirms that keep-alive itself, with the token of its read.
+    follower_renewal: Option<(u64, FollowerRenewal)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -138,10 +141,19 @@ fn renew(world: &mut EtcdWorld, client: usize, member: usize) {
     let keep_alive = world.clients.next_id();
     let lease_client = &mut world.clients.lease_clients[client];
     (lease_client.state, lease_client.keep_alive) = (LeaseState::Renewing(0), keep_alive);
+    lease_client.follower_renewal = None;
     let Some(process) = &world.members[member].process else { return };
     let Some(leader) = process.replica.status().leader.map(member_index) else { return };
     if leader == member {
         return on_renew(world, client, member, keep_alive);
+    }
+
+    // The leader confirms the others, as for a Go follower or after a batch has failed.
+    if world.clients.rng.one_in(2, 3) {
+        let lease = world.clients.lease_clients[client].lease;
+        let renewal = (world.clients.next_token(), FollowerRenewal::begin(world, lease));
+        world.clients.lease_clients[client].follower_renewal = Some(renewal);
+        send_query(world, member, Requester::LeaseClient(client), Query::LeaseTtls(vec![lease]), false);
     }
     if world.network.can_send(member, leader) && world.network.can_send(leader, member) {
         let latency = world.clients.rng.between(Duration::from_micros(100), Duration::from_millis(30));
@@ -155,8 +167,9 @@ pub(super) fn on_renew(world: &mut EtcdWorld, client: usize, member: usize, keep
         return;
     }
     let lease = lease_client.lease;
+    let is_unconfirmed = lease_client.follower_renewal.is_some();
     world.clients.lease_clients[client].state = LeaseState::Renewing(world.clients.next_token());
-    send_query(world, member, Requester::LeaseClient(client), Query::LeaseRenew { id: lease }, false);
+    send_query(world, member, Requester::LeaseClient(client), Query::LeaseRenew { id: lease }, is_unconfirmed);
 }
 
 pub(super) fn on_lease_response(
@@ -176,6 +189,22 @@ pub(super) fn on_lease_response(
             return;
         }
     };
+
+    if let LeaseState::Renewing(renewal_token) = state
+        && let Some((read_token, mut renewal)) = world.clients.lease_clients[client].follower_renewal.take()
+    {
+        let is_expected = token == renewal_token || token == read_token;
+        let ttl = if is_expected { renewal.on_response(world, response.0, response.1) } else { None };
+        let lease_client = &mut world.clients.lease_clients[client];
+        match ttl {
+            None => lease_client.follower_renewal = Some((read_token, renewal)),
+            Some(0) => lease_client.state = LeaseState::NoLease,
+            Some(1..) => (lease_client.state, lease_client.last_confirmed) = (LeaseState::Holding, now),
+            Some(_) => lease_client.state = LeaseState::Holding,
+        }
+        return;
+    }
+
     let lease_client = &mut world.clients.lease_clients[client];
     match (state, response) {
         (LeaseState::Granting(expected), (_, Ok(_))) if expected == token => {

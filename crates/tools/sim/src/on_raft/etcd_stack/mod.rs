@@ -13,6 +13,7 @@ mod codec;
 mod data_file_storage;
 mod data_repair;
 mod flushes;
+mod follower_renewal;
 mod iteration;
 mod keyspace_checker;
 mod kv_clients;

@@ -124,7 +124,7 @@ impl<S: Stack> Checker<Raft<S>> {
         record.protocol.last_response.fill(now);
         record.protocol.lossy_until = Instant::ZERO;
         record.protocol.matched.fill(0);
-        record.protocol.round = None;
+        record.protocol.rounds.clear();
         let (term, id, incarnation, last) = (record.term, record.id, record.incarnation, record.last());
         self.leader_changes += 1;
         if let Some(&(other, other_incarnation)) = self.leaders.get(&term) {

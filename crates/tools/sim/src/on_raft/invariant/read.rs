@@ -1,10 +1,12 @@
-//! Invariant 11: each read index request and each heartbeat round has a unique context.
+//! Invariant 11: each read index request and each heartbeat round has a unique context, and a quorum confirms each read.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::on_raft::input_record::{CheckerMessageSummary, ContextHash, InputSummary};
+use crate::on_raft::record::ReadArrival;
 use crate::on_raft::{Raft, Stack};
-use consensus::Output;
+use crate::world::member_index;
+use consensus::{Dropped, Output, ReadId};
 use raft::{Body, Decision, Message};
 
 impl<S: Stack> Checker<Raft<S>> {
@@ -28,10 +30,10 @@ impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_round(&mut self, member: usize, bytes: &[u8]) {
         let context = ContextHash::of(bytes);
         let protocol = &mut self.members[member].protocol;
-        if bytes.is_empty() || protocol.round.is_some_and(|(current, _)| current == context) {
+        if bytes.is_empty() || protocol.rounds.last().is_some_and(|&(current, _)| current == context) {
             return;
         }
-        protocol.round = Some((context, 1 << member));
+        protocol.rounds.push((context, 1 << member));
         if !self.protocol.rounds.insert(context) {
             let detail = format!("leader {} reused heartbeat context {bytes:02x?} for a new round", member + 1);
             self.violate(Invariant::ReadsAreFresh, detail);
@@ -42,8 +44,9 @@ impl<S: Stack> Checker<Raft<S>> {
     pub(crate) fn check_reads_confirmed(&mut self, member: usize, input: InputSummary, outputs: &[Output<Message, Decision>]) {
         let InputSummary::Received { from, message: CheckerMessageSummary::HeartbeatAck(context), .. } = input else { return };
         let record = &self.members[member];
-        let Some((current, acks)) = record.protocol.round.filter(|_| record.is_leader()) else { return };
-        let acks = acks | u64::from(current == context) << from;
+        let rounds = &record.protocol.rounds;
+        let Some(&(_, acks)) = rounds.first().filter(|_| record.is_leader()) else { return };
+        let acks = acks | u64::from(rounds.iter().any(|&(round, _)| round == context)) << from;
         let confirms = |output: &Output<Message, Decision>| {
             matches!(
                 output,
@@ -59,13 +62,66 @@ impl<S: Stack> Checker<Raft<S>> {
         }
     }
 
-    /// Records a heartbeat response. The round completes once a quorum has responded.
+    /// Records a heartbeat response for its round and the earlier ones. A round completes once a quorum has responded.
     pub(crate) fn on_heartbeat_ack(&mut self, member: usize, from: usize, context: ContextHash) {
-        let Some((current, acks)) = self.members[member].protocol.round.filter(|&(current, _)| current == context) else {
+        let Some(older) = self.members[member].protocol.rounds.iter().position(|&(round, _)| round == context) else { return };
+        let mut rounds = std::mem::take(&mut self.members[member].protocol.rounds);
+        for (_, acks) in &mut rounds[..=older] {
+            *acks |= 1 << from;
+        }
+
+        rounds.retain(|&(_, acks)| !self.configuration_of(member).is_quorum(|id| acks >> (id.0 - 1) & 1 == 1));
+        self.members[member].protocol.rounds = rounds;
+    }
+
+    /// A read is released only if a quorum of voters has sent a confirmation since the read arrived. This holds for rounds, bound
+    /// requests and polls alike, and does not depend on another leader happening to commit a write.
+    pub(crate) fn check_read_quorums(
+        &mut self,
+        member: usize,
+        input: InputSummary,
+        outputs: &[Output<Message, Decision>],
+        raft: &raft::Raft,
+    ) {
+        if self.protocol.settings.lease_reads {
             return;
-        };
-        let acks = acks | 1 << from;
-        let complete = self.configuration_of(member).is_quorum(|id| acks >> (id.0 - 1) & 1 == 1);
-        self.members[member].protocol.round = (!complete).then_some((current, acks));
+        }
+        if let InputSummary::Read(id) = input {
+            self.protocol.read_count += 1;
+            let arrival = ReadArrival { read_count: self.protocol.read_count, change_count: self.protocol.change_count() };
+            self.members[member].protocol.reads.insert(id, arrival);
+        }
+
+        if !raft.abstains() && (self.members[member].is_leader() || outputs.iter().any(is_confirmation)) {
+            self.members[member].protocol.confirmed_read_count = self.protocol.read_count;
+        }
+        for output in outputs {
+            match output {
+                Output::ReadReady { id } => self.check_read_quorum(member, *id),
+                Output::Drop { what: Dropped::Read(id), .. } => {
+                    self.members[member].protocol.reads.remove(id);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn check_read_quorum(&mut self, member: usize, id: ReadId) {
+        let Some(arrival) = self.members[member].protocol.reads.remove(&id) else { return };
+        let has_confirmed = |voter| self.members[member_index(voter)].protocol.confirmed_read_count >= arrival.read_count;
+        if !self.protocol.configurations_since(arrival.change_count).any(|configuration| configuration.is_quorum(has_confirmed)) {
+            let detail = format!("member {} released a read that no quorum has confirmed since its arrival", member + 1);
+            self.violate(Invariant::ReadsAreFresh, detail);
+        }
+    }
+}
+
+/// Whether this output tells another member, for the sake of a read, that the sender is still in its term.
+fn is_confirmation(output: &Output<Message, Decision>) -> bool {
+    let Output::Send { message: Message { term, body }, .. } = output else { return false };
+    match body {
+        Body::HeartbeatAck { context } => !context.is_empty(),
+        Body::ReadIndex { .. } | Body::ReadIndexReady { .. } => *term > 0,
+        _ => false,
     }
 }
