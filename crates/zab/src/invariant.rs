@@ -30,6 +30,8 @@ impl Zab {
                 for (id, learner) in &leading.learners {
                     assert!(learner.acked <= last.max(leading.epoch_start()), "{id} acknowledged past the end of the log");
                     assert!(*id != self.id(), "leader is its own learner");
+                    assert!(learner.probe.sent() <= leading.sync_sequence, "a probe to {id} covers a sync that has not arrived");
+                    assert!(learner.probe.sequences().is_sorted_by(|a, b| a < b), "a probe in flight to {id} covers no new sync");
                 }
             }
             RoleState::Following(following) => {

@@ -75,6 +75,8 @@ pub(crate) struct Leading {
     pub(crate) revalidations: Revalidations,
     /// The sequence number of the latest sync or confirmation.
     pub(crate) sync_sequence: u64,
+    /// Time of the next probe that pacing has delayed.
+    pub(crate) probe_at: Instant,
     /// Bytes committed since the last ping.
     pub(crate) bytes_since_ping: usize,
 }
@@ -123,6 +125,7 @@ impl Leading {
             reads: VecDeque::new(),
             revalidations: Revalidations::default(),
             sync_sequence: 0,
+            probe_at: Instant::NEVER,
             bytes_since_ping: 0,
         }
     }

@@ -11,6 +11,9 @@ use consensus::{Instant, NodeId, SmallSet};
 impl Leader<'_> {
     /// Handles the timeouts and the tick. Returns whether this leader is no longer a voter, and must transfer its leadership.
     pub(crate) fn check_timeouts(&mut self) -> Result<bool, StepDownReason> {
+        // Probes must follow the announcements of `unleased`, so the end of the step sends them and sets this timer again.
+        self.leading.probe_at = Instant::NEVER;
+
         self.check_disk()?;
         self.check_phase_timeout()?;
         self.drop_unresponsive_learners();
@@ -169,7 +172,7 @@ pub(crate) fn leading_deadline(leading: &Leading, config: &Config, log: &Log, no
     let idle = leading.learners.values().filter(|learner| learner.stage.expects_reply());
     let idle = idle.map(|learner| learner.last_contact + learner.stage.timeout(config)).min();
     let disk = log.leader_disk_deadline(config);
-    let ping = leading.half_tick_at.min(leading.heartbeat_at);
+    let ping = leading.half_tick_at.min(leading.heartbeat_at).min(leading.probe_at);
     phase.min(leading.step_down_at).min(connect).min(idle.unwrap_or(Instant::NEVER)).min(ping).min(disk)
 }
 

@@ -8,9 +8,20 @@
 //! - The response to a *probe* that was sent after the request arrived.
 //! - The commit of a later proposal.
 //!
-//! A probe is a PING whose zxid encodes the sequence number of a sync. Java followers support probes too, because they echo that
-//! field without interpreting it (`Learner.ping`). A follower has at most one probe in flight; the next probe covers all syncs
-//! that arrived in the meantime.
+//! # Probes
+//!
+//! The leader numbers the syncs as they arrive. A probe is a PING whose zxid encodes the latest number. Java followers support
+//! probes too, because they echo that field without interpreting it (`Learner.ping`).
+//!
+//! Probes overlap, so that a sync does not wait for the round trip of an earlier one. A [`RoundPacer`] per connection limits their
+//! rate and their number, so a silent follower delays no probe to another. The syncs between two probes share the second.
+//!
+//! # Safety
+//!
+//! Probe n is sent after the syncs up to n have arrived, and before any other. A follower echoes it only while it follows this
+//! leader, so the echo is evidence for exactly those syncs, whichever other probes are in flight. An echo counts only if its probe
+//! is in flight on the same connection. A connection ends with the leadership, so numbers of different epochs never meet.
+//! The clock decides only when a probe is sent.
 
 use crate::follow::{Follower, Following};
 use crate::lead::Leader;
@@ -21,9 +32,10 @@ use crate::outputs::Outputs;
 use crate::role::RoleState;
 use crate::{Decision, Packet};
 use alloc::vec::Vec;
-use consensus::{DropReason, Dropped, NodeId, Output, Position, ReadId};
+use consensus::{DropReason, Dropped, NodeId, Output, Position, ReadId, RoundPacer};
 
-/// Probes count down from the largest zxid. So no other PING can be mistaken for a response: those carry the zxid of a transaction.
+/// Probes count down from the largest zxid, which is the heartbeat's. So no other PING can be mistaken for an echo: the reserved
+/// zxids of `transfer` and `unleased` are more than 2^57 syncs away, and those of transactions are below them.
 const PROBE_ZXID_BASE: u64 = i64::MAX as u64;
 
 /// A sync that waits at the leader.
@@ -35,24 +47,35 @@ pub(crate) struct PendingSync {
     pub(crate) sequence: u64,
 }
 
-/// The sequence numbers of the last probe that was sent over a follower's connection, and of the last one that it echoed.
-#[derive(Clone, Copy, Default, Debug)]
+/// The probes on a follower's connection, by sequence number.
+#[derive(Clone, Default, Debug)]
 pub(crate) struct ProbeProgress {
-    sent: u64,
+    in_flight: RoundPacer<u64>,
+    /// The latest probe that the follower has echoed, or 0.
     echoed: u64,
 }
 
 impl ProbeProgress {
     /// Handles the zxid in a PING from the follower.
     pub(crate) fn on_ping(&mut self, zxid: Position) {
-        if zxid == self.zxid() {
-            self.echoed = self.sent;
-        }
+        let Some(&echoed) = self.in_flight.rounds().find(|&&sequence| probe_zxid(sequence) == zxid) else { return };
+        self.echoed = echoed;
+        self.in_flight.retain(|&sequence| sequence > echoed);
     }
 
-    fn zxid(self) -> Position {
-        Position::from_zxid(PROBE_ZXID_BASE - self.sent)
+    /// The latest echoed probe, followed by those in flight.
+    pub(crate) fn sequences(&self) -> impl Iterator<Item = u64> {
+        core::iter::once(self.echoed).chain(self.in_flight.rounds().copied())
     }
+
+    /// The latest probe that was sent, or 0.
+    pub(crate) fn sent(&self) -> u64 {
+        self.in_flight.rounds().next_back().copied().unwrap_or(self.echoed)
+    }
+}
+
+fn probe_zxid(sequence: u64) -> Position {
+    Position::from_zxid(PROBE_ZXID_BASE - sequence)
 }
 
 /// Handles a sync from a local client.
@@ -107,17 +130,27 @@ impl Leader<'_> {
         Some(id)
     }
 
+    /// Sends the probes that are due, and schedules the others. Runs at the end of every step.
     fn send_probes(&mut self) {
         let forwarded = self.leading.learners.iter().filter_map(|(&id, learner)| Some((id, *learner.syncs.back()?)));
         let newest = forwarded.chain(self.leading.reads.back().map(|&(_, sync)| (self.ensemble.id(), sync)));
         let pending = newest.chain(self.leading.next_confirmations(self.ensemble.id()));
         let unconfirmed = pending.filter(|&(requester, sync)| !self.is_confirmed(requester, sync));
-        let Some(sequence) = unconfirmed.map(|(_, sync)| sync.sequence).max() else { return };
+        let Some(needed) = unconfirmed.map(|(_, sync)| sync.sequence).max() else { return };
+
+        let sequence = self.leading.sync_sequence;
         for (&to, Learner { is_participant, stage, probe, .. }) in self.leading.learners.iter_mut() {
             // A learner ignores PING before UPTODATE (`Learner.syncWithLeader`).
-            if *is_participant && *stage == Stage::Serving && probe.echoed == probe.sent && probe.sent < sequence {
-                probe.sent = sequence;
-                self.out.send(to, Packet::Ping { last: probe.zxid(), touched: Vec::new() });
+            if !*is_participant || *stage != Stage::Serving || probe.sent() >= needed {
+                continue;
+            }
+
+            let due_at = probe.in_flight.next_start();
+            if due_at <= self.now {
+                probe.in_flight.start(self.now, sequence);
+                self.out.send(to, Packet::Ping { last: probe_zxid(sequence), touched: Vec::new() });
+            } else {
+                self.leading.probe_at = self.leading.probe_at.min(due_at);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
-use consensus::{Configuration, Consensus as _, Input, Instant, Output, ReadId, SessionNote, SideMessage};
+use consensus::{Configuration, Consensus as _, Input, Instant, Output, Position, ReadId, SessionNote, SideMessage};
 use zab::{Config, Packet, Recovered, Zab};
 
 fn disk() -> Durable {
@@ -44,8 +44,82 @@ fn ready(server: &TestServer) -> usize {
     server.out.iter().filter(|out| matches!(out, Output::ReadReady { .. })).count()
 }
 
+/// Submits `count` reads, one per millisecond.
+fn read_steadily(server: &mut TestServer, count: u64) {
+    for read in 1..=count {
+        server.wait(millis(1));
+        server.step(Input::Read { id: ReadId(read) });
+    }
+}
+
 #[test]
-fn reads_that_arrive_during_a_probe_share_the_next_one() {
+fn echo_confirms_exactly_the_reads_before_its_probe() {
+    let mut server = leader(|_| {});
+    read_steadily(&mut server, 4);
+    let probes = echo(&mut server, 1);
+    assert_eq!(probes.len(), 4);
+
+    for (probe, confirmed) in [(0, 1), (0, 1), (2, 3), (1, 3), (3, 4)] {
+        server.receive(2, probes[probe].clone());
+        assert_eq!(ready(&server), confirmed);
+    }
+}
+
+#[test]
+fn echo_of_an_unsent_probe_confirms_nothing() {
+    let mut server = leader(|_| {});
+    (1..=3).for_each(|read| server.step(Input::Read { id: ReadId(read) }));
+    server.wait(millis(1));
+    let probe = |sequence| Packet::Ping { last: Position::from_zxid(i64::MAX as u64 - sequence), touched: Vec::new() };
+    assert_eq!(echo(&mut server, 1), [probe(1), probe(3)]);
+
+    for sequence in [0, 2, 4] {
+        server.receive(2, probe(sequence));
+        assert_eq!(ready(&server), 0);
+    }
+}
+
+#[test]
+fn leader_wakes_once_for_a_delayed_probe() {
+    let mut server = leader(|_| {});
+    let idle_deadline = server.zab.deadline();
+    (1..=2).for_each(|read| server.step(Input::Read { id: ReadId(read) }));
+    assert_eq!(server.packets(1).len(), 1);
+
+    let delay = server.zab.deadline().since(server.now);
+    assert!(delay <= millis(1));
+    server.wait(delay);
+    assert_eq!((server.packets(1).len(), server.zab.deadline()), (1, idle_deadline));
+}
+
+#[test]
+fn silent_follower_gets_a_bounded_number_of_probes_and_delays_no_read() {
+    let mut server = leader(|_| {});
+    join(&mut server, &[3]);
+    let mut probes = 0;
+    for _ in 0..9_000 {
+        server.out.clear();
+        read_steadily(&mut server, 1);
+        echo(&mut server, 1);
+        echo(&mut server, 2);
+        assert_eq!(ready(&server), 1);
+        probes += server.packets(3).iter().filter(|packet| matches!(packet, Packet::Ping { last, .. } if last.epoch > 5)).count();
+    }
+    assert_eq!(probes, 64);
+}
+
+#[test]
+fn read_does_not_wait_for_the_probe_of_a_confirmation() {
+    let mut server = leader(|_| {});
+    server.step(Input::Tell { to: id(5), note: SideMessage::Sessions(CONFIRM) });
+    read_steadily(&mut server, 1);
+    echo(&mut server, 1);
+    echo(&mut server, 2);
+    assert_eq!(ready(&server), 1);
+}
+
+#[test]
+fn reads_that_arrive_right_after_a_probe_share_the_next_one() {
     let mut server = leader(|_| {});
     (1..=10).for_each(|read| server.step(Input::Read { id: ReadId(read) }));
     for (before, after) in [(0, 1), (1, 10)] {
