@@ -1,5 +1,6 @@
 //! Test certificates, and an HTTPS client that presents them.
 
+use super::socket::TolerantSocket;
 use openssl::asn1::Asn1Time;
 use openssl::bn::{BigNum, MsbOption};
 use openssl::ec::{EcGroup, EcKey};
@@ -89,11 +90,10 @@ impl Pki {
         let (host, _) = address.rsplit_once(':').expect("address has a port");
         let socket = TcpStream::connect(address)?;
         socket.set_read_timeout(Some(Duration::from_secs(60)))?;
-        let mut stream = connector.build().connect(host, socket).map_err(io::Error::other)?;
+        let mut stream = connector.build().connect(host, TolerantSocket(socket)).map_err(io::Error::other)?;
 
-        // In TLS 1.3, a server rejects a certificate after the client's handshake. The write may fail, but the read gets the alert.
         let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{headers}\r\n");
-        let _ = stream.write_all(request.as_bytes());
+        stream.write_all(request.as_bytes())?;
         let mut response = Vec::new();
         match stream.read_to_end(&mut response) {
             Err(error) if response.is_empty() => Err(error),

@@ -15,6 +15,7 @@ pub mod prometheus;
 pub mod random;
 pub mod realm;
 mod skip;
+pub mod socket;
 pub mod watching;
 pub mod zookeeper;
 

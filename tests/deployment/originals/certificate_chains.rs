@@ -3,6 +3,7 @@
 mod generate;
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
+use crate::support::socket::TolerantSocket;
 use crate::support::zookeeper::{self, Ensemble, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, peer, wait};
 use generate::{Chain, generate};
@@ -125,7 +126,7 @@ fn gets_response(port: u16, chain: &Chain, greeting: &[u8], request: &[u8]) -> b
     let Ok(socket) = TcpStream::connect(("127.0.0.1", port)) else { return false };
     socket.set_nodelay(true).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-    let Ok(mut stream) = ssl.connect(&socket) else { return false };
+    let Ok(mut stream) = ssl.connect(TolerantSocket(&socket)) else { return false };
     socket.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
     let mut message = [greeting, request].concat();
     for _ in 0..300 {

@@ -1,5 +1,6 @@
 //! A blocking HTTPS client with a client certificate. Unlike kubectl, it never retries or resumes a request.
 
+use crate::support::socket::TolerantSocket;
 use openssl::pkey::PKey;
 use openssl::ssl::{SslConnector, SslMethod, SslStream};
 use openssl::x509::X509;
@@ -21,7 +22,7 @@ pub struct Client {
 
 pub struct Response {
     pub status: u16,
-    body: BufReader<SslStream<TcpStream>>,
+    body: BufReader<SslStream<TolerantSocket<TcpStream>>>,
 }
 
 impl Client {
@@ -46,7 +47,7 @@ impl Client {
         let socket = TcpStream::connect((self.host.as_str(), self.port)).expect("connect");
         socket.set_read_timeout(Some(READ_TIMEOUT)).expect("set timeout");
         socket.set_nodelay(true).expect("set TCP_NODELAY");
-        let mut stream = self.connector.connect(&self.host, socket).expect("TLS handshake");
+        let mut stream = self.connector.connect(&self.host, TolerantSocket(socket)).expect("TLS handshake");
         let body = body.to_string();
         let format = if body.starts_with('{') { "json" } else { "yaml" };
         // HTTP/1.0 responses are not chunked.

@@ -24,16 +24,10 @@ impl Connection {
 
     /// Sends `bytes`, then reads until the server closes the connection or is idle for `timeout`.
     pub fn send_and_read(self, bytes: &[u8], timeout: Duration) -> Vec<u8> {
-        let mut stream = self.send(bytes).0;
+        let stream = self.send(bytes).0;
         let _ = stream.set_read_timeout(Some(timeout));
         let mut response = Vec::new();
-        let mut buffer = [0; 4096];
-        while let Ok(count @ 1..) = stream.read(&mut buffer) {
-            response.extend_from_slice(&buffer[..count]);
-            if response.len() > 1 << 20 {
-                break;
-            }
-        }
+        let _ = stream.take(1 << 20).read_to_end(&mut response);
         response
     }
 }
