@@ -1,20 +1,24 @@
 //! Lease keep-alive streams from clients, and lease requests from peers.
 
-use crate::membership::until;
-use crate::support::{Client, Cluster};
+mod stalled_disk;
+
+use crate::membership::{add, until};
+use crate::support::{Client, Cluster, free_port, local};
 use bytes::Bytes;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
+use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::{
     AlarmRequest, AlarmType, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
-    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, PutRequest,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, MemberListRequest, PutRequest,
 };
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use prost::Message;
+use stalled_disk::{SyncStall, stallable_disk};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -22,6 +26,9 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Request, Status};
+
+/// The header line with which a follower takes over the confirmation of a batch.
+const UNCONFIRMED: &str = "x-quorate-unconfirmed: 1\r\n";
 
 struct KeepAlive {
     sender: mpsc::UnboundedSender<LeaseKeepAliveRequest>,
@@ -56,9 +63,13 @@ async fn grant(client: &Client, id: i64, ttl: i64) -> Result<i64, Status> {
 
 /// Sends a POST to a member's peer port. Returns the status and body.
 async fn post(cluster: &Cluster, member: usize, path: &str, body: &[u8]) -> (u16, Vec<u8>) {
+    post_with_headers(cluster, member, path, "", body).await
+}
+
+async fn post_with_headers(cluster: &Cluster, member: usize, path: &str, headers: &str, body: &[u8]) -> (u16, Vec<u8>) {
     let url = cluster.configs[member].listen_peer_urls[0].to_string();
     let mut socket = TcpStream::connect(url.trim_start_matches("http://")).await.expect("connect to peer port");
-    let head = format!("POST {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
+    let head = format!("POST {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n{headers}content-length: {}\r\n\r\n", body.len());
     socket.write_all(&[head.as_bytes(), body].concat()).await.expect("write request");
     let mut response = Vec::new();
     socket.read_to_end(&mut response).await.expect("read response");
@@ -174,6 +185,105 @@ async fn peer_lease_endpoints_match_etcd() {
         let (actual, actual_body) = post(&cluster, member, path, &body).await;
         assert_eq!((actual, str::from_utf8(&actual_body).unwrap()), (status, message), "{path}");
     }
+}
+
+#[tokio::test]
+async fn unconfirmed_batch_reply_ends_with_the_term() {
+    let cluster = Cluster::start(3, |_| {}).await;
+    let leader = cluster.leader().await;
+    let client = cluster.client(leader);
+    grant(&client, 7, 60).await.unwrap();
+    let term = i64::try_from(client.status().await.unwrap().raft_term).unwrap();
+
+    for (member, body, expected) in [
+        (leader, batch(&[7, 8, 7]), (200, batch(&[60, 0, 60, term]))),
+        (leader, batch(&[7; 4096]), (200, [batch(&[60; 4096]), batch(&[term])].concat())),
+        (leader, vec![0xff; 9], (400, b"error unmarshalling request\n".to_vec())),
+        ((leader + 1) % 3, batch(&[7]), (400, b"not a primary lessor\n".to_vec())),
+    ] {
+        assert_eq!(post_with_headers(&cluster, member, "/leases/batch", UNCONFIRMED, &body).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn keep_alive_through_follower_reflects_acknowledged_grants_and_revocations() {
+    const ID: i64 = 7;
+    let cluster = Cluster::start(3, |_| {}).await;
+    let leader = cluster.leader().await;
+    let mut stream = KeepAlive::open(&cluster.client((leader + 1) % 3), false).await.unwrap();
+    let writers = [cluster.client(leader), cluster.client((leader + 2) % 3)];
+
+    // Each grant has its own TTL, which reveals a renewal of an earlier lease with the same id.
+    for (ttl, writer) in (60..120).zip(writers.iter().cycle()) {
+        grant(writer, ID, ttl).await.unwrap();
+        stream.renew(ID);
+        assert_eq!(stream.next().await.unwrap(), Some((ID, ttl)), "after the grant");
+
+        LeaseClient::new(writer.channel.clone()).lease_revoke(LeaseRevokeRequest { id: ID }).await.unwrap();
+        stream.renew(ID);
+        assert_eq!(stream.next().await.unwrap(), Some((ID, 0)), "after the revocation");
+    }
+}
+
+#[tokio::test]
+async fn leader_and_one_follower_of_five_serve_no_keep_alive_or_linearizable_read() {
+    // The leader stays in office for one election timeout after it has lost its quorum.
+    let mut cluster = Cluster::start(5, |config| config.election_timeout = Duration::from_secs(3)).await;
+    let leader = cluster.leader().await;
+    let id = grant(&cluster.client(leader), 0, 600).await.unwrap();
+    let clients = [cluster.client(leader), cluster.client((leader + 1) % 5)];
+    let mut streams = try_join_all(clients.iter().map(|client| KeepAlive::open(client, false))).await.unwrap();
+
+    let others = (2..5).map(|offset| cluster.members[(leader + offset) % 5].take().unwrap());
+    join_all(others.map(etcd_server::Server::kill)).await;
+
+    for stream in &streams {
+        stream.renew(id);
+    }
+    let body = batch(&[id]);
+    let ((status, _), renewals, reads) = tokio::join!(
+        post_with_headers(&cluster, leader, "/leases/batch", UNCONFIRMED, &body),
+        join_all(streams.iter_mut().map(KeepAlive::next)),
+        join_all(clients.iter().map(|client| client.get("key"))),
+    );
+    assert_eq!(status, 200, "the leader must still have been in office, where it renews unconfirmed batches");
+    assert!(renewals.iter().all(Result::is_err), "{renewals:?}");
+    assert!(reads.iter().all(Result::is_err), "{reads:?}");
+}
+
+#[tokio::test]
+async fn follower_that_cannot_apply_still_renews() {
+    const STALLED: usize = 2;
+    let cluster = Cluster::start(3, |config| {
+        config.strict_reconfig_check = false;
+        if config.name == "m3" {
+            config.test_disk = Some(stallable_disk);
+            // During the test, this member must not campaign, close its client port, or time out a batch.
+            config.election_timeout = Duration::from_secs(50);
+            config.early_election = false;
+        }
+    })
+    .await;
+    let leader = cluster.leader().await;
+    assert_ne!(leader, STALLED);
+    let writer = cluster.client(leader);
+    let follower = cluster.client(STALLED);
+    let mut stream = KeepAlive::open(&follower, false).await.unwrap();
+    let revoked = grant(&follower, 0, 600).await.unwrap();
+
+    // A member applies a membership change, and the entries after it, only once it has synced the change.
+    let _stall = SyncStall::begin();
+    add(&writer, local(free_port()).as_str(), true).await.unwrap();
+    let granted = grant(&writer, 0, 600).await.unwrap();
+    LeaseClient::new(writer.channel.clone()).lease_revoke(LeaseRevokeRequest { id: revoked }).await.unwrap();
+
+    for (id, ttl) in [(granted, 600), (revoked, 0)] {
+        stream.renew(id);
+        assert_eq!(stream.next().await.unwrap(), Some((id, ttl)));
+    }
+
+    let list = ClusterClient::new(follower.channel.clone()).member_list(MemberListRequest { linearizable: false }).await.unwrap();
+    assert_eq!(list.into_inner().members.len(), 3, "the follower must not have applied the change");
 }
 
 /// While a CORRUPT alarm is active, leases cannot be revoked, so expired ones remain.
