@@ -249,7 +249,12 @@ impl Progress {
     /// Whether an empty append could advance the follower's commit index. False while entries are in flight: the commit index is
     /// then sent after their acknowledgement or with the next entries.
     pub(crate) fn can_learn_commit(&self, committed: u64) -> bool {
-        committed > self.commit_sent && self.commit_sent < self.next - 1 && self.inflight.is_empty()
+        self.lacks_commit(committed) && self.inflight.is_empty()
+    }
+
+    /// Whether the follower was sent entries up to `committed` that it does not know to be committed.
+    pub(crate) fn lacks_commit(&self, committed: u64) -> bool {
+        committed > self.commit_sent && self.commit_sent < self.next - 1
     }
 
     /// Records an acknowledgement up to `upto`. Returns true if the match index advanced.

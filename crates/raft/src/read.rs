@@ -88,9 +88,9 @@ impl Raft {
 
         if is_in_term && let Some(index) = self.read_index() {
             if self.is_quorum_with(from) {
-                return self.send(from, Body::ReadIndexReady { context, index });
+                return self.send_read_index(from, context, index);
             }
-            self.send(from, Body::ReadIndexReady { context: poll_response_context(&context), index });
+            self.send_read_index(from, poll_response_context(&context), index);
         }
         self.enqueue_for_round(from, context);
     }
@@ -146,9 +146,17 @@ impl Raft {
         while let Some(ReadBatch { index, reads, follower_requests }) = self.pop_confirmed_round() {
             self.reads.confirm(index, reads);
             for (to, context) in follower_requests {
-                self.send(to, Body::ReadIndexReady { context, index });
+                self.send_read_index(to, context, index);
             }
         }
+    }
+
+    /// Responds to a follower. Its reads also need the commit index, which would otherwise wait for the follower's disk.
+    fn send_read_index(&mut self, to: NodeId, context: Bytes, index: u64) {
+        if self.follower(to).is_some_and(|progress| progress.lacks_commit(index)) {
+            self.replicate(to, true);
+        }
+        self.send(to, Body::ReadIndexReady { context, index });
     }
 
     /// Sends a request to the leader, and a poll to the other voters if they are needed for a quorum.

@@ -113,9 +113,9 @@ impl<Q> PendingReads<Q> {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// Whether linearizable reads are waiting for the protocol.
-    pub fn has_unconfirmed_reads(&self) -> bool {
-        !self.reads.batches.is_empty()
+    /// The number of batches of linearizable reads that wait for the protocol.
+    pub fn unconfirmed_read_batches(&self) -> usize {
+        self.reads.batches.len()
     }
 
     pub(crate) fn on_queries(&mut self, queries: Vec<(RequestToken, M::Query)>, effects: &mut Effects<M>) {

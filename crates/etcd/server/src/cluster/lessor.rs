@@ -177,7 +177,7 @@ impl LeaseQueryForwarder {
         if batcher.is_idle()
             && let Ok(_guard) = self.lone_renewal.try_lock()
         {
-            let attempt = timeout(self.transport.shared.election_timeout, Box::pin(self.renew_batch(vec![id])));
+            let attempt = timeout(self.timeout, Box::pin(self.renew_batch(vec![id])));
             return attempt.await.ok()??.pop();
         }
         batcher.renew(id).await

@@ -278,6 +278,8 @@ impl ProtocolIo for ProtocolLoop {
                 self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             PeerEvent::Disconnected { peer, how } => {
+                // Polls would become failing POSTs, and the peer may return as another implementation.
+                self.protocol.consensus_mut().set_accepts_bound_reads(peer, false);
                 info!("peer-id" = %peer, ?how, "peer became inactive");
                 self.outputs.metrics.peer_disconnected(me, peer);
                 if how == LinkLoss::Refused {

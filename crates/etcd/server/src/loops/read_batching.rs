@@ -10,6 +10,8 @@ use std::time::Duration;
 /// Delay for each read that shared the previous request. Above 5,000 reads per second, the delay grows to its maximum.
 const DELAY_PER_READER: Duration = Duration::from_micros(200);
 const DELAY_MAX: Duration = Duration::from_millis(3);
+/// Number of requests in flight at which the delay is the maximum, so that an outage does not fill the protocol's queue.
+const BACKLOG_MIN: usize = 32;
 
 /// A request that several reads can share.
 pub(crate) trait SharedRequest {
@@ -41,10 +43,11 @@ impl<Request: SharedRequest> ReadBatching<Request> {
     }
 
     /// Moves the held requests to `requests` if they must start now.
-    pub(crate) fn release(&mut self, now: Instant, has_reads_in_flight: bool, requests: &mut Vec<Request>) {
-        if !self.held.is_empty() && (!has_reads_in_flight || self.deadline() <= now) {
+    pub(crate) fn release(&mut self, now: Instant, in_flight: usize, requests: &mut Vec<Request>) {
+        if !self.held.is_empty() && (in_flight == 0 || self.deadline() <= now) {
             let readers: u32 = self.held.iter().map(SharedRequest::readers).sum();
-            self.hold_until = now + (DELAY_PER_READER * readers).min(DELAY_MAX);
+            let delay = if in_flight < BACKLOG_MIN { DELAY_PER_READER * readers } else { DELAY_MAX };
+            self.hold_until = now + delay.min(DELAY_MAX);
             requests.append(&mut self.held);
         }
     }
@@ -64,16 +67,16 @@ mod tests {
     fn request_waits_for_the_previous_one_or_the_deadline() {
         let start = Instant::ZERO + Duration::from_secs(1);
         for (readers, delay) in [(1, DELAY_PER_READER), (100, DELAY_MAX)] {
-            for (now, has_reads_in_flight) in [(start, false), (start + delay, true)] {
+            for (now, in_flight) in [(start, 0), (start + delay, 1)] {
                 let mut batching = ReadBatching::<u32>::new();
                 let mut started = Vec::new();
                 for request in [readers, 2] {
                     batching.hold([request].into_iter());
-                    batching.release(start, !started.is_empty(), &mut started);
+                    batching.release(start, started.len(), &mut started);
                 }
                 assert_eq!((&started[..], batching.deadline()), (&[readers][..], start + delay));
 
-                batching.release(now, has_reads_in_flight, &mut started);
+                batching.release(now, in_flight, &mut started);
                 assert_eq!((&started[..], batching.deadline()), (&[readers, 2][..], Instant::NEVER));
             }
         }

@@ -233,7 +233,7 @@ impl ReplicaLoop {
 
     fn on_batch_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
         self.read_batching.hold(requests.extract_if(.., |request| matches!(request.operation, Operation::ReadIndex(_))));
-        self.read_batching.release(self.now, self.replica.has_unconfirmed_reads(), requests);
+        self.read_batching.release(self.now, self.replica.unconfirmed_read_batches(), requests);
         self.queue_writes(requests);
         self.on_requests(requests);
     }
@@ -389,6 +389,8 @@ impl ReplicaLoop {
                     self.pending.await_view(token, view);
                     writes.push((token, command, call));
                 }
+                // The keep-alive does not fail with this read.
+                Operation::Read(query @ Query::LeaseTtls(_)) => reads.push((register(RequestKindForMetrics::Member), query)),
                 Operation::Read(query) => reads.push((register(RequestKindForMetrics::Quorum), query)),
                 Operation::ReadIndex(request) => reads.push((register(RequestKindForMetrics::Quorum), request.start())),
                 Operation::Barrier => {

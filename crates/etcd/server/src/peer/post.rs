@@ -20,21 +20,27 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
 use tracing::debug;
 
 /// Maximum number of concurrent POSTs. This and the queue capacity match etcd.
 const WORKERS: usize = 4;
 const QUEUE_CAPACITY: usize = 64;
+/// Maximum number of queued messages for reads. Overlapping rounds can outpace the workers, and must leave room for appends.
+const READ_MESSAGES_MAX: usize = 2 * WORKERS;
 /// Soft limit on queued bytes. Below it, a message of any size is accepted, as in [`super::outbox`].
 const BYTES_MAX: usize = 16 << 20;
 /// Timeout for one POST.
 const POST_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// A message, with its permit if it serves a read.
+type QueuedMessage = (OutgoingMessage, Option<OwnedSemaphorePermit>);
+
 /// The queue of messages that are sent by POST while a peer has no stream.
 #[derive(Debug)]
 pub(crate) struct HttpPostQueue {
-    queue: mpsc::Sender<OutgoingMessage>,
+    queue: mpsc::Sender<QueuedMessage>,
+    read_permits: Arc<Semaphore>,
     queued_bytes: Arc<AtomicUsize>,
 }
 
@@ -52,7 +58,7 @@ impl HttpPostQueue {
                 queued_bytes.clone(),
             )));
         }
-        HttpPostQueue { queue, queued_bytes }
+        HttpPostQueue { queue, read_permits: Arc::new(Semaphore::new(READ_MESSAGES_MAX)), queued_bytes }
     }
 
     /// Queues a message. Returns false if the queue is full.
@@ -61,9 +67,12 @@ impl HttpPostQueue {
         if self.queued_bytes.load(Ordering::Relaxed) >= BYTES_MAX {
             return false;
         }
+        let permit = serves_read(&outgoing.message.body).then(|| self.read_permits.clone().try_acquire_owned());
+        let Ok(permit) = permit.transpose() else { return false };
+
         // Add the size first, because a worker may dequeue the message and subtract it immediately.
         self.queued_bytes.fetch_add(size, Ordering::Relaxed);
-        let queued = self.queue.try_send(outgoing).is_ok();
+        let queued = self.queue.try_send((outgoing, permit)).is_ok();
         if !queued {
             self.queued_bytes.fetch_sub(size, Ordering::Relaxed);
         }
@@ -71,15 +80,23 @@ impl HttpPostQueue {
     }
 }
 
+fn serves_read(body: &Body) -> bool {
+    match body {
+        Body::Heartbeat { context, .. } | Body::HeartbeatAck { context } => !context.is_empty(),
+        Body::ReadIndex { .. } | Body::ReadIndexReady { .. } => true,
+        _ => false,
+    }
+}
+
 async fn run_worker(
     shared: Arc<TransportState>,
     peer: NodeId,
     urls: Arc<UrlPicker>,
-    messages: Arc<Mutex<mpsc::Receiver<OutgoingMessage>>>,
+    messages: Arc<Mutex<mpsc::Receiver<QueuedMessage>>>,
     queued_bytes: Arc<AtomicUsize>,
 ) {
     loop {
-        let outgoing = messages.lock().await.recv().await;
+        let outgoing = messages.lock().await.recv().await.map(|(outgoing, _permit)| outgoing);
         let Some(outgoing) = outgoing else { return };
         queued_bytes.fetch_sub(super::outbox::estimated_size(&outgoing.message), Ordering::Relaxed);
         let Some((picked, url)) = urls.pick() else { return };

@@ -36,7 +36,8 @@ impl RemoteRenewer {
     pub(super) async fn renew(&self, leader: NodeId, ids: &[i64]) -> Result<Vec<i64>, BatchError> {
         let leader = self.transport.peer(leader).ok_or(BatchError::Failed)?;
         let started = Instant::now();
-        if started < *self.leader_confirms_until() {
+        let cannot_apply = self.transport.shared.own_condition().is_suspended;
+        if cannot_apply || started < *self.leader_confirms_until() {
             return self.renew_confirmed(&leader, ids).await;
         }
 
