@@ -161,4 +161,18 @@ mod tests {
         drop(call);
         assert!(late.collect().await.is_err());
     }
+
+    #[test]
+    fn read_rounds_leave_room_for_other_messages() {
+        let (queue, mut messages) = mpsc::channel(QUEUE_CAPACITY);
+        let posts =
+            HttpPostQueue { queue, read_permits: Arc::new(Semaphore::new(READ_MESSAGES_MAX)), queued_bytes: Arc::default() };
+        let push = |body| posts.push(raft::Message { term: 1, body }.into());
+        let push_round = || push(Body::Heartbeat { commit: 0, context: "round".into() });
+
+        assert_eq!((0..QUEUE_CAPACITY).filter(|_| push_round()).count(), READ_MESSAGES_MAX);
+        assert!(push(Body::TimeoutNow));
+        drop(messages.try_recv().unwrap());
+        assert!(push_round());
+    }
 }
