@@ -8,7 +8,7 @@ use consensus::{Input, NodeId, SmallMap};
 use core::time::Duration;
 
 /// Maximum cluster size: enough for every scenario, and small enough to display.
-pub(super) const MEMBERS_MAX: u64 = 9;
+pub(crate) const MEMBERS_MAX: u64 = 9;
 
 /// Creates and starts the members.
 pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {

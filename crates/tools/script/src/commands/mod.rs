@@ -19,6 +19,8 @@ mod suspect;
 mod time;
 mod transfer;
 
+pub(crate) use cluster::MEMBERS_MAX;
+
 use crate::args::Args;
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;

@@ -4,6 +4,9 @@ use crate::display::entries;
 use bytes::Bytes;
 use raft::{Body, Message};
 
+/// Size of the contexts that members generate.
+const CONTEXT_BYTES: usize = 16;
+
 /// The message's name, by which scripts select it.
 pub(super) fn name(body: &Body) -> &'static str {
     match body {
@@ -49,13 +52,22 @@ pub(super) fn describe(names: &mut ContextNames, message: &Message) -> String {
             format!(", {}", proposals.join(", "))
         }
         Body::ReadIndex { context } => names.round(context),
-        Body::ReadIndexReady { context, index } => format!("{}, read index {index}", names.round(context)),
+        Body::ReadIndexReady { context, index } => match polled_context(context) {
+            Some(polled) if *index == 0 => format!("{}, poll response", names.round(&polled)),
+            Some(polled) => format!("{}, poll response with read index {index}", names.round(&polled)),
+            None => format!("{}, read index {index}", names.round(context)),
+        },
         Body::TransferLeadership { to } => format!(", to {to}"),
         Body::TimeoutNow => String::new(),
     };
     let name = name(&message.body);
     // Some messages carry no term.
     if message.term == 0 { format!("{name}{details}") } else { format!("{name} term {}{details}", message.term) }
+}
+
+/// The request's context, if `context` belongs to a poll response. A request's own context can also end in `?`.
+fn polled_context(context: &Bytes) -> Option<Bytes> {
+    (context.get(CONTEXT_BYTES..)? == b"?").then(|| context.slice(..CONTEXT_BYTES))
 }
 
 /// Contexts, numbered in the order in which they were first printed: rounds 1, 2, …

@@ -6,11 +6,12 @@ mod settings;
 mod table;
 
 use crate::args::Args;
+use crate::commands::MEMBERS_MAX;
 use crate::members::ClusterMembership;
 use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
 use bytes::Bytes;
-use consensus::{Consensus as _, Instant, Output};
+use consensus::{Consensus as _, Instant, NodeId, Output};
 use core::time::Duration;
 use display::ContextNames;
 use raft::{Body, Joint, Message, Recovered};
@@ -62,6 +63,9 @@ impl Protocol for Raft {
         };
         let mut core = raft::Raft::new(settings.config_for(state.id, state.timer), recovered, state.id.0, state.now);
         Raft::resume(&mut core, state.members);
+        for peer in (1..=MEMBERS_MAX).map(NodeId) {
+            core.set_accepts_bound_reads(peer, settings.bound_reads());
+        }
         if let Some(bound) = log.lost {
             core.recover_lost_entries(bound);
         }

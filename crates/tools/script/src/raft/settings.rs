@@ -10,11 +10,12 @@ use std::error::Error;
 #[derive(Clone)]
 pub struct Settings {
     config: Config,
+    bound_reads: bool,
 }
 
 impl Default for Settings {
     fn default() -> Settings {
-        Settings { config: Config::new(NodeId(0)) }
+        Settings { config: Config::new(NodeId(0)), bound_reads: false }
     }
 }
 
@@ -30,6 +31,7 @@ impl Settings {
             "lease" => config.vote_lease = args::switch(value)?,
             "early" => config.early_election = args::switch(value)?,
             "leasereads" => config.lease_reads = args::switch(value)?,
+            "boundreads" => self.bound_reads = args::switch(value)?,
             "inflight" => config.inflight_messages_max = args::number(value)?,
             "bytes" => config.message_bytes_max = args::number(value)?,
             "cache" => config.cache_bytes_max = args::number(value)?,
@@ -45,6 +47,11 @@ impl Settings {
     /// Whether the leader serves lease-based reads.
     pub(super) fn lease_reads(&self) -> bool {
         self.config.lease_reads
+    }
+
+    /// Whether ReadIndex requests may carry a term.
+    pub(super) fn bound_reads(&self) -> bool {
+        self.bound_reads
     }
 
     /// Returns the configuration of member `id`, with a fixed election timer.
