@@ -327,6 +327,22 @@ fn leader_stall_extends_lease() {
 }
 
 #[test]
+fn leader_stall_does_not_revive_lease_with_proposed_expiry() {
+    let mut cluster = Cluster::new();
+    cluster.commit_all();
+    cluster.propose(Command::LeaseGrant(LeaseGrantRequest { id: 1, ttl: 10 }));
+    cluster.commit_all();
+    cluster.advance(Duration::from_secs(11), false);
+    assert_eq!(cluster.log.last().unwrap().command, Some(Command::LeaseRevoke { id: 1 }));
+
+    // The stall moves the expiry time into the future, but the revocation will still commit.
+    cluster.machines[cluster.leader].stalled(Duration::from_secs(8));
+    assert_eq!(cluster.renew(1), Some(Renewal::Expired));
+    cluster.commit_all();
+    assert_eq!(cluster.renew(1), None);
+}
+
+#[test]
 fn renewal_clears_checkpoint_before_responding() {
     let mut cluster = Cluster::new();
     cluster.commit_all();
