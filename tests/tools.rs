@@ -1,5 +1,6 @@
 //! Tests of the command line, `dev`, `lab`, `check` and `why`.
 
+pub mod bench_latency;
 pub mod browser;
 pub mod check;
 pub mod command_line;

@@ -2,10 +2,15 @@
 
 pub mod etcd;
 pub(crate) mod hosts;
+pub mod latency;
 
 use clap::{Args, Subcommand, ValueEnum};
 use etcd_client::{OutputArgs, UserArgs};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
+
+/// Valid values of `--round-trip`. The maximum is a fifth of etcd's default election timeout.
+const ROUND_TRIP_MS: RangeInclusive<u64> = 1..=200;
 
 #[derive(Subcommand)]
 pub enum BenchCommand {
@@ -60,6 +65,9 @@ pub struct ZooKeeperBenchArgs {
     /// Number of servers to start
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) members: u16,
+    /// Round-trip time to add between the servers, in milliseconds [default: none]
+    #[arg(long, value_name = "MS", conflicts_with = "servers", value_parser = clap::value_parser!(u64).range(ROUND_TRIP_MS))]
+    pub(crate) round_trip: Option<u64>,
     /// Number of threads of each Quorate server [default: the server's default]
     #[arg(long, conflicts_with = "servers", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) threads: Option<u16>,

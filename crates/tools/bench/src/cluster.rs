@@ -1,6 +1,7 @@
 //! A local etcd cluster with a temporary directory. Its processes exit with this one.
 
 use super::member::{Member, peer};
+use crate::delay::DelayProxies;
 use crate::layout::{ClusterLayout, MemberLayout};
 use cli::processes::{current_executable, etcd_flags};
 use dev::certificates::CertificateDir;
@@ -21,6 +22,7 @@ pub(super) struct LocalEtcdCluster {
     members: Vec<Member>,
     endpoints: Vec<Endpoint>,
     work_dir: PathBuf,
+    _proxies: DelayProxies,
 }
 
 impl LocalEtcdCluster {
@@ -30,7 +32,7 @@ impl LocalEtcdCluster {
         layout: ClusterLayout,
         extra_flags: &[String],
     ) -> Result<LocalEtcdCluster, String> {
-        let ClusterLayout { dir: work_dir, members, client_tls, peer_tls } = layout;
+        let ClusterLayout { dir: work_dir, members, client_tls, peer_tls, proxies } = layout;
         let certificates = CertificateDir::of(&work_dir);
         let mut tls_flags = certificates.member_flags();
         tls_flags.retain(|flag| if flag.starts_with("--peer-") { peer_tls } else { client_tls });
@@ -41,7 +43,8 @@ impl LocalEtcdCluster {
         let members = members.iter().zip(1..).map(|(member, number)| {
             let (name, peer) = (format!("m{number}"), peer_url(member));
             let client = url(client_tls, &member.client_ip.to_string(), member.client_port);
-            let listen = if member.namespace.is_some() { url(peer_tls, "0.0.0.0", member.peer_port) } else { peer.clone() };
+            let listen_host = if member.namespace.is_some() { "0.0.0.0" } else { &member.peer_host };
+            let listen = url(peer_tls, listen_host, member.peer_listen_port);
             let mut flags = etcd_flags(&work_dir, &name, [&client, &client], [&listen, &peer]);
             flags.push(format!("--initial-cluster={}", initial.join(",")));
             flags.push(format!("--initial-cluster-token={}", work_dir.display()));
@@ -53,7 +56,7 @@ impl LocalEtcdCluster {
         let urls: Vec<String> = members.iter().map(|member| member.client.clone()).collect();
         let tls_args = if client_tls { certificates.files().into() } else { TlsArgs::default() };
         let endpoints = Endpoint::parse_all(&urls, &tls_args)?;
-        let mut cluster = LocalEtcdCluster { members, endpoints, work_dir: work_dir.clone() };
+        let mut cluster = LocalEtcdCluster { members, endpoints, work_dir: work_dir.clone(), _proxies: proxies };
         for index in 0..urls.len() {
             cluster.spawn(index)?;
         }

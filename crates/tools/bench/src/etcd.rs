@@ -2,8 +2,8 @@
 
 mod fill;
 mod idle;
-mod kubernetes;
-mod lease;
+pub(crate) mod kubernetes;
+pub(crate) mod lease;
 mod lists;
 mod replace;
 mod requests;

@@ -1,5 +1,6 @@
 //! The addresses, network namespaces and directory of a benchmark cluster.
 
+use crate::delay::DelayProxies;
 use cli::processes::free_ports;
 use dev::certificates::CertificateDir;
 use std::fs::{self, DirBuilder};
@@ -7,6 +8,7 @@ use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 pub(crate) struct ClusterLayout {
     /// Holds the members' data, logs and certificates.
@@ -14,6 +16,7 @@ pub(crate) struct ClusterLayout {
     pub(crate) members: Vec<MemberLayout>,
     pub(crate) client_tls: bool,
     pub(crate) peer_tls: bool,
+    pub(crate) proxies: DelayProxies,
 }
 
 pub(crate) struct MemberLayout {
@@ -24,6 +27,8 @@ pub(crate) struct MemberLayout {
     /// The name or address that peers connect to.
     pub(crate) peer_host: String,
     pub(crate) peer_port: u16,
+    /// Differs from `peer_port` if peers connect through a delaying proxy.
+    pub(crate) peer_listen_port: u16,
     /// ZooKeeper only.
     pub(crate) election_port: u16,
     /// The file of the member's network namespace. With one, the member listens for peers on all addresses.
@@ -31,6 +36,27 @@ pub(crate) struct MemberLayout {
 }
 
 impl ClusterLayout {
+    /// Like [`ClusterLayout::loopback`], with an optional delay on the peer ports. ZooKeeper's election ports have no delay.
+    pub(crate) async fn delayed(
+        count: u16,
+        parent_dir: Option<&Path>,
+        tls: bool,
+        round_trip_ms: Option<u64>,
+    ) -> Result<ClusterLayout, String> {
+        if round_trip_ms.is_some() && count < 2 {
+            return Err("--round-trip delays only the traffic between members; omit it, or use --members 2 or more".to_owned());
+        }
+
+        let mut layout = ClusterLayout::loopback(count, parent_dir, tls)?;
+        if let Some(round_trip) = round_trip_ms.map(Duration::from_millis) {
+            for member in &mut layout.members {
+                let port = layout.proxies.add(member.peer_listen_port, round_trip).await;
+                member.peer_port = port.map_err(|error| format!("cannot start a delaying proxy: {error}"))?;
+            }
+        }
+        Ok(layout)
+    }
+
     /// Places `count` members on free loopback ports. With `tls`, all connections use mutual TLS.
     pub(crate) fn loopback(count: u16, parent_dir: Option<&Path>, tls: bool) -> Result<ClusterLayout, String> {
         let ports = free_ports(4 * usize::from(count)).map_err(|error| format!("cannot find enough free ports: {error}"))?;
@@ -40,6 +66,7 @@ impl ClusterLayout {
             secure_client_port: ports[1],
             peer_host: Ipv4Addr::LOCALHOST.to_string(),
             peer_port: ports[2],
+            peer_listen_port: ports[2],
             election_port: ports[3],
             namespace: None,
         });
@@ -47,7 +74,7 @@ impl ClusterLayout {
         if tls {
             CertificateDir::of(&dir).prepare()?;
         }
-        Ok(ClusterLayout { dir, members: members.collect(), client_tls: tls, peer_tls: tls })
+        Ok(ClusterLayout { dir, members: members.collect(), client_tls: tls, peer_tls: tls, proxies: DelayProxies::default() })
     }
 }
 

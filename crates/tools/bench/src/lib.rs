@@ -8,10 +8,12 @@ extern crate cli;
 pub mod args;
 mod cluster;
 mod creates;
+mod delay;
 mod etcd;
 mod failover;
 mod failover_report;
 mod hosts;
+mod latency;
 mod layout;
 mod load;
 mod load_result;
@@ -47,6 +49,11 @@ pub fn zookeeper(options: &args::ZooKeeperBenchArgs) -> ExitCode {
 /// Runs an etcd workload and reports the results.
 pub fn etcd(workload: &args::etcd::WorkloadCommand) -> ExitCode {
     report(etcd::measure(workload))
+}
+
+/// Reports the latency of each operation with a delay between the members.
+pub fn latency(options: &args::latency::LatencyArgs) -> ExitCode {
+    report(latency::measure(options))
 }
 
 /// Runs a benchmark and prints its report or error.

@@ -18,8 +18,8 @@ use std::cell::Cell;
 use zookeeper_client::{ZkTlsArgs, ZkUserArgs};
 
 /// `tickTime` and `syncLimit` for locally started servers, from ZooKeeper's sample configuration.
-const TICK_TIME_MS: u64 = 2000;
-const SYNC_LIMIT: u64 = 5;
+pub(crate) const TICK_TIME_MS: u64 = 2000;
+pub(crate) const SYNC_LIMIT: u64 = 5;
 /// Minimum number of requests in flight during the warm-up, over all connections.
 const WARM_UP_IN_FLIGHT: u32 = 1000;
 
@@ -45,7 +45,7 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
         return Err(USER_NEEDS_ENDPOINTS.to_owned());
     }
     let program = program(options.peer, options.binary.as_deref())?;
-    let layout = ClusterLayout::loopback(options.members, options.dir.as_deref(), options.tls)?;
+    let layout = ClusterLayout::delayed(options.members, options.dir.as_deref(), options.tls, options.round_trip).await?;
     let threads = options.threads.map(|threads| format!("threads={threads}"));
     let ensemble = Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, threads.as_deref().as_slice()).await?;
     let (servers, tls) = ensemble.bench_endpoints();

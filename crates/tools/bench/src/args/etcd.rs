@@ -1,5 +1,6 @@
 //! The arguments of `quorate bench etcd`.
 
+use super::ROUND_TRIP_MS;
 use clap::{Args, Subcommand, ValueEnum};
 use etcd_client::{OutputArgs, TlsArgs, UserArgs};
 use std::path::PathBuf;
@@ -68,6 +69,9 @@ pub struct ServerArgs {
     /// Number of members to start [default: 3; 1 for memory and startup]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) members: Option<u16>,
+    /// Round-trip time to add between the members, in milliseconds [default: none]
+    #[arg(long, value_name = "MS", conflicts_with = "endpoints", value_parser = clap::value_parser!(u64).range(ROUND_TRIP_MS))]
+    pub(crate) round_trip: Option<u64>,
     /// Number of threads of each Quorate member [default: the member's default]
     #[arg(long, conflicts_with = "endpoints", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) threads: Option<u16>,

@@ -25,6 +25,7 @@ use etcd_wire::pb::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp,
     TxnRequest, WatchCreateRequest,
 };
+use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -64,38 +65,22 @@ pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> 
     Ok(format!("{} requests by {clients} clients of {apiservers} apiservers, on {objects} objects\n\n{text}", result.requests()))
 }
 
+/// Returns the clients of a single apiserver that never compacts.
+pub(crate) async fn start_apiserver(connection: &Connection, clients: u32, objects: u32) -> Result<Vec<Controller>, String> {
+    start_controllers(std::slice::from_ref(connection), clients, objects, &Rc::new(SharedLoadState::new())).await
+}
+
 /// Also returns the number of compactions.
 async fn run(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult, u64), String> {
     let connections = connect_all(&servers.members, options.apiservers as usize).await?;
     let shared = Rc::new(SharedLoadState {
-        value: vec![b'x'; 30 << 10].into(),
         // Never compact the history of an external cluster.
         compaction: servers.cluster.is_some().then(|| CompactionInterval::of(options)),
         rate: options.rate,
-        ..SharedLoadState::default()
+        ..SharedLoadState::new()
     });
-    let mut controllers = Vec::new();
-    for index in 0..options.clients {
-        let objects = (index..options.objects).step_by(options.clients as usize).map(Object::new).collect();
-        let connection = connections[index as usize % connections.len()].clone();
-        let kv = keys::client(&connection).max_decoding_message_size(usize::MAX);
-        let mut controller = Controller { connection, kv, objects, next: 0, shared: shared.clone() };
-        controller.create_all().await.map_err(|status| format!("cannot create the objects: {}", status.message()))?;
-        controllers.push(controller);
-    }
-    shared.changes.set(0);
-    for connection in &connections {
-        let watch = |kind| {
-            let (key, range_end) = range(kind);
-            WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() }
-        };
-        let (mut stream, shared) = (ClientWatchStream::with_watchers(connection, KINDS.map(watch).into()).await?, shared.clone());
-        tokio::task::spawn_local(async move {
-            while let Ok(Some(response)) = stream.next().await {
-                shared.events_received.update(|events_received| events_received + response.events.len() as u64);
-            }
-        });
-    }
+    let controllers = start_controllers(&connections, options.clients, options.objects, &shared).await?;
+
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
     let stats = drive(controllers, options.total, progress_callback(&bar)).await?;
@@ -116,6 +101,40 @@ async fn run(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult,
         }
     }
     Ok((result, shared.compactions.get()))
+}
+
+/// Creates the objects, and watches them on each connection in a local task.
+async fn start_controllers(
+    connections: &[Connection],
+    clients: u32,
+    objects: u32,
+    shared: &Rc<SharedLoadState>,
+) -> Result<Vec<Controller>, String> {
+    let mut controllers = Vec::new();
+    for index in 0..clients {
+        let objects = (index..objects).step_by(clients as usize).map(Object::new).collect();
+        let connection = connections[index as usize % connections.len()].clone();
+        let kv = keys::client(&connection).max_decoding_message_size(usize::MAX);
+        controllers.push(Controller { connection, kv, objects, next: 0, shared: shared.clone() });
+    }
+
+    let created = try_join_all(controllers.iter_mut().map(Controller::create_all)).await;
+    created.map_err(|status| format!("cannot create the objects: {}", status.message()))?;
+    shared.changes.set(0);
+
+    for connection in connections {
+        let watch = |kind| {
+            let (key, range_end) = range(kind);
+            WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() }
+        };
+        let (mut stream, shared) = (ClientWatchStream::with_watchers(connection, KINDS.map(watch).into()).await?, shared.clone());
+        tokio::task::spawn_local(async move {
+            while let Ok(Some(response)) = stream.next().await {
+                shared.events_received.update(|events_received| events_received + response.events.len() as u64);
+            }
+        });
+    }
+    Ok(controllers)
 }
 
 /// How often the history is compacted.
@@ -162,6 +181,10 @@ struct SharedLoadState {
 }
 
 impl SharedLoadState {
+    fn new() -> SharedLoadState {
+        SharedLoadState { value: vec![b'x'; 30 << 10].into(), ..SharedLoadState::default() }
+    }
+
     fn started_at(&self) -> Instant {
         *self.started_at.get_or_init(Instant::now)
     }
@@ -195,7 +218,7 @@ impl Object {
 }
 
 /// An apiserver client that is the only writer of its objects.
-struct Controller {
+pub(crate) struct Controller {
     connection: Connection,
     kv: KvClient<Connection>,
     objects: Vec<Object>,

@@ -102,7 +102,7 @@ async fn verify_lease_count(connection: &Connection, granted: usize) -> Result<(
     }
 }
 
-fn client(connection: &Connection) -> LeaseClient<Connection> {
+pub(crate) fn client(connection: &Connection) -> LeaseClient<Connection> {
     LeaseClient::with_origin(connection.clone(), connection.origin()).max_decoding_message_size(usize::MAX)
 }
 
@@ -119,14 +119,14 @@ impl LoadClient for GrantClient {
     }
 }
 
-struct KeepAliveClient {
+pub(crate) struct KeepAliveClient {
     requests: mpsc::Sender<LeaseKeepAliveRequest>,
     responses: Streaming<LeaseKeepAliveResponse>,
     leases: Rc<[i64]>,
 }
 
 impl KeepAliveClient {
-    async fn open(mut client: LeaseClient<Connection>, leases: Rc<[i64]>) -> Result<KeepAliveClient, Status> {
+    pub(crate) async fn open(mut client: LeaseClient<Connection>, leases: Rc<[i64]>) -> Result<KeepAliveClient, Status> {
         let (requests, receiver) = mpsc::channel(1);
         // A member may send nothing on a stream until the first request.
         let first = LeaseKeepAliveRequest { id: leases.first().copied().unwrap_or(0) };

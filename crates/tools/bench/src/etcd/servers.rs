@@ -38,7 +38,7 @@ impl Servers {
             let threads = options.threads.map(|threads| format!("--threads={threads}"));
             let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).chain(threads).collect();
             let count = options.members.unwrap_or(count);
-            let layout = ClusterLayout::loopback(count, options.dir.as_deref(), options.tls)?;
+            let layout = ClusterLayout::delayed(count, options.dir.as_deref(), options.tls, options.round_trip).await?;
             let cluster = LocalEtcdCluster::start(program, layout, &flags).await?;
             // The results of a single client must not depend on which member won the election.
             let mut endpoints = cluster.endpoints();

@@ -85,10 +85,17 @@ impl Network {
             secure_client_port: 0,
             peer_host: host.name(),
             peer_port: PEER_PORT,
+            peer_listen_port: PEER_PORT,
             election_port: ELECTION_PORT,
             namespace: Some(namespaces::path(&self.dir, &host.name())),
         });
-        Ok(ClusterLayout { dir: self.dir.clone(), members: members.collect(), client_tls: false, peer_tls })
+        Ok(ClusterLayout {
+            dir: self.dir.clone(),
+            members: members.collect(),
+            client_tls: false,
+            peer_tls,
+            proxies: Default::default(),
+        })
     }
 
     /// The source and destination addresses of the links that match `filter`.

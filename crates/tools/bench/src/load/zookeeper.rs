@@ -106,14 +106,19 @@ impl ClientWorkload {
     }
 }
 
-/// Builds a create operation with an open ACL.
+/// Builds the operation that creates a persistent node.
 pub(crate) fn create(path: String, value: &Bytes) -> WriteOp {
+    create_with_mode(path, value, CreateMode::Persistent { sequential: false })
+}
+
+/// Builds a create operation with an open ACL.
+pub(crate) fn create_with_mode(path: String, value: &Bytes, mode: CreateMode) -> WriteOp {
     let anyone = Id { scheme: "world".to_owned(), id: "anyone".to_owned() };
     WriteOp::Create {
         path,
         data: Some(value.clone()),
         acl: vec![Acl { permissions: Permissions::ALL, id: anyone }],
-        mode: CreateMode::Persistent { sequential: false },
+        mode,
         op: opcode::CREATE,
     }
 }

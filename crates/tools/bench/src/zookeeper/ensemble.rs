@@ -2,6 +2,7 @@
 
 use super::super::member::{Member, peer};
 use crate::args::ZooKeeperServerKind;
+use crate::delay::DelayProxies;
 use crate::layout::ClusterLayout;
 use cli::processes::current_executable;
 use dev::certificates::CertificateDir;
@@ -22,6 +23,7 @@ pub(crate) struct Ensemble {
     /// Secure client addresses and TLS settings, if TLS is enabled.
     secure: Option<(Vec<String>, ZkTlsArgs)>,
     dir: PathBuf,
+    _proxies: DelayProxies,
 }
 
 impl Ensemble {
@@ -40,10 +42,7 @@ impl Ensemble {
             if layout.client_tls || layout.peer_tls { certificates.zoo_cfg().map_err(write_error)? } else { String::new() };
         let is_for_peers = |line: &str| line.starts_with("ssl.quorum.") || line.starts_with("sslQuorum");
         let tls_lines = tls_config.lines().filter(|line| if is_for_peers(line) { layout.peer_tls } else { layout.client_tls });
-        let mut shared: String = tls_lines.chain(extra_lines.iter().copied()).flat_map(|line| [line, "\n"]).collect();
-        for (member, id) in layout.members.iter().zip(1..) {
-            shared += &format!("server.{id}={}:{}:{}\n", member.peer_host, member.peer_port, member.election_port);
-        }
+        let shared: String = tls_lines.chain(extra_lines.iter().copied()).flat_map(|line| [line, "\n"]).collect();
         let mut members = Vec::new();
         for (i, member) in layout.members.iter().enumerate() {
             let (name, data) = (format!("z{}", i + 1), dir.join(format!("z{}", i + 1)));
@@ -54,6 +53,11 @@ impl Ensemble {
                  maxClientCnxns=0\nadmin.enableServer=false\n4lw.commands.whitelist=*\n{shared}",
                 data.display(),
             );
+            for (server, id) in layout.members.iter().zip(1..) {
+                // A server listens on the port in its own line.
+                let peer_port = if id == i + 1 { server.peer_listen_port } else { server.peer_port };
+                text += &format!("server.{id}={}:{peer_port}:{}\n", server.peer_host, server.election_port);
+            }
             if layout.client_tls {
                 text += &format!("secureClientPort={}\nsecureClientPortAddress={ip}\n", member.secure_client_port);
             }
@@ -72,7 +76,7 @@ impl Ensemble {
         let secure_addresses =
             layout.members.iter().map(|member| format!("{}:{}", member.client_ip, member.secure_client_port)).collect();
         let secure = layout.client_tls.then(|| (secure_addresses, ZkTlsArgs::from_dev_files(certificates.files())));
-        let mut ensemble = Ensemble { members, secure, dir };
+        let mut ensemble = Ensemble { members, secure, dir, _proxies: layout.proxies };
         for index in 0..layout.members.len() {
             ensemble.spawn(index)?;
         }

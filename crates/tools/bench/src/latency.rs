@@ -1,0 +1,133 @@
+//! `quorate bench latency`: the latency of each operation at the leader and at a follower, with a delay between the members.
+//!
+//! One cluster runs at a time, and is mostly idle, so that round trips and syncs decide the results.
+
+mod etcd;
+mod report;
+mod sampler;
+mod zookeeper;
+
+use crate::args::latency::LatencyArgs;
+use crate::args::{FailoverServerKind, ZooKeeperServerKind, value_name};
+use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
+use crate::delay;
+use crate::layout::ClusterLayout;
+use crate::target::FailoverTestCluster;
+use crate::zookeeper::{Ensemble, SYNC_LIMIT, TICK_TIME_MS, program};
+use report::{Report, Role, Topology};
+use sampler::Sampler;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Time for new members to open all their connections and to learn each other's versions.
+const SETTLE_TIME: Duration = Duration::from_secs(2);
+/// Number of round trips that measure the proxy itself, per topology and round.
+const PROBES: usize = 15;
+const VALUE: &[u8] = &[b'x'; 256];
+
+pub(super) async fn measure(options: &LatencyArgs) -> Result<String, String> {
+    validate(options)?;
+    let programs = options.peer.iter().map(|&server| Program::find(server, options)).collect::<Result<Vec<_>, _>>()?;
+    let with_members = |&round_trip_ms| options.members.iter().map(move |&members| Topology { round_trip_ms, members });
+    let topologies: BTreeSet<Topology> = options.round_trip.iter().flat_map(with_members).collect();
+
+    let mut report = Report::default();
+    for round in 1..=options.rounds {
+        for &topology in &topologies {
+            let probes = delay::probe(topology.round_trip(), PROBES).await;
+            report.add_probes(topology, probes.map_err(|error| format!("cannot measure the delaying proxy: {error}"))?);
+
+            for (&server, program) in options.peer.iter().zip(&programs) {
+                let name = format!("{}, {topology}", value_name(&server));
+                eprintln!("round {round} of {}: {name}", options.rounds);
+
+                let layout =
+                    ClusterLayout::delayed(topology.members, options.dir.as_deref(), false, Some(topology.round_trip_ms));
+                let cluster = program.start(layout.await?).await?;
+                let result = measure_cluster(&cluster, server, topology, options, &mut report).await;
+                cluster.shutdown().await;
+                result.map_err(|error| format!("{name}: {error}"))?;
+            }
+        }
+    }
+    Ok(if options.output.is_json() { report.json() } else { report.markdown() })
+}
+
+fn validate(options: &LatencyArgs) -> Result<(), String> {
+    if options.seconds.is_zero() {
+        return Err("invalid --seconds 0: expected a positive duration, such as 1.5".to_owned());
+    }
+    if options.binary.is_some() && !options.peer.iter().any(|server| server.is_quorate()) {
+        return Err("--binary applies only to Quorate; add quorate to --peer, or use --go-binary for Go etcd".to_owned());
+    }
+    if options.go_binary.is_some() && !options.peer.contains(&FailoverServerKind::Etcd) {
+        return Err("--go-binary applies only to Go etcd; omit it, or add go to --peer".to_owned());
+    }
+    for (flag, path) in [("--binary", &options.binary), ("--go-binary", &options.go_binary)] {
+        if let Some(path) = path.as_ref().filter(|path| !path.is_file()) {
+            return Err(format!("invalid {flag} {}: expected the path of an executable file", path.display()));
+        }
+    }
+    Ok(())
+}
+
+async fn measure_cluster(
+    cluster: &FailoverTestCluster,
+    server: FailoverServerKind,
+    topology: Topology,
+    options: &LatencyArgs,
+    report: &mut Report,
+) -> Result<(), String> {
+    let addresses = cluster.client_addresses();
+    if server == FailoverServerKind::Zookeeper {
+        zookeeper::warm_up(&addresses).await.map_err(|error| format!("the warm-up failed: {error}"))?;
+    }
+    tokio::time::sleep(SETTLE_TIME).await;
+
+    let sampler = Sampler { clients: options.clients, duration: options.seconds, round_trip: topology.round_trip() };
+    let leader = cluster.wait_healthy().await?;
+    for (role, member) in [(Role::Leader, leader), (Role::Follower, (leader + 1) % addresses.len())] {
+        let results = match cluster {
+            FailoverTestCluster::Etcd(cluster) => etcd::measure(&cluster.endpoints()[member], &sampler).await,
+            FailoverTestCluster::ZooKeeper(_) => zookeeper::measure(&addresses[member], &sampler).await,
+        };
+        if cluster.wait_healthy().await? != leader {
+            return Err("the leader changed during the measurement; repeat it on an idle machine".to_owned());
+        }
+        for (operation, samples) in results.map_err(|error| format!("at the {}: {error}", role.name()))? {
+            report.add(operation, role, topology, server.is_quorate(), samples);
+        }
+    }
+    Ok(())
+}
+
+/// An installed server.
+#[derive(Clone)]
+enum Program {
+    Etcd(EtcdServerProgram),
+    ZooKeeper((PathBuf, Vec<String>)),
+}
+
+impl Program {
+    fn find(server: FailoverServerKind, options: &LatencyArgs) -> Result<Program, String> {
+        let binary = options.binary.as_deref();
+        match server {
+            FailoverServerKind::Quorate => Ok(Program::Etcd(EtcdServerProgram::quorate(binary))),
+            FailoverServerKind::Etcd => EtcdServerProgram::go(options.go_binary.as_deref()).map(Program::Etcd).map_err(|_| {
+                "Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with --go-binary".to_owned()
+            }),
+            FailoverServerKind::QuorateZookeeper => program(ZooKeeperServerKind::Quorate, binary).map(Program::ZooKeeper),
+            FailoverServerKind::Zookeeper => program(ZooKeeperServerKind::Java, None).map(Program::ZooKeeper),
+        }
+    }
+
+    async fn start(&self, layout: ClusterLayout) -> Result<FailoverTestCluster, String> {
+        match self.clone() {
+            Program::Etcd(program) => LocalEtcdCluster::start(program, layout, &[]).await.map(FailoverTestCluster::Etcd),
+            Program::ZooKeeper(program) => {
+                Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, &[]).await.map(FailoverTestCluster::ZooKeeper)
+            }
+        }
+    }
+}
