@@ -23,6 +23,8 @@ pub enum BenchCommand {
         #[command(subcommand)]
         load: etcd::WorkloadCommand,
     },
+    /// Measure the latency at the leader and at a follower, with a delay between members
+    Latency(latency::LatencyArgs),
 }
 
 /// The request mix of a ZooKeeper benchmark.
