@@ -144,6 +144,9 @@ impl Simulation {
     fn step(&mut self, number: u64, input: Input<Message>) {
         let raft = self.cluster.raft(number);
         let (applied, committed) = (raft.applied(), raft.commit_index());
+        if let Input::Connected { peer, .. } = input {
+            self.cluster.member(number).raft.set_accepts_bound_reads(peer, self.rng.one_in(3, 4));
+        }
         self.cluster.step(number, input);
         if self.changes {
             Checker::check_commit(&self.cluster, number, applied, committed);

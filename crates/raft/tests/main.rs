@@ -10,8 +10,10 @@ mod hostile;
 mod noise;
 mod paper;
 mod reads;
+mod split_votes;
 mod support;
 #[path = "../examples/three_members.rs"]
 mod three_members;
+mod unconfirmed_reads;
 mod votes;
 mod witness;

@@ -3,6 +3,7 @@
 //! Terms and indexes are either close to the member's own or extreme. The test checks no cluster-level behavior, only that the
 //! member's invariants hold after every step ([`raft::Raft::check`]) and that its writes are valid for its disk.
 
+use crate::reads::poll_response;
 use crate::support::{Disk, Out, SingleMember, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
@@ -163,6 +164,7 @@ impl Member {
             },
             12 => Body::Propose { proposals: Vec::new() },
             13 if self.rng.one_in(1, 2) => Body::ReadIndex { context },
+            13 if self.rng.one_in(1, 2) => poll_response(&context, self.number(committed)),
             13 => Body::ReadIndexReady { context, index: self.number(committed) },
             14 => Body::TransferLeadership { to: id(self.number(2)) },
             _ => Body::TimeoutNow,
@@ -180,6 +182,9 @@ impl Member {
             4..=7 => self.sync(),
             8..=11 => self.complete_next(),
             12 => {
+                for peer in self.configuration.members() {
+                    self.single.raft.set_accepts_bound_reads(peer, self.rng.one_in(3, 4));
+                }
                 self.reads += 1;
                 self.step(Input::Read { id: ReadId(self.reads) });
             }

@@ -3,7 +3,8 @@
 use crate::support::{Cluster, Disk, Out, SingleMember, at, id, millis};
 use bytes::Bytes;
 use consensus::{Configuration, Consensus as _, DropReason, Dropped, Input, NodeId, Output, Position, ReadId, Role};
-use raft::{Body, Config};
+use raft::{Body, Config, Raft};
+use std::time::Duration;
 
 fn elected(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
     let mut config = Config::new(id(1));
@@ -15,7 +16,7 @@ fn elected(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
 }
 
 /// Returns a leader that has committed and applied its no-op entry.
-fn established(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
+pub(crate) fn established(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
     let mut leader = elected(members, configure);
     for follower in 2..=members {
         leader.receive(follower, 1, Body::Appended { upto: 1 });
@@ -24,7 +25,34 @@ fn established(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
     leader
 }
 
-fn contexts(member: &SingleMember) -> Vec<(u64, Bytes)> {
+/// Returns a follower of member 2 in term 1 that has applied one entry. All its peers accept bound reads.
+pub(crate) fn bound_follower(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
+    let mut config = Config::new(id(1));
+    configure(&mut config);
+    let disk = Disk { applied: at(1, 1), ..Disk::with_terms(&[1]) };
+    let mut follower = SingleMember::new(config, disk.recovered(Configuration::of((1..=members).map(NodeId))));
+    accept_bound_reads(&mut follower.raft);
+    follower.receive(2, 1, Body::Heartbeat { commit: 1, context: Bytes::new() });
+    follower
+}
+
+pub(crate) fn accept_bound_reads(raft: &mut Raft) {
+    for peer in raft.configuration().voters.clone() {
+        raft.set_accepts_bound_reads(peer, true);
+    }
+}
+
+pub(crate) fn poll_response(context: &[u8], index: u64) -> Body {
+    Body::ReadIndexReady { context: [context, b"?"].concat().into(), index }
+}
+
+/// The recipient and term of each ReadIndex request.
+fn request_terms(member: &SingleMember) -> Vec<(u64, u64)> {
+    let requests = member.sent().into_iter().filter(|(_, _, body)| matches!(body, Body::ReadIndex { .. }));
+    requests.map(|(to, term, _)| (to, term)).collect()
+}
+
+pub(crate) fn contexts(member: &SingleMember) -> Vec<(u64, Bytes)> {
     let context = |(to, _, body)| match body {
         Body::Heartbeat { context, .. } | Body::ReadIndex { context } => Some((to, context)),
         _ => None,
@@ -32,11 +60,11 @@ fn contexts(member: &SingleMember) -> Vec<(u64, Bytes)> {
     member.sent().into_iter().filter_map(context).collect()
 }
 
-fn ready(out: &[Out]) -> Vec<u64> {
+pub(crate) fn ready(out: &[Out]) -> Vec<u64> {
     out.iter().filter_map(|out| if let Output::ReadReady { id } = out { Some(id.0) } else { None }).collect()
 }
 
-fn read(member: &mut SingleMember, id: u64) -> Vec<u64> {
+pub(crate) fn read(member: &mut SingleMember, id: u64) -> Vec<u64> {
     ready(member.step(Input::Read { id: ReadId(id) }))
 }
 
@@ -97,11 +125,16 @@ fn follower_retries_read_index() {
     let first = contexts(&follower);
     assert_eq!((first.len(), first[0].0), (1, 2));
     read(&mut follower, 2);
-    assert_eq!(contexts(&follower), [], "only one request is in flight");
-    // Without a response, the follower retries.
-    follower.now = follower.raft.deadline();
-    follower.step(Input::Timeout);
-    assert_eq!(contexts(&follower), first);
+    assert_eq!(contexts(&follower), [], "the pacer delays the second request");
+    follower.time_out();
+    let second = contexts(&follower);
+    assert!(second.len() == 1 && second != first);
+
+    // Without a response, the follower retries the newest request, which covers both reads.
+    let sent_at = follower.now;
+    follower.time_out();
+    assert_eq!((contexts(&follower), follower.now), (second, sent_at + millis(500)));
+
     // A new leader gets a new request that covers all waiting reads.
     follower.receive(3, 2, heartbeat());
     let other = contexts(&follower);
@@ -117,17 +150,117 @@ fn response_after_retry_is_accepted() {
     follower.receive(2, 1, heartbeat());
     read(&mut follower, 1);
     let requests = contexts(&follower);
+    follower.time_out();
+    assert_eq!(contexts(&follower), requests);
     read(&mut follower, 2);
-    for _ in 0..7 {
-        follower.now = follower.now + millis(100);
-        follower.receive(2, 1, heartbeat());
-    }
-    let late = Body::ReadIndexReady { context: requests[0].1.clone(), index: 0 };
-    assert_eq!(ready(follower.receive(2, 1, late.clone())), [1], "read 2 arrived after the request was sent");
     let next = contexts(&follower);
     assert!(next.len() == 1 && next[0].1 != requests[0].1);
+
+    let late = Body::ReadIndexReady { context: requests[0].1.clone(), index: 0 };
+    assert_eq!(ready(follower.receive(2, 1, late.clone())), [1], "read 2 arrived after the request was sent");
     assert_eq!(ready(follower.receive(2, 1, late)), [], "the response to the retry does not confirm read 2");
     assert_eq!(ready(follower.receive(2, 1, Body::ReadIndexReady { context: next[0].1.clone(), index: 0 })), [2]);
+}
+
+#[test]
+fn pacer_deadline_wakes_leader_and_follower() {
+    for mut member in [established(3, |_| {}), bound_follower(3, |_| {})] {
+        read(&mut member, 1);
+        let first = contexts(&member);
+        read(&mut member, 2);
+        assert_eq!(contexts(&member), []);
+        assert_eq!(member.raft.deadline(), member.now + Duration::from_micros(500));
+
+        member.time_out();
+        assert_ne!(contexts(&member)[0], first[0]);
+        assert!(member.raft.deadline() > member.now + millis(50), "no read is waiting for the pacer");
+    }
+}
+
+#[test]
+fn follower_polls_unless_leader_is_near() {
+    let poll = [(2, 1), (3, 1), (4, 1), (5, 1)];
+    for (response_micros, expected) in [(499, &[(2, 0)][..]), (500, &poll[..])] {
+        let mut follower = bound_follower(5, |_| {});
+        read(&mut follower, 1);
+        let context = contexts(&follower)[0].1.clone();
+        // The distance to the other voters is irrelevant.
+        follower.receive(3, 1, poll_response(&context, 0));
+        follower.now = follower.now + Duration::from_micros(response_micros);
+        assert_eq!(ready(follower.receive(2, 1, poll_response(&context, 1))), [1]);
+        read(&mut follower, 2);
+        assert_eq!(request_terms(&follower), expected);
+
+        follower.now = follower.now + millis(1_000);
+        read(&mut follower, 3);
+        assert_eq!(request_terms(&follower), poll, "the measurement has expired");
+    }
+}
+
+#[test]
+fn bound_requests_go_only_to_peers_that_accept_them() {
+    let requests_without = |peers: &[u64]| {
+        let mut follower = bound_follower(5, |_| {});
+        for &peer in peers {
+            follower.raft.set_accepts_bound_reads(id(peer), false);
+        }
+        read(&mut follower, 1);
+        request_terms(&follower)
+    };
+    assert_eq!(requests_without(&[2]), [(2, 0)]);
+    assert_eq!(requests_without(&[3, 4]), [(2, 1), (5, 1)]);
+    assert_eq!(requests_without(&[3, 4, 5]), [(2, 0)], "a poll cannot reach a quorum");
+}
+
+#[test]
+fn request_of_another_term_gets_no_immediate_response() {
+    for term in [0, 1, 2] {
+        for mut member in [established(3, |_| {}), bound_follower(5, |_| {})] {
+            member.receive(3, term, Body::ReadIndex { context: Bytes::from_static(b"read") });
+            let responds = member.sent().iter().any(|(_, _, body)| matches!(body, Body::ReadIndexReady { .. }));
+            assert_eq!(responds, term == 1, "{:?}, request of term {term}", member.raft.role());
+        }
+    }
+}
+
+#[test]
+fn read_index_brings_commit_index_to_follower_with_slow_disk() {
+    let mut leader = established(3, |_| {});
+    leader.step(Input::Propose { commands: vec![Bytes::from_static(b"x")] });
+    leader.sync();
+    leader.receive(3, 1, Body::Appended { upto: 2 });
+
+    let context = Bytes::from_static(b"read");
+    let commit = (2, 1, Body::Append { previous: at(1, 2), entries: Vec::new(), commit: 2 });
+    let response = (2, 1, Body::ReadIndexReady { context: context.clone(), index: 2 });
+    leader.receive(2, 1, Body::ReadIndex { context: context.clone() });
+    assert_eq!(leader.sent(), [commit, response.clone()]);
+    leader.receive(2, 1, Body::ReadIndex { context });
+    assert_eq!(leader.sent(), [response], "the commit index is sent once");
+}
+
+#[test]
+fn read_rounds_do_not_multiply_retransmissions() {
+    // Member 2 never acknowledges the write.
+    let mut leader = established(3, |_| {});
+    leader.step(Input::Propose { commands: vec![Bytes::from_static(b"x")] });
+    leader.sync();
+    let retransmits = |leader: &SingleMember| leader.sent().iter().any(|sent| matches!(sent, (2, _, Body::Append { .. })));
+
+    let mut retransmitting_rounds = Vec::new();
+    for round in 0..90 {
+        leader.now = leader.now + millis(1);
+        read(&mut leader, round);
+        let context = contexts(&leader)[0].1.clone();
+        assert_eq!(ready(leader.receive(2, 1, Body::HeartbeatAck { context })), [round]);
+        if retransmits(&leader) {
+            retransmitting_rounds.push(round);
+        }
+    }
+    assert_eq!(retransmitting_rounds, [0, 50], "twice per heartbeat interval");
+
+    leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() });
+    assert!(retransmits(&leader), "the limit does not apply to periodic heartbeats");
 }
 
 #[test]
