@@ -57,6 +57,11 @@ impl Index {
         self.keys.iter_from(first).take_while(move |(key, _)| !is_past_end(key, range))
     }
 
+    /// The histories of `first` and all later keys, in order.
+    pub(crate) fn starting_at<'a>(&'a self, first: &Bytes) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> + use<'a> {
+        self.keys.iter_from(first)
+    }
+
     /// All histories in key order.
     pub(crate) fn all(&self) -> impl Iterator<Item = &(Bytes, KeyHistory)> {
         self.keys.iter_from(&Bytes::new())

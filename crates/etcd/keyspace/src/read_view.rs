@@ -3,11 +3,12 @@
 //! A view shares the index and values copy-on-write, so it needs no lock and does not block sweeps. It prevents the reuse of
 //! memory and data file pages, so it should be short-lived.
 //!
-//! `quick` classifies reads by cost, `chunks` reads a large range incrementally, and `listed` handles sorted or filtered ranges.
+//! `quick` classifies reads by cost, `chunks` reads a large range incrementally, and `listed` and `runs` sort and filter it.
 
 mod chunks;
 mod listed;
 mod quick;
+mod runs;
 mod space;
 mod value_order;
 

@@ -1,7 +1,7 @@
 //! Filters and sorts the keys of a range using only the index.
 //!
-//! One scan of the range selects a batch: the first keys in response order, or those after an earlier batch. Memory use therefore
-//! depends on the batch size, not the range size.
+//! One scan of the range selects a batch: the first keys in response order. Memory use therefore depends on the batch size, not
+//! the range size.
 
 use crate::history::{KeyHistory, KeyRevision};
 use crate::index::Index;
@@ -9,17 +9,24 @@ use crate::{KeyRange, RangeRequest, Revision, SortOrder, SortTarget};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A key's sort position in a response. Identical in every view that contains the range's revision.
+/// A key's sort position in a response.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Rank {
     /// The value of the sort target, negated for descending order.
     sort_value: i64,
-    /// One-based position among the live keys of the range, before filtering. Ties thus stay in key order, as in etcd for small
-    /// results (Go's sort is unstable above 12 elements).
-    position: usize,
+    /// Increases with the key. Ties thus stay in key order, as in etcd for small results (Go's sort is unstable above 12
+    /// elements).
+    pub(crate) position: usize,
 }
 
-/// Consecutive keys of a response.
+/// The sort target and direction of a range.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RankOrder {
+    target: SortTarget,
+    is_descending: bool,
+}
+
+/// The first keys of a response.
 pub(crate) struct SortedBatch<'a> {
     pub(crate) keys: Vec<(Rank, &'a (Bytes, KeyHistory))>,
     /// The number of keys visited: the entire range, up to [`RangeRequest::scan_limit`].
@@ -28,13 +35,11 @@ pub(crate) struct SortedBatch<'a> {
     pub(crate) matching: usize,
 }
 
-/// The first `limit` keys of a range that rank after `after`, as of `upto`. Does not sort by value. `maybe_yield` is
-/// [`crate::ReadValues::maybe_yield`].
+/// The first `limit` keys of a range as of `upto`. Does not sort by value. `maybe_yield` is [`crate::ReadValues::maybe_yield`].
 pub(crate) fn sorted_batch<'a>(
     index: &'a Index,
     request: &'a RangeRequest,
     upto: Revision,
-    after: Option<Rank>,
     limit: usize,
     maybe_yield: fn(),
 ) -> SortedBatch<'a> {
@@ -52,8 +57,8 @@ pub(crate) fn sorted_batch<'a>(
             continue;
         }
         matching += 1;
-        let rank = rank(request, key_rev, scanned);
-        if after.is_none_or(|after| after < rank) && first_dropped.is_none_or(|dropped| rank < dropped) {
+        let rank = RankOrder::of(request).rank(key_rev, scanned);
+        if first_dropped.is_none_or(|dropped| rank < dropped) {
             keys.push((rank, entry));
             // At twice `limit`, drop the upper half. No key ranked after a dropped one can be in the batch.
             if keys.len() / 2 >= limit {
@@ -68,18 +73,24 @@ pub(crate) fn sorted_batch<'a>(
     SortedBatch { keys, scanned, matching }
 }
 
-fn rank(request: &RangeRequest, key_rev: KeyRevision, position: usize) -> Rank {
-    let sort_value = match request.sort_target {
-        SortTarget::Key => position as i64,
-        SortTarget::Value => 0,
-        SortTarget::Version => key_rev.version,
-        SortTarget::Create => key_rev.created,
-        SortTarget::Mod => key_rev.at.main,
-    };
-    Rank { sort_value: if request.sort_order == SortOrder::Descend { -sort_value } else { sort_value }, position }
+impl RankOrder {
+    pub(crate) fn of(request: &RangeRequest) -> RankOrder {
+        RankOrder { target: request.sort_target, is_descending: request.sort_order == SortOrder::Descend }
+    }
+
+    pub(crate) fn rank(self, key_rev: KeyRevision, position: usize) -> Rank {
+        let sort_value = match self.target {
+            SortTarget::Key => position as i64,
+            SortTarget::Value => 0,
+            SortTarget::Version => key_rev.version,
+            SortTarget::Create => key_rev.created,
+            SortTarget::Mod => key_rev.at.main,
+        };
+        Rank { sort_value: if self.is_descending { -sort_value } else { sort_value }, position }
+    }
 }
 
-fn passes_filters(request: &RangeRequest, key_rev: KeyRevision) -> bool {
+pub(crate) fn passes_filters(request: &RangeRequest, key_rev: KeyRevision) -> bool {
     let within = |value: i64, min: i64, max: i64| (min == 0 || value >= min) && (max == 0 || value <= max);
     within(key_rev.at.main, request.min_mod_revision, request.max_mod_revision)
         && within(key_rev.created, request.min_create_revision, request.max_create_revision)
@@ -91,7 +102,7 @@ mod tests {
     use consensus::Rng;
 
     #[test]
-    fn batches_match_full_sort_in_bounded_memory() {
+    fn batch_matches_full_sort_in_bounded_memory() {
         let (mut index, mut rng) = (Index::default(), Rng::new(1));
         for main in 2..600 {
             index.put(&alloc::format!("k{}", rng.below(200)).into(), Revision::new(main, 0), 0, 0);
@@ -100,17 +111,14 @@ mod tests {
         for sort_target in [SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod] {
             for sort_order in [SortOrder::Ascend, SortOrder::Descend] {
                 let request = RangeRequest { sort_target, sort_order, ..all.clone() };
-                let batch = |after, limit| sorted_batch(&index, &request, Revision::end_of(500), after, limit, || ());
-                let unbatched = batch(None, usize::MAX);
+                let batch = |limit| sorted_batch(&index, &request, Revision::end_of(500), limit, || ());
+                let unbatched = batch(usize::MAX);
                 assert!(100 < unbatched.matching && unbatched.matching < unbatched.scanned);
                 for limit in [1, 2, 7, 64] {
-                    let mut after = None;
-                    for expected in unbatched.keys.chunks(limit) {
-                        let keys = batch(after, limit).keys;
-                        assert!(keys.iter().map(|(_, (key, _))| key).eq(expected.iter().map(|(_, (key, _))| key)), "{request:?}");
-                        assert!(keys.capacity() <= 4 * limit);
-                        after = keys.last().map(|(rank, _)| *rank);
-                    }
+                    let keys = batch(limit).keys;
+                    let expected = &unbatched.keys[..limit];
+                    assert!(keys.iter().map(|(_, (key, _))| key).eq(expected.iter().map(|(_, (key, _))| key)), "{request:?}");
+                    assert!(keys.capacity() <= 4 * limit);
                 }
             }
         }

@@ -84,7 +84,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     fn find_keys<'r>(&'r self, request: &'r RangeRequest, upto: Revision) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
         let limit = request.effective_limit().unwrap_or(usize::MAX);
         let batch_limit = if request.sort_target == SortTarget::Value { usize::MAX } else { limit };
-        let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, None, batch_limit, V::maybe_yield);
+        let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, batch_limit, V::maybe_yield);
         let hits = keys.into_iter().map(|(_, (key, history))| {
             let key_rev = history.get_upto(upto).expect("key exists at this revision");
             FoundKey { key, key_rev, lease: history.lease_at(key_rev) }

@@ -70,7 +70,7 @@ fn chunk_ends_at_first_value_reaching_budget() {
 }
 
 #[test]
-fn sorted_range_buffers_one_batch_and_resumes_in_newer_view() {
+fn sorted_range_takes_four_bytes_per_key_and_resumes_in_newer_view() {
     const KEYS: usize = 270_000;
     let (mut machine, key) = (Machine::default(), |number: usize| format!("k/{number:06}"));
     for number in 0..KEYS {
@@ -83,7 +83,7 @@ fn sorted_range_buffers_one_batch_and_resumes_in_newer_view() {
     else {
         panic!("expected a range response")
     };
-    // Insert and remove index keys, both before and within the second batch.
+    // Insert and remove index keys among the unread ones.
     machine.put(put("k/000100a", "")).unwrap();
     machine.delete(delete(&key(200), &key(300)));
     machine.apply(Command::Compact(CompactRequest { revision, physical: false })).unwrap();
@@ -94,7 +94,7 @@ fn sorted_range_buffers_one_batch_and_resumes_in_newer_view() {
     }
     assert_eq!(measured, KEYS - 20);
     while !cursors[0].is_done() {
-        assert!(cursors[0].bytes() <= 8 << 20);
+        assert_eq!(cursors[0].bytes() / (KEYS - 10), 4);
         response.kvs.extend(machine.keyspace.read_view().next_chunk(&mut cursors[0], 500_000).unwrap());
     }
     assert!(response.more && response.kvs.into_iter().map(|kv| kv.key).eq((20..KEYS).rev().map(key)));

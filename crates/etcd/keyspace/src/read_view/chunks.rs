@@ -2,6 +2,7 @@
 
 use super::ReadView;
 use super::listed::ListedKeys;
+use super::runs::MergedRuns;
 use crate::deferred::DeferredRead;
 use crate::history::{KeyHistory, KeyRevision};
 use crate::sizes::kvs_bytes;
@@ -34,8 +35,10 @@ pub struct RangeCursor {
 enum RemainingKeys {
     /// The index, in key order.
     Span { next: Bytes, end: Option<Bytes> },
-    /// A precomputed list, for sorted or filtered ranges.
+    /// A precomputed list, for the ranges that [`ListedKeys::suits`].
     Listed(ListedKeys),
+    /// Sorted runs, for all other sorted or filtered ranges.
+    Merged(MergedRuns),
 }
 
 impl RangeCursor {
@@ -54,11 +57,12 @@ impl RangeCursor {
         self.remaining == 0
     }
 
-    /// Memory used by the precomputed key list, if any.
+    /// Memory used by the key order of a sorted or filtered range.
     pub fn bytes(&self) -> usize {
         match &self.keys {
             RemainingKeys::Span { .. } => 0,
             RemainingKeys::Listed(keys) => keys.bytes(),
+            RemainingKeys::Merged(runs) => runs.bytes(),
         }
     }
 }
@@ -119,9 +123,13 @@ impl<V: ReadValues> ReadView<V> {
             let range = KeyRange::new(&request.key, &request.range_end);
             let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
             (RemainingKeys::Span { next: request.key.clone(), end }, if request.count_only { 0 } else { count as usize })
-        } else {
+        } else if ListedKeys::suits(request) {
             let (keys, matching) = ListedKeys::begin(&self.view(), request, upto);
             (RemainingKeys::Listed(keys), matching)
+        } else {
+            let runs = MergedRuns::new(&self.index, request, upto, V::maybe_yield);
+            let matching = runs.matching();
+            (RemainingKeys::Merged(runs), matching)
         };
         let remaining = request.effective_limit().unwrap_or(usize::MAX).min(matching);
         (RangeCursor { keys, upto, remaining, keys_only: request.keys_only, is_prev_kvs: false }, remaining < matching)
@@ -195,25 +203,94 @@ impl<V: ReadValues> ReadView<V> {
         let upto = cursor.upto;
         self.check_readable(upto)?;
         let span;
+        let mut resume_key = None;
         let histories: &mut dyn Iterator<Item = &'a (Bytes, KeyHistory)> = match &mut cursor.keys {
             RemainingKeys::Span { next, end } => {
                 span = (next.clone(), end.clone());
+                resume_key = Some(next);
                 &mut self.index.range(KeyRange::Span(&span.0, span.1.as_ref()))
             }
-            RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index, upto, V::maybe_yield)),
+            RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index)),
+            RemainingKeys::Merged(runs) => &mut runs.resume(&self.index, upto, V::maybe_yield),
         };
         let found =
             histories.inspect(|_| V::maybe_yield()).filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
         for (key, history, key_rev) in found.take(cursor.remaining) {
             cursor.remaining -= 1;
             if !visit(key, history, key_rev) {
-                if let RemainingKeys::Span { next, .. } = &mut cursor.keys {
+                if let Some(next) = resume_key {
                     *next = [&key[..], &[0]].concat().into();
                 }
                 return Ok(());
             }
         }
-        assert!(cursor.is_done(), "{} keys counted at revision {} are missing", cursor.remaining, upto.main);
+        assert!(cursor.remaining == 0, "{} keys counted at revision {} are missing", cursor.remaining, upto.main);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::index::Index;
+    use crate::{KeyChange, SortOrder, SortTarget};
+    use alloc::format;
+    use alloc::sync::Arc;
+    use consensus::{Position, Rng};
+    use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    static STEPS: AtomicUsize = AtomicUsize::new(0);
+
+    /// An empty value store that counts visited keys and comparisons in `STEPS`.
+    struct StepCounter;
+
+    impl ReadValues for StepCounter {
+        fn get(&self, _: Revision) -> Option<KeyChange> {
+            None
+        }
+
+        fn scan(&self, _: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
+            core::iter::empty()
+        }
+
+        fn maybe_yield() {
+            STEPS.fetch_add(1, Relaxed);
+        }
+    }
+
+    #[test]
+    fn work_of_sorted_range_is_proportional_to_its_keys() {
+        const KEYS: usize = 600_000;
+        let key = |number: usize| Bytes::from(format!("{number:06}"));
+        let mut index = Index::default();
+        let mut rng = Rng::new(1);
+        for number in 0..KEYS {
+            index.put(&key(number), Revision::new(2 + rng.below(100_000) as i64, number as i64), 0, 0);
+        }
+        let view = ReadView {
+            index,
+            values: StepCounter,
+            auth: Arc::default(),
+            applied: Position::default(),
+            revision: 200_000,
+            compacted: 0,
+        };
+
+        let all = RangeRequest { key: key(0), keys_only: true, ..RangeRequest::default() };
+        for request in [
+            RangeRequest { sort_order: SortOrder::Descend, ..all.clone() },
+            RangeRequest { sort_target: SortTarget::Mod, ..all.clone() },
+            RangeRequest { min_mod_revision: 1_000, ..all },
+        ] {
+            let [small, large] = [KEYS / 10, KEYS].map(|keys| {
+                let query = Query::Range(RangeRequest { range_end: key(keys), ..request.clone() });
+                let (_, mut cursors) = view.begin_chunked(&query, 0).unwrap();
+                while !cursors[0].is_done() {
+                    view.next_chunk(&mut cursors[0], 512 << 10).unwrap();
+                }
+                STEPS.swap(0, Relaxed)
+            });
+            assert!((9 * small..11 * small).contains(&large), "{small} and {large} steps for {request:?}");
+        }
     }
 }
