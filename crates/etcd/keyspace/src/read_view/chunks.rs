@@ -123,7 +123,7 @@ impl<V: ReadValues> ReadView<V> {
             let range = KeyRange::new(&request.key, &request.range_end);
             let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
             (RemainingKeys::Span { next: request.key.clone(), end }, if request.count_only { 0 } else { count as usize })
-        } else if ListedKeys::suits(request) {
+        } else if ListedKeys::suits(request, count as usize) {
             let (keys, matching) = ListedKeys::begin(&self.view(), request, upto);
             (RemainingKeys::Listed(keys), matching)
         } else {
@@ -260,7 +260,7 @@ mod tests {
 
     #[test]
     fn work_of_sorted_range_is_proportional_to_its_keys() {
-        const KEYS: usize = 600_000;
+        const KEYS: usize = 810_000;
         let key = |number: usize| Bytes::from(format!("{number:06}"));
         let mut index = Index::default();
         let mut rng = Rng::new(1);
@@ -282,7 +282,7 @@ mod tests {
             RangeRequest { sort_target: SortTarget::Mod, ..all.clone() },
             RangeRequest { min_mod_revision: 1_000, ..all },
         ] {
-            let [small, large] = [KEYS / 10, KEYS].map(|keys| {
+            let [small, large] = [KEYS / 3, KEYS].map(|keys| {
                 let query = Query::Range(RangeRequest { range_end: key(keys), ..request.clone() });
                 let (_, mut cursors) = view.begin_chunked(&query, 0).unwrap();
                 while !cursors[0].is_done() {
@@ -290,7 +290,7 @@ mod tests {
                 }
                 STEPS.swap(0, Relaxed)
             });
-            assert!((9 * small..11 * small).contains(&large), "{small} and {large} steps for {request:?}");
+            assert!((27 * small..33 * small).contains(&(10 * large)), "{small} and {large} steps for {request:?}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The unread keys of a range that is sorted by value, or is sorted or filtered and has a small limit.
+//! The unread keys of a range that is sorted by value, or is sorted or filtered and returns few keys.
 
 use super::value_order::{RUN_BYTES, sorted_by_value};
 use crate::history::KeyHistory;
@@ -10,8 +10,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// Maximum limit for which keys are listed instead of merged from runs. The list takes 8 MiB, plus 12 MiB during selection.
-const LIMIT_MAX: usize = 1 << 18;
+/// Maximum number of keys that are listed instead of merged from runs. The list takes 8 MiB, plus 12 MiB during selection.
+const KEYS_MAX: usize = 1 << 18;
 
 /// The unread keys of a range, in response order.
 #[derive(Clone, Debug)]
@@ -22,9 +22,10 @@ pub(super) struct ListedKeys {
 }
 
 impl ListedKeys {
-    /// Whether a sorted or filtered range uses a list. Runs cannot sort by value, and their size ignores the limit.
-    pub(super) fn suits(request: &RangeRequest) -> bool {
-        request.sort_target == SortTarget::Value || request.effective_limit().is_some_and(|limit| limit <= LIMIT_MAX)
+    /// Whether a sorted or filtered range of `count` keys uses a list. Runs are slower to read, cannot sort by value, and their
+    /// size ignores the limit.
+    pub(super) fn suits(request: &RangeRequest, count: usize) -> bool {
+        request.sort_target == SortTarget::Value || request.effective_limit().unwrap_or(count).min(count) <= KEYS_MAX
     }
 
     /// Lists the keys. Also returns the number of matching keys, which exceeds the limit if the result is truncated.
