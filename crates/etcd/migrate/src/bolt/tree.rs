@@ -43,6 +43,15 @@ impl PageBuilder {
         self.bytes() + ELEMENT_BYTES + bytes <= PAGE_BYTES
     }
 
+    /// Whether a leaf should end before a row of `bytes`. A leaf takes more pages until at most an eighth of it is padding.
+    ///
+    /// bbolt puts at least two rows into a leaf (node.go: splitTwo), so its padding is at most half a page per row.
+    fn ends_before(&self, bytes: usize) -> bool {
+        let padded = self.bytes().next_multiple_of(PAGE_BYTES);
+        let padding = padded - self.bytes();
+        padding < ELEMENT_BYTES + bytes && padding <= padded / 8 && padding < self.items.len() * (PAGE_BYTES - HEADER_BYTES) / 2
+    }
+
     fn first_key(&self) -> &[u8] {
         &self.data[..self.items[0].key_bytes]
     }
@@ -59,8 +68,13 @@ impl PageBuilder {
         self.data.splice(..0, key.iter().copied());
     }
 
-    /// Encodes the page without padding.
-    pub(super) fn encode(&self, kind: Kind, id: u64) -> Vec<u8> {
+    /// The keys and values, which follow the elements.
+    pub(super) fn data(&self) -> &[u8] {
+        &self.data
+    }
+
+    /// Encodes the page's header and elements.
+    pub(super) fn encode_elements(&self, kind: Kind, id: u64) -> Vec<u8> {
         let count = u16::try_from(self.items.len()).expect("element count fits in u16");
         let overflow = u32::try_from(self.bytes().div_ceil(PAGE_BYTES) - 1).expect("overflow count fits in u32");
         let mut page = kind.header(id, count, overflow).to_vec();
@@ -77,7 +91,6 @@ impl PageBuilder {
             page.extend(element.as_flattened());
             offset += item.key_bytes + item.value_bytes;
         }
-        page.extend_from_slice(&self.data);
         page
     }
 }
@@ -103,7 +116,7 @@ impl BucketBuilder {
         assert!(self.last_key[..] < *key, "keys must be added in ascending order");
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
-        if !self.leaf.items.is_empty() && !self.leaf.has_room_for(key.len() + value.len()) {
+        if self.leaf.ends_before(key.len() + value.len()) {
             self.flush_leaf(pages)?;
         }
         self.leaf.add(key, value, u64::from(flags));
@@ -113,7 +126,7 @@ impl BucketBuilder {
     /// Returns the encoded leaf if the bucket is small enough to be inlined (bucket.go: inlineable).
     pub(super) fn inline(&self) -> Option<Vec<u8>> {
         let is_inlineable = self.levels.is_empty() && self.leaf.bytes() <= PAGE_BYTES / 4;
-        is_inlineable.then(|| self.leaf.encode(Kind::Leaf, 0))
+        is_inlineable.then(|| [&self.leaf.encode_elements(Kind::Leaf, 0), self.leaf.data()].concat())
     }
 
     /// Writes the remaining pages and returns the root page ID.
@@ -141,9 +154,15 @@ impl BucketBuilder {
     }
 
     fn flush_leaf<W: Write>(&mut self, pages: &mut PageWriter<W>) -> io::Result<()> {
-        let leaf = std::mem::take(&mut self.leaf);
+        let mut leaf = std::mem::take(&mut self.leaf);
         let page = pages.write(&leaf, Kind::Leaf)?;
-        self.add_child(pages, leaf.first_key(), page, 0)
+        self.add_child(pages, leaf.first_key(), page, 0)?;
+
+        // Reuse the buffers.
+        leaf.items.clear();
+        leaf.data.clear();
+        self.leaf = leaf;
+        Ok(())
     }
 
     fn flush_branch<W: Write>(&mut self, pages: &mut PageWriter<W>, branch: &PageBuilder, depth: usize) -> io::Result<()> {

@@ -119,10 +119,13 @@ impl<W: Write> PageWriter<W> {
     /// Writes a page and returns its ID.
     pub(super) fn write(&mut self, node: &PageBuilder, kind: Kind) -> io::Result<u64> {
         let id = self.next;
-        let page = node.encode(kind, id);
-        let pages = page.len().div_ceil(PAGE_BYTES);
-        self.out.write_all(&page)?;
-        self.out.write_all(&[0; PAGE_BYTES][..pages * PAGE_BYTES - page.len()])?;
+        let elements = node.encode_elements(kind, id);
+        let bytes = elements.len() + node.data().len();
+        let pages = bytes.div_ceil(PAGE_BYTES);
+
+        self.out.write_all(&elements)?;
+        self.out.write_all(node.data())?;
+        self.out.write_all(&[0; PAGE_BYTES][..pages * PAGE_BYTES - bytes])?;
         self.next += pages as u64;
         Ok(id)
     }

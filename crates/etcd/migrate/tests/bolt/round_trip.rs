@@ -107,6 +107,23 @@ fn large_values_use_overflow_pages() {
     assert_round_trip(&numbered(3, 4, 1 << 20));
 }
 
+#[test]
+fn file_is_no_larger_than_bbolts_at_any_value_size() {
+    const ROWS: usize = 420;
+    for value in (300..20_000).step_by(97).chain([33_000, 70_000]) {
+        let (_, layout) = fill(Writer::new(io::sink()).unwrap(), &numbered(ROWS as u32, 17, value)).end().unwrap();
+        // The header, the root bucket and the branches take at most nine pages.
+        let leaf_pages = layout.bytes() as usize / PAGE_BYTES - 9;
+
+        // bbolt fills a page, but puts at least two rows into a leaf.
+        let row = 16 + 17 + value;
+        let leaf_rows = ((PAGE_BYTES - 16) / row).max(2);
+        let bbolt_pages = ROWS.div_ceil(leaf_rows) * (16 + leaf_rows * row).div_ceil(PAGE_BYTES);
+        assert!(leaf_pages <= bbolt_pages, "{value} bytes: {leaf_pages} pages, bbolt takes {bbolt_pages}");
+        assert!(leaf_pages * PAGE_BYTES <= ROWS * row * 115 / 100, "{value} bytes: {leaf_pages} pages");
+    }
+}
+
 /// Only a value's length affects the tree.
 fn value() -> impl Strategy<Value = Vec<u8>> {
     (any::<u8>(), 0..3000_usize).prop_map(|(byte, bytes)| vec![byte; bytes])
