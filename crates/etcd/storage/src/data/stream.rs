@@ -58,7 +58,8 @@ impl SnapshotStream {
 
     /// Returns the next chunk of about `budget` bytes, or `None` at the end.
     pub fn next_chunk(&mut self, budget: usize) -> Result<Option<Bytes>, DataError> {
-        let mut out = Vec::new();
+        // The last row exceeds the budget.
+        let mut out = Vec::with_capacity(budget.saturating_add(budget / 4).min(self.bytes as usize));
         let mut ended = false;
         while out.len() < budget.max(1) && !ended {
             match &mut self.stage {
