@@ -18,6 +18,8 @@ use twox_hash::XxHash3_128;
 const PAGE: usize = RawPages::PAGE_BYTES;
 const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
+/// The values of an unused byte. Debug builds of redb write ones.
+const UNUSED_BYTES: [u8; 2] = [0, 0xff];
 /// Bits of a page's index within its region of 4 GiB.
 const REGION_BITS: u32 = 20;
 
@@ -108,17 +110,13 @@ impl TreeReader {
         false
     }
 
-    /// Visits every leaf with variable-width values whose page checksums match, whether or not a tree still refers to it.
-    pub(super) fn scan_leaves(&self, key_width: Option<usize>, mut visit: impl FnMut(Vec<(Bytes, Bytes)>)) {
-        for page in 1..self.pages.end {
-            let bytes = self.leaf_at(page, key_width).unwrap_or_default();
-            if let Some((Node::Leaf(rows), _)) = parse(&bytes, Widths { key: key_width, value: None }) {
-                visit(rows);
-            }
-        }
+    /// Visits the intact rows of every leaf with variable-width values, whether or not a tree still refers to the leaf.
+    pub(super) fn scan_leaves(&self, key_width: Option<usize>, visit: impl FnMut(Vec<(Bytes, Bytes)>)) {
+        (1..self.pages.end).filter_map(|page| self.intact_rows(page, key_width)).for_each(visit);
     }
 
-    fn leaf_at(&self, page: u64, key_width: Option<usize>) -> Option<Bytes> {
+    /// If a leaf starts at `page`, returns those of its rows whose page checksums match.
+    fn intact_rows(&self, page: u64, key_width: Option<usize>) -> Option<Vec<(Bytes, Bytes)>> {
         let mut bytes = vec![0; PAGE];
         self.pages.read(page, &mut bytes).ok().filter(|()| bytes[0] == LEAF)?;
         let ends = usize::from(u16::from_le_bytes(array_at(&bytes, 2)?)) * if key_width.is_some() { 1 } else { 2 };
@@ -127,12 +125,27 @@ impl TreeReader {
         if !(page - 1).is_multiple_of(count.next_power_of_two()) || page + count > self.pages.end {
             return None;
         }
+
+        let mut is_intact = vec![true];
+        let mut is_reused = false;
         for next in page + 1..page + count {
             let start = bytes.len();
             bytes.resize(start + PAGE, 0);
-            self.pages.read(next, &mut bytes[start..]).ok()?;
+            let has_valid_checksum = self.pages.read(next, &mut bytes[start..]).is_ok();
+            // Later nodes may have taken over the end of a freed leaf.
+            is_reused |= has_valid_checksum && resembles_node(&bytes[start..]);
+            is_intact.push(has_valid_checksum && !is_reused);
         }
-        Some(bytes.into())
+
+        let (Node::Leaf(mut rows), end) = parse(&bytes.into(), Widths { key: key_width, value: None })? else { return None };
+        let is_range_intact = |start: usize, end: usize| !is_intact[start / PAGE..end.div_ceil(PAGE)].contains(&false);
+        let mut offset = end - rows.iter().map(|(_, value)| value.len()).sum::<usize>();
+        let are_keys_intact = is_range_intact(0, offset);
+        rows.retain(|(_, value)| {
+            offset += value.len();
+            is_range_intact(offset - value.len(), offset)
+        });
+        are_keys_intact.then_some(rows)
     }
 
     fn read(&mut self, tree: Tree) -> Option<Node> {
@@ -159,11 +172,16 @@ pub(super) fn is_leaf(rows: &[(u128, &[u8])], checksum: u128) -> bool {
     }
     leaf.extend(rows.iter().flat_map(|(key, _)| key.to_le_bytes()));
     leaf.extend(rows.iter().flat_map(|(_, value)| *value));
-    // Debug builds of redb fill unused bytes with ones.
-    [0, 0xff].into_iter().any(|unused| {
+    UNUSED_BYTES.into_iter().any(|unused| {
         leaf[1] = unused;
         XxHash3_128::oneshot(&leaf) == checksum
     })
+}
+
+/// Whether a page starts with a plausible node header. A page within a value rarely does.
+fn resembles_node(page: &[u8]) -> bool {
+    let count = usize::from(u16::from_le_bytes([page[2], page[3]]));
+    [LEAF, BRANCH].contains(&page[0]) && UNUSED_BYTES.contains(&page[1]) && (1..PAGE).contains(&count)
 }
 
 /// Returns a node and its length.
@@ -204,4 +222,34 @@ fn array_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
 
 fn length_at(bytes: &[u8], at: usize) -> Option<usize> {
     array_at(bytes, at).map(|length| u32::from_le_bytes(length) as usize)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::pages::CheckedPages;
+    use super::*;
+    use consensus::NodeId;
+    use redb::StorageBackend;
+    use storage::{Disk, Identity};
+
+    #[test]
+    fn scan_skips_rows_whose_pages_were_reused() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = Disk::real(dir.path());
+        let identity = Identity::of(1, NodeId(1));
+
+        // The leaf's second value extends into a page where a branch starts.
+        let mut leaf = [&[LEAF, 0, 2, 0][..], &5_000_u32.to_le_bytes(), &10_000_u32.to_le_bytes(), b"ab"].concat();
+        leaf.resize(4 * PAGE, 7);
+        leaf[2 * PAGE..][..4].copy_from_slice(&[BRANCH, 0, 1, 0]);
+        let pages = CheckedPages::create(disk.create("pages").unwrap(), identity);
+        pages.write(PAGE as u64, &leaf).unwrap();
+        pages.sync_data().unwrap();
+
+        let pages = RawPages::open(&disk, "pages", identity).unwrap();
+        let reader = TreeReader { pages, corrupt_offsets: BTreeSet::new(), lost_nodes: 0 };
+        let mut keys = Vec::new();
+        reader.scan_leaves(Some(1), |rows| keys.extend(rows.into_iter().map(|(key, _)| key)));
+        assert_eq!(keys, ["a"]);
+    }
 }
