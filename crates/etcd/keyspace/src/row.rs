@@ -38,6 +38,14 @@ pub fn encode_change(change: &KeyChange, out: &mut Vec<u8>) {
     }
 }
 
+/// The size of the row that [`encode_change`] appends.
+pub fn change_bytes(change: &KeyChange) -> usize {
+    match change {
+        KeyChange::Put(kv) => 33 + kv.key.len() + kv.value.len(),
+        KeyChange::Delete { key } => 5 + key.len(),
+    }
+}
+
 /// Decodes the change at `at` without copying the row's data.
 pub fn decode_change(at: Revision, mut row: Bytes) -> Option<KeyChange> {
     let change = match row.try_get_u8().ok()? {
@@ -174,6 +182,7 @@ mod tests {
             let (mut row, mut mark) = (Vec::new(), Vec::new());
             encode_change(&change, &mut row);
             assert_eq!(decode_change(at, row.clone().into()), Some(change.clone()));
+            assert_eq!(row.len(), change_bytes(&change));
             encode_mark(&change, &mut mark);
             let (found, lease, key) = decode_mark(at, &mark).unwrap();
             assert_eq!((found.at, key), (at, &change.key()[..]));

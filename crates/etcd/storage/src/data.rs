@@ -30,6 +30,7 @@ mod file;
 mod frozen;
 mod marks;
 mod memory;
+mod packing;
 mod pages;
 mod release;
 mod stream;

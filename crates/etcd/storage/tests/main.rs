@@ -5,6 +5,7 @@ mod data_repair;
 mod dir_ids;
 mod directory;
 mod large;
+mod packing;
 mod real_disk;
 mod release;
 mod scrub;

@@ -19,7 +19,7 @@ pub(crate) fn open(disk: &Disk) -> OpenedMemberDir {
     }
 }
 
-fn flush(store: &mut OpenedMemberDir) {
+pub(crate) fn flush(store: &mut OpenedMemberDir) {
     let after = store.log.last();
     let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: "x".into() };
     let entries: Vec<Entry> = (after.index + 1..=store.machine.applied().index).map(entry).collect();

@@ -17,15 +17,14 @@
 use super::DataFileCacheSizes;
 use super::error::DataError;
 use super::marks;
+use super::packing;
 use super::pages::{CheckedPages, FORMAT, PagesOpenError};
 use super::survey::DataFileSurvey;
 use bytes::Bytes;
 use keyspace::{FlushBatch, KeyChangeList, Revision, SnapshotHead, UnwrittenChanges, row};
 use redb::{
-    Builder, CursorError, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition,
-    WriteTransaction,
+    Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction,
 };
-use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -337,55 +336,22 @@ impl<'t> Tables<'t> {
 
     /// Compaction mostly removes runs of consecutive revisions. One pass per run rebuilds each page once instead of once per row.
     fn remove_changes(&mut self, removed: &[Revision], totals: &mut DataTotals) -> Result<(), redb::Error> {
-        let mut count = |row: &[u8]| {
-            totals.changes -= 1;
-            totals.bytes -= row::change_frame_bytes(row);
-        };
         for run in removed.chunk_by(|previous, next| *next == after(*previous) || *next == Revision::new(previous.main + 1, 0)) {
-            if let [first, .., last] = run {
-                self.changes.retain_in(revision_key(*first)..=revision_key(*last), |at, row| {
-                    // The range may include later changes of a transaction, which must be kept.
-                    run.binary_search(&revision(at)).map(|_| count(row)).is_err()
-                })?;
-            } else if let Some(old_row) = self.changes.remove(revision_key(run[0]))? {
-                count(old_row.value());
+            // The range may include later changes of a transaction, which must be kept.
+            let range = revision_key(run[0])..=revision_key(run[run.len() - 1]);
+            // Unlike `remove` and `retain_in`, this never edits a leaf in place, so a packed leaf shrinks with its rows.
+            for extracted in self.changes.extract_from_if(range, |at, _| run.binary_search(&revision(at)).is_ok())? {
+                totals.changes -= 1;
+                totals.bytes -= row::change_frame_bytes(extracted?.1.value());
             }
         }
         Ok(())
     }
 
-    /// New revisions sort last. Appending through a cursor rebuilds each page once instead of once per row.
     fn put_changes(&mut self, changes: &KeyChangeList, totals: &mut DataTotals) -> Result<(), redb::Error> {
-        // A cursor buffers its rows; this limit keeps them within the CPU cache.
-        const APPEND_BYTES: usize = 96 << 10;
-        // Closing a cursor may leave two pages half full, so small flushes use plain inserts.
-        const APPEND_BYTES_MIN: u64 = 32 << 10;
-        let is_large = changes.iter().map(|(_, change)| change.bytes()).sum::<u64>() >= APPEND_BYTES_MIN;
-        let mut count = |row: &[u8]| {
-            totals.changes += 1;
-            totals.bytes += row::change_frame_bytes(row);
-        };
-        let (mut row, mut out_of_order) = (Vec::new(), Vec::new());
-        let mut changes = changes.iter().peekable();
-        while is_large && changes.peek().is_some() {
-            let (mut end, mut bytes) = (self.changes.upper_bound_mut(Bound::<u128>::Unbounded)?, 0);
-            while let Some(next @ (at, change)) = changes.next_if(|_| bytes < APPEND_BYTES) {
-                row.clear();
-                row::encode_change(change, &mut row);
-                match end.insert_before(revision_key(*at), &row[..]) {
-                    Err(CursorError::UnorderedKey) => out_of_order.push(next),
-                    appended => appended.map(|()| count(&row))?,
-                }
-                bytes += row.len();
-            }
-            end.close()?;
-        }
-        for (at, change) in out_of_order.into_iter().chain(changes) {
-            row.clear();
-            row::encode_change(change, &mut row);
-            self.changes.insert(revision_key(*at), &row[..])?;
-            count(&row);
-        }
+        let rows: Vec<_> = changes.iter().map(|(at, change)| (revision_key(*at), change)).collect();
+        totals.bytes += packing::append(&mut self.changes, &rows)?;
+        totals.changes += rows.len() as u64;
         Ok(())
     }
 
