@@ -112,7 +112,12 @@ const WORKLOADS: [Workload; 23] = [
     workload("200 puts per second, with four concurrent 100 MB lists", "lists --clients 10 --total 400 --rate 200", &LISTS, 1),
     workload("put, 10 clients, with four concurrent 100 MB lists", "lists --clients 10 --total 2000", &LISTS, 1),
     workload("startup of one member with 1,000,000 keys", "startup --keys 1000000", &START, 1),
-    workload("replacement of a member with 1 GB", "replace --keys 250000 --value-size 4000 --batch 20", &REPLACEMENT, 1),
+    workload(
+        "replacement of a member with 1 GB",
+        "replace --keys 130000 --value-size 512 --value-size-max 32768 --batch 20",
+        &REPLACEMENT,
+        1,
+    ),
     workload("put, 100 clients, 50,000 keys, TLS", "put --clients 100 --total 50000 --tls", &METRICS, 1),
     workload("linearizable range, 100 clients, TLS", "range --clients 100 --total 60000 --keys 10000 --tls", &METRICS, 1),
     workload("Kubernetes workload, three apiservers, TLS", "kubernetes --total 12000 --compact-every 3000 --tls", &METRICS, 1),

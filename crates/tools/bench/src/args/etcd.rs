@@ -266,6 +266,9 @@ pub struct FillArgs {
     /// Value size in bytes
     #[arg(long, default_value_t = 256)]
     pub(crate) value_size: usize,
+    /// Distribute the value sizes log-uniformly between --value-size and this size
+    #[arg(long)]
+    pub(crate) value_size_max: Option<usize>,
     /// Key size in bytes
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u16).range(24..=4096))]
     pub(crate) key_size: u16,

@@ -6,11 +6,11 @@ use super::servers::{Servers, implementation_name};
 use crate::args::etcd::FillArgs;
 use crate::load::etcd::Connection;
 use crate::load::etcd::keys;
+use crate::load::etcd::values::Values;
 use crate::load::etcd::{LoadClient, drive};
 use crate::load_result::line;
 use crate::usage::Usage;
 use crate::{progress, progress_callback};
-use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
@@ -68,7 +68,7 @@ fn format_text(options: &FillArgs, elapsed: Duration, members: &[MemberMemory]) 
         "{} keys of {} bytes with {}-byte values, {} per transaction: {:.0} MB\n\n",
         options.keys,
         options.key_size,
-        options.value_size,
+        options.value_size_max.map_or_else(|| options.value_size.to_string(), |max| format!("{}- to {max}", options.value_size)),
         options.batch,
         keyspace_bytes(options) as f64 / 1e6
     );
@@ -99,6 +99,7 @@ fn format_json(options: &FillArgs, elapsed: Duration, members: &[MemberMemory]) 
         "keys": options.keys,
         "key_size": options.key_size,
         "value_size": options.value_size,
+        "value_size_max": options.value_size_max.unwrap_or(options.value_size),
         "keyspace_bytes": keyspace_bytes(options),
         "seconds": elapsed.as_secs_f64(),
         "server_memory": members.iter().map(server).collect::<Vec<Value>>(),
@@ -108,15 +109,19 @@ fn format_json(options: &FillArgs, elapsed: Duration, members: &[MemberMemory]) 
 
 /// Total size of the keys and values, without storage overhead.
 pub(super) fn keyspace_bytes(options: &FillArgs) -> u64 {
-    options.keys * (u64::from(options.key_size) + options.value_size as u64)
+    let values = values(options);
+    (0..options.keys).map(|number| u64::from(options.key_size) + values.size(number) as u64).sum()
+}
+
+fn values(options: &FillArgs) -> Values {
+    Values::between(options.value_size, options.value_size_max.unwrap_or(options.value_size))
 }
 
 /// Fills an empty cluster.
 pub(super) async fn write(options: &FillArgs, servers: &Servers) -> Result<(), String> {
     let connections = connect(&servers.members, WRITERS, None).await?;
-    let value = Bytes::from(vec![b'x'; options.value_size]);
     let bar = progress(options.keys);
-    let filled = fill(&connections, options.keys, options.key_size, &value, options.batch, &bar).await;
+    let filled = fill(&connections, options.keys, options.key_size, &values(options), options.batch, &bar).await;
     bar.finish_and_clear();
     filled
 }
@@ -126,7 +131,7 @@ pub(super) async fn fill(
     connections: &[Connection],
     keys: u64,
     key_size: u16,
-    value: &Bytes,
+    values: &Values,
     batch: u16,
     bar: &ProgressBar,
 ) -> Result<(), String> {
@@ -135,7 +140,7 @@ pub(super) async fn fill(
         client: keys::client(&connections[index % connections.len()]),
         keys,
         key_size,
-        value: value.clone(),
+        values: values.clone(),
         batch,
         bar: bar.clone(),
     };
@@ -155,7 +160,7 @@ struct Writer {
     client: KvClient<Connection>,
     keys: u64,
     key_size: u16,
-    value: Bytes,
+    values: Values,
     batch: u64,
     bar: ProgressBar,
 }
@@ -165,7 +170,7 @@ impl LoadClient for Writer {
         let from = number * self.batch;
         let until = (from + self.batch).min(self.keys);
         // Backpressure from a slow disk. The rejected transaction was not applied, so retry it.
-        while let Err(status) = self.client.txn(keys::batch(from..until, self.key_size, &self.value)).await {
+        while let Err(status) = self.client.txn(keys::batch(from..until, self.key_size, &self.values)).await {
             if status.message() != TOO_MANY_REQUESTS {
                 return Err(status);
             }

@@ -7,6 +7,7 @@ use super::stalled_watcher::Writer;
 use crate::args::etcd::ListArgs;
 use crate::load::RequestStats;
 use crate::load::etcd::keys::{self, clean, key};
+use crate::load::etcd::values::Values;
 use crate::load::etcd::{BackgroundListLoad, Scheduled, drive};
 use crate::load_result::{LoadResult, UsageMeter, line};
 use crate::{progress, progress_callback};
@@ -58,7 +59,7 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let listed_keys = u64::from(options.megabytes) * 1_000_000 / LISTED_VALUE_BYTES as u64;
-    fill(&connections, listed_keys, clients.key_size, &vec![b'x'; LISTED_VALUE_BYTES].into(), BATCH, &progress(listed_keys))
+    fill(&connections, listed_keys, clients.key_size, &Values::of_size(LISTED_VALUE_BYTES), BATCH, &progress(listed_keys))
         .await?;
     let (value, bar) = (Bytes::from(vec![b'x'; clients.value_size]), progress(2 * options.total));
     let put = async |duration_min: Duration| {

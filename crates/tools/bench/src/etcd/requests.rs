@@ -5,6 +5,7 @@ use super::servers::{Servers, connect_all, implementation_name};
 use crate::args::etcd::{ClientArgs, KeyWorkloadArgs};
 use crate::load::etcd::Kind;
 use crate::load::etcd::keys::{self, clean};
+use crate::load::etcd::values::Values;
 use crate::load::etcd::{Connection, Target};
 use crate::load_result::{LoadResult, UsageMeter};
 use crate::{progress, progress_callback};
@@ -48,7 +49,7 @@ async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result
         Kind::Put | Kind::Txn => options.fill,
     };
     if filled > 0 {
-        fill(&connections, filled, clients.key_size, &value, BATCH, &progress(filled)).await?;
+        fill(&connections, filled, clients.key_size, &Values::of_size(clients.value_size), BATCH, &progress(filled)).await?;
     }
     let (total, keys, key_size) = (options.total, options.keys, clients.key_size);
     let workload = crate::load::etcd::RequestWorkload {

@@ -6,6 +6,7 @@ mod drive;
 pub(crate) mod keys;
 mod lists;
 mod requests;
+pub(crate) mod values;
 
 pub(crate) use connection::{Connection, Target};
 pub(crate) use drive::{LoadClient, Scheduled, drive};

@@ -1,6 +1,7 @@
 //! The benchmark's keys. They share a prefix, so one request can delete them all.
 
 use super::connection::Connection;
+use super::values::Values;
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op};
@@ -16,9 +17,9 @@ pub(crate) fn key(number: u64, size: u16) -> Bytes {
 }
 
 /// Builds a transaction that puts several keys.
-pub(crate) fn batch(numbers: std::ops::Range<u64>, size: u16, value: &Bytes) -> TxnRequest {
+pub(crate) fn batch(numbers: std::ops::Range<u64>, size: u16, values: &Values) -> TxnRequest {
     let put = |number| {
-        let put = PutRequest { key: key(number, size), value: value.clone(), ..Default::default() };
+        let put = PutRequest { key: key(number, size), value: values.get(number), ..Default::default() };
         RequestOp { request: Some(request_op::Request::RequestPut(put)) }
     };
     TxnRequest { success: numbers.map(put).collect(), ..Default::default() }
@@ -47,6 +48,6 @@ mod tests {
         }
         let last = key(9_999_999_999, 24);
         assert!(last.len() == 24 && last > PREFIX.as_bytes() && last < RANGE_END.as_bytes());
-        assert_eq!(batch(5..8, 24, &Bytes::new()).success.len(), 3);
+        assert_eq!(batch(5..8, 24, &Values::of_size(0)).success.len(), 3);
     }
 }
