@@ -99,6 +99,11 @@ pub trait ValueStore: ReadValues {
         UnwrittenChanges::default()
     }
 
+    /// Whether the last taken batch has left removals for the next one.
+    fn has_deferred_removals(&self) -> bool {
+        false
+    }
+
     /// Marks the last taken batch as durable, so its memory can be freed.
     fn mark_durable(&mut self) {}
 

@@ -89,7 +89,8 @@ impl<Proof: Copy> Flusher<Proof> {
         }
         self.dirty_since.get_or_insert(now);
         let at_entry_limit = machine.applied().index - self.flushed.index >= self.options.compact_log_entries;
-        has_waiters || at_entry_limit || machine.values().waiting_bytes() >= self.limits.bytes || now >= self.deadline()
+        let has_backlog = machine.values().waiting_bytes() >= self.limits.bytes || machine.values().has_deferred_removals();
+        has_waiters || at_entry_limit || has_backlog || now >= self.deadline()
     }
 
     /// Returns the time at which [`Flusher::is_due`] becomes true without further changes.

@@ -265,7 +265,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
             // A peer's snapshot has replaced that file.
             return None;
         }
-        self.sweeper.on_flushed();
+        self.sweeper.on_flushed(machine.values().has_deferred_removals());
         self.flusher.on_flushed(position, proof, machine)
     }
 

@@ -48,7 +48,7 @@ pub(crate) struct Sweeper {
     sweep_waiters: Vec<RequestToken>,
     /// Requests waiting for a finished sweep to become durable, each with the value of `flushes` that guarantees it.
     flush_waiters: Vec<(u64, RequestToken)>,
-    /// Number of completed flushes.
+    /// Number of completed flushes that included all earlier removals.
     flushes: u64,
     /// Steps still allowed while the disk is behind.
     step_credit: usize,
@@ -163,8 +163,8 @@ impl Sweeper {
         }
     }
 
-    pub(crate) fn on_flushed(&mut self) {
-        self.flushes += 1;
+    pub(crate) fn on_flushed(&mut self, has_deferred_removals: bool) {
+        self.flushes += u64::from(!has_deferred_removals);
         self.step_credit = STEPS_PER_FLUSH;
     }
 
@@ -325,7 +325,7 @@ mod tests {
             driver.spent
         };
         assert_eq!(run_iteration(&mut sweeper, false), 0, "no credit before a flush");
-        sweeper.on_flushed();
+        sweeper.on_flushed(false);
         assert_eq!(run_iteration(&mut sweeper, false), STEPS_PER_FLUSH, "a flush grants credit");
         assert_eq!(run_iteration(&mut sweeper, false), 0, "the credit is used up");
         assert!(run_iteration(&mut sweeper, true) > STEPS_PER_FLUSH);
@@ -344,10 +344,10 @@ mod tests {
             now = sweeper.deadline().min(now + PAUSE);
         }
         assert!(driver.spent > 1 && !machine.sweep(0));
-        sweeper.on_flushed();
+        sweeper.on_flushed(false);
         sweeper.respond_to_flush_waiters(false, &machine, &mut driver);
         assert!(driver.effects.is_empty(), "the first flush may predate the sweep");
-        sweeper.on_flushed();
+        sweeper.on_flushed(false);
         sweeper.respond_to_flush_waiters(false, &machine, &mut driver);
         assert!(matches!(driver.effects[..], [HousekeepingEffect::Respond(RequestToken(1), _)]));
     }

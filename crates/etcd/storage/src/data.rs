@@ -33,6 +33,7 @@ mod memory;
 mod packing;
 mod pages;
 mod release;
+mod removals;
 mod stream;
 mod survey;
 mod temp_file;

@@ -7,7 +7,7 @@ use crate::release::{compact, flush, open};
 use consensus::Rng;
 use etcd_storage::layout::Layout;
 use etcd_storage::{OpenedMemberDir, SurveyedDirs};
-use keyspace::{Command, KeyChange, PutRequest};
+use keyspace::{Command, DeleteRangeRequest, KeyChange, PutRequest, ValueStore};
 use std::collections::BTreeSet;
 use storage::Disk;
 use storage::scrub::Scrubber;
@@ -73,7 +73,8 @@ fn values_of_mixed_sizes_fill_their_leaves() {
 
 #[test]
 fn leaves_shrink_when_scattered_rows_are_compacted() {
-    const KEYS: usize = 700;
+    // Few enough for one flush.
+    const KEYS: usize = 350;
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk());
     (0..KEYS).for_each(|key| put(&mut store, key, 4_200));
@@ -85,6 +86,49 @@ fn leaves_shrink_when_scattered_rows_are_compacted() {
     compact(&mut store);
     let rewritten = written_bytes(&disk) - before;
     assert!(rewritten < before * 7 / 10, "{rewritten} of {before} bytes remain");
+}
+
+/// Fills a store, and deletes one key of each leaf without flushing.
+fn with_scattered_deletions(disk: &MemoryDisk, keys: usize) -> OpenedMemberDir {
+    let mut store = open(&disk.disk());
+    (0..keys).for_each(|key| put(&mut store, key, 17_000));
+    flush(&mut store);
+    for key in (3..keys).step_by(7) {
+        let delete = DeleteRangeRequest { key: format!("/pods/{key:08}").into(), ..DeleteRangeRequest::default() };
+        apply(&mut store.machine, Command::DeleteRange(delete)).unwrap();
+    }
+    store
+}
+
+#[test]
+fn scattered_compaction_reuses_its_space() {
+    let disk = MemoryDisk::new();
+    let mut store = with_scattered_deletions(&disk, 2_100);
+    flush(&mut store);
+    let before = written_bytes(&disk);
+
+    compact(&mut store);
+    while store.machine.values().has_deferred_removals() {
+        flush(&mut store);
+    }
+    assert_eq!(store.machine.values().unwritten_bytes(), 0);
+    assert!(written_bytes(&disk) < before * 3 / 2, "the file grew from {before} to {} bytes", written_bytes(&disk));
+}
+
+#[test]
+fn interrupted_compaction_revives_no_key() {
+    for are_tombstones_written in [true, false] {
+        let disk = MemoryDisk::new();
+        let mut store = with_scattered_deletions(&disk, 420);
+        if are_tombstones_written {
+            flush(&mut store);
+        }
+
+        compact(&mut store);
+        let recovered = open(&disk.after_power_failure(&mut Rng::new(1)).disk());
+        assert!(observable_state(&recovered.machine) == observable_state(&store.machine));
+        assert_eq!(store.machine.values().has_deferred_removals(), are_tombstones_written);
+    }
 }
 
 #[test]
@@ -122,7 +166,7 @@ fn search_recovers_the_other_rows_of_a_corrupt_leaf() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::of(dir.path());
     std::fs::create_dir_all(layout.data_file().parent().unwrap()).unwrap();
-    let mut store = open(&layout.disk(|path| Disk::real(path)));
+    let mut store = open(&layout.disk(Disk::real));
     (0..7).for_each(|key| put(&mut store, key, BYTES));
     flush(&mut store);
     drop(store);
@@ -131,7 +175,7 @@ fn search_recovers_the_other_rows_of_a_corrupt_leaf() {
     bytes.chunks_mut(PAGE).find(|page| **page == value(3, PAGE)).unwrap().fill(7);
     std::fs::write(layout.data_file(), bytes).unwrap();
 
-    let mut survey = SurveyedDirs::open(&layout, None, |path| Disk::real(path)).unwrap().unwrap().data_file.unwrap();
+    let mut survey = SurveyedDirs::open(&layout, None, Disk::real).unwrap().unwrap().data_file.unwrap();
     let commit = survey.last_commit().unwrap();
     assert!(survey.verify().is_some());
     assert_eq!(survey.changes(&commit, |at, _| panic!("{at} is in another leaf")).len(), 1);

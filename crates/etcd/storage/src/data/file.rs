@@ -19,6 +19,7 @@ use super::error::DataError;
 use super::marks;
 use super::packing;
 use super::pages::{CheckedPages, FORMAT, PagesOpenError};
+use super::removals::continues_run;
 use super::survey::DataFileSurvey;
 use bytes::Bytes;
 use keyspace::{FlushBatch, KeyChangeList, Revision, SnapshotHead, UnwrittenChanges, row};
@@ -336,7 +337,7 @@ impl<'t> Tables<'t> {
 
     /// Compaction mostly removes runs of consecutive revisions. One pass per run rebuilds each page once instead of once per row.
     fn remove_changes(&mut self, removed: &[Revision], totals: &mut DataTotals) -> Result<(), redb::Error> {
-        for run in removed.chunk_by(|previous, next| *next == after(*previous) || *next == Revision::new(previous.main + 1, 0)) {
+        for run in removed.chunk_by(continues_run) {
             // The range may include later changes of a transaction, which must be kept.
             let range = revision_key(run[0])..=revision_key(run[run.len() - 1]);
             // Unlike `remove` and `retain_in`, this never edits a leaf in place, so a packed leaf shrinks with its rows.

@@ -5,6 +5,7 @@ use super::error::DataError;
 use super::file::{DataFile, after};
 use super::frozen::FrozenValues;
 use super::memory::RecentChanges;
+use super::removals::PendingRemovals;
 use keyspace::{FreezableValueStore, KeyChange, Page, PageRequest, ReadValues, Revision, UnwrittenChanges, ValueStore};
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -25,8 +26,7 @@ pub struct DataValues {
     restoring: bool,
     /// The last revision included in a flush.
     last_submitted: Revision,
-    /// Removals not yet included in a flush.
-    pending_removals: BTreeSet<Revision>,
+    pending_removals: PendingRemovals,
     /// Removals in the in-flight flush.
     flushing_removals: BTreeSet<Revision>,
     /// Bytes in the file.
@@ -47,7 +47,7 @@ impl DataValues {
             current: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
             restoring: false,
             last_submitted: newest,
-            pending_removals: BTreeSet::new(),
+            pending_removals: PendingRemovals::default(),
             flushing_removals: BTreeSet::new(),
             durable_bytes: file.totals().bytes,
             pending_bytes: 0,
@@ -148,6 +148,8 @@ impl ValueStore for DataValues {
         if revision <= self.last_submitted {
             self.pending_removals.insert(revision);
             self.pending_bytes += REMOVAL_BYTES;
+        } else {
+            self.pending_removals.on_unwritten_change_dropped();
         }
     }
 
@@ -167,9 +169,17 @@ impl ValueStore for DataValues {
         let changes = self.current.memory.share(after(self.last_submitted));
         assert!(self.flushing_removals.is_empty() && self.flushing_bytes == 0, "only one flush may be in flight");
         self.last_submitted = self.current.memory.last();
-        self.flushing_removals = std::mem::take(&mut self.pending_removals);
-        self.flushing_bytes = std::mem::take(&mut self.pending_bytes);
+
+        let totals = self.file().totals();
+        self.flushing_removals = self.pending_removals.take(totals);
+        let deferred_bytes = self.pending_removals.count() * REMOVAL_BYTES;
+        self.flushing_bytes = self.pending_bytes - deferred_bytes;
+        self.pending_bytes = deferred_bytes;
         UnwrittenChanges { changes, removed: self.flushing_removals.iter().copied().collect() }
+    }
+
+    fn has_deferred_removals(&self) -> bool {
+        self.pending_removals.has_deferred()
     }
 
     fn mark_durable(&mut self) {
