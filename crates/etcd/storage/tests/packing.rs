@@ -3,7 +3,7 @@
 use crate::data::log_entries;
 use crate::keys::{apply, observable_state};
 use crate::memory::MemoryDisk;
-use crate::release::{compact, flush, open};
+use crate::release::{compact, compact_until_first_flush, flush, open};
 use consensus::Rng;
 use etcd_storage::layout::Layout;
 use etcd_storage::{OpenedMemberDir, SurveyedDirs};
@@ -108,9 +108,6 @@ fn scattered_compaction_reuses_its_space() {
     let before = written_bytes(&disk);
 
     compact(&mut store);
-    while store.machine.values().has_deferred_removals() {
-        flush(&mut store);
-    }
     assert_eq!(store.machine.values().unwritten_bytes(), 0);
     assert!(written_bytes(&disk) < before * 3 / 2, "the file grew from {before} to {} bytes", written_bytes(&disk));
 }
@@ -124,7 +121,7 @@ fn interrupted_compaction_revives_no_key() {
             flush(&mut store);
         }
 
-        compact(&mut store);
+        compact_until_first_flush(&mut store);
         let recovered = open(&disk.after_power_failure(&mut Rng::new(1)).disk());
         assert!(observable_state(&recovered.machine) == observable_state(&store.machine));
         assert_eq!(store.machine.values().has_deferred_removals(), are_tombstones_written);

@@ -5,7 +5,7 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Rng, StateMachine, Ticket};
 use etcd_storage::{DataError, DataFileCacheSizes, OpenOutcome, OpenedMemberDir, open_keyspace};
-use keyspace::{Command, CompactRequest, PutRequest, Query, RangeRequest};
+use keyspace::{Command, CompactRequest, PutRequest, Query, RangeRequest, ValueStore};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use storage::Disk;
@@ -46,6 +46,13 @@ pub(crate) fn fill(store: &mut OpenedMemberDir, rng: &mut Rng, puts: u64) {
 }
 
 pub(crate) fn compact(store: &mut OpenedMemberDir) {
+    compact_until_first_flush(store);
+    while store.machine.values().has_deferred_removals() {
+        flush(store);
+    }
+}
+
+pub(crate) fn compact_until_first_flush(store: &mut OpenedMemberDir) {
     let revision = store.machine.revision();
     apply(&mut store.machine, Command::Compact(CompactRequest { revision, physical: false })).unwrap();
     while store.machine.sweep(1_000) {}
