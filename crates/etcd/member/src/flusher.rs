@@ -113,10 +113,13 @@ impl<Proof: Copy> Flusher<Proof> {
         );
         self.dirty_since = None;
         self.limits = FlushLimits::after(snapshot.position, &self.options);
-        self.unreported_bytes += machine.values().waiting_bytes();
         self.flushed = snapshot.position;
         self.flushing = Some(snapshot);
-        machine.flush()
+
+        let waiting_bytes = machine.values().waiting_bytes();
+        let batch = machine.flush();
+        self.unreported_bytes += waiting_bytes - machine.values().waiting_bytes();
+        batch
     }
 
     /// Records that the flush is durable up to `position`. Returns the snapshot to report to the replica, if any.

@@ -259,10 +259,15 @@ fn flush_if_needed(machine: &mut Machine) -> Result<(), DataError> {
 }
 
 fn flush(machine: &mut Machine) -> Result<(), DataError> {
-    let flush = machine.flush();
-    machine.values().file().write(&flush)?;
-    machine.flushed();
-    machine.values_mut().take_error().map_or(Ok(()), Err)
+    loop {
+        let flush = machine.flush();
+        machine.values().file().write(&flush)?;
+        machine.flushed();
+        machine.values_mut().take_error().map_or(Ok(()), Err)?;
+        if !machine.values().has_deferred_removals() {
+            return Ok(());
+        }
+    }
 }
 
 /// Builds the token from which, together with the URLs, the new IDs are derived. It covers every input that affects the initial

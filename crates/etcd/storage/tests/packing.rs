@@ -121,10 +121,12 @@ fn interrupted_compaction_revives_no_key() {
             flush(&mut store);
         }
 
+        // The middle version must not be missing between the other two.
+        (0..2).for_each(|_| put(&mut store, 419, 17_000));
         compact_until_first_flush(&mut store);
         let recovered = open(&disk.after_power_failure(&mut Rng::new(1)).disk());
         assert!(observable_state(&recovered.machine) == observable_state(&store.machine));
-        assert_eq!(store.machine.values().has_deferred_removals(), are_tombstones_written);
+        assert!(store.machine.values().has_deferred_removals());
     }
 }
 

@@ -96,15 +96,19 @@ impl SpaceController {
 
     /// Returns when the member must discard its data file.
     pub(crate) async fn run(mut self) {
-        let mut discard_since = None;
+        let mut discard_since: Option<(Instant, u64)> = None;
         let mut levels = self.space.subscribe();
         loop {
             let (space, data_bytes) = (*levels.borrow_and_update(), Some(self.quota.used()));
             let own = StorageCondition { space, data_bytes, ..self.transport.shared.own_condition() };
             let other_voters = self.other_voters();
             let view = self.view(own, &other_voters);
-            discard_since = view.should_discard_data().then(|| discard_since.unwrap_or_else(Instant::now));
-            if discard_since.is_some_and(|since| since.elapsed() >= DISCARD_DELAY) {
+
+            // A compaction takes several flushes, so the delay starts again while the leader's data shrinks.
+            let leader_bytes = view.leader.and_then(|leader| leader.data_bytes).unwrap_or(0);
+            let running = discard_since.filter(|&(_, bytes)| leader_bytes >= bytes - bytes / 16);
+            discard_since = view.should_discard_data().then(|| running.unwrap_or_else(|| (Instant::now(), leader_bytes)));
+            if discard_since.is_some_and(|(since, _)| since.elapsed() >= DISCARD_DELAY) {
                 return;
             }
 

@@ -4,14 +4,18 @@
 //! compaction could thus double the file, although it is the remedy for a full disk.
 //!
 //! The oldest revisions go first. After a crash, each key has therefore lost a prefix of its history, as in any interrupted sweep.
+//! That includes changes that are not in the file yet: omitting one early would revive a deleted key, or leave a gap in its versions.
 
 use super::file::{DataTotals, after};
 use keyspace::Revision;
 use std::collections::BTreeSet;
 use std::mem;
+use std::ops::Range;
 
-/// Average row size below which leaves are single pages, and all removals are flushed together.
-const LARGE_ROW_BYTES: u64 = 1 << 10;
+/// Average row sizes at which rows share large leaves. At other sizes, all removals are flushed together.
+const PACKED_ROW_BYTES: Range<u64> = (1 << 10)..(128 << 10);
+/// Number of removed rows that count as a run of their own, because a run can skip the other rows of each transaction.
+const REMOVED_ROWS_PER_RUN: u64 = 32;
 /// Estimated number of rows that are copied for each run of removed rows.
 const COPIED_ROWS_PER_RUN: u64 = 8;
 /// A flush may copy the file's size divided by this number.
@@ -19,22 +23,16 @@ const COPIED_SHARE_DIVISOR: u64 = 32;
 /// Lower bound of that limit.
 const COPIED_BYTES_MIN: u64 = 4 << 20;
 
-/// The revisions to remove from the file that no flush has taken yet.
+/// The revisions to remove that no flush has taken yet.
 #[derive(Default)]
 pub(super) struct PendingRemovals {
     revisions: BTreeSet<Revision>,
-    /// A change was removed before it reached the file. If it was a tombstone, any earlier change that stays would revive its key.
-    has_dropped_change: bool,
     has_deferred: bool,
 }
 
 impl PendingRemovals {
     pub(super) fn insert(&mut self, revision: Revision) {
         self.revisions.insert(revision);
-    }
-
-    pub(super) fn on_unwritten_change_dropped(&mut self) {
-        self.has_dropped_change = true;
     }
 
     pub(super) fn contains(&self, revision: &Revision) -> bool {
@@ -54,20 +52,21 @@ impl PendingRemovals {
     pub(super) fn take(&mut self, totals: DataTotals) -> BTreeSet<Revision> {
         let deferred = self.first_deferred(totals).map(|first| self.revisions.split_off(&first));
         self.has_deferred = deferred.is_some();
-        self.has_dropped_change = false;
         mem::replace(&mut self.revisions, deferred.unwrap_or_default())
     }
 
     fn first_deferred(&self, totals: DataTotals) -> Option<Revision> {
         let row_bytes = totals.bytes.checked_div(totals.changes)?;
-        if self.has_dropped_change || row_bytes < LARGE_ROW_BYTES {
+        if !PACKED_ROW_BYTES.contains(&row_bytes) {
             return None;
         }
 
         let copied_bytes_max = (totals.bytes / COPIED_SHARE_DIVISOR).max(COPIED_BYTES_MIN);
         let runs_max = copied_bytes_max / (row_bytes * COPIED_ROWS_PER_RUN);
         let pairs = self.revisions.iter().zip(self.revisions.iter().skip(1));
-        pairs.filter(|(previous, next)| !continues_run(previous, next)).map(|(_, &next)| next).nth(runs_max as usize)
+        let mut run_starts = pairs.filter(|(previous, next)| !continues_run(previous, next)).map(|(_, next)| next);
+        let limits = [run_starts.nth(runs_max as usize), self.revisions.iter().nth((runs_max * REMOVED_ROWS_PER_RUN) as usize)];
+        limits.into_iter().flatten().min().copied()
     }
 }
 

@@ -142,15 +142,8 @@ impl ValueStore for DataValues {
     }
 
     fn remove(&mut self, revision: Revision) {
-        if revision > self.current.memory.floor() {
-            self.current.memory.remove(revision);
-        }
-        if revision <= self.last_submitted {
-            self.pending_removals.insert(revision);
-            self.pending_bytes += REMOVAL_BYTES;
-        } else {
-            self.pending_removals.on_unwritten_change_dropped();
-        }
+        self.pending_removals.insert(revision);
+        self.pending_bytes += REMOVAL_BYTES;
     }
 
     fn page(&self, request: PageRequest) -> Option<Page> {
@@ -166,16 +159,21 @@ impl ValueStore for DataValues {
     }
 
     fn take_unwritten(&mut self) -> UnwrittenChanges {
-        let changes = self.current.memory.share(after(self.last_submitted));
         assert!(self.flushing_removals.is_empty() && self.flushing_bytes == 0, "only one flush may be in flight");
-        self.last_submitted = self.current.memory.last();
-
         let totals = self.file().totals();
         self.flushing_removals = self.pending_removals.take(totals);
+        for &revision in self.flushing_removals.range(after(self.current.memory.floor())..) {
+            self.current.memory.remove(revision);
+        }
+
+        let removed = self.flushing_removals.range(..=self.last_submitted).copied().collect();
+        let changes = self.current.memory.share(after(self.last_submitted));
+        self.last_submitted = self.current.memory.last();
+
         let deferred_bytes = self.pending_removals.count() * REMOVAL_BYTES;
         self.flushing_bytes = self.pending_bytes - deferred_bytes;
         self.pending_bytes = deferred_bytes;
-        UnwrittenChanges { changes, removed: self.flushing_removals.iter().copied().collect() }
+        UnwrittenChanges { changes, removed }
     }
 
     fn has_deferred_removals(&self) -> bool {
