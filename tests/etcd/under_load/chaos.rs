@@ -22,7 +22,8 @@
 //! | `QUORATE_CHAOS_PARTITIONS` | number of partitions | 1 |
 //! | `QUORATE_CHAOS_SEED` | seed of the fault schedule and the workload | random |
 //!
-//! With `--ignored`, a shorter run against Go etcd confirms that the checks require no more than etcd guarantees.
+//! With `--ignored`, a shorter run against Go etcd confirms that the checks require no more than etcd guarantees, and the
+//! test also runs on mixed clusters.
 
 pub mod checker_tests;
 pub mod context;
@@ -45,7 +46,7 @@ use self::workload::KEYS;
 use crate::etcd::under_load::LoadPermit;
 use crate::harness::executor::Executor;
 use crate::harness::{Cluster, Network, Product, Spec};
-use crate::support::{Kind, count, peer};
+use crate::support::{count, peer};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -56,26 +57,41 @@ const HOLDERS: u32 = 24;
 
 #[test]
 fn guarantees_hold_under_faults() {
-    let operations = u64::from(count("QUORATE_CHAOS_OPERATIONS", 10_000));
-    chaos(Kind::Quorate, operations, count("QUORATE_CHAOS_KILLS", 2), count("QUORATE_CHAOS_PARTITIONS", 1));
+    configured_chaos(&[]);
+}
+
+#[test]
+#[ignore = "a paused Go leader may expire a lease early"]
+fn guarantees_hold_beside_go_members() {
+    if peer("etcd-3.5.16/etcd").is_some() {
+        configured_chaos(&[0]);
+        configured_chaos(&[0, 1]);
+    }
 }
 
 #[test]
 #[ignore = "validates the checkers, not Quorate; a paused Go leader may expire a lease early"]
 fn go_etcd_passes_checkers() {
     if peer("etcd-3.5.16/etcd").is_some() {
-        chaos(Kind::Go, 4_000, 1, 1);
+        chaos(&[0, 1, 2], 4_000, 1, 1);
     }
 }
 
-fn chaos(kind: Kind, operations: u64, kills: u32, partitions: u32) {
+fn configured_chaos(originals: &'static [usize]) {
+    let operations = u64::from(count("QUORATE_CHAOS_OPERATIONS", 10_000));
+    chaos(originals, operations, count("QUORATE_CHAOS_KILLS", 2), count("QUORATE_CHAOS_PARTITIONS", 1));
+}
+
+fn chaos(originals: &'static [usize], operations: u64, kills: u32, partitions: u32) {
     let _permit = LoadPermit::acquire();
     let default_seed = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after the Unix epoch").subsec_nanos();
     let seed = u64::from(count("QUORATE_CHAOS_SEED", default_seed));
-    eprintln!("chaos: {kind:?}, {operations} operations, {kills} kills, {partitions} partitions, QUORATE_CHAOS_SEED={seed}");
+    eprintln!(
+        "chaos: Go {originals:?}, {operations} operations, {kills} kills, {partitions} partitions, QUORATE_CHAOS_SEED={seed}"
+    );
 
     let mut cluster = Cluster::start(Spec {
-        originals: if kind == Kind::Go { &[0, 1, 2] } else { &[] },
+        originals,
         network: Network::Proxy,
         // With the lossy disk, a kill discards unsynced writes. Only the test build has it.
         environment: if std::env::var_os("QUORATE_TEST_BINARY").is_some() { &[] } else { &[("QUORATE_TEST_DISK", "lossy")] },
