@@ -61,7 +61,7 @@ fn guarantees_hold_under_faults() {
 }
 
 #[test]
-#[ignore = "a paused Go leader may expire a lease early"]
+#[ignore = "a deposed Go leader may still acknowledge a keep-alive"]
 fn guarantees_hold_beside_go_members() {
     if peer("etcd-3.5.16/etcd").is_some() {
         configured_chaos(&[0]);
@@ -70,7 +70,7 @@ fn guarantees_hold_beside_go_members() {
 }
 
 #[test]
-#[ignore = "validates the checkers, not Quorate; a paused Go leader may expire a lease early"]
+#[ignore = "validates the checkers, not Quorate"]
 fn go_etcd_passes_checkers() {
     if peer("etcd-3.5.16/etcd").is_some() {
         chaos(&[0, 1, 2], 4_000, 1, 1);
@@ -100,7 +100,7 @@ fn chaos(originals: &'static [usize], operations: u64, kills: u32, partitions: u
     let endpoints = cluster.addresses.iter().map(|address| format!("http://{address}")).collect();
     let context = Arc::new(TestContext::new(endpoints, seed, operations));
     let clients = Clients::start(&context);
-    faults::inject(&mut cluster, kills, partitions, &context);
+    faults::inject(&mut cluster, originals, kills, partitions, &context);
     clients.finish(&context);
     let summary = verify::check(&context);
     eprintln!("{}", summary.unwrap_or_else(|violation| panic!("QUORATE_CHAOS_SEED={seed}: {violation}")));

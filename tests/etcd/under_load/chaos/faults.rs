@@ -9,7 +9,7 @@ use std::time::Duration;
 const CUTS: [Cut; 5] = [Cut::Partition, Cut::Isolation, Cut::OutboundLoss, Cut::InboundLoss, Cut::OneLink];
 
 /// Injects the given numbers of kills and partitions, plus some pauses and delays, evenly spaced over the workload.
-pub fn inject(cluster: &mut Cluster, kills: u32, partitions: u32, context: &TestContext) {
+pub fn inject(cluster: &mut Cluster, originals: &[usize], kills: u32, partitions: u32, context: &TestContext) {
     let mut rng = Rng::new(context.seed, 4 << 32);
     // Each fault has its number of members and its duration in milliseconds.
     let mut plan = Vec::new();
@@ -28,7 +28,9 @@ pub fn inject(cluster: &mut Cluster, kills: u32, partitions: u32, context: &Test
 
         let first = cluster.leader() + usize::from(rng.one_in(3));
         let members: Vec<usize> = (first..first + count).map(|member| member % 3).collect();
-        eprintln!("chaos: {fault} of the members {members:?} for {milliseconds} ms");
+        // After a pause, a deposed Go leader can revoke leases that its successor has renewed (etcd#15247).
+        let fault = if matches!(fault, Fault::Pause) && originals.contains(&members[0]) { Fault::Kill } else { fault };
+        eprintln!("chaos: {fault} of the members {members:?} for {milliseconds} ms, at {} ns", context.now());
         fault.endure(cluster, &members, Duration::from_millis(milliseconds));
         cluster.wait_until_serving();
     }
