@@ -111,11 +111,8 @@ pub(crate) fn check_liveness<P: SystemUnderTest>(world: &mut World<P>) -> bool {
     let mut last = Vec::new();
     for _ in 0..PROBE_ROUNDS_MAX {
         let legitimate = P::legitimate_leader_changes(&world.checker.borrow());
-        last = probe_core(world, &core);
-        let end = world.time.now() + timeout * 2;
-        if !world.run_until(end) {
-            return false;
-        }
+        let Some(operations) = probe_and_wait(world, &core) else { return false };
+        last = operations;
         if P::legitimate_leader_changes(&world.checker.borrow()) == legitimate {
             break;
         }
@@ -394,6 +391,29 @@ fn heal_member<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
         let delay = world.rng.between(Duration::ZERO, Duration::from_millis(500));
         world.schedule_after(delay, SimEvent::Start { member });
     }
+}
+
+/// Probes the core, and allows time for the responses. Returns the operations that must have succeeded, or `None` if the run has ended.
+///
+/// A leader that retains no entries may send a snapshot to a follower that is one entry behind. If the snapshot covers that follower's
+/// write, its response is unknown, as in Go etcd. Only in that case is the probe repeated, once.
+pub(crate) fn probe_and_wait<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> Option<Vec<u64>> {
+    let wait = world.plan.liveness_timeout() * 2;
+    let installs_before: Vec<u64> = world.checker.borrow().members.iter().map(|record| record.installs).collect();
+    let operations = probe_core(world, core);
+    world.run_until(world.time.now() + wait).then_some(())?;
+
+    let has_installed = |member: usize| world.checker.borrow().members[member].installs > installs_before[member];
+    let succeeded = |op| world.workload.succeeded(op);
+    let mut probes = core.iter().zip(operations.as_chunks::<2>().0);
+    let is_explained = probes.all(|(&member, &[write, read])| succeeded(read) && (succeeded(write) || has_installed(member)));
+    if world.plan.replica.entries_kept > 0 || !is_explained || operations.iter().copied().all(succeeded) {
+        return Some(operations);
+    }
+
+    world.run_until(world.time.now() + world.plan.replica.request_timeout).then_some(())?;
+    let operations = probe_core(world, core);
+    world.run_until(world.time.now() + wait).then_some(operations)
 }
 
 /// Sends one write and one read to each member of the core. Returns the operation numbers.

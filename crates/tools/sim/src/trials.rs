@@ -110,10 +110,7 @@ fn check_serving<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bo
     if world.checker.violation().is_some() || !liveness::await_convergence(world, core) {
         return false;
     }
-    let last = liveness::probe_core(world, core);
-    if !world.run_until(world.time.now() + world.plan.liveness_timeout() * 2) {
-        return false;
-    }
+    let Some(last) = liveness::probe_and_wait(world, core) else { return false };
     liveness::check_responses(world, core, &last);
     liveness::check_convergence(world, core)
 }
@@ -125,10 +122,7 @@ fn check_serving_through_transfer<P: SystemUnderTest>(world: &mut World<P>, core
         return false;
     }
     let changes = world.checker.borrow().leader_changes;
-    let last = liveness::probe_core(world, core);
-    if !world.run_until(world.time.now() + world.plan.liveness_timeout() * 2) {
-        return false;
-    }
+    let Some(last) = liveness::probe_and_wait(world, core) else { return false };
 
     if world.checker.borrow().leader_changes != changes && !last.iter().all(|&op| world.workload.succeeded(op)) {
         return world.run_until(world.time.now() + world.plan.replica.request_timeout) && check_serving(world, core);
