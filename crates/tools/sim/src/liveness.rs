@@ -82,9 +82,12 @@ pub(crate) fn check_liveness<P: SystemUnderTest>(world: &mut World<P>) -> bool {
     };
     world.workload.is_stopped = true;
     let (changes, legitimate) = (world.checker.borrow().leader_changes, P::legitimate_leader_changes(&world.checker.borrow()));
-    // `may_rejoin` can count a term that the core never synced. A term raised during the isolation is no excuse.
-    for (mode, term) in connectivity.iter_mut().zip(terms_before) {
-        if *mode == Connectivity::Rejoining && term > world.checker.borrow().members[leader].term {
+    // `may_rejoin` can count a term that the core never synced. A term raised during the isolation is no excuse, unless a leader
+    // had ordered that campaign, and it waited for a membership change.
+    for (member, (mode, term_before)) in connectivity.iter_mut().zip(terms_before).enumerate() {
+        let checker = world.checker.borrow();
+        let term = if P::is_in_transfer_term(&checker, member) { checker.members[member].term } else { term_before };
+        if *mode == Connectivity::Rejoining && term > checker.members[leader].term {
             *mode = Connectivity::Isolated;
         }
     }
@@ -229,14 +232,18 @@ impl CatchUp {
 }
 
 /// Waits for the core to converge without new writes, which would mask a missed commit notification. The wait is extended as
-/// long as members make progress.
+/// long as members make progress. That includes replication: a new leader commits nothing until a quorum has its whole log.
 pub(crate) fn await_convergence<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
+    let shortest_log = |world: &World<P>| core.iter().map(|&member| world.checker.borrow().members[member].synced).min();
     for _ in 0..CATCH_UP_TIMEOUTS_MAX {
         let Some(before) = world.members.describe_difference(&world.checker, core) else { return true };
+        let shortest_before = shortest_log(world);
         if !world.run_until(world.time.now() + world.plan.liveness_timeout()) {
             return false;
         }
-        if world.members.describe_difference(&world.checker, core).as_ref() == Some(&before) {
+
+        let is_replicating = shortest_log(world) > shortest_before;
+        if !is_replicating && world.members.describe_difference(&world.checker, core).as_ref() == Some(&before) {
             world.violate(Invariant::Liveness, format!("no progress while idle: {before}"));
             return false;
         }

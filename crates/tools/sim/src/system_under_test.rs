@@ -316,6 +316,10 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn on_hard_state(checker: &mut Checker<Self>, member: usize, before: HardState, hard_state: HardState);
     /// Called when the hard state is synced.
     fn on_hard_state_synced(checker: &mut Checker<Self>, member: usize, hard_state: HardState);
+    /// Whether the member entered its current term because a leader told it to campaign, which skips Pre-Vote.
+    fn is_in_transfer_term(_checker: &Checker<Self>, _member: usize) -> bool {
+        false
+    }
     /// Number of leader changes with a legitimate cause.
     fn legitimate_leader_changes(_checker: &Checker<Self>) -> u64 {
         0

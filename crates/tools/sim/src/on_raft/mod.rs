@@ -527,6 +527,11 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         checker.check_vote(member, before, hard_state);
     }
 
+    fn is_in_transfer_term(checker: &Checker<Raft<S>>, member: usize) -> bool {
+        let record = &checker.members[member];
+        record.protocol.transfer_term > 0 && record.term == record.protocol.transfer_term + 1
+    }
+
     fn on_hard_state_synced(checker: &mut Checker<Raft<S>>, member: usize, hard_state: HardState) {
         checker.vote_synced(member, hard_state);
     }
