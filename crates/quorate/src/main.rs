@@ -48,6 +48,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     tls::ignore_system_configuration();
+    let _flush_guard = cli::logging::FlushGuard;
     let raw_arguments: Vec<_> = std::env::args_os().collect();
     // Only etcd's keys and values need the exact bytes.
     let arguments: Vec<String> = raw_arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();

@@ -10,12 +10,19 @@
 //! ```text
 //!   zookeeper  2026-11-21 22:13:06,875 [myid:1] - INFO  [main:server@12] - … name=m1
 //! ```
+//!
+//! A regular file is written directly, so that a killed process loses no line. A pipe, socket or terminal is written through a
+//! queue, because its reader may stall. Call [`flush`] before `exit` or `exec`.
 
 use jiff::Zoned;
+use logfile::{AuditRecord, AuditWriter};
+use rustix::fs::{FileType, fstat};
 use serde_json::{Map, Value};
 use std::fmt::{self, Write as _};
 use std::io::Write;
-use std::sync::Mutex;
+use std::os::fd::AsFd;
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use storage::{escape_controls, needs_escape};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -30,6 +37,9 @@ use tracing_subscriber::registry::LookupSpan;
 pub const FATAL: &str = "fatal";
 /// The target of an event that reports an administrative action. No log level hides it.
 pub const ADMINISTRATIVE: &str = "administrative";
+
+/// The outputs of the global logger.
+static OUTPUTS: OnceLock<Outputs> = OnceLock::new();
 
 /// Logging settings.
 pub struct Settings {
@@ -75,13 +85,40 @@ pub fn start_with(settings: &Settings, open: &dyn Fn(&str) -> std::io::Result<Lo
         _ => LevelFilter::ERROR,
     };
     let outputs = settings.outputs.iter().map(|output| Output::open(output, open)).collect::<Result<Vec<_>, _>>()?;
+    let outputs = Outputs(outputs.into());
     let subscriber = tracing_subscriber::fmt()
         .with_max_level(level.max(LevelFilter::INFO))
-        .with_writer(Outputs(Mutex::new(outputs)))
+        .with_writer(outputs.clone())
         .event_format(LineFormatter(settings.format.clone()))
         .finish()
         .with(Targets::new().with_default(level).with_target(ADMINISTRATIVE, LevelFilter::INFO));
-    tracing::subscriber::set_global_default(subscriber).map_err(|error| error.to_string())
+    tracing::subscriber::set_global_default(subscriber).map_err(|error| error.to_string())?;
+
+    OUTPUTS.get_or_init(|| outputs);
+    let report_panic = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        flush();
+        report_panic(panic);
+    }));
+    Ok(())
+}
+
+/// Waits until the queued lines are written, for up to five seconds per output.
+pub fn flush() {
+    for output in OUTPUTS.get().into_iter().flat_map(|outputs| outputs.0.iter()) {
+        if let Output::Queued(queue) = output {
+            queue.flush();
+        }
+    }
+}
+
+/// Calls [`flush`] when it is dropped.
+pub struct FlushGuard;
+
+impl Drop for FlushGuard {
+    fn drop(&mut self) {
+        flush();
+    }
 }
 
 fn append(path: &str) -> std::io::Result<LogFile> {
@@ -89,24 +126,49 @@ fn append(path: &str) -> std::io::Result<LogFile> {
 }
 
 enum Output {
-    Stdout,
-    Stderr,
-    File(LogFile),
+    Direct(Mutex<LogFile>),
+    Queued(AuditWriter<QueuedLine>),
 }
 
 impl Output {
     fn open(name: &str, open: &dyn Fn(&str) -> std::io::Result<LogFile>) -> Result<Output, String> {
-        match name {
-            "stdout" => Ok(Output::Stdout),
+        let output = match name {
+            "stdout" => Output::from_stream(std::io::stdout()),
             // Under systemd, etcd's default is the journal, which is where standard error goes.
-            "default" | "stderr" | "systemd/journal" => Ok(Output::Stderr),
-            path => open(path).map(Output::File).map_err(|error| format!("cannot open log file {path:?}: {error}")),
-        }
+            "default" | "stderr" | "systemd/journal" => Output::from_stream(std::io::stderr()),
+            path => open(path).and_then(|file| Output::new(file, Path::new(path).is_file())),
+        };
+        output.map_err(|error| format!("cannot open log file {name:?}: {error}"))
+    }
+
+    fn from_stream(stream: impl AsFd + Write + Send + 'static) -> std::io::Result<Output> {
+        let is_regular = fstat(stream.as_fd()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile);
+        Output::new(Box::new(stream), is_regular)
+    }
+
+    fn new(file: LogFile, is_regular: bool) -> std::io::Result<Output> {
+        if is_regular { Ok(Output::Direct(Mutex::new(file))) } else { AuditWriter::start_with(file, None).map(Output::Queued) }
+    }
+}
+
+struct QueuedLine(String);
+
+impl AuditRecord for QueuedLine {
+    const LOG_NAME: &'static str = "log";
+    const QUEUE_BYTES_MAX: usize = 8 << 20;
+
+    fn text_bytes(&self) -> usize {
+        self.0.len()
+    }
+
+    fn format(&self, line: &mut String) {
+        line.push_str(self.0.trim_end_matches('\n'));
     }
 }
 
 /// Writes each line to every output.
-struct Outputs(Mutex<Vec<Output>>);
+#[derive(Clone)]
+struct Outputs(Arc<[Output]>);
 
 impl<'a> MakeWriter<'a> for Outputs {
     type Writer = OutputsWriter<'a>;
@@ -120,14 +182,14 @@ struct OutputsWriter<'a>(&'a Outputs);
 
 impl Write for OutputsWriter<'_> {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
-        let mut outputs = self.0.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        for output in outputs.iter_mut() {
-            // A failed log write must not stop the member.
-            let _ = match output {
-                Output::Stdout => std::io::stdout().write_all(line),
-                Output::Stderr => std::io::stderr().write_all(line),
-                Output::File(file) => file.write_all(line),
-            };
+        for output in self.0.0.iter() {
+            match output {
+                Output::Direct(file) => {
+                    // A failed log write must not stop the member.
+                    let _ = file.lock().unwrap_or_else(PoisonError::into_inner).write_all(line);
+                }
+                Output::Queued(queue) => queue.record(QueuedLine(String::from_utf8_lossy(line).into_owned())),
+            }
         }
         Ok(line.len())
     }
@@ -263,6 +325,9 @@ impl Visit for Fields {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::{BufRead, BufReader};
+    use std::process::{Command, Stdio};
+    use std::time::Duration;
 
     /// Logs a sample event to a file and returns the line.
     fn line(format: LogFormat) -> String {
@@ -274,9 +339,50 @@ mod tests {
         let path = dir.path().join("log");
         let output = Output::open(path.to_str().expect("path is UTF-8"), &append).expect("open log file");
         let subscriber =
-            tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(LineFormatter(format)).finish();
+            tracing_subscriber::fmt().with_writer(Outputs(vec![output].into())).event_format(LineFormatter(format)).finish();
         tracing::subscriber::with_default(subscriber, log);
         std::fs::read_to_string(&path).expect("read log file")
+    }
+
+    #[test]
+    fn unread_pipe_does_not_block_the_logger() {
+        let (reader, writer) = std::io::pipe().unwrap();
+        let outputs = Outputs(vec![Output::from_stream(writer).unwrap()].into());
+        let (sender, logged) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            for number in 0..2_000 {
+                let line = format!("{number:01000}\n");
+                outputs.make_writer().write_all(line.as_bytes()).unwrap();
+            }
+            sender.send(()).unwrap();
+        });
+        logged.recv_timeout(Duration::from_secs(60)).expect("logging finishes without a reader");
+        assert!(BufReader::new(reader).lines().map(|line| line.unwrap().parse::<u32>().unwrap()).eq(0..2_000));
+    }
+
+    /// Runs itself as a child process, whose log is read only after the last line is queued.
+    #[test]
+    fn queued_lines_survive_an_exit_or_a_panic() {
+        const ENDING: &str = "QUORATE_TEST_LOG_ENDING";
+        if let Ok(ending) = std::env::var(ENDING) {
+            start(&Settings { level: "info".to_owned(), format: LogFormat::Json, outputs: vec!["stderr".to_owned()] }).unwrap();
+            (0..1_000).for_each(|number| tracing::info!("numbered {number:01000}"));
+            crate::text::write_stdout(b"all queued\n").unwrap();
+            assert_ne!(ending, "panic");
+            drop(FlushGuard);
+            std::process::exit(0);
+        }
+
+        for ending in ["exit", "panic"] {
+            let mut command = Command::new(std::env::current_exe().unwrap());
+            command.arg("queued_lines_survive_an_exit_or_a_panic").env(ENDING, ending);
+            let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+            let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines();
+            let is_queued = stdout.any(|line| line.unwrap().ends_with("all queued"));
+            let output = child.wait_with_output().unwrap();
+            assert!(is_queued);
+            assert_eq!(String::from_utf8_lossy(&output.stderr).matches("numbered").count(), 1_000, "{ending}");
+        }
     }
 
     #[test]

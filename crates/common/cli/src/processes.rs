@@ -30,6 +30,7 @@ pub fn current_executable() -> PathBuf {
 
 /// Re-executes this process with the same arguments and process id. Returns only on failure.
 pub fn restart() -> ExitCode {
+    crate::logging::flush();
     let mut arguments = std::env::args_os();
     let error = Command::new(invoked_executable()).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
     tracing::error!("failed to restart: {error}");

@@ -30,6 +30,8 @@ pub fn write_stdout(bytes: &[u8]) -> io::Result<()> {
 
 /// Prints a line to stderr, with control characters escaped. A closed pipe is not an error.
 pub fn print_error(text: fmt::Arguments<'_>) {
+    // A server's final error must follow its log lines.
+    crate::logging::flush();
     let _ = io::stderr().write_all(printable(format!("{text}\n").as_bytes()).as_bytes());
 }
 

@@ -1,4 +1,4 @@
-//! The audit log writer. A product defines the records and their format.
+//! The audit log writer. A product defines the records and their format. The ordinary log also uses it for pipes.
 //!
 //! ```text
 //!   record ──▶ bounded queue ──▶ thread: format, write in batches ──▶ output
@@ -21,17 +21,20 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 use tracing::error;
 
-/// Maximum total size of the queued records.
-const QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Size above which a batch takes no more records.
 const BATCH_BYTES: usize = 64 << 10;
-/// Timeout for writing the queued records at shutdown.
+/// Timeout for writing the queued records in a flush or at shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum interval between two reports of lost records.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// An entry of an audit log.
 pub trait AuditRecord: Send + 'static {
+    /// The name of the log in messages, and of its thread.
+    const LOG_NAME: &'static str = "audit log";
+    /// Maximum total size of the queued records.
+    const QUEUE_BYTES_MAX: usize = 64 << 20;
+
     /// Approximate size of the record's variable-length fields.
     fn text_bytes(&self) -> usize;
 
@@ -96,6 +99,8 @@ pub struct AuditWriter<R> {
 
 enum Message<R> {
     Record(R),
+    /// The thread drops the sender when it has written the earlier records.
+    Flush(Sender<()>),
     /// The thread drops the sender when it has finished.
     Close(Sender<()>),
 }
@@ -114,7 +119,8 @@ impl<R: AuditRecord> AuditWriter<R> {
         AuditWriter::start_with(output.open()?, output.path().map(Path::to_owned))
     }
 
-    fn start_with(output: Box<dyn Write + Send>, path: Option<PathBuf>) -> io::Result<AuditWriter<R>> {
+    /// Starts the thread on an open output. The file at `path` is synced at shutdown.
+    pub fn start_with(output: Box<dyn Write + Send>, path: Option<PathBuf>) -> io::Result<AuditWriter<R>> {
         let ((queue, messages), counters) = (channel(), Arc::new(Counters::default()));
         let thread = WriterThread {
             output,
@@ -125,18 +131,26 @@ impl<R: AuditRecord> AuditWriter<R> {
             reported: 0,
             reported_at: None,
         };
-        std::thread::Builder::new().name("audit".to_owned()).spawn(move || thread.run(&messages))?;
+        std::thread::Builder::new().name(R::LOG_NAME.to_owned()).spawn(move || thread.run(&messages))?;
         Ok(AuditWriter { queue, counters })
     }
 
     /// Queues a record, or drops it if the queue is full. Never blocks.
     pub fn record(&self, record: R) {
         let bytes = queued_size(&record);
-        let reserve = |queued| (queued < QUEUE_BYTES_MAX).then_some(queued + bytes);
+        let reserve = |queued| (queued < R::QUEUE_BYTES_MAX).then_some(queued + bytes);
         if self.counters.queued_bytes.fetch_update(Relaxed, Relaxed, reserve).is_err()
             || self.queue.send(Message::Record(record)).is_err()
         {
             self.counters.dropped.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Waits up to five seconds until the queued records are written.
+    pub fn flush(&self) {
+        let (sender, written) = channel();
+        if self.queue.send(Message::Flush(sender)).is_ok() {
+            let _ = written.recv_timeout(CLOSE_TIMEOUT);
         }
     }
 
@@ -188,6 +202,7 @@ impl WriterThread {
         let (mut batch, mut closing) = (String::new(), None);
         while closing.is_none() {
             let mut count = 0;
+            let mut flushes = Vec::new();
             batch.clear();
             batch.extend(self.may_be_torn.then_some('\n'));
             for message in messages.recv_timeout(REPORT_INTERVAL).into_iter().chain(messages.try_iter()) {
@@ -198,6 +213,7 @@ impl WriterThread {
                         count += 1;
                         self.counters.queued_bytes.fetch_sub(queued_size(&record), Relaxed);
                     }
+                    Message::Flush(sender) => flushes.push(sender),
                     Message::Close(sender) => closing = Some(sender),
                 }
                 if batch.len() >= BATCH_BYTES {
@@ -207,8 +223,9 @@ impl WriterThread {
             if count > 0 {
                 self.write(&batch, count);
             }
+            drop(flushes);
             if closing.is_some() || self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
-                self.report_losses();
+                self.report_losses(R::LOG_NAME);
             }
         }
         if let Some(path) = self.path.filter(|path| path.is_file())
@@ -226,12 +243,12 @@ impl WriterThread {
         self.last_error = result.err().or(self.last_error.take());
     }
 
-    fn report_losses(&mut self) {
+    fn report_losses(&mut self, log_name: &str) {
         let AuditCounts { dropped, failed, .. } = self.counters.counts();
         let lost = dropped + failed - self.reported;
         if lost > 0 {
             let reason = self.last_error.take().map_or("its output is too slow".to_owned(), |error| error.to_string());
-            error!(lost, "the audit log lost records: {reason}; check its disk");
+            error!(lost, "the {log_name} lost records: {reason}; check its disk or reader");
             (self.reported, self.reported_at) = (dropped + failed, Some(Instant::now()));
         }
     }
@@ -284,7 +301,7 @@ mod tests {
         let writer = AuditWriter::start_with(Box::new(ScriptedDisk(write_sender, result_receiver)), None).unwrap();
         writer.record(Numbered(1, 0));
         assert_eq!(writes.recv().unwrap(), b"1\n");
-        (2..=6).for_each(|number| writer.record(Numbered(number, QUEUE_BYTES_MAX / 2)));
+        (2..=6).for_each(|number| writer.record(Numbered(number, Numbered::QUEUE_BYTES_MAX / 2)));
         results.send(Err(io::ErrorKind::StorageFull.into())).unwrap();
         assert_eq!(writes.recv().unwrap(), b"\n2\n3\n");
         writer.record(Numbered(7, 0));

@@ -115,6 +115,7 @@ fn start_agent(args: &MemberArgs, agent: Agent) -> Result<(), String> {
             // An abrupt stop is safe, and the server has either no leader or a history that was replaced.
             cli::processes::restart();
         }
+        cli::logging::flush();
         std::process::exit(1);
     };
     spawn("pod", run)
