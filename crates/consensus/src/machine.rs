@@ -10,8 +10,36 @@ use core::time::Duration;
 
 /// A replicated state machine.
 ///
+/// Seven methods are required:
+///
+/// - Writes: [`prepare`](Self::prepare) turns a request into a command, and [`apply`](Self::apply) executes it once committed.
+/// - Log position: [`skip`](Self::skip) advances past an entry without a command, and [`applied`](Self::applied) reports the last entry.
+/// - Reads: [`read`](Self::read) serves a query.
+/// - Snapshots: [`begin_snapshot`](Self::begin_snapshot) and [`snapshot_chunk`](Self::snapshot_chunk) encode the state, and
+///   [`Restore`] decodes it.
+///
 /// `apply` must be deterministic: it may depend only on the state, the position and the command. Member-specific inputs, such as
 /// wall time and outstanding requests, are resolved into the command by `prepare`, which runs only on the leader.
+///
+/// The `raft-node` crate runs a service from a smaller interface: apply, query, snapshot and restore.
+///
+/// # Optional methods
+///
+/// Override a group only for its feature. A wrapper around another state machine must forward these methods, too.
+///
+/// - Membership changes: [`configuration`](Self::configuration).
+/// - Leader-only state: [`lead`](Self::lead), [`abandon`](Self::abandon).
+/// - Timers, such as lease expiry: [`deadline`](Self::deadline), [`due`](Self::due), [`tell_time`](Self::tell_time),
+///   [`stalled`](Self::stalled).
+/// - Large snapshots: [`end_snapshot`](Self::end_snapshot), [`detached_snapshot`](Self::detached_snapshot).
+/// - Long-running commands: [`begin_apply`](Self::begin_apply), [`continue_apply`](Self::continue_apply).
+/// - Queries that modify member-local state: [`attend`](Self::attend).
+/// - Long-running queries: [`begin_attend`](Self::begin_attend), [`continue_attend`](Self::continue_attend),
+///   [`end_attend`](Self::end_attend).
+/// - Query scheduling under load: [`takes_turns`](Self::takes_turns), [`query_bytes`](Self::query_bytes),
+///   [`response_weight`](Self::response_weight).
+/// - ZooKeeper's sessions: [`hear`](Self::hear), [`take_session_request`](Self::take_session_request),
+///   [`session_timeouts`](Self::session_timeouts).
 pub trait StateMachine: Sized {
     /// A client's write request.
     type Request;
@@ -26,18 +54,71 @@ pub trait StateMachine: Sized {
     /// The progress of a snapshot that is being taken.
     type Cursor;
 
-    /// Reports the current time. Called before any other method for each event. The default ignores it.
-    fn tell_time(&mut self, _now: Instant, _wall: WallTime) {}
-
     /// Converts a request into the command to propose at `next`. etcd uses the request unchanged; ZooKeeper builds a transaction
     /// against the tree plus the outstanding changes. `from` is the member that received the request. Leader only.
     fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: Self::Request) -> Self::Command;
 
-    /// Called when leadership is lost. Discards commands that were prepared but not applied.
-    fn abandon(&mut self);
-
     /// Applies a committed command and appends its watch events to `events`. Called once per command, in log order. Infallible.
     fn apply(&mut self, position: Position, command: Self::Command, events: &mut Vec<Self::Event>) -> Self::Response;
+
+    /// Advances the applied position past an entry without a command (a new leader's no-op).
+    fn skip(&mut self, position: Position);
+
+    /// The last entry applied or skipped.
+    fn applied(&self) -> Position;
+
+    /// Serves a read from the applied state.
+    fn read(&self, query: Self::Query) -> Self::Response;
+
+    /// Begins a point-in-time snapshot while commands continue to be applied. Later changes may appear in the snapshot only if
+    /// replaying the later commands on it still yields the correct state (ZooKeeper's fuzzy snapshots).
+    fn begin_snapshot(&mut self) -> Self::Cursor;
+
+    /// Returns the next chunk of about `budget` bytes, or `None` at the end. The cost must not scale with the snapshot's total
+    /// size.
+    fn snapshot_chunk(&self, cursor: &mut Self::Cursor, budget: usize) -> Option<Bytes>;
+
+    /// The cluster membership, if the state machine tracks it from the log. Also `None` while the membership is incomplete.
+    fn configuration(&self) -> Option<Configuration> {
+        None
+    }
+
+    /// Called once this member is leader and has applied all entries of earlier epochs. Restarts leader-only timers.
+    fn lead(&mut self, _now: Instant) {}
+
+    /// Called when leadership is lost. Discards commands that were prepared but not applied. Must be implemented if `prepare`
+    /// or `lead` keeps state.
+    fn abandon(&mut self) {}
+
+    /// The time at which to call `due`. [`Instant::NEVER`] unless this member is the leader.
+    fn deadline(&self) -> Instant {
+        Instant::NEVER
+    }
+
+    /// Returns the requests triggered by timers (expirations). The leader replicates them like any other request.
+    /// Must be implemented together with `deadline`, which would otherwise stay expired.
+    fn due(&mut self, _now: Instant) -> Vec<Self::Request> {
+        Vec::new()
+    }
+
+    /// Reports the current time. Called before any other method for each event. The default ignores it.
+    fn tell_time(&mut self, _now: Instant, _wall: WallTime) {}
+
+    /// Reports how long this leader was paused and unable to receive client requests. Timers may be extended by that time.
+    fn stalled(&mut self, _time: Duration) {}
+
+    /// Releases a completed or cancelled snapshot. The default drops the cursor.
+    fn end_snapshot(&mut self, _cursor: Self::Cursor) {}
+
+    /// Returns a snapshot that another thread can write, in chunks of about `budget` bytes.
+    ///
+    /// The default builds all chunks eagerly. A large state machine should share its state with the snapshot instead.
+    fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
+        let mut cursor = self.begin_snapshot();
+        let chunks: Vec<Bytes> = core::iter::from_fn(|| self.snapshot_chunk(&mut cursor, budget)).collect();
+        self.end_snapshot(cursor);
+        DetachedSnapshot::new(chunks.into_iter())
+    }
 
     /// Incremental version of [`StateMachine::apply`], so that a command whose cost grows with the data does not block other
     /// work. If it returns `None`, the caller interleaves [`StateMachine::continue_apply`] with other work until the command
@@ -57,20 +138,6 @@ pub trait StateMachine: Sized {
     fn continue_apply(&mut self, _events: &mut Vec<Self::Event>) -> Option<Self::Response> {
         unreachable!("continue_apply must be implemented if begin_apply returns None")
     }
-
-    /// Advances the applied position past an entry without a command (a new leader's no-op).
-    fn skip(&mut self, position: Position);
-
-    /// The last entry applied or skipped.
-    fn applied(&self) -> Position;
-
-    /// The cluster membership, if the state machine tracks it from the log. Also `None` while the membership is incomplete.
-    fn configuration(&self) -> Option<Configuration> {
-        None
-    }
-
-    /// Serves a read from the applied state.
-    fn read(&self, query: Self::Query) -> Self::Response;
 
     /// Like [`StateMachine::read`], but may modify member-local state, such as an etcd lease timer. Must not modify replicated
     /// state.
@@ -109,12 +176,6 @@ pub trait StateMachine: Sized {
         0
     }
 
-    /// Called once this member is leader and has applied all entries of earlier epochs. Restarts leader-only timers.
-    fn lead(&mut self, now: Instant);
-
-    /// Reports how long this leader was paused and unable to receive client requests. Timers may be extended by that time.
-    fn stalled(&mut self, _time: Duration) {}
-
     /// Handles a session update or query from a member, possibly the leader itself, and returns the reply. Leader only; unused by
     /// etcd.
     fn hear(&mut self, _now: Instant, _from: NodeId, _note: SessionNote) -> Option<SessionNote> {
@@ -130,33 +191,6 @@ pub trait StateMachine: Sized {
     /// All sessions with their timeouts, as in [`SessionNote::Touched`]. Unused by etcd.
     fn session_timeouts(&self) -> Vec<(i64, i32)> {
         Vec::new()
-    }
-
-    /// The time at which to call `due`. [`Instant::NEVER`] unless this member is the leader.
-    fn deadline(&self) -> Instant;
-
-    /// Returns the requests triggered by timers (expirations). The leader replicates them like any other request.
-    fn due(&mut self, now: Instant) -> Vec<Self::Request>;
-
-    /// Begins a point-in-time snapshot while commands continue to be applied. Later changes may appear in the snapshot only if
-    /// replaying the later commands on it still yields the correct state (ZooKeeper's fuzzy snapshots).
-    fn begin_snapshot(&mut self) -> Self::Cursor;
-
-    /// Returns the next chunk of about `budget` bytes, or `None` at the end. The cost must not scale with the snapshot's total
-    /// size.
-    fn snapshot_chunk(&self, cursor: &mut Self::Cursor, budget: usize) -> Option<Bytes>;
-
-    /// Releases a completed or cancelled snapshot.
-    fn end_snapshot(&mut self, cursor: Self::Cursor);
-
-    /// Returns a snapshot that another thread can write, in chunks of about `budget` bytes.
-    ///
-    /// The default builds all chunks eagerly. A large state machine should share its state with the snapshot instead.
-    fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
-        let mut cursor = self.begin_snapshot();
-        let chunks: Vec<Bytes> = core::iter::from_fn(|| self.snapshot_chunk(&mut cursor, budget)).collect();
-        self.end_snapshot(cursor);
-        DetachedSnapshot::new(chunks.into_iter())
     }
 }
 

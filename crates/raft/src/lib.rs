@@ -1,7 +1,18 @@
 //! Raft, as a pure function of messages and time.
 //!
+//! **To run a replicated service, use the `raft-node` crate** (`docs/raft-node.md`), which adds the WAL, the network and the event
+//! loop. Use this crate directly to supply your own I/O.
+//!
+//! # Drive a member
+//!
 //! [`Raft`] is one member of a cluster. It performs no I/O and reads no clock. A driver feeds it events ([`Input`]) and executes
-//! the resulting actions ([`Output`]). This driver runs three members in memory:
+//! the resulting actions ([`Output`]):
+//!
+//! 1. Create the member with [`Raft::new`].
+//! 2. Call [`step`](Consensus::step) for each event, and with [`Input::Timeout`] at the [`deadline`](Consensus::deadline).
+//! 3. Submit commands with [`Input::Propose`] while [`next`](Consensus::next) is `Some`.
+//!
+//! [`Consensus`] groups its other methods by feature. This driver runs three members in memory:
 //!
 //! ```
 //! use bytes::Bytes;
@@ -59,6 +70,8 @@
 //!
 //! `examples/three_members.rs` adds a leader crash, a failover and a restart from disk.
 //!
+//! # Design
+//!
 //! The implementation follows Diego Ongaro and John Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014; cited
 //! as §), and Ongaro's thesis "Consensus: Bridging Theory and Practice" (cited as thesis §), with etcd's extensions. [`Message`]
 //! is equivalent to etcd's messages, so a member can run in a mixed cluster with etcd.
@@ -76,7 +89,7 @@
 //! change, at most one write, the messages that do not depend on a pending write, entries to apply, and reads that are ready.
 //! Other messages are held in `disk` until their write is synced, so the driver can execute every output immediately.
 //!
-//! Source layout:
+//! # Source layout
 //!
 //! | module | purpose |
 //! |---|---|

@@ -1,7 +1,18 @@
 //! ZooKeeper's Fast Leader Election and Zab, as a pure function of messages and time.
 //!
+//! For a replicated service that does not need ZooKeeper's protocol, use the `raft-node` crate (`docs/raft-node.md`), which
+//! includes storage and networking.
+//!
+//! # Drive a server
+//!
 //! [`Zab`] is one server of an ensemble. It performs no I/O and reads no clock: a driver feeds it events ([`Input`]) and executes
-//! the resulting actions ([`Output`]). The following driver runs three servers in memory:
+//! the resulting actions ([`Output`]):
+//!
+//! 1. Create the server with [`Zab::new`].
+//! 2. Call [`step`](Consensus::step) for each event, and with [`Input::Timeout`] at the [`deadline`](Consensus::deadline).
+//! 3. Submit commands with [`Input::Propose`] while [`next`](Consensus::next) is `Some`.
+//!
+//! [`Consensus`] groups its other methods by feature. This driver runs three servers in memory:
 //!
 //! ```
 //! use bytes::Bytes;
@@ -63,6 +74,18 @@
 //!
 //! `examples/three_servers.rs` adds a leader crash, failover and recovery from disk.
 //!
+//! In addition to the contracts of [`Output`] and [`Input`], a Zab driver must:
+//!
+//! - Open election links on demand, and quorum links only on `Output::Connect`.
+//! - Report a failed connection attempt as `Input::Disconnected`.
+//! - Close the link on `Output::Disconnect` and deliver no further messages from it. Reporting this disconnect is optional.
+//! - Write the log entries of a `Persist` before its hard state, or both atomically.
+//! - Complete a `Fetch` for a peer only after the link has accepted all earlier data. Otherwise a slow learner would exhaust
+//!   memory.
+//! - Stop reading from peers while [`Zab::needs_backpressure`] is true, for the same reason.
+//!
+//! # Design
+//!
 //! The crate implements Flavio Junqueira, Benjamin Reed and Marco Serafini, "Zab: High-performance broadcast for primary-backup
 //! systems" (2011; cited as Zab paper) in the variant that ZooKeeper has used since 3.4 ("Zab 1.0", cited by class and method),
 //! so it interoperates with Java servers.
@@ -78,17 +101,7 @@
 //! reads, at most one write, and the messages that do not depend on a pending write. Other messages are withheld in `disk` until
 //! their write is durable, so the driver can execute every output immediately.
 //!
-//! In addition to the contracts of [`Output`] and [`Input`], a Zab driver must:
-//!
-//! - Open election links on demand, and quorum links only on `Output::Connect`.
-//! - Report a failed connection attempt as `Input::Disconnected`.
-//! - Close the link on `Output::Disconnect` and deliver no further messages from it. Reporting this disconnect is optional.
-//! - Write the log entries of a `Persist` before its hard state, or both atomically.
-//! - Complete a `Fetch` for a peer only after the link has accepted all earlier data. Otherwise a slow learner would exhaust
-//!   memory.
-//! - Stop reading from peers while [`Zab::needs_backpressure`] is true, for the same reason.
-//!
-//! Source layout:
+//! # Source layout
 //!
 //! | Module | Purpose |
 //! |---|---|

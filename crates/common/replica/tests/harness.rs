@@ -66,7 +66,6 @@ impl StateMachine for List {
     fn prepare(&mut self, _: Position, _: WallTime, _: NodeId, request: Bytes) -> Bytes {
         request
     }
-    fn abandon(&mut self) {}
     fn apply(&mut self, position: Position, command: Bytes, _: &mut Vec<Self::Event>) -> Vec<Bytes> {
         self.applied = position;
         self.items.push(command);
@@ -120,7 +119,6 @@ impl StateMachine for List {
     fn response_weight(items: &Vec<Bytes>) -> usize {
         items.iter().map(Bytes::len).sum()
     }
-    fn lead(&mut self, _: Instant) {}
     fn stalled(&mut self, time: Duration) {
         self.stalled += time;
     }
@@ -138,7 +136,6 @@ impl StateMachine for List {
     fn snapshot_chunk(&self, cursor: &mut VecDeque<Bytes>, _: usize) -> Option<Bytes> {
         cursor.pop_front()
     }
-    fn end_snapshot(&mut self, _: VecDeque<Bytes>) {}
 }
 
 impl Restore for List {

@@ -268,8 +268,6 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
         Command { position: next, ..request }
     }
 
-    fn abandon(&mut self) {}
-
     fn apply(&mut self, position: Position, command: Command, _events: &mut Vec<Infallible>) -> Response {
         let value = self.registers.get(&command.key).copied().unwrap_or(0);
         let new = change(value, command.change);
@@ -301,16 +299,6 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
 
     fn read(&self, key: u16) -> Response {
         Response::Value(self.registers.get(&key).copied().unwrap_or(0))
-    }
-
-    fn lead(&mut self, _now: Instant) {}
-
-    fn deadline(&self) -> Instant {
-        Instant::NEVER
-    }
-
-    fn due(&mut self, _now: Instant) -> Vec<Command> {
-        Vec::new()
     }
 
     fn begin_snapshot(&mut self) -> SnapshotWriteCursor {
@@ -346,8 +334,6 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
         }
         (!chunk.is_empty()).then(|| chunk.freeze())
     }
-
-    fn end_snapshot(&mut self, _cursor: SnapshotWriteCursor) {}
 }
 
 impl<F: SnapshotFormat> Restore for RegisterMap<F> {

@@ -271,7 +271,6 @@ impl StateMachine for TxnRecorder {
     fn prepare(&mut self, _: Position, _: consensus::WallTime, _: NodeId, (): ()) -> TxnId {
         unreachable!("this state machine is never a leader")
     }
-    fn abandon(&mut self) {}
     fn apply(&mut self, _: Position, txn: TxnId, _: &mut Vec<()>) {
         self.0.push(txn);
     }
@@ -280,20 +279,12 @@ impl StateMachine for TxnRecorder {
         self.0.last().map_or(Position::ZERO, |txn| txn.0)
     }
     fn read(&self, (): ()) {}
-    fn lead(&mut self, _: consensus::Instant) {}
-    fn deadline(&self) -> consensus::Instant {
-        consensus::Instant::NEVER
-    }
-    fn due(&mut self, _: consensus::Instant) -> Vec<()> {
-        Vec::new()
-    }
     fn begin_snapshot(&mut self) -> Self::Cursor {
         Some(stream(self.applied(), &self.0))
     }
     fn snapshot_chunk(&self, cursor: &mut Self::Cursor, _: usize) -> Option<bytes::Bytes> {
         cursor.take().map(bytes::Bytes::from)
     }
-    fn end_snapshot(&mut self, _: Self::Cursor) {}
 }
 
 impl Restore for TxnRecorder {
