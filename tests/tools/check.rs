@@ -45,6 +45,18 @@ fn check_describes_each_config_format() {
 }
 
 #[test]
+fn environment_file_syntax_is_explained_on_success_and_failure() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let check_text = |text: &str| check(&[&write_file(root.path(), "etcd", text)], &[]);
+    let report = stdout(&check_text("# etcd\rETCD_NAME=m5\r"));
+    assert!(report.starts_with("etcd member  m5") && report.contains("CR line ends"), "{report}");
+
+    let output = check_text("ETCD_SNAPSHOT_COUNT=5000 # fewer\n");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("move the comment to its own line"), "{error}");
+}
+
+#[test]
 fn variables_and_flags_are_checked_without_a_file() {
     assert!(stdout(&check(&[], &[("ETCD_NAME", "m3")])).starts_with("etcd member  m3"));
     assert!(stdout(&check(&["--", "--name=m4"], &[("ETCD_NAME", "m3")])).contains("warning: ETCD_NAME is ignored"));

@@ -1,8 +1,11 @@
 //! `quorate check`: validates a configuration and prints its effect, without starting a server.
 
+mod environment_file;
+
 use crate::{args, habits};
 use cli::check::{CheckReport, StartupFailure};
 use cli::text;
+use environment_file::{EnvironmentFile, is_etcd_variable};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -56,25 +59,16 @@ fn dry_run(options: &args::CheckArgs) -> Result<CheckReport, StartupFailure> {
         }
         return etcd_server::command::dry_run(&options.flags, environment);
     };
-    let bytes = text::read(path)
+    let bytes = std::fs::read(path)
         .map_err(|error| StartupFailure { reason: format!("cannot read {}: {error}", path.display()), code: 2 })?;
-    let content = String::from_utf8_lossy(&bytes);
+    let content = String::from_utf8_lossy(&text::utf8(&bytes)).replace('\r', "\n");
     match detect_format(path, &content) {
         // A config file overrides all flags. Pass them anyway, so that this is reported.
         ConfigFormat::Yaml => etcd_server::command::dry_run(
             &[&["--config-file".to_owned(), path.display().to_string()], &options.flags[..]].concat(),
             Vec::new(),
         ),
-        ConfigFormat::Variables => {
-            let variables = variables(&content);
-            // Debian's service passes these to etcd as flags.
-            let daemon_args =
-                variables.iter().filter(|(name, _)| name == DAEMON_ARGS).flat_map(|(_, value)| value.split_whitespace());
-            etcd_server::command::dry_run(
-                &daemon_args.map(str::to_owned).chain(options.flags.clone()).collect::<Vec<_>>(),
-                variables.clone(),
-            )
-        }
+        ConfigFormat::Variables => check_environment_file(path, &bytes, &options.flags),
         ConfigFormat::ZooCfg | ConfigFormat::Jaas if !options.flags.is_empty() => {
             let reason =
                 format!("{} is a ZooKeeper configuration and cannot be combined with etcd flags after --", path.display());
@@ -85,11 +79,20 @@ fn dry_run(options: &args::CheckArgs) -> Result<CheckReport, StartupFailure> {
     }
 }
 
-/// The variable in which Debian's services keep flags.
-const DAEMON_ARGS: &str = "DAEMON_ARGS";
+fn check_environment_file(path: &Path, bytes: &[u8], flags: &[String]) -> Result<CheckReport, StartupFailure> {
+    let file = EnvironmentFile::parse(bytes)
+        .map_err(|reason| StartupFailure { reason: format!("invalid {}: {reason}", path.display()), code: 2 })?;
+    let flags = [file.flags(), flags.to_vec()].concat();
+    let variables: Vec<(String, String)> = file.variables.into_iter().collect();
 
-fn is_etcd_variable(variable: &str) -> bool {
-    variable.starts_with("ETCD_") || variable == DAEMON_ARGS
+    match etcd_server::command::dry_run(&flags, variables) {
+        Ok(report) => Ok(CheckReport { facts: report.facts, warnings: [file.warnings, report.warnings].concat() }),
+        Err(mut failure) => {
+            // The file's syntax may be the cause.
+            failure.reason.extend(file.warnings.iter().map(|warning| format!("\nwarning: {warning}")));
+            Err(failure)
+        }
+    }
 }
 
 /// Returns the lines that are neither blank nor comments.
@@ -121,17 +124,6 @@ fn detect_format(path: &Path, content: &str) -> ConfigFormat {
     }
 }
 
-/// Parses the etcd variables of a shell or systemd environment file.
-fn variables(content: &str) -> Vec<(String, String)> {
-    let variable = |line: &str| {
-        let (name, value) = line.trim_start_matches("export ").trim_start().split_once('=')?;
-        let value = value.trim();
-        let quoted = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-        is_etcd_variable(name.trim_end()).then(|| (name.trim_end().to_owned(), quoted.unwrap_or(value).to_owned()))
-    };
-    content_lines(content).filter_map(variable).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -152,14 +144,5 @@ mod tests {
         ] {
             assert_eq!(detect_format(Path::new(name), content), expected, "{name}");
         }
-    }
-
-    #[test]
-    fn variables_are_parsed_with_shell_syntax() {
-        let read = variables(
-            "ETCD_NAME=\"m 1\"\nexport ETCD_DATA_DIR='/d'\n#ETCD_DEBUG=true\nPATH=/bin\nETCD_QUOTA_BACKEND_BYTES=5 \r\n",
-        );
-        let expected = [("ETCD_NAME", "m 1"), ("ETCD_DATA_DIR", "/d"), ("ETCD_QUOTA_BACKEND_BYTES", "5")];
-        assert_eq!(read, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
 }

@@ -55,7 +55,8 @@ pub fn shell_word(word: impl fmt::Display) -> String {
     shlex::try_quote(&word).expect("only NUL cannot be quoted").into_owned()
 }
 
-fn utf8(bytes: &[u8]) -> Vec<u8> {
+/// Removes a byte order mark, and converts UTF-16 to UTF-8.
+pub fn utf8(bytes: &[u8]) -> Vec<u8> {
     match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => rest.to_vec(),
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
