@@ -280,14 +280,30 @@ fn unresponsive_kdc_does_not_delay_election_with_valid_tickets() {
     }
 }
 
+/// Waits until all tickets that were issued before the call have expired.
+fn wait_for_expiry(realm: &Realm) {
+    let latest = realm.kinit(SERVERS[0]);
+    wait("the tickets to expire", || realm.has_expired(&latest));
+}
+
+#[test]
+fn election_needs_no_kdc_after_the_first_tickets_have_expired() {
+    let Some(mut realm) = Realm::start(&SERVERS, "24s") else { return };
+    let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);
+    ensemble.respawn_all();
+    wait_for_expiry(&realm);
+
+    realm.stop_kdc();
+    let leader = ensemble.leader();
+    ensemble.servers[leader].kill();
+    ensemble.wait_serving();
+    wait_for_line(&ensemble.servers, "failed to renew a Kerberos ticket");
+}
+
 #[test]
 fn ensemble_survives_ticket_expiry_and_kdc_outage() {
     let Some(mut realm) = Realm::start(&SERVERS, "3s") else { return };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);
-    let wait_for_expiry = |realm: &Realm| {
-        let latest = realm.kinit(SERVERS[0]);
-        wait("all tickets to expire", || realm.has_expired(&latest));
-    };
     ensemble.respawn_all();
     wait_for_expiry(&realm);
     let leader = ensemble.leader();
@@ -295,8 +311,9 @@ fn ensemble_survives_ticket_expiry_and_kdc_outage() {
     ensemble.wait_serving();
     ensemble.respawn_all();
 
-    wait_for_expiry(&realm);
     realm.pause_kdc();
+    let paused = Instant::now();
+    wait("the last renewed tickets to expire", || paused.elapsed() > Duration::from_secs(4));
     let leader = ensemble.leader();
     ensemble.servers[leader].kill();
     wait_for_line(&ensemble.servers, "waiting for the KDC to issue a ticket for zk/127.0.0.");

@@ -5,8 +5,11 @@ use crate::names::canonical_name;
 use crate::{KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, strip_layer_header};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 const EMPTY_KEYTAB: &str = "MEMORY:quorate-no-keys";
+/// Interval between checks of an external cache, which loses its service tickets whenever `kinit` runs.
+const EXTERNAL_CACHE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Gets service tickets. It tries the ticket cache first, then the keytab (Java: `Krb5LoginModule`, in the same order).
 #[derive(Debug)]
@@ -15,6 +18,17 @@ pub struct Initiator {
     keys: Option<KeytabPathAndPrincipal>,
     /// Name of the in-memory cache for tickets obtained with the keytab. Locked while the library may refill the cache.
     memory_cache: Mutex<String>,
+    /// Name of the cache that a renewal fills and then exchanges with `memory_cache`, so that no login waits for it.
+    spare_cache: Mutex<String>,
+}
+
+/// The result of [`Initiator::renew`].
+#[derive(Debug)]
+pub struct Renewal {
+    /// Time until the next renewal is due.
+    pub interval: Duration,
+    /// One error for each service for which no ticket was obtained.
+    pub errors: Vec<KerberosError>,
 }
 
 /// A ticket cache that another program, such as `kinit`, fills and renews. It is read for each login.
@@ -38,7 +52,7 @@ pub struct ClientHandshake {
 impl Initiator {
     /// Creates an initiator that uses only a keytab.
     pub fn with_keytab(keys: KeytabPathAndPrincipal) -> Initiator {
-        Initiator { cache: None, keys: Some(keys), memory_cache: Mutex::new(new_memory_cache()) }
+        Initiator::new(None, Some(keys))
     }
 
     /// Creates an initiator that tries a ticket cache first.
@@ -50,7 +64,11 @@ impl Initiator {
         let library = Library::get()?;
         let principal = principal.map(|principal| canonical_name(library, principal)).transpose()?;
         let cache = Some(ExternalTicketCache { cache_name: cache_name.map(str::to_owned), principal });
-        Ok(Initiator { cache, keys, memory_cache: Mutex::new(new_memory_cache()) })
+        Ok(Initiator::new(cache, keys))
+    }
+
+    fn new(cache: Option<ExternalTicketCache>, keys: Option<KeytabPathAndPrincipal>) -> Initiator {
+        Initiator { cache, keys, memory_cache: Mutex::new(new_memory_cache()), spare_cache: Mutex::new(new_memory_cache()) }
     }
 
     /// Returns the client principal, unless it depends on the contents of the cache.
@@ -73,9 +91,61 @@ impl Initiator {
         let credential = match (self.cache.as_ref().map(|cache| cache.credential(library)), &self.keys) {
             (Some(Ok(credential)), _) => credential,
             (Some(Err(error)), None) => return Err(error),
-            (_, Some(keys)) => credential_from_keytab(library, keys, &mut memory_cache)?,
+            (_, Some(keys)) => credential_from_keytab(library, keys, &mut memory_cache)?.0,
             (None, None) => unreachable!("every constructor sets a cache or a keytab"),
         };
+        self.initiate(library, credential, service)
+    }
+
+    /// Obtains tickets for `services` in advance, so that handshakes with them need no KDC. Blocks on the KDC.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no ticket-granting ticket can be obtained. The previous tickets then remain in use.
+    pub fn renew(&self, services: &[String]) -> Result<Renewal, KerberosError> {
+        let library = Library::get()?;
+        if let Some(cache) = &self.cache {
+            match cache.credential(library) {
+                Ok(_) => {
+                    let errors = self.fetch_tickets(library, services, || cache.credential(library));
+                    return Ok(Renewal { interval: EXTERNAL_CACHE_INTERVAL, errors });
+                }
+                Err(error) if self.keys.is_none() => return Err(error),
+                Err(_) => {}
+            }
+        }
+
+        let keys = self.keys.as_ref().expect("every constructor sets a cache or a keytab");
+        let mut spare_cache = self.spare_cache.lock().unwrap_or_else(PoisonError::into_inner);
+        library.destroy_cache(&spare_cache);
+        let (_, seconds) = credential_from_keytab(library, keys, &mut spare_cache)?;
+        let errors = self.fetch_tickets(library, services, || Ok(credential_from_keytab(library, keys, &mut spare_cache)?.0));
+
+        // A KDC that has just failed must not cost the previous tickets.
+        if errors.len() < services.len() {
+            let mut memory_cache = self.memory_cache.lock().unwrap_or_else(PoisonError::into_inner);
+            std::mem::swap(&mut *memory_cache, &mut *spare_cache);
+        }
+        Ok(Renewal { interval: Duration::from_secs(u64::from(seconds)) / 2, errors })
+    }
+
+    /// Starts and abandons a handshake with each service, which leaves its ticket in the credential's cache.
+    fn fetch_tickets(
+        &self,
+        library: Library,
+        services: &[String],
+        mut acquire: impl FnMut() -> Result<Credential, KerberosError>,
+    ) -> Vec<KerberosError> {
+        let fetch = |service: &String| acquire().and_then(|credential| self.initiate(library, credential, service)).err();
+        services.iter().filter_map(fetch).collect()
+    }
+
+    fn initiate(
+        &self,
+        library: Library,
+        credential: Credential,
+        service: &str,
+    ) -> Result<(ClientHandshake, Vec<u8>), KerberosError> {
         let service = match self.principal().and_then(|credential| credential.rsplit_once('@')) {
             Some((_, realm)) if !service.contains('@') => format!("{service}@{realm}"),
             _ => service.to_owned(),
@@ -101,21 +171,20 @@ impl ExternalTicketCache {
     }
 }
 
-/// Returns the cached ticket, or obtains a new one with the keytab if it has expired. This avoids a renewal thread (Java:
-/// `Login`).
+/// Returns the cached ticket, or obtains a new one with the keytab if it has expired. Also returns its lifetime in seconds.
 fn credential_from_keytab(
     library: Library,
     keys: &KeytabPathAndPrincipal,
     memory_cache: &mut String,
-) -> Result<Credential, KerberosError> {
+) -> Result<(Credential, u32), KerberosError> {
     let gss_error = || KerberosError::gss(format!("failed to obtain a ticket for {} with its keytab", keys.principal()));
     let name = library.name(keys.principal()).map_err(gss_error())?;
     // Pass an empty keytab. Given keys, the library would block on the KDC after half of the ticket's lifetime; given no keytab,
     // it would use the user's.
-    if let Ok((credential, 1..)) =
+    if let Ok((credential, seconds @ 1..)) =
         library.credential(Some(&name), CredentialUsage::Initiate, &[(c"client_keytab", EMPTY_KEYTAB), (c"ccache", memory_cache)])
     {
-        return Ok(credential);
+        return Ok((credential, seconds));
     }
     let acquire = |memory_cache: &str| {
         library
@@ -127,9 +196,9 @@ fn credential_from_keytab(
         // failure.
         (_, 0) => {
             *memory_cache = new_memory_cache();
-            Ok(acquire(memory_cache)?.0)
+            acquire(memory_cache)
         }
-        (credential, _) => Ok(credential),
+        acquired => Ok(acquired),
     }
 }
 

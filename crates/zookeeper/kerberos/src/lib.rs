@@ -26,7 +26,7 @@ mod replay_cache;
 
 pub use acceptor::{Acceptor, Authenticated, HandshakeStep, ServerHandshake};
 pub use error::KerberosError;
-pub use initiator::{ClientHandshake, Initiator};
+pub use initiator::{ClientHandshake, Initiator, Renewal};
 pub use keytab::KeytabPathAndPrincipal;
 pub use memory_file::{MEMORY_FILE_PREFIX, MemoryFile};
 pub use names::{NameRules, Principal, default_realm};

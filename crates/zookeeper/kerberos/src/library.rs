@@ -108,6 +108,20 @@ impl Library {
         }
     }
 
+    /// Deletes a ticket cache. One in memory would otherwise last as long as the process.
+    pub(crate) fn destroy_cache(self, name: &str) {
+        let Ok(name) = CString::new(name) else { return };
+        let krb5 = &self.0.krb5;
+        let (mut context, mut cache) = (null_mut(), null_mut());
+        // SAFETY: `cache` is used only if it was resolved, and destroying it releases the handle. A null context may be freed.
+        unsafe {
+            if (krb5.init_context)(&mut context) == 0 && (krb5.cc_resolve)(context, name.as_ptr(), &mut cache) == 0 {
+                (krb5.cc_destroy)(context, cache);
+            }
+            (krb5.free_context)(context);
+        }
+    }
+
     /// Creates an empty security context.
     pub(crate) fn context(self) -> Context {
         Context(self, null_mut())

@@ -14,12 +14,14 @@
 //! The diagram shows DIGEST-MD5. Kerberos uses the same steps with different tokens: see [`kerberos_auth`].
 
 mod kerberos_auth;
+mod ticket_renewal;
 
 pub use kerberos_auth::{PeerAcceptor, PeerInitiator};
 
 use crate::membership::Memberships;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::{Buf, BufMut, BytesMut};
+use consensus::NodeId;
 use kerberos::TOKEN_BYTES_MAX;
 use runtime::clock::random_u64;
 use std::collections::BTreeMap;
@@ -100,8 +102,13 @@ struct QuorumAuthPacket {
 }
 
 impl PeerAuth {
-    /// Updates the hosts that may authenticate with Kerberos.
-    pub(crate) fn update_memberships(&self, memberships: &Memberships) {
+    /// Updates the hosts that may authenticate with Kerberos, and those for which the server `me` keeps tickets.
+    pub(crate) fn update_memberships(&self, me: NodeId, memberships: &Memberships) {
+        if let Some(LocalPeerCredentials::Kerberos(initiator)) = &self.local {
+            let peers = memberships.servers().filter(|&(id, _)| id != me);
+            let addresses = peers.filter_map(|(_, server)| server.addresses.into_iter().next());
+            initiator.set_hosts(addresses.map(|address| address.host));
+        }
         if let AcceptedPeerCredentials::Kerberos(acceptor) = &self.accepted {
             acceptor.set_hosts(memberships.hosts());
         }

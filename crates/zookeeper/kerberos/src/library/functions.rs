@@ -48,6 +48,8 @@ pub(super) struct CredentialStore {
 pub(super) struct Krb5Functions {
     pub(super) init_context: unsafe extern "C" fn(context: *mut Handle) -> i32,
     pub(super) get_permitted_enctypes: unsafe extern "C" fn(context: Handle, types: *mut *mut i32) -> i32,
+    pub(super) cc_resolve: unsafe extern "C" fn(context: Handle, name: *const c_char, cache: *mut Handle) -> i32,
+    pub(super) cc_destroy: unsafe extern "C" fn(context: Handle, cache: Handle) -> i32,
     pub(super) free_context: unsafe extern "C" fn(context: Handle),
 }
 
@@ -70,6 +72,8 @@ macro_rules! functions {
                     krb5: Krb5Functions {
                         init_context: unsafe { symbol(library, "krb5_init_context\0") }?,
                         get_permitted_enctypes: unsafe { symbol(library, "krb5_get_permitted_enctypes\0") }?,
+                        cc_resolve: unsafe { symbol(library, "krb5_cc_resolve\0") }?,
+                        cc_destroy: unsafe { symbol(library, "krb5_cc_destroy\0") }?,
                         free_context: unsafe { symbol(library, "krb5_free_context\0") }?,
                     },
                 })

@@ -148,7 +148,7 @@ impl ElectionTransport {
         // Configured ids are validated to fit a Java `long`.
         let peers =
             others.map(|(id, server)| (id.0 as i64, Peer { endpoints: endpoints(&server), configured: true, ..Peer::default() }));
-        config.peer_logins.iter().for_each(|logins| logins.update_memberships(memberships));
+        config.peer_logins.iter().for_each(|logins| logins.update_memberships(config.me(), memberships));
         identities.borrow_mut().update_memberships(memberships);
         Rc::new(ElectionTransport {
             me: config.id as i64,
@@ -173,7 +173,7 @@ impl ElectionTransport {
     pub(crate) fn update_memberships(&self, memberships: &Memberships) {
         *self.configuration.borrow_mut() = memberships.encode();
         self.identities.borrow_mut().update_memberships(memberships);
-        self.logins.iter().for_each(|logins| logins.update_memberships(memberships));
+        self.logins.iter().for_each(|logins| logins.update_memberships(node(self.me), memberships));
         let mut peers = self.peers.borrow_mut();
         for (id, server) in memberships.servers().filter(|(id, _)| id.0 as i64 != self.me) {
             let peer = peers.get_or_default(id.0 as i64);

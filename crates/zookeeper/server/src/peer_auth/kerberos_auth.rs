@@ -1,5 +1,6 @@
 //! Kerberos authentication between servers. Tokens are sent with `IN_PROGRESS`; the final `SUCCESS` packet is empty.
 
+use super::ticket_renewal::TicketRenewal;
 use super::{IN_PROGRESS, SUCCESS, read_packet, read_packet_unbuffered, write_packet};
 use crate::blocking_pool::BlockingPool;
 use crate::net::socket::ClientOrPeerSocket;
@@ -26,6 +27,7 @@ pub struct PeerInitiator {
     service: String,
     /// A single thread: if the KDC hangs, further attempts queue up and time out.
     pool: BlockingPool,
+    renewal: Mutex<TicketRenewal>,
 }
 
 /// Authenticates peers that connect to this server.
@@ -40,7 +42,7 @@ pub struct PeerAcceptor {
 impl PeerInitiator {
     /// Requests tickets for `service`, in which `_HOST` expands to the peer's host name.
     pub fn new(initiator: Initiator, service: String) -> PeerInitiator {
-        PeerInitiator { initiator: Arc::new(initiator), service, pool: BlockingPool::new(1) }
+        PeerInitiator { initiator: Arc::new(initiator), service, pool: BlockingPool::new(1), renewal: Mutex::default() }
     }
 
     /// This server's principal, or `None` if the ticket cache determines it.
@@ -51,6 +53,12 @@ impl PeerInitiator {
     /// The service principal of the peer at `host`.
     pub fn service_principal(&self, host: &str) -> String {
         service_principal(&self.service, host)
+    }
+
+    /// Keeps valid tickets for the peers at `hosts`.
+    pub(super) fn set_hosts(&self, hosts: impl Iterator<Item = String>) {
+        let services = hosts.map(|host| self.service_principal(&host)).collect();
+        self.renewal.lock().unwrap_or_else(PoisonError::into_inner).set_services(&self.initiator, services);
     }
 
     pub(super) async fn authenticate(&self, socket: &ClientOrPeerSocket, host: &str) -> Result<()> {
