@@ -41,7 +41,7 @@ const SKIPPED: [(&str, &str); 2] = [
 
 #[test]
 fn backup_runbook_works_on_a_hardened_ensemble() {
-    let mut operator = Operator::bootstrap("");
+    let mut operator = Operator::bootstrap("admin.restore.enabled=true\n");
     let lines = commands(&page("zookeeper/backup.md"));
     let mut restores = 0;
     for line in lines.iter().filter(|line| !uses_curl(line)) {

@@ -12,7 +12,13 @@ use zookeeper_wire::snapshot_nodes::{RESTORE, SAVE};
 
 pub struct ZooKeeper(Ensemble);
 
+const RESTORE_ENABLED: &[&str] = &["admin.restore.enabled=true"];
+
 impl ZooKeeper {
+    fn with_restore_enabled(kinds: &[Kind]) -> ZooKeeper {
+        ZooKeeper(Ensemble::start_with(kinds, &Setup { settings: RESTORE_ENABLED, ..Setup::default() }))
+    }
+
     fn run(&self, command: &str) -> Output {
         quorate(&format!("zk --servers {} {command}", self.0.hosts()))
     }
@@ -24,7 +30,7 @@ impl ZooKeeper {
 
     /// Starts servers on directories that are restored from `file`.
     fn restored(kinds: &[Kind], file: &Path) -> ZooKeeper {
-        let mut ensemble = Ensemble::prepare(kinds, &Setup::default());
+        let mut ensemble = Ensemble::prepare(kinds, &Setup { settings: RESTORE_ENABLED, ..Setup::default() });
         for server in &ensemble.servers {
             succeeded(quorate(&format!("zk snapshot restore {} --data-dir {}", file.display(), server.dir.display())));
         }
@@ -66,7 +72,7 @@ fn snapshot_restores_to_a_mixed_ensemble() {
 }
 
 fn save_and_restore(third_server: Kind) {
-    let (mut source, dir) = (ZooKeeper(Ensemble::start(&[Kind::Quorate; 3])), TempDir::new().unwrap());
+    let (mut source, dir) = (ZooKeeper::with_restore_enabled(&[Kind::Quorate; 3]), TempDir::new().unwrap());
     let file = dir.path().join("snapshot");
     let command = |verb: &str| format!("snapshot {verb} {} --json", file.display());
     // More than one piece.
@@ -94,6 +100,24 @@ fn save_and_restore(third_server: Kind) {
     for verb in ["status", "restore"] {
         assert!(stderr_text(&copy.run(&command(verb))).contains("is corrupt at byte"), "{verb}");
     }
+}
+
+#[test]
+fn only_a_superuser_restores_through_the_client_port_by_default() {
+    let server = ZooKeeper(Ensemble::start(&[Kind::Quorate]));
+    let dir = TempDir::new().unwrap();
+    let run = |verb: &str, user: &str| server.run(&format!("snapshot {verb} {}/snapshot --digest {user}", dir.path().display()));
+    let assert_rejected = || {
+        let output = run("restore", "anyone:pw");
+        assert!(!output.status.success() && stderr_text(&output).contains("admin.restore.enabled=true"), "{output:?}");
+    };
+    succeeded(run("save", "anyone:pw"));
+    assert_rejected();
+
+    // Any client can make itself the owner of an open root.
+    succeeded(server.run("acl set / auth::cdrwa --digest anyone:pw"));
+    assert_rejected();
+    succeeded(run("restore", "super:super"));
 }
 
 #[test]
@@ -125,7 +149,7 @@ fn disabled_admin_server_leaves_its_functions_to_the_superuser_unless_they_are_e
 
 #[test]
 fn snapshot_commands_reveal_and_replace_only_what_the_acls_allow() {
-    let (server, dir) = (ZooKeeper(Ensemble::start(&[Kind::Quorate])), TempDir::new().unwrap());
+    let (server, dir) = (ZooKeeper::with_restore_enabled(&[Kind::Quorate]), TempDir::new().unwrap());
     let run =
         |verb: &str, user: &str| server.run(&format!("snapshot {verb} {}/snapshot --digest {user}:pw", dir.path().display()));
     let is_allowed = |verb: &str, user: &str| {

@@ -195,8 +195,9 @@ pub struct Config {
     pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
 
-/// The functions that Java offers to no client under this configuration, because its admin server is disabled. The ACL of `/`
-/// cannot grant them: while it is open, any client can replace it.
+/// The functions of Java's admin server that the client port reserves for a superuser, unless they are explicitly enabled: a restore
+/// always, and the others if the admin server is disabled. The ACL of `/` cannot grant them: while it is open, any client
+/// can replace it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct SuperuserOnly {
     pub snapshot: bool,
@@ -254,7 +255,7 @@ impl Config {
             admin_path: "/commands".to_owned(),
             admin_snapshot: true,
             admin_restore: true,
-            superuser_only: SuperuserOnly::default(),
+            superuser_only: SuperuserOnly { restore: true, ..SuperuserOnly::default() },
             memory_limit: MemoryLimit::detect(),
             admin_restore_bytes_max: 2 << 30,
             admin_interval: Duration::from_secs(300),

@@ -70,7 +70,8 @@ impl SnapshotNodes {
         let actor = Actor { address: Some(address), session: None, users: &users };
         let admitted = match command.check_enabled(clients.core().config()) {
             _ if needs_superuser && !request.ids.iter().any(Id::is_superuser) => Err(format!(
-                "not authorized: the server has admin.enableServer=false. Connect as a superuser, or set admin.{}.enabled=true in zoo.cfg",
+                "not authorized: this server's client port offers the {0} command only to a superuser. Connect as one, or set \
+                 admin.{0}.enabled=true in zoo.cfg and restart the server",
                 command.name()
             )),
             _ if !is_authorized => Err("not authorized: connect as a superuser, or as a user with all permissions in the ACL \

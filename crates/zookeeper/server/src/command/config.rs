@@ -311,6 +311,7 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
     config.admin_path = values.text("admin.commandURL").to_owned();
     config.admin_snapshot = values.is_true("admin.snapshot.enabled");
     config.admin_restore = values.is_true("admin.restore.enabled");
+    config.superuser_only.restore = !values.is_set("admin.restore.enabled");
     config.admin_restore_bytes_max = values.size("quorate.admin.restore.maxBytes").unwrap_or(config.admin_restore_bytes_max);
     config.admin_interval = values.size("admin.rateLimiterIntervalInMS").map(Duration::from_millis).unwrap_or_default();
     if values.is_true("admin.enableServer") {
@@ -323,7 +324,6 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
         }
     } else {
         config.superuser_only.snapshot = !values.is_set("admin.snapshot.enabled");
-        config.superuser_only.restore = !values.is_set("admin.restore.enabled");
         config.superuser_only.client_names =
             !config.four_letter_words.iter().any(|word| ["*", "cons", "stat"].contains(&word.as_str()));
     }
