@@ -6,8 +6,9 @@ use etcd_storage::DataFile;
 use etcd_storage::{DataError, DataFileExportReader};
 use etcd_wire::backend::{EncodedBucket, KEY_BUCKET, after_keys, before_keys};
 use etcd_wire::v2_store::Membership;
-use keyspace::{SnapshotHead, etcd_row};
+use keyspace::{KeyChange, SnapshotHead, etcd_row};
 use std::fs::OpenOptions;
+use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -54,13 +55,15 @@ pub fn write_database<W: Write>(reader: &mut DataFileExportReader, mut writer: W
     }
     writer.bucket(KEY_BUCKET.as_bytes())?;
     let mut row = Vec::new();
+    let mut compaction = CompactionCheck { compacted: reader.head().compacted, ..CompactionCheck::default() };
     while let Some((revision, change)) = reader.next_change()? {
+        compaction.record(revision.main, &change);
         row.clear();
         let length = etcd_row(revision, &change, &mut row);
         let (key, value) = row.split_at(length);
         writer.put(key, value)?;
     }
-    for bucket in after_keys(reader.head(), &reader.leases()?) {
+    for bucket in after_keys(reader.head(), &reader.leases()?, compaction.must_resume()) {
         write_bucket(&mut writer, &bucket)?;
     }
     Ok(writer)
@@ -69,4 +72,90 @@ pub fn write_database<W: Write>(reader: &mut DataFileExportReader, mut writer: W
 fn write_bucket<W: Write>(writer: &mut Writer<W>, bucket: &EncodedBucket) -> io::Result<()> {
     writer.bucket(bucket.name.as_bytes())?;
     bucket.rows.iter().try_for_each(|(key, value)| writer.put(key, value))
+}
+
+/// Detects rows that the last compaction has yet to remove. The data file does not record its progress.
+#[derive(Default)]
+struct CompactionCheck {
+    compacted: i64,
+    last_revision: i64,
+    has_old_tombstone: bool,
+    /// One per row up to `compacted`. A collision only makes Go repeat a finished compaction.
+    key_hashes: Vec<u64>,
+}
+
+impl CompactionCheck {
+    fn record(&mut self, revision: i64, change: &KeyChange) {
+        self.last_revision = revision;
+        let key = match change {
+            KeyChange::Put(kv) => &kv.key,
+            KeyChange::Delete { key } => {
+                self.has_old_tombstone |= revision < self.compacted;
+                key
+            }
+        };
+        // The empty key represents a revision bump.
+        if revision <= self.compacted && !key.is_empty() {
+            let mut hasher = DefaultHasher::new();
+            hasher.write(key);
+            self.key_hashes.push(hasher.finish());
+        }
+    }
+
+    fn must_resume(mut self) -> bool {
+        self.key_hashes.sort_unstable();
+        let has_old_version = self.key_hashes.windows(2).any(|pair| pair[0] == pair[1]);
+        // Older Go versions take their revision only from the last row or a finished compaction (etcd-io/etcd#17780).
+        (self.has_old_tombstone || has_old_version) && self.last_revision >= self.compacted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use consensus::{HardState, NodeId, Position, StateMachine};
+    use etcd_storage::{DataFileCacheSizes, Machine, OpenOutcome, open_keyspace};
+    use keyspace::{Command, CompactRequest, PutRequest};
+    use storage::{Disk, Identity, LogOptions};
+
+    /// Whether an export marks a compaction as scheduled, and as finished.
+    fn exported_markers(machine: &mut Machine) -> [bool; 2] {
+        let flush = machine.flush();
+        let file = machine.values().file().clone();
+        file.write(&flush).unwrap();
+        machine.flushed();
+
+        let writer = Writer::new(io::Cursor::new(Vec::new())).unwrap();
+        let bytes = write_database(&mut file.export_reader().unwrap(), writer).unwrap().finish().unwrap().into_inner();
+        ["scheduledCompactRev", "finishedCompactRev"].map(|key| String::from_utf8_lossy(&bytes).contains(key))
+    }
+
+    #[test]
+    fn compaction_is_exported_as_finished_only_after_the_sweep() {
+        let dir = tempfile::tempdir().unwrap();
+        let opened = open_keyspace(Disk::real(dir.path()), LogOptions::default(), DataFileCacheSizes::default());
+        let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
+        let identity = Identity::of(1, NodeId(2));
+        let mut machine =
+            blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap().machine;
+
+        let puts = ["a", "b", "a", "a"].map(|key| Command::Put(PutRequest { key: key.into(), ..Default::default() }));
+        for command in puts.into_iter().chain([Command::Compact(CompactRequest { revision: 4, physical: false })]) {
+            machine.apply(Position::new(1, machine.applied().index + 1), command, &mut Vec::new()).unwrap();
+        }
+        assert_eq!(exported_markers(&mut machine), [true, false]);
+        while machine.sweep(1_000) {}
+        assert_eq!(exported_markers(&mut machine), [true, true]);
+    }
+
+    #[test]
+    fn old_tombstone_resumes_the_compaction_unless_go_would_lose_the_revision() {
+        for (revisions, expected) in [([4, 5], true), ([5, 6], false), ([3, 4], false)] {
+            let mut compaction = CompactionCheck { compacted: 5, ..CompactionCheck::default() };
+            for revision in revisions {
+                compaction.record(revision, &KeyChange::Delete { key: format!("key{revision}").into() });
+            }
+            assert_eq!(compaction.must_resume(), expected, "{revisions:?}");
+        }
+    }
 }

@@ -78,7 +78,9 @@ fn cluster_bucket(version: Option<&str>, downgrade: &DowngradeState) -> EncodedB
 }
 
 /// Encodes the buckets that sort after `key`, in order.
-pub fn after_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [EncodedBucket; 4] {
+///
+/// With `resume_compaction`, Go removes the compacted rows when it opens the file.
+pub fn after_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)], resume_compaction: bool) -> [EncodedBucket; 4] {
     let member = |member: &keyspace::Member| {
         (format!("{:x}", member.id).into_bytes(), json::to_string(&Member::from(member.clone())).into_bytes())
     };
@@ -91,9 +93,11 @@ pub fn after_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Encoded
         meta.push((b"storageVersion".to_vec(), version.to_string().into_bytes()));
     }
     if let Ok(compacted @ 1..) = u64::try_from(head.compacted) {
-        // Unswept rows may remain. They are harmless, as in a Go member's file after a crash.
         let revision = [&compacted.to_be_bytes()[..], b"_", &[0; 8]].concat();
-        meta.extend([&b"finishedCompactRev"[..], b"scheduledCompactRev"].map(|key| (key.to_vec(), revision.clone())));
+        if !resume_compaction {
+            meta.push((b"finishedCompactRev".to_vec(), revision.clone()));
+        }
+        meta.push((b"scheduledCompactRev".to_vec(), revision));
     }
     [
         EncodedBucket::new(

@@ -256,7 +256,7 @@ mod tests {
         assert_eq!((head.revision, written.head(3).revision), (20, 17));
         let leases: Vec<_> = written.leases.clone().into_iter().collect();
         let mut read = BackendStateWithoutKeys::default();
-        for EncodedBucket { name, rows } in before_keys(&head).into_iter().chain(after_keys(&head, &leases)) {
+        for EncodedBucket { name, rows } in before_keys(&head).into_iter().chain(after_keys(&head, &leases, false)) {
             assert!(rows.is_sorted());
             rows.iter().for_each(|(key, value)| read.load_row(name, key, value).unwrap());
         }
