@@ -5,6 +5,7 @@ mod etcd;
 mod zookeeper;
 
 use crate::harness::{Cluster, Fault, Product, Spec, for_both_products};
+use crate::support::wait;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ fn from_the_other_build(product: Product) {
 
 fn to_the_other_build(product: Product) {
     keeps_all_state(product, &None, &other_build());
+    documented_rollback_undoes_an_upgrade(&mut prepare(product), &other_build());
 }
 
 fn other_build() -> Build {
@@ -31,15 +33,19 @@ fn other_build() -> Build {
 }
 
 fn keeps_all_state(product: Product, from: &Build, to: &Build) {
+    for scenario in [data_opens_whole_after_a_kill, members_are_replaced_one_at_a_time, a_late_member_installs_a_snapshot] {
+        scenario(&mut prepare(product), from, to);
+    }
+}
+
+fn prepare(product: Product) -> Cluster {
     let flags = &["--snapshot-count=20", "--experimental-snapshot-catchup-entries=10"];
     let spec = Spec { flags, settings: &["snapCount=100", "autopurge.purgeInterval=1"], ..Spec::new(product) };
-    for scenario in [data_opens_whole_after_a_kill, members_are_replaced_one_at_a_time, a_late_member_installs_a_snapshot] {
-        let mut cluster = Cluster::prepare(spec);
-        if product == Product::ZooKeeper {
-            zookeeper::remove_threads_setting(&cluster);
-        }
-        scenario(&mut cluster, from, to);
+    let cluster = Cluster::prepare(spec);
+    if product == Product::ZooKeeper {
+        zookeeper::remove_threads_setting(&cluster);
     }
+    cluster
 }
 
 /// No member of the first build is left to supply the data.
@@ -81,6 +87,31 @@ fn a_late_member_installs_a_snapshot(cluster: &mut Cluster, from: &Build, to: &B
     start(cluster, &[2], to);
     assert_all_serve(cluster, &written);
     assert!(cluster.log(2).contains(cluster.product.select("installed a snapshot", "installed the leader's snapshot")));
+}
+
+/// Follows the manual's "Roll back". The second upgrade finds files that the old build has not kept up to date.
+fn documented_rollback_undoes_an_upgrade(cluster: &mut Cluster, old: &Build) {
+    start(cluster, &[0, 1, 2], old);
+    for (round, build) in [&None, old, &None].into_iter().enumerate() {
+        write(cluster, round, round);
+        let written = dump(cluster, round);
+        for member in 0..3 {
+            if build.is_some() {
+                stop_and_delete_reserve(cluster, member);
+            } else {
+                cluster.stop(&[member]);
+            }
+            start(cluster, &[member], build);
+        }
+        assert_all_serve(cluster, &written);
+    }
+}
+
+fn stop_and_delete_reserve(cluster: &mut Cluster, member: usize) {
+    let reserve = cluster.members.dir(member).join(cluster.product.select("member/quorate.reserve", "quorate.reserve"));
+    wait("the member to create its reserve", || reserve.is_dir());
+    cluster.stop(&[member]);
+    std::fs::remove_dir_all(reserve).expect("delete the reserve");
 }
 
 fn start(cluster: &mut Cluster, members: &[usize], build: &Build) {

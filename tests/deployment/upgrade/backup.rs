@@ -2,7 +2,7 @@
 
 use super::unpack;
 use crate::harness::checkers::backup::{self, BackupChecker};
-use crate::harness::{ArchiveKind, Cluster, Fault, Load, Product, Route, Scenario, Spec, for_both_products};
+use crate::harness::{ArchiveKind, Cluster, Fault, Load, Product, Route, Scenario, Spec, checkers, for_both_products};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, thread};
@@ -58,7 +58,11 @@ fn rolling_upgrade_and_rollback_leave_no_gap(product: Product) {
     let mut checker = BackupChecker::start(&cluster);
     let first_version = backup::wait_until_archived(&cluster);
 
-    let mut scenario = Scenario::new(cluster, vec![Load { route: Route::Roaming, ..Load::LIGHT }.workload()], &[]);
+    let mut scenario = Scenario::new(
+        cluster,
+        vec![Load { route: Route::Roaming, ..Load::LIGHT }.workload()],
+        &[checkers::writes, checkers::hashes],
+    );
     for build in [None, Some(old_build.as_path())] {
         let mut report = scenario.run_script(|cluster| restart_as(cluster, build));
         checker.check(&scenario.cluster, &[Fault::Restart], &mut report);
