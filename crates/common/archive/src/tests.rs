@@ -296,6 +296,24 @@ fn outage_leaves_a_gap_only_if_every_log_has_moved_on() {
 }
 
 #[test]
+fn lost_oldest_base_snapshot_is_reported_although_a_gap_follows() {
+    let mut cluster = Cluster::start(1, LONG);
+    let oldest_base = cluster.objects(BASE_DIR);
+    let away = cluster.dir.path().join("away");
+    fs::rename(&cluster.archive, &away).unwrap();
+    cluster.write(10);
+    wait("the failure is reported", || cluster.members.iter().flatten().all(|member| member.backup.facts().is_failing));
+    cluster.members.iter().flatten().for_each(|member| member.log_base.store(5, SeqCst));
+    fs::rename(&away, &cluster.archive).unwrap();
+    cluster.wait_archived();
+    cluster.members.clear();
+
+    oldest_base.iter().try_for_each(fs::remove_file).unwrap();
+    assert_eq!(cluster.restore(Target::Latest), Ok(11));
+    assert_eq!(cluster.catalog().unwrap().missing_objects().len(), 1);
+}
+
+#[test]
 fn damage_is_an_error_that_names_the_nearest_point() {
     let mut cluster = Cluster::start(1, LONG);
     cluster.write(30);
