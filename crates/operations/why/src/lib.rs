@@ -44,8 +44,8 @@ const TIMELINE_MARGIN: SignedDuration = SignedDuration::from_millis(500);
 const AFTERMATH: SignedDuration = SignedDuration::from_secs(2);
 /// Minimum duration of a pause that is reported beside another fault.
 const PAUSE_MIN: SignedDuration = SignedDuration::from_secs(1);
-const NO_LATER_FAULT: &str = "This explains nothing after that time: the journals record no later fault, and cannot tell \
-                              whether the network has since been slow, lossy or briefly down.\n";
+const NO_LATER_FAULT: &str = "No later fault was recorded. The journals cannot tell whether the network has since been slow, \
+                              lossy or briefly down.\n";
 
 /// Prints the report.
 pub fn run(options: &args::WhyArgs) -> ExitCode {

@@ -123,3 +123,13 @@ fn restarted_server_that_ends_an_old_election_round_shows_no_clock_skew() {
     let report = build_report(&arguments(directory.path(), true)).unwrap();
     assert!(report.contains("server 3") && !report.contains("The clock of"), "{report}");
 }
+
+#[test]
+fn report_of_a_recovered_cluster_says_that_no_fault_followed() {
+    let directory = tempfile::tempdir().unwrap();
+    for file in ["m1.journal", "m2.journal", "m3.journal"] {
+        fs::write(directory.path().join(file), recorded("typed", "etcd", file)).unwrap();
+    }
+    let report = build_report(&arguments(directory.path(), false)).unwrap();
+    assert!(report.contains("No later fault was recorded."), "{report}");
+}
