@@ -21,7 +21,7 @@ pub struct SimArgs {
     /// zookeeper (on zab; the real data tree, sessions and encoding)
     #[arg(long, default_value = "map", value_parser = ["map", "etcd", "zookeeper"])]
     pub(crate) stack: String,
-    /// Run an inclusive range of seeds, such as 1..2000
+    /// Run an inclusive range of seeds, such as 1..2000; `random` starts at a random seed, and prints it
     #[arg(long, value_name = "FROM..TO", conflicts_with = "seed")]
     pub(crate) seeds: Option<String>,
     /// Stop starting new seeds after this many seconds; without --seeds, count up from seed 1

@@ -66,15 +66,21 @@ fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
     if let Some(seed) = options.seed {
         return Ok(seed..=seed);
     }
-    let Some(text) = &options.seeds else {
-        return Ok(if options.time_limit.is_some() { UNBOUNDED_SEEDS } else { DEFAULT_SEEDS });
-    };
+    let default = if options.time_limit.is_some() { UNBOUNDED_SEEDS } else { DEFAULT_SEEDS };
+    let Some(text) = &options.seeds else { return Ok(default) };
+    if text == "random" {
+        let offset = runtime::clock::random_u64() >> 32;
+        let first = offset + default.start();
+        eprintln!("quorate sim: starting at seed {first}");
+        return Ok(first..=offset + default.end());
+    }
+
     let parsed = text
         .split_once("..")
         .and_then(|(from, to)| Some(from.trim().parse().ok()?..=to.trim_start_matches('=').trim().parse().ok()?));
     parsed
         .filter(|seeds| !seeds.is_empty())
-        .ok_or_else(|| format!("invalid --seeds {text:?}: expected an inclusive range FROM..TO, such as 1..2000"))
+        .ok_or_else(|| format!("invalid --seeds {text:?}: expected an inclusive range FROM..TO, such as 1..2000, or `random`"))
 }
 
 #[cfg(test)]
@@ -97,6 +103,13 @@ mod tests {
         for bad in ["5..1", "1-5", "a..b"] {
             assert!(seeds(&options(&format!("--seeds {bad}"))).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn random_seeds_differ_between_runs() {
+        let random = || seeds(&options("--seeds random")).unwrap();
+        assert_ne!(random(), random());
+        assert_eq!(random().count(), 100);
     }
 
     #[test]
