@@ -287,6 +287,17 @@ fn startup_errors_are_one_line() {
 }
 
 #[test]
+fn etcd_commands_point_to_a_running_zookeeper_cluster() {
+    let runtime_dir = tempfile::tempdir().unwrap();
+    let _dev = Dev::start(&runtime_dir.path().join("dev"), base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]);
+    let endpoints = format!("--endpoints=127.0.0.1:{}", crate::support::free_ports(1)[0]);
+    for command in ["status", "top"] {
+        let error = stderr_text(&client(&[command, &endpoints], runtime_dir.path()));
+        assert!(error.contains("use `quorate zk`"), "{command}: {error}");
+    }
+}
+
+#[test]
 fn client_reports_dev_cluster_and_backup_prefers_default_port() {
     use crate::support::network;
     // The default port is free in a private network namespace.

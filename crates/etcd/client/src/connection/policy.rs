@@ -3,6 +3,7 @@
 use super::session::{CONNECTION_REFUSED, describe};
 use crate::dialect::Dialect;
 use crate::error::Error;
+use cli::dev_endpoints::{Product, endpoints_file_path, read_dev};
 use std::error::Error as _;
 use std::time::Duration;
 use tonic::{Code, Status};
@@ -133,7 +134,10 @@ impl Policy {
     /// The error for a request that no endpoint served. `failures` has one "URL: reason" entry per endpoint.
     pub(crate) fn unavailable(&self, failures: &[String]) -> Error {
         let all_refused = failures.iter().all(|failure| failure.ends_with(CONNECTION_REFUSED));
-        let hint = if all_refused {
+        let runs_dev = |product| read_dev(&endpoints_file_path(product)).is_some();
+        let hint = if all_refused && runs_dev(Product::Zookeeper) && !runs_dev(Product::Etcd) {
+            "\nThe running `quorate dev` cluster is ZooKeeper: use `quorate zk`, as in `quorate zk status`. For etcd, set --endpoints."
+        } else if all_refused {
             "\nIs the cluster running? Start one with `quorate dev`, or set --endpoints.\n\
              A member that cannot serve refuses connections, too. For the reason, run `quorate status` with another member's endpoint."
         } else {
