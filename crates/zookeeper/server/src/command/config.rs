@@ -265,8 +265,10 @@ fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> 
     config.container_check_interval = millis("znode.container.checkIntervalMs").expect("validated as positive");
     config.containers_per_minute = count("znode.container.maxPerMinute");
     config.container_never_used = millis("znode.container.maxNeverUsedIntervalMs").unwrap_or_default();
-    config.election_hold = millis("quorate.electionHoldMs").unwrap_or_default();
-    config.extends_election_hold = !values.is_set("quorate.electionHoldMs");
+    if values.is_set("quorate.electionHoldMs") {
+        config.election_hold = millis("quorate.electionHoldMs").unwrap_or_default();
+        config.extends_election_hold = false;
+    }
     config.slow_request_threshold = values.number("quorate.slowRequestThresholdMs").try_into().ok().map(Duration::from_millis);
     config.client_port_facts = values.is_true("quorate.clientPortFacts");
     config.observer_master_port = Some(values.number("observerMasterPort") as u16).filter(|&port| port > 0);

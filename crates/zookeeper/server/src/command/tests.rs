@@ -206,6 +206,18 @@ metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort=7001\nmaxCnxns=9\ng
 }
 
 #[test]
+fn listed_default_of_the_election_hold_changes_nothing() {
+    let hold = |line: &str| {
+        let (config, _) = ConfigDir::new(None).read(&format!("clientPort=0\n{line}")).unwrap();
+        (config.election_hold.as_millis(), config.extends_election_hold)
+    };
+    let key = super::keys::find("quorate.electionHoldMs").unwrap();
+    assert_eq!(hold(""), (1000, true));
+    assert_eq!(hold(&format!("{}={}", key.name, key.default)), (1000, true));
+    assert_eq!(hold("quorate.electionHoldMs=300"), (300, false));
+}
+
+#[test]
 fn values_ignored_by_java_warn_and_use_defaults() {
     let text = "clientPort=0\npreAllocSize=64M\nsnapCount=100000L\n4lw.commands.whitelist=*\njute.maxbuffer=1;\ntraceFile=/x\nserverCnxnFactory=a
 clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty\nserverCnxnSocket=a\nobserver.syncEnabled=true\nforceSync=false\nleaderServes=false\nskipACL=true";

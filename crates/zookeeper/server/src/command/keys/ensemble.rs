@@ -37,7 +37,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("electionPortBindRetry", COUNT, "3"),
     key("fastleader.minNotificationInterval", POSITIVE, "200"),
     key("fastleader.maxNotificationInterval", POSITIVE, "60000"),
-    key("quorate.electionHoldMs", COUNT, "1000")
+    key("quorate.electionHoldMs", COUNT, "")
         .extension("a fixed limit for keeping clients through an election; if unset, up to half the session timeout"),
     key("observer.reconnectDelayMs", COUNT, "0"),
     key("observer.election.DelayMs", COUNT, "200"),
