@@ -155,6 +155,9 @@ fn describe_data(config: &Config) -> String {
     } else if config.autocreate || config.data_dir.join("initialize").exists() {
         format!("{dir}: no data yet")
     } else {
-        format!("{dir}: no data yet; db.autocreate=false requires a file named initialize in this directory")
+        format!(
+            "{dir}: no data yet; with db.autocreate=false, the server waits for a leader. Only for a new ensemble, create a \
+             file named initialize in this directory"
+        )
     }
 }
