@@ -41,7 +41,7 @@ pub struct Config {
     pub observer_election_delay: Duration,
     /// Delay between a learner's attempts to connect to the leader. `zookeeper.leaderConnectDelayDuringRetryMs`.
     pub connect_retry: Duration,
-    /// Maximum number of attempts to connect to the leader. ZooKeeper: 5.
+    /// Maximum number of attempts to connect to the leader, unless it [runs Java](crate::Zab::set_peer_is_java). ZooKeeper: 5.
     ///
     /// `connect_retry` × `connect_attempts` also limits how long a LOOKING server keeps an early learner connected, and how long
     /// a new leader waits for a quorum while a voter is looking for another leader.

@@ -259,7 +259,8 @@ impl Zab {
             (LinkKind::Election, _) => self.on_election_link_lost(peer, loss),
             (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => {
                 let is_down = self.polls.has_refused(peer);
-                self.try_follow(|follower| follower.on_leader_disconnected(loss, is_down));
+                let is_java = self.polls.is_connected_java(peer);
+                self.try_follow(|follower| follower.on_leader_disconnected(loss, is_down, is_java));
             }
             (LinkKind::Quorum, _) => {
                 self.links.remove_early(peer);

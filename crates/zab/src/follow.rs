@@ -14,6 +14,9 @@ use alloc::collections::{BTreeMap, VecDeque};
 use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Role, Ticket};
 use core::time::Duration;
 
+/// Timeout for a Java winner to open its quorum port. Older Java learners try five times, a second apart; newer ones, 100 ms apart.
+const JAVA_LISTEN_TIMEOUT: Duration = Duration::from_secs(4);
+
 /// The state of a server that follows an elected leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Following {
@@ -246,7 +249,7 @@ impl Follower<'_> {
     }
 
     /// Handles a lost connection or a failed connection attempt.
-    pub(crate) fn on_leader_disconnected(&mut self, loss: LinkLoss, is_down: bool) -> Result<(), LeaveReason> {
+    pub(crate) fn on_leader_disconnected(&mut self, loss: LinkLoss, is_down: bool, is_java: bool) -> Result<(), LeaveReason> {
         match self.following.stage {
             // This server closed the connection deliberately.
             Stage::Connecting { retry_at: Some(_) } => {}
@@ -254,7 +257,8 @@ impl Follower<'_> {
             Stage::Connecting { retry_at: None } => {
                 self.following.attempts += 1;
                 let attempts = self.following.attempts;
-                if attempts >= self.ensemble.config.connect_attempts || is_down {
+                let may_listen_soon = is_java && loss == LinkLoss::Refused && self.waits_for_java_winner();
+                if is_down || attempts >= self.ensemble.config.connect_attempts && !may_listen_soon {
                     return Err(LeaveReason::Unreachable { attempts });
                 }
                 // A refusal shows that the host is up, so postpone the polls. They would restart a Java winner's finalize wait.
@@ -266,6 +270,13 @@ impl Follower<'_> {
             _ => return Err(if loss == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
         }
         Ok(())
+    }
+
+    /// Whether a Java winner still has time to open its quorum port. If its voters leave, it waits for them until initLimit.
+    fn waits_for_java_winner(&self) -> bool {
+        // This server may have skipped the finalize wait, which the winner never does.
+        let timeout = self.ensemble.config.finalize_wait + JAVA_LISTEN_TIMEOUT;
+        self.ensemble.is_voter() && !self.following.leader_seems_gone && self.now.since(self.following.since) < timeout
     }
 
     /// Reconnects in order to request a snapshot.

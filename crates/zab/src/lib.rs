@@ -340,6 +340,12 @@ impl Zab {
         self.ensemble.record_peer_lists(&self.log, server, lists);
     }
 
+    /// Records whether a peer is a Java server, which opens its quorum port only after it has won an election. Its voters then retry
+    /// refused connections for about four seconds. Applies until the election link to the peer changes.
+    pub fn set_peer_is_java(&mut self, server: NodeId, is_java: bool) {
+        self.polls.set_java(server, is_java);
+    }
+
     /// Reports whether the driver has stopped reading from its peers. Meanwhile, failure detection ignores their silence;
     /// syncLimit and initLimit still apply.
     pub fn set_backpressure(&mut self, has_backpressure: bool) {

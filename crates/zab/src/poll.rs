@@ -47,6 +47,8 @@ struct PolledPeer {
     is_exempt: bool,
     /// Whether the peer has sent a poll over the current link.
     sends_polls: bool,
+    /// Whether the process on the current link is known to be a Java server.
+    is_java: bool,
     /// Whether the link has closed since the peer's last notification.
     has_closed: bool,
 }
@@ -131,6 +133,14 @@ impl Polls {
 
     pub(crate) fn sends_polls(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.sends_polls)
+    }
+
+    pub(crate) fn set_java(&mut self, id: NodeId, is_java: bool) {
+        self.peers.get_or_default(id).is_java = is_java;
+    }
+
+    pub(crate) fn is_connected_java(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.is_java)
     }
 
     pub(crate) fn has_closed(&self, id: NodeId) -> bool {

@@ -2,7 +2,7 @@
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, Simulation, id, millis};
-use consensus::{Consensus as _, LinkLoss};
+use consensus::{Consensus as _, Input, LinkKind, LinkLoss};
 use zab::{Decision, State, StepDownReason, Vote};
 
 fn ensemble(voters: u64) -> Simulation {
@@ -94,11 +94,40 @@ fn winner_that_refuses_connections_is_not_polled() {
     [2, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote, 1));
     server.out.clear();
     for _ in 0..24 {
-        server.step(consensus::Input::Disconnected { peer: id(3), link: consensus::LinkKind::Quorum, how: LinkLoss::Refused });
+        server.step(Input::Disconnected { peer: id(3), link: LinkKind::Quorum, how: LinkLoss::Refused });
         server.wait(millis(20));
     }
     assert_eq!(server.zab.state(), State::Following);
     assert_eq!(server.notifications(3), []);
+}
+
+/// Elects the Java server 3 and applies `event`. Returns the number of attempts, 100 ms apart, after which server 1 gives up.
+fn attempts_on_java_winner(how: LinkLoss, event: impl FnOnce(&mut TestServer)) -> Option<u32> {
+    let mut server = server_with_detector(1);
+    server.zab.set_peer_is_java(id(3), true);
+    [2, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, Vote { epoch: 0, zxid: 0, leader: 3 }, 1));
+    event(&mut server);
+    (1..100).find(|_| {
+        server.step(Input::Disconnected { peer: id(3), link: LinkKind::Quorum, how });
+        server.wait(millis(100));
+        server.zab.state() == State::Looking
+    })
+}
+
+#[test]
+fn only_a_running_java_winner_gets_more_time_to_listen() {
+    use LinkLoss::{Lost, Refused};
+    assert_eq!(attempts_on_java_winner(Refused, |_| {}), Some(43));
+    assert_eq!(attempts_on_java_winner(Lost, |_| {}), Some(5));
+    assert_eq!(attempts_on_java_winner(Refused, |server| server.zab.set_peer_is_java(id(3), false)), Some(5));
+
+    let vote = Vote { epoch: 0, zxid: 0, leader: 3 };
+    assert_eq!(attempts_on_java_winner(Refused, |server| server.notify(3, State::Looking, vote, 2)), Some(5));
+
+    for (how, attempts) in [(Lost, 5), (Refused, 1)] {
+        let exit = Input::Disconnected { peer: id(3), link: LinkKind::Election, how };
+        assert_eq!(attempts_on_java_winner(Refused, |server| server.step(exit)), Some(attempts));
+    }
 }
 
 /// Lets server 1 report for `polls` intervals that it follows `vote`, without connecting.

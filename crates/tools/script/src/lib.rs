@@ -28,6 +28,7 @@
 //! |---|---|
 //! | `cluster 3 [key=value…]` | creates followers 1 to 3. `1=150ms` fixes the election timer of 1; by default, higher ids wait longer. `detector=on` enables `suspect`; `detector=probes` also runs the failure detectors. Raft: `election=1000ms heartbeat=100ms prevote=off checkquorum=off lease=off early=off leasereads=on boundreads=on inflight=2 bytes=64 cache=64`. Zab: `observers=1 masters=on tick=2000ms init=10 sync=5 finalize=200ms early=off history=64 group.1="1:2:3" weight.1=0` |
 //! | `log 1 1x3 4x2 [term=5]` (Zab: `epoch=5`) | sets the initial log of 1: three entries of term 1, then two of term 4 |
+//! | `java 3` | Zab: 3 opens its quorum port only while it leads, and its running peers recognize it as a Java server |
 //! | `disk 1 manual` / `instant` | selects whether writes on 1 wait for the `sync` command |
 //! | `disk 1 slow-install` | 1 learns only at the next `sync` that a snapshot is installed |
 //!

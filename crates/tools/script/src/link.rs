@@ -29,9 +29,9 @@ impl<P: Protocol> World<P> {
         link: LinkKind,
         inputs: &mut VecDeque<Input<P::Message>>,
     ) -> CommandResult {
-        let alive = self.member(peer)?.core.is_some();
+        let listening = self.member(peer)?.is_listening();
         let reachable = self.network.can_reach(id, peer) && self.network.can_reach(peer, id);
-        if !(alive && reachable) {
+        if !(listening && reachable) {
             let loss = if reachable { LinkLoss::Refused } else { LinkLoss::Lost };
             self.emit(format!("{id} cannot connect to {peer}: {}", if reachable { "connection refused" } else { "unreachable" }));
             inputs.push_back(Input::Disconnected { peer, link, how: loss });

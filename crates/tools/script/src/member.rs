@@ -16,6 +16,8 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) paused: bool,
     /// Whether the host is down too, so that it answers no probe.
     pub(crate) is_powered_off: bool,
+    /// Whether the process accepts connection-oriented links only while it leads.
+    pub(crate) listens_only_as_leader: bool,
     pub(crate) disk: Disk,
     pub(crate) machine: StateMachine,
     /// A snapshot received from a peer but not yet installed.
@@ -49,6 +51,7 @@ impl<P: Protocol> Member<P> {
             core: None,
             paused: false,
             is_powered_off: false,
+            listens_only_as_leader: false,
             disk: Disk::default(),
             machine: StateMachine::default(),
             received_snapshot: None,
@@ -100,6 +103,11 @@ impl<P: Protocol> Member<P> {
     /// Whether the process is alive and not paused.
     pub(crate) fn is_running(&self) -> bool {
         self.core.is_some() && !self.paused
+    }
+
+    /// Whether the process accepts connection-oriented links.
+    pub(crate) fn is_listening(&self) -> bool {
+        self.core.is_some() && (!self.listens_only_as_leader || self.role == Role::Leader)
     }
 
     /// Returns the protocol core. Panics if the process is down, which callers check first.

@@ -2,6 +2,7 @@
 
 mod corrupt;
 mod display;
+mod java;
 pub(crate) mod memberships;
 mod settings;
 
@@ -131,6 +132,9 @@ impl Protocol for Zab {
     fn command(world: &mut World<Zab>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>> {
         if name == "corrupt" {
             return corrupt::run(world, args).map(|()| true);
+        }
+        if name == "java" {
+            return java::run(world, args).map(|()| true);
         }
         if name != "reconfig" {
             return Ok(false);

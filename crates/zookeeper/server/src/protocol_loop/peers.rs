@@ -23,6 +23,10 @@ impl ProtocolLoop {
                     self.status.recorders.link(peer.0).add_socket(local, remote);
                 }
                 self.handle(Input::Connected { peer, link, incarnation: 0 });
+                if link == LinkKind::Election {
+                    // Quorate identifies itself in a membership report before its first vote. Java 3.4 sends no report.
+                    self.protocol.consensus_mut().set_peer_is_java(peer, true);
+                }
             }
             PeerEvent::Disconnected { peer, link, connection, loss } => {
                 if self.is_current(peer, link, connection) {
@@ -79,6 +83,7 @@ impl ProtocolLoop {
             PeerEvent::MembershipReport { peer, memberships, from, is_quorate } => {
                 self.on_membership_report(peer, &memberships, from);
                 if self.connections.contains_key(&(peer, LinkKind::Election)) {
+                    self.protocol.consensus_mut().set_peer_is_java(peer, !is_quorate);
                     self.status.peer_infos.record(peer, is_quorate, memberships);
                 }
             }
