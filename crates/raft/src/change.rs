@@ -95,7 +95,8 @@ impl Raft {
         if !transfer {
             self.become_follower(None);
         }
-        let until = self.now + self.config.election_timeout;
+        // A leader abandons its transfer after an election timeout (thesis §3.10).
+        let until = if transfer { self.now + self.config.election_timeout } else { Instant::NEVER };
         if let Some(following) = self.role.following_mut() {
             following.deferred_campaign = Some(DeferredCandidacy { reason, transfer, until });
         }

@@ -37,6 +37,24 @@ fn added_member_catches_up_and_joins_quorum() {
 }
 
 #[test]
+fn campaign_starts_as_soon_as_a_slow_change_is_applied() {
+    let mut member = SingleMember::of_three(&[]);
+    let change = Entry { position: at(1, 1), kind: EntryKind::Configuration, data: Bytes::from("no effect") };
+    member.receive(2, 1, Body::Append { previous: at(0, 0), entries: vec![change], commit: 1 });
+    member.sync();
+    while member.raft.leader().is_some() {
+        member.time_out();
+    }
+
+    // More than an election timeout passes, but the randomized timer does not fire again.
+    member.now = member.now + millis(1200);
+    member.step(Input::Timeout);
+    assert_eq!(member.raft.role(), Role::Follower { leader: None });
+    member.step(Input::Applied { position: at(1, 1) });
+    assert_eq!(member.raft.role(), Role::PreCandidate);
+}
+
+#[test]
 fn leader_accepts_one_change_at_a_time() {
     // The recovered entry may be a membership change, and may be uncommitted.
     let mut leader = SingleMember::of_three(&[1]);
