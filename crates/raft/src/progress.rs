@@ -10,9 +10,11 @@
 //!      match index         by a window
 //! ```
 
-use alloc::collections::VecDeque;
+mod inflight;
+
 use consensus::Instant;
 use core::time::Duration;
+use inflight::Inflight;
 
 /// The leader's view of one follower. Invariant: `matched < next`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,9 +40,7 @@ pub struct Progress {
     retransmit_at: Instant,
     /// The highest commit index sent to the follower.
     commit_sent: u64,
-    /// Unacknowledged appends, as (last index, bytes).
-    inflight: VecDeque<(u64, usize)>,
-    inflight_bytes: usize,
+    inflight: Inflight,
     /// Lag in entries at the last compaction; `None` if there has been none since tracking began.
     lag_at_compaction: Option<u64>,
     /// The follower rejected a probe at `matched`. A second rejection confirms that it lost entries.
@@ -100,8 +100,7 @@ impl Progress {
             acked_heartbeat_sent_at: None,
             retransmit_at: Instant::ZERO,
             commit_sent: 0,
-            inflight: VecDeque::new(),
-            inflight_bytes: 0,
+            inflight: Inflight::default(),
             lag_at_compaction: None,
             loss_suspected: false,
         }
@@ -138,7 +137,7 @@ impl Progress {
 
     /// The number of unacknowledged non-empty appends.
     pub fn inflight(&self) -> usize {
-        self.inflight.len()
+        self.inflight.count()
     }
 
     /// Send time of the latest acknowledged heartbeat.
@@ -204,13 +203,13 @@ impl Progress {
 
     /// Whether the in-flight window is full.
     pub(crate) fn is_full(&self, messages_max: usize, bytes_max: usize) -> bool {
-        self.mode == ReplicationMode::Replicate && (self.inflight.len() >= messages_max || self.inflight_bytes >= bytes_max)
+        self.mode == ReplicationMode::Replicate && (self.inflight.count() >= messages_max || self.inflight.bytes() >= bytes_max)
     }
 
     /// Maximum entry bytes that can be sent now.
     pub(crate) fn send_budget(&self, message_bytes_max: usize, bytes_max: usize) -> usize {
         match self.mode {
-            ReplicationMode::Replicate => bytes_max.saturating_sub(self.inflight_bytes).max(message_bytes_max),
+            ReplicationMode::Replicate => bytes_max.saturating_sub(self.inflight.bytes()).max(message_bytes_max),
             ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => message_bytes_max,
         }
     }
@@ -227,15 +226,14 @@ impl Progress {
     }
 
     /// Records that an append of `count` entries and `bytes` bytes was sent.
-    pub(crate) fn on_sent(&mut self, count: u64, bytes: usize, commit: u64) {
+    pub(crate) fn on_sent(&mut self, count: u64, bytes: usize, commit: u64, now: Instant) {
         self.commit_sent = commit;
         self.append_bytes_max = self.append_bytes_max.max(bytes);
         match &mut self.mode {
             ReplicationMode::Probe { waiting } => *waiting = true,
             ReplicationMode::Replicate if count > 0 => {
                 self.next += count;
-                self.inflight.push_back((self.next - 1, bytes));
-                self.inflight_bytes += bytes;
+                self.inflight.push(self.next - 1, bytes, now);
             }
             ReplicationMode::Replicate | ReplicationMode::Snapshot { .. } => {}
         }
@@ -246,10 +244,10 @@ impl Progress {
         self.commit_sent = self.commit_sent.max(commit);
     }
 
-    /// Whether an empty append could advance the follower's commit index. False while entries are in flight: the commit index is
-    /// then sent after their acknowledgement or with the next entries.
+    /// Whether to advance the follower's commit index with an empty append (etcd: CanBumpCommit). A fast follower with entries in
+    /// flight instead gets it after their acknowledgement or with the next entries, which saves two messages.
     pub(crate) fn can_learn_commit(&self, committed: u64) -> bool {
-        self.lacks_commit(committed) && self.inflight.is_empty()
+        self.lacks_commit(committed) && !self.inflight.expects_ack_soon()
     }
 
     /// Whether the follower was sent entries up to `committed` that it does not know to be committed.
@@ -260,7 +258,7 @@ impl Progress {
     /// Records an acknowledgement up to `upto`. Returns true if the match index advanced.
     ///
     /// `base` is the leader's last compacted index. A follower that has reached it no longer needs its pending snapshot.
-    pub(crate) fn on_appended(&mut self, upto: u64, base: u64) -> bool {
+    pub(crate) fn on_appended(&mut self, upto: u64, base: u64, now: Instant) -> bool {
         let advanced = upto > self.matched;
         self.loss_suspected = false;
         if advanced {
@@ -273,7 +271,12 @@ impl Progress {
             // §7), although a snapshot may just have been delivered.
             ReplicationMode::Probe { .. } if (advanced && upto >= base) || upto + 1 == self.next => self.become_replicate(),
             ReplicationMode::Snapshot { .. } if advanced && self.matched >= base => self.become_replicate(),
-            ReplicationMode::Replicate => self.free_inflight(upto),
+            ReplicationMode::Replicate => {
+                if self.inflight.acknowledge(upto, now) {
+                    // Appends arrive in order, so repeated probes have arrived too.
+                    self.append_bytes_max = self.append_bytes_max.min(self.inflight.bytes());
+                }
+            }
             ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => {}
         }
         advanced
@@ -372,20 +375,7 @@ impl Progress {
         self.mode = mode;
         self.next = next;
         self.commit_sent = self.commit_sent.min(next - 1);
-        self.inflight.clear();
-        self.inflight_bytes = 0;
-    }
-
-    fn free_inflight(&mut self, upto: u64) {
-        while let Some(&(last, bytes)) = self.inflight.front() {
-            if last > upto {
-                break;
-            }
-            self.inflight.pop_front();
-            self.inflight_bytes -= bytes;
-            // Appends arrive in order, so repeated probes have arrived too.
-            self.append_bytes_max = self.append_bytes_max.min(self.inflight_bytes);
-        }
+        self.inflight = Inflight::default();
     }
 }
 
@@ -397,7 +387,7 @@ mod tests {
     fn snapshot_that_reaches_a_restarted_follower_is_not_repeated() {
         for (delivered, next) in [(true, 21), (false, 1)] {
             let mut progress = Progress::new(30);
-            progress.on_appended(4, 0);
+            progress.on_appended(4, 0, Instant::ZERO);
             progress.become_snapshot(20);
             progress.reset(30);
             progress.on_snapshot_sent(delivered);
@@ -411,10 +401,10 @@ mod tests {
         let mut progress = Progress::new(12);
         progress.become_snapshot(snapshot);
         progress.on_snapshot_sent(true);
-        assert!(progress.on_appended(3, base));
+        assert!(progress.on_appended(3, base, Instant::ZERO));
         assert_eq!((progress.matched(), progress.next()), (3, snapshot + 1));
         assert_eq!(progress.mode(), ReplicationMode::Probe { waiting: true });
-        progress.on_appended(snapshot, base);
+        progress.on_appended(snapshot, base, Instant::ZERO);
         assert_eq!((progress.mode(), progress.next()), (ReplicationMode::Replicate, snapshot + 1));
     }
 
@@ -422,7 +412,7 @@ mod tests {
     fn reset_keeps_last_contact() {
         let mut progress = Progress::new(7);
         progress.record_contact(Instant::from_nanos(5));
-        progress.on_appended(7, 0);
+        progress.on_appended(7, 0, Instant::ZERO);
         progress.reset(9);
         assert_eq!((progress.matched(), progress.next(), progress.last_contact()), (0, 10, Some(Instant::from_nanos(5))));
     }
@@ -430,7 +420,7 @@ mod tests {
     #[test]
     fn duplicate_stale_rejection_keeps_match_index() {
         let mut progress = Progress::new(7);
-        progress.on_appended(7, 0);
+        progress.on_appended(7, 0, Instant::ZERO);
         progress.become_probe();
         for _ in 0..2 {
             assert_eq!(progress.on_rejected(7, 3, true), RejectionOutcome::Stale);
@@ -454,13 +444,13 @@ mod tests {
     fn a_probe_is_one_append_at_a_time() {
         let mut progress = Progress::new(9);
         assert_eq!((progress.matched(), progress.next()), (0, 10));
-        progress.on_sent(2, 20, 0);
+        progress.on_sent(2, 20, 0, Instant::ZERO);
         assert!(progress.is_paused());
         assert_eq!(progress.next(), 10, "the probe is repeated until acknowledged");
         progress.resume();
         assert!(!progress.is_paused());
-        progress.on_sent(2, 20, 0);
-        assert!(progress.on_appended(11, 0));
+        progress.on_sent(2, 20, 0, Instant::ZERO);
+        assert!(progress.on_appended(11, 0, Instant::ZERO));
         assert_eq!((progress.mode(), progress.matched(), progress.next()), (ReplicationMode::Replicate, 11, 12));
     }
 
@@ -468,15 +458,15 @@ mod tests {
     fn a_window_is_full_by_count_or_by_bytes() {
         let mut progress = replicating(0, 1);
         for _ in 0..3 {
-            progress.on_sent(1, 10, 0);
+            progress.on_sent(1, 10, 0, Instant::ZERO);
         }
         assert!(progress.is_full(3, 1_000) && progress.is_full(9, 30) && !progress.is_full(4, 31));
         assert!(!progress.is_paused(), "empty appends are still allowed");
-        progress.on_appended(2, 0);
+        progress.on_appended(2, 0, Instant::ZERO);
         assert_eq!(progress.inflight(), 1);
         assert!(!progress.is_full(3, 1_000));
         // An empty append does not count toward the window.
-        progress.on_sent(0, 0, 0);
+        progress.on_sent(0, 0, 0, Instant::ZERO);
         assert_eq!((progress.inflight(), progress.next()), (1, 4));
     }
 
@@ -513,7 +503,7 @@ mod tests {
         // A subsequent acknowledgement shows that the rejection was stale.
         let mut progress = probing(9, 10);
         assert_eq!(progress.on_rejected(9, 3, false), RejectionOutcome::LossSuspected);
-        progress.on_appended(9, 0);
+        progress.on_appended(9, 0, Instant::ZERO);
         assert_eq!((progress.mode(), progress.matched()), (ReplicationMode::Replicate, 9));
     }
 
@@ -531,19 +521,19 @@ mod tests {
         // The follower reached the log base by other means, so the pending snapshot is irrelevant.
         let mut caught_up = probing(0, 3);
         caught_up.become_snapshot(20);
-        assert!(caught_up.on_appended(15, 10));
+        assert!(caught_up.on_appended(15, 10, Instant::ZERO));
         assert_eq!((caught_up.mode(), caught_up.next()), (ReplicationMode::Replicate, 16));
         // The follower is still behind the log base.
         let mut behind = probing(0, 3);
         behind.become_snapshot(20);
-        behind.on_appended(5, 10);
+        behind.on_appended(5, 10, Instant::ZERO);
         assert!(behind.is_paused());
     }
 
     #[test]
     fn disconnect_keeps_probe_index() {
         let mut searching = Progress::new(99);
-        searching.on_sent(1, 1, 0);
+        searching.on_sent(1, 1, 0, Instant::ZERO);
         searching.on_disconnected();
         assert_eq!((searching.mode(), searching.next()), (ReplicationMode::Probe { waiting: false }, 100));
         let mut pipelining = replicating(5, 9);
@@ -555,11 +545,11 @@ mod tests {
     fn commit_index_is_sent_only_when_useful() {
         let mut progress = replicating(5, 6);
         assert!(progress.can_learn_commit(3));
-        progress.on_sent(0, 0, 5);
+        progress.on_sent(0, 0, 5, Instant::ZERO);
         assert!(!progress.can_learn_commit(9), "the follower has no entries after 5");
-        progress.on_sent(2, 2, 5);
+        progress.on_sent(2, 2, 5, Instant::ZERO);
         assert!(!progress.can_learn_commit(7), "entries are in flight");
-        progress.on_appended(7, 0);
+        progress.on_appended(7, 0, Instant::ZERO);
         assert!(progress.can_learn_commit(6) && !progress.can_learn_commit(5));
     }
 }

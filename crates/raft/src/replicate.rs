@@ -121,8 +121,9 @@ impl Raft {
             return;
         }
         self.record_response(from, RequestKind::Append);
+        let now = self.now;
         let Some(progress) = self.follower(from) else { return };
-        progress.on_appended(upto, base);
+        progress.on_appended(upto, base, now);
         self.record_quorum_ack();
         self.advance_commit();
         let committed = self.log.committed();

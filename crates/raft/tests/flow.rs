@@ -65,6 +65,22 @@ fn appends_are_split_by_size_and_held_back_by_the_window() {
 }
 
 #[test]
+fn commit_index_waits_for_entries_in_flight_only_on_a_fast_link() {
+    for (round_trip, expected) in [(millis(1), vec![]), (millis(60), vec![(3, 0)])] {
+        let mut leader = leader(|_| {});
+        propose(&mut leader, &["a"]);
+        leader.sync();
+        propose(&mut leader, &["b"]);
+
+        leader.now = leader.now + round_trip;
+        leader.receive(2, 1, Body::Appended { upto: 2 });
+        assert_eq!(to(&leader, 2), expected);
+        leader.receive(2, 1, Body::Appended { upto: 2 });
+        assert_eq!(to(&leader, 2), [], "the commit index is sent once");
+    }
+}
+
+#[test]
 fn reconnected_follower_is_probed_on_each_heartbeat_ack() {
     let mut leader = leader(|_| {});
     leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Lost });

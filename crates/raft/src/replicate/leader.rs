@@ -94,7 +94,7 @@ impl Replication {
         let previous = log.position(progress.next() - 1)?;
         let commit = log.committed();
 
-        progress.on_sent(entries.len() as u64, entries.iter().map(|entry| entry.data.len()).sum(), commit);
+        progress.on_sent(entries.len() as u64, entries.iter().map(|entry| entry.data.len()).sum(), commit, now);
         // An append that only announces the commit index is not repeated if it is lost.
         if progress.matched() < log.last().index {
             progress.expect_response(RequestKind::Append, now);
