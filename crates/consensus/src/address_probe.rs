@@ -15,10 +15,13 @@ pub enum AddressProbeResult {
 }
 
 impl AddressProbeResult {
+    /// Preferred name of [`Self::Nobody`].
+    pub const NO_LISTENER: Self = Self::Nobody;
+
     /// Whether `caller` is the process that listens at the member's address. No other process is trusted, even while the member
     /// is down: the member can return at any time, after a copy has voted in its name and acknowledged entries that the member
     /// lacks.
-    pub fn is(self, caller: u64) -> bool {
+    pub fn is_process(self, caller: u64) -> bool {
         self == AddressProbeResult::Process(caller)
     }
 
@@ -30,7 +33,7 @@ impl AddressProbeResult {
     #[must_use]
     pub fn or_pod(self, pod: Option<u64>, lacks_leader: bool) -> AddressProbeResult {
         match (self, pod) {
-            (AddressProbeResult::Nobody | AddressProbeResult::Unknown, Some(pod)) if lacks_leader => {
+            (AddressProbeResult::NO_LISTENER | AddressProbeResult::Unknown, Some(pod)) if lacks_leader => {
                 AddressProbeResult::Process(pod)
             }
             _ => self,
@@ -44,19 +47,19 @@ mod tests {
 
     #[test]
     fn pod_replaces_a_silent_address_only_without_a_leader() {
-        for silent in [AddressProbeResult::Nobody, AddressProbeResult::Unknown] {
-            assert!(silent.or_pod(Some(2), true).is(2));
-            assert!(!silent.or_pod(Some(2), false).is(2) && !silent.or_pod(None, true).is(2));
+        for silent in [AddressProbeResult::NO_LISTENER, AddressProbeResult::Unknown] {
+            assert!(silent.or_pod(Some(2), true).is_process(2));
+            assert!(!silent.or_pod(Some(2), false).is_process(2) && !silent.or_pod(None, true).is_process(2));
         }
-        assert!(!AddressProbeResult::Process(1).or_pod(Some(2), true).is(2), "the previous pod still runs");
+        assert!(!AddressProbeResult::Process(1).or_pod(Some(2), true).is_process(2), "the previous pod still runs");
     }
 
     #[test]
     fn only_process_at_member_address_is_trusted() {
-        assert!(AddressProbeResult::Process(2).is(2), "restarted member");
-        assert!(!AddressProbeResult::Process(1).is(2), "a copy is rejected even if the member's link is down");
+        assert!(AddressProbeResult::Process(2).is_process(2), "restarted member");
+        assert!(!AddressProbeResult::Process(1).is_process(2), "a copy is rejected even if the member's link is down");
         assert!(
-            !AddressProbeResult::Nobody.is(2) && !AddressProbeResult::Unknown.is(2),
+            !AddressProbeResult::NO_LISTENER.is_process(2) && !AddressProbeResult::Unknown.is_process(2),
             "a copy is rejected while the member is down or paused"
         );
     }

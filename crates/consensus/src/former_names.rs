@@ -11,6 +11,8 @@ pub use crate::FetchRecipient as Reader;
 pub use crate::LinkKind as Link;
 #[deprecated = "renamed to `LinkLoss`"]
 pub use crate::LinkLoss as How;
+#[deprecated = "renamed to `SessionMessage`"]
+pub use crate::SessionMessage as SessionNote;
 #[deprecated = "renamed to `SideMessage`"]
 pub use crate::SideMessage as Note;
 #[deprecated = "renamed to `VoteResult`"]
@@ -71,9 +73,31 @@ impl crate::DirIds {
 }
 
 impl crate::GatherBuffer {
+    /// Former name of [`Self::owned_mut`].
+    #[deprecated = "renamed to `owned_mut`"]
+    pub fn own(&mut self) -> &mut alloc::vec::Vec<u8> {
+        self.owned_mut()
+    }
+
     /// Former name of [`Self::into_chunks`].
     #[deprecated = "renamed to `into_chunks`"]
     pub fn into_pieces(self) -> alloc::vec::Vec<bytes::Bytes> {
         self.into_chunks()
+    }
+}
+
+impl crate::AddressProbeResult {
+    /// Former name of [`Self::is_process`].
+    #[deprecated = "renamed to `is_process`"]
+    pub fn is(self, caller: u64) -> bool {
+        self.is_process(caller)
+    }
+}
+
+impl crate::Configuration {
+    /// Former name of [`Self::quorum_value`].
+    #[deprecated = "renamed to `quorum_value`"]
+    pub fn reached<T: Ord>(&self, value: impl Fn(crate::NodeId) -> T) -> Option<T> {
+        self.quorum_value(value)
     }
 }

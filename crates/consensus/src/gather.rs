@@ -44,7 +44,7 @@ pub struct GatherBuffer {
 
 impl GatherBuffer {
     /// The owned bytes. Callers may modify or append bytes, but must not remove any.
-    pub fn own(&mut self) -> &mut Vec<u8> {
+    pub fn owned_mut(&mut self) -> &mut Vec<u8> {
         &mut self.own
     }
 
@@ -110,7 +110,7 @@ mod tests {
                 if has_header {
                     gathered.buffer().put_u8(100 + number);
                     copied.put_u8(100 + number);
-                    starts.push((gathered.own().len(), copied.len()));
+                    starts.push((gathered.owned_mut().len(), copied.len()));
                 }
                 let data = Bytes::from(vec![number; length]);
                 gathered.put_data(&data);

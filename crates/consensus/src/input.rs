@@ -105,6 +105,7 @@ pub enum Input<M> {
     },
 
     /// Sends a peer a message that is not part of log replication.
+    #[doc(alias = "SendSideMessage")]
     Tell {
         /// The receiver.
         to: NodeId,
@@ -156,12 +157,12 @@ pub enum SideMessage {
     /// A client's write for the leader to prepare and propose. Raft: MsgProp, whose bytes are the command itself. Zab: REQUEST.
     Request(Vec<(EntryKind, Bytes)>),
     /// A message about client sessions. ZooKeeper only.
-    Sessions(SessionNote),
+    Sessions(SessionMessage),
 }
 
 /// A message between ZooKeeper's members about client sessions. Only the leader expires sessions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum SessionNote {
+pub enum SessionMessage {
     /// To the leader: recently active sessions, each with its timeout in milliseconds from now. Piggybacked on the ping reply.
     Touched(Vec<(i64, i32)>),
     /// To the leader: checks whether the session of a reconnecting client is still valid.

@@ -54,11 +54,11 @@ pub use detector::{DetectorAction, FailureDetector, HostProbe, MonitoredLeader, 
 pub use dir_ids::{DirId, DirIdMismatch, DirIds};
 #[expect(deprecated)]
 pub use former_names::{
-    AddressProbe, Birth, BirthMismatch, Births, Chance, Difference, Home, How, Link, LongQuery, Note, Promise, Reader, Tally,
-    Wall,
+    AddressProbe, Birth, BirthMismatch, Births, Chance, Difference, Home, How, Link, LongQuery, Note, Promise, Reader,
+    SessionNote, Tally, Wall,
 };
 pub use gather::{EntrySink, GatherBuffer};
-pub use input::{Input, LinkKind, LinkLoss, ReadId, SessionNote, SideMessage};
+pub use input::{Input, LinkKind, LinkLoss, ReadId, SessionMessage, SideMessage};
 pub use log::{Entry, EntryKind, HardState, Position, Snapshot};
 pub use machine::{DetachedSnapshot, LongQueryId, Restore, RestoreError, StateMachine, WallTime};
 pub use output::{Append, DropReason, Dropped, Fetch, FetchRecipient, Output, Persist, Role, Ticket};
@@ -181,6 +181,7 @@ pub trait Consensus {
 
     /// Whether this member's view of its role is reliable. After a long pause it is not, until the member has been in contact
     /// with its peers again. Nothing may be expired based on its clocks in the meantime.
+    #[doc(alias = "is_role_confirmed")]
     fn is_sure(&self) -> bool {
         true
     }

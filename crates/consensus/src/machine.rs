@@ -1,6 +1,6 @@
 //! The state machine interface: it applies commands and returns responses.
 
-use crate::{Configuration, Instant, NodeId, Position, SessionNote};
+use crate::{Configuration, Instant, NodeId, Position, SessionMessage};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -88,6 +88,7 @@ pub trait StateMachine: Sized {
 
     /// Called when leadership is lost. Discards commands that were prepared but not applied. Must be implemented if `prepare`
     /// or `lead` keeps state.
+    #[doc(alias = "on_step_down")]
     fn abandon(&mut self) {}
 
     /// The time at which to call `due`. [`Instant::NEVER`] unless this member is the leader.
@@ -102,6 +103,7 @@ pub trait StateMachine: Sized {
     }
 
     /// Reports the current time. Called before any other method for each event. The default ignores it.
+    #[doc(alias = "set_time")]
     fn tell_time(&mut self, _now: Instant, _wall: WallTime) {}
 
     /// Reports how long this leader was paused and unable to receive client requests. Timers may be extended by that time.
@@ -141,6 +143,7 @@ pub trait StateMachine: Sized {
 
     /// Like [`StateMachine::read`], but may modify member-local state, such as an etcd lease timer. Must not modify replicated
     /// state.
+    #[doc(alias = "read_mut")]
     fn attend(&mut self, query: Self::Query) -> Self::Response {
         self.read(query)
     }
@@ -162,6 +165,7 @@ pub trait StateMachine: Sized {
 
     /// Whether the query is queued behind others under load. Return false only for cheap, time-sensitive queries with small
     /// responses.
+    #[doc(alias = "is_queued")]
     fn takes_turns(_query: &Self::Query) -> bool {
         true
     }
@@ -178,7 +182,8 @@ pub trait StateMachine: Sized {
 
     /// Handles a session update or query from a member, possibly the leader itself, and returns the reply. Leader only; unused by
     /// etcd.
-    fn hear(&mut self, _now: Instant, _from: NodeId, _note: SessionNote) -> Option<SessionNote> {
+    #[doc(alias = "on_session_message")]
+    fn hear(&mut self, _now: Instant, _from: NodeId, _note: SessionMessage) -> Option<SessionMessage> {
         None
     }
 
@@ -188,7 +193,7 @@ pub trait StateMachine: Sized {
         None
     }
 
-    /// All sessions with their timeouts, as in [`SessionNote::Touched`]. Unused by etcd.
+    /// All sessions with their timeouts, as in [`SessionMessage::Touched`]. Unused by etcd.
     fn session_timeouts(&self) -> Vec<(i64, i32)> {
         Vec::new()
     }

@@ -82,6 +82,7 @@ pub enum Output<M, D> {
     },
 
     /// A peer sent a message that is not part of log replication.
+    #[doc(alias = "SideMessageReceived")]
     Told {
         /// The sender.
         from: NodeId,
@@ -108,6 +109,7 @@ pub struct Persist {
     /// Increases by one with each request.
     pub ticket: Ticket,
     /// The hard state, if it changed.
+    #[doc(alias = "hard_state")]
     pub promise: Option<HardState>,
     /// The log update, if any.
     pub append: Option<Append>,

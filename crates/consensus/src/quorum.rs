@@ -37,6 +37,7 @@ pub enum VoteResult {
     /// Too many voters rejected for a quorum to be possible.
     Lost,
     /// The result is still pending.
+    #[doc(alias = "Pending")]
     Open,
 }
 
@@ -97,7 +98,7 @@ impl Configuration {
 
     /// The greatest value that a quorum has reached, or `None` if there are no voters. Match indexes yield the commit index (Raft
     /// §5.3); contact times yield the last contact with a quorum.
-    pub fn reached<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
+    pub fn quorum_value<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         // A leader calls this on every step, so avoid allocating for typical cluster sizes.
         let (mut inline, mut spilled): ([Option<T>; 7], Vec<Option<T>>) = Default::default();
         let values = inline.get_mut(..self.voters.len()).unwrap_or_else(|| {
@@ -144,14 +145,14 @@ mod tests {
     #[test]
     fn reached_is_the_median_for_any_size() {
         for voters in 1..=12 {
-            assert_eq!(of(voters).reached(|NodeId(id)| 100 - id), Some(100 - (voters / 2 + 1)), "{voters} voters");
+            assert_eq!(of(voters).quorum_value(|NodeId(id)| 100 - id), Some(100 - (voters / 2 + 1)), "{voters} voters");
         }
     }
 
     #[test]
     fn empty_configuration_has_no_quorum() {
         assert!(!of(0).is_quorum(|_| true));
-        assert_eq!(of(0).reached(|_| 1), None);
+        assert_eq!(of(0).quorum_value(|_| 1), None);
     }
 
     #[test]
@@ -183,7 +184,7 @@ mod tests {
         assert!(!quorum(&[1, 2, 3, 4, 7]), "five of nine, with a majority in only one group");
         assert!(!quorum(&[]));
         let match_index = |id: NodeId| [0, 9, 8, 0, 7, 6, 0, 1, 1, 1][id.0 as usize];
-        assert_eq!(configuration.reached(match_index), Some(6));
+        assert_eq!(configuration.quorum_value(match_index), Some(6));
     }
 
     #[test]
@@ -204,10 +205,10 @@ mod tests {
     #[test]
     fn reached_is_limited_by_slowest_quorum_member() {
         let match_index = |id: NodeId| [0, 9, 4, 7, 2, 5][id.0 as usize];
-        assert_eq!(of(1).reached(match_index), Some(9));
-        assert_eq!(of(2).reached(match_index), Some(4));
-        assert_eq!(of(3).reached(match_index), Some(7));
-        assert_eq!(of(4).reached(match_index), Some(4));
-        assert_eq!(of(5).reached(match_index), Some(5));
+        assert_eq!(of(1).quorum_value(match_index), Some(9));
+        assert_eq!(of(2).quorum_value(match_index), Some(4));
+        assert_eq!(of(3).quorum_value(match_index), Some(7));
+        assert_eq!(of(4).quorum_value(match_index), Some(4));
+        assert_eq!(of(5).quorum_value(match_index), Some(5));
     }
 }

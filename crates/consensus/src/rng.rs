@@ -15,6 +15,7 @@ impl Rng {
     }
 
     /// The next 64 random bits.
+    #[doc(alias = "next_u64")]
     pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;

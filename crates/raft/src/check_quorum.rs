@@ -131,7 +131,7 @@ impl Raft {
 
     /// Time of the last contact with a quorum, counting this member.
     pub(crate) fn last_quorum_contact(&self, leading: &LeaderState) -> Option<Instant> {
-        self.members.reached(|id| self.last_contact(leading, id))
+        self.members.quorum_value(|id| self.last_contact(leading, id))
     }
 
     /// Whether a quorum was active within the quorum timeout before `time`. Runs on every step, so it avoids sorting.

@@ -21,7 +21,7 @@ impl Raft {
     /// its own log.
     fn quorum_match_index(&self) -> Option<u64> {
         let replication = &self.role.leading()?.replication;
-        self.members.reached(|id| if id == self.id() { self.disk.synced() } else { replication.matched(id) })
+        self.members.quorum_value(|id| if id == self.id() { self.disk.synced() } else { replication.matched(id) })
     }
 
     /// Commits up to `index`, and tells the followers that can use the new commit index.

@@ -50,6 +50,7 @@ pub struct Config {
     /// MiB after each write. (etcd keeps at least 5000 entries, of any size.)
     pub cache_bytes_max: usize,
     /// Time to retain the log after delivering a snapshot, so that the receiver can catch up. etcd: 30 s.
+    #[doc(alias = "catch_up_timeout")]
     pub catching_up: Duration,
     /// Maximum bytes of uncommitted proposals. At this limit `next()` is `None`.
     pub uncommitted_bytes_max: usize,
@@ -87,6 +88,7 @@ impl Config {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Recovered {
     /// The last persisted hard state.
+    #[doc(alias = "hard_state")]
     pub promise: HardState,
     /// The position just before the log's first entry: [`Position::ZERO`], or the last compacted entry.
     pub base: Position,

@@ -11,6 +11,7 @@ use core::time::Duration;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decision {
     /// This member started a campaign by requesting pre-votes or votes.
+    #[doc(alias = "Campaigned")]
     Stood {
         /// Pre-votes or votes.
         ballot: VoteKind,
@@ -20,8 +21,10 @@ pub enum Decision {
         why: CampaignReason,
     },
     /// A campaign was due, but this member is ineligible.
+    #[doc(alias = "CampaignSkipped")]
     DidNotStand(Ineligibility),
     /// This member withdrew in favor of another pre-candidate, to avoid a split vote.
+    #[doc(alias = "Withdrew")]
     StoodBack {
         /// The other pre-candidate.
         before: NodeId,
@@ -75,6 +78,7 @@ pub enum Decision {
     },
     /// This member deferred a pre-vote request because of leader contact within the election timeout. It responds when that lease
     /// expires or the leader's address refuses connections.
+    #[doc(alias = "PreVoteDeferred")]
     KeptWaiting {
         /// The waiting candidate.
         candidate: NodeId,
@@ -98,18 +102,21 @@ pub enum Decision {
         because: StepDownReason,
     },
     /// This leader is trying to transfer leadership to a more suitable member.
+    #[doc(alias = "LeadershipTransfer")]
     HandsOver {
         /// The reason for the transfer.
         because: StepDownReason,
     },
     /// This member detected from an overdue timer that its process was paused. It waits for the next heartbeat before it treats
     /// peers as failed.
+    #[doc(alias = "Paused")]
     WasAway {
         /// The time by which the timer was overdue.
         lasted: Duration,
     },
     /// This member sent its higher term to a stale leader. This unblocks a candidate that could neither win nor follow (etcd PR
     /// #5468).
+    #[doc(alias = "StaleLeader")]
     ToldOfTerm {
         /// The stale leader.
         leader: NodeId,
@@ -128,6 +135,7 @@ pub enum Decision {
         hint: Position,
     },
     /// This member ignored an invalid message.
+    #[doc(alias = "ProtocolViolation")]
     Nonsense {
         /// The sender.
         from: NodeId,
@@ -197,6 +205,7 @@ pub enum Decision {
         old: BTreeSet<NodeId>,
     },
     /// A non-leader shared its commit position because no leader could be elected.
+    #[doc(alias = "CommitReceived")]
     HeardOfCommit {
         /// The sender.
         from: NodeId,
@@ -300,6 +309,7 @@ pub enum VoteRejection {
     /// The voter is the leader.
     Leads,
     /// The voter may have granted a lease before it restarted. With lease reads, it waits an election timeout before voting.
+    #[doc(alias = "LeaseBeforeRestart")]
     PromisedBefore {
         /// The remaining wait.
         left: Duration,
@@ -330,6 +340,11 @@ pub enum VoteRejection {
     StandsItself,
     /// The voter's disk may have lost votes, and no leader has confirmed a commit index to it yet.
     Abstains,
+}
+
+impl VoteRejection {
+    /// Preferred name of [`Self::StandsItself`].
+    pub const ALSO_CAMPAIGNING: Self = Self::StandsItself;
 }
 
 /// The reason why a leader stepped down.
@@ -502,7 +517,7 @@ impl fmt::Display for VoteRejection {
             VoteRejection::LeaderKnown { leader } => write!(f, "{leader} is the leader of this term"),
             VoteRejection::LowerTerm { mine } => write!(f, "the current term is {mine}"),
             VoteRejection::Abstains => f.write_str("this member lost synced data and has not caught up with a leader yet"),
-            VoteRejection::StandsItself => f.write_str("this member is also campaigning, with an equal log and a higher id"),
+            &VoteRejection::ALSO_CAMPAIGNING => f.write_str("this member is also campaigning, with an equal log and a higher id"),
         }
     }
 }

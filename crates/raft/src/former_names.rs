@@ -27,3 +27,11 @@ impl crate::Progress {
         self.last_contact()
     }
 }
+
+impl crate::Raft {
+    /// Former name of [`Self::set_leader_eligible`].
+    #[deprecated = "renamed to `set_leader_eligible`"]
+    pub fn set_fit_to_lead(&mut self, peer: consensus::NodeId, is_eligible: bool) {
+        self.set_leader_eligible(peer, is_eligible);
+    }
+}

@@ -37,7 +37,7 @@ impl Raft {
         if !self.config.lease_reads || leading.lease_revoked {
             return None;
         }
-        let acked = self.members.reached(|id| {
+        let acked = self.members.quorum_value(|id| {
             if id == self.id() {
                 Some(self.now)
             } else {

@@ -210,7 +210,7 @@ pub struct Raft {
     abstention: Option<Abstention>,
     /// Upper bound on the entries that the log has lost.
     lost: Option<Position>,
-    /// See [`Raft::set_fit_to_lead`].
+    /// See [`Raft::set_leader_eligible`].
     unfit: SmallSet<NodeId>,
     /// See [`Raft::set_accepts_bound_proposals`].
     binding_peers: SmallSet<NodeId>,

@@ -111,10 +111,10 @@ impl Members {
         self.voter_configs().iter().all(|configuration| configuration.is_quorum(&predicate))
     }
 
-    /// See [`Configuration::reached`].
-    pub(crate) fn reached<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
+    /// See [`Configuration::quorum_value`].
+    pub(crate) fn quorum_value<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         // A configuration without voters yields `None`, which sorts below any value.
-        self.voter_configs().iter().map(|configuration| configuration.reached(&value)).min().flatten()
+        self.voter_configs().iter().map(|configuration| configuration.quorum_value(&value)).min().flatten()
     }
 
     /// See [`Configuration::tally`].
@@ -146,7 +146,7 @@ mod tests {
         let quorum = |ids: &[u64]| members.is_quorum(|id| ids.contains(&id.0));
         assert!(quorum(&[1, 3, 4]) && quorum(&[1, 2, 4, 5]));
         assert!(!quorum(&[1, 2, 3]) && !quorum(&[3, 4, 5]));
-        assert_eq!(members.reached(|id| [0, 9, 8, 7, 6, 5][id.0 as usize]), Some(6));
+        assert_eq!(members.quorum_value(|id| [0, 9, 8, 7, 6, 5][id.0 as usize]), Some(6));
         let tally = |yes: &[u64], no: &[u64]| {
             let votes = |ids: &[u64], granted| ids.iter().map(|&id| (NodeId(id), granted)).collect::<BTreeMap<_, _>>();
             members.tally(&votes(yes, true).into_iter().chain(votes(no, false)).collect())

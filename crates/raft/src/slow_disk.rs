@@ -46,7 +46,7 @@ impl Raft {
     pub(crate) fn record_quorum_ack(&mut self) {
         let Some(leading) = self.role.leading().filter(|_| self.disk.oldest_append().is_some()) else { return };
         let matched = |id| leading.replication.matched(id);
-        let upto = self.members.reached(matched).unwrap_or(0);
+        let upto = self.members.quorum_value(matched).unwrap_or(0);
         self.disk.on_quorum_acked(upto, self.now);
     }
 

@@ -19,8 +19,8 @@ pub(crate) struct LeaderTransfer {
 impl Raft {
     /// Declares whether a peer can lead. One that cannot, such as a [witness](Raft::become_witness), is never the target of a
     /// transfer, which would only block proposals until it times out.
-    pub fn set_fit_to_lead(&mut self, peer: NodeId, is_fit: bool) {
-        if is_fit {
+    pub fn set_leader_eligible(&mut self, peer: NodeId, is_eligible: bool) {
+        if is_eligible {
             self.unfit.remove(&peer);
         } else {
             self.unfit.insert(peer);

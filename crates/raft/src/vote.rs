@@ -137,7 +137,7 @@ impl Raft {
         // Concurrent pre-candidates that granted each other's requests would split the vote, so only the higher-ranked one
         // proceeds.
         if kind == VoteKind::Pre && self.started_pre_vote_recently() && (last, candidate) < (self.log.last(), self.id()) {
-            return Some(VoteRejection::StandsItself);
+            return Some(VoteRejection::ALSO_CAMPAIGNING);
         }
         None
     }

@@ -7,7 +7,7 @@ use crate::log::Log;
 use crate::{Config, DropLearnerReason, Packet, pacing};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DropReason, Dropped, Entry, EntryKind, Instant, NodeId, Output, Position, SessionNote, SideMessage};
+use consensus::{DropReason, Dropped, Entry, EntryKind, Instant, NodeId, Output, Position, SessionMessage, SideMessage};
 
 /// Minimum number of pings per `inflight_bytes_max` of commits. An observer reports its progress only in response to a ping: with timed pings alone, a
 /// burst of writes would disconnect an observer that keeps up.
@@ -96,7 +96,7 @@ impl Leader<'_> {
         }
         let local = self.log.disk.synced();
         let acked = |id| if id == me { local } else { self.leading.acked(id) };
-        let committable = self.ensemble.lists.reached(acked);
+        let committable = self.ensemble.lists.quorum_value(acked);
         Some(committable.min(self.log.last())).filter(|&committable| committable > self.log.committed())
     }
 
@@ -160,7 +160,7 @@ impl Leader<'_> {
             learner.acked_bytes = self.log.history().bytes_upto(last);
         }
         if !touched.is_empty() {
-            self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionNote::Touched(touched)) });
+            self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
         }
     }
 

@@ -13,8 +13,9 @@ pub struct Config {
     /// All servers: voters, observers (`learners`), groups and weights.
     pub configuration: Configuration,
     /// Previous server lists that may still apply to quorums: the last result of
-    /// [`Zab::earlier_lists`](crate::Zab::earlier_lists), plus the previous run's `configuration` if it differs. Empty if the
-    /// membership has never changed.
+    /// [`Zab::previous_configurations`](crate::Zab::previous_configurations), plus the previous run's `configuration` if it
+    /// differs. Empty if the membership has never changed.
+    #[doc(alias = "previous_configurations")]
     pub earlier: Vec<Configuration>,
     /// The configuration version, or 0 if it has never changed. Learners send it to the leader. A Java leader rejects a learner
     /// with a newer version.
@@ -63,6 +64,7 @@ pub struct Config {
     pub epoch_entries_max: u64,
     /// Keeps the epoch across restarts so that zxids stay consecutive, as in Java's standalone mode. Only for a single server
     /// that never has learners. Off by default.
+    #[doc(alias = "standalone")]
     pub goes_on: bool,
 }
 
@@ -131,6 +133,7 @@ impl Config {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
     /// The last persisted hard state: acceptedEpoch in `epoch`, currentEpoch in `current`. The other fields are unused.
+    #[doc(alias = "hard_state")]
     pub promise: HardState,
     /// The last transaction in the newest snapshot, or [`Position::ZERO`] if there is none. The state machine starts from that
     /// snapshot, and later transactions are reapplied.

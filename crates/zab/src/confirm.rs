@@ -12,7 +12,7 @@ use crate::lead::{Leader, Leading};
 use crate::read::PendingSync;
 use crate::{Decision, Packet};
 use alloc::collections::VecDeque;
-use consensus::{NodeId, Output, SessionNote, SideMessage};
+use consensus::{NodeId, Output, SessionMessage, SideMessage};
 
 /// One server's REVALIDATE requests that await their replies, by session id and in order.
 #[derive(Clone, Default, Debug)]
@@ -66,8 +66,8 @@ impl Leading {
 
 impl Leader<'_> {
     /// Handles a REVALIDATE from a learner.
-    pub(crate) fn on_revalidate_request(&mut self, from: NodeId, message: &SessionNote) {
-        let SessionNote::Revalidate { session, timeout } = *message else {
+    pub(crate) fn on_revalidate_request(&mut self, from: NodeId, message: &SessionMessage) {
+        let SessionMessage::Revalidate { session, timeout } = *message else {
             return self.out.explain(Decision::Nonsense { from, what: "unexpected REVALIDATE" });
         };
         if self.serving(from) {
@@ -86,7 +86,7 @@ impl Leader<'_> {
         }
         queue.extend(needs_barrier.then_some((session, Progress::Barrier(sync))));
         queue.push_back((session, Progress::AwaitsDriver));
-        self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionNote::Revalidate { session, timeout }) });
+        self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionMessage::Revalidate { session, timeout }) });
     }
 
     /// Sends the replies that are ready.
@@ -101,7 +101,7 @@ impl Leader<'_> {
         }
     }
 
-    fn take_ready_revalidation(&mut self) -> Option<(NodeId, Option<SessionNote>)> {
+    fn take_ready_revalidation(&mut self) -> Option<(NodeId, Option<SessionMessage>)> {
         let (id, session, valid) =
             self.leading.next_revalidations(self.ensemble.id()).find_map(|(id, (session, progress))| match progress {
                 Progress::AwaitsQuorum(sync) => self.is_confirmed(id, sync).then_some((id, session, Some(true))),
@@ -110,6 +110,6 @@ impl Leader<'_> {
                 Progress::Ready { valid } => Some((id, session, Some(valid))),
             })?;
         self.leading.revalidations_of(id).pop_front();
-        Some((id, valid.map(|valid| SessionNote::Revalidated { session, valid })))
+        Some((id, valid.map(|valid| SessionMessage::Revalidated { session, valid })))
     }
 }

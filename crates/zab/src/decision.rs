@@ -14,6 +14,7 @@ use core::time::Duration;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decision {
     /// This server started an election.
+    #[doc(alias = "ElectionStarted")]
     Looks {
         /// The election's round (logical clock).
         round: i64,
@@ -26,6 +27,7 @@ pub enum Decision {
         round: i64,
     },
     /// This server detected a process pause from an overdue timer, and granted its peers another half timeout.
+    #[doc(alias = "Paused")]
     WasAway {
         /// Time since the timer expired.
         lasted: Duration,
@@ -47,6 +49,7 @@ pub enum Decision {
         over: Vote,
     },
     /// The resend interval elapsed without a quorum for this server's vote.
+    #[doc(alias = "NoQuorum")]
     NotEnough {
         /// The number of voters that agree, including this server.
         agree: usize,
@@ -92,6 +95,7 @@ pub enum Decision {
         epoch: u64,
     },
     /// This leader started to synchronize a learner.
+    #[doc(alias = "LearnerSyncStarted")]
     BringsUpToDate {
         /// The learner.
         learner: NodeId,
@@ -101,6 +105,7 @@ pub enum Decision {
         sync: SyncMode,
     },
     /// This server is backing off from a leader after several consecutive short-lived connections.
+    #[doc(alias = "Backoff")]
     KeepsAway {
         /// The leader.
         leader: NodeId,
@@ -110,6 +115,7 @@ pub enum Decision {
         pause: Duration,
     },
     /// This server started to synchronize with its leader.
+    #[doc(alias = "SyncStarted")]
     IsBroughtUpToDate {
         /// The leader.
         leader: NodeId,
@@ -150,6 +156,7 @@ pub enum Decision {
         because: StepDownReason,
     },
     /// This server disconnected a learner, or a peer that mistook it for the leader.
+    #[doc(alias = "LearnerDropped")]
     Dismissed {
         /// The other server.
         learner: NodeId,
@@ -157,6 +164,7 @@ pub enum Decision {
         because: DropLearnerReason,
     },
     /// This server ignored a message that violates the protocol.
+    #[doc(alias = "ProtocolViolation")]
     Nonsense {
         /// The sender.
         from: NodeId,

@@ -10,7 +10,7 @@ use crate::{
 };
 use alloc::vec::Vec;
 use consensus::{
-    Consensus as _, DropReason, Dropped, FetchRecipient, Input, LinkKind, LinkLoss, NodeId, Output, Position, SessionNote,
+    Consensus as _, DropReason, Dropped, FetchRecipient, Input, LinkKind, LinkLoss, NodeId, Output, Position, SessionMessage,
     SideMessage, Snapshot, Ticket,
 };
 
@@ -299,12 +299,12 @@ impl Zab {
             (RoleState::Following(following), message) if following.leader == to && following.stage == follow::Stage::Serving => {
                 self.follow(|follower| follower.forward_to_leader(to, message));
             }
-            (RoleState::Leading(leading), SideMessage::Sessions(SessionNote::Revalidated { session, valid })) => {
+            (RoleState::Leading(leading), SideMessage::Sessions(SessionMessage::Revalidated { session, valid })) => {
                 if let Some(learner) = leading.learners.get_mut(&to) {
                     learner.revalidations.complete(session, valid);
                 }
             }
-            (RoleState::Leading(_), SideMessage::Sessions(SessionNote::Revalidate { session, timeout: timeout @ ..0 }))
+            (RoleState::Leading(_), SideMessage::Sessions(SessionMessage::Revalidate { session, timeout: timeout @ ..0 }))
                 if is_to_self =>
             {
                 self.lead(|leader| leader.queue_revalidation(to, session, timeout));

@@ -98,7 +98,7 @@ impl Ensemble {
         u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) && self.outranks(new, current)
     }
 
-    pub(crate) fn record_peer_lists(&mut self, log: &Log, server: NodeId, lists: &[Configuration]) {
+    pub(crate) fn record_peer_configurations(&mut self, log: &Log, server: NodeId, lists: &[Configuration]) {
         if self.memberships.is_none() && server != self.id() {
             self.lists.record(server, lists, log.is_fresh());
         }

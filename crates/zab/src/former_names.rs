@@ -42,10 +42,22 @@ impl crate::Zab {
         self.receive_reconfig_info(info);
     }
 
-    /// Former name of [`Self::record_peer_lists`].
-    #[deprecated = "renamed to `record_peer_lists`"]
+    /// Former name of [`Self::record_peer_configurations`].
+    #[deprecated = "renamed to `record_peer_configurations`"]
     pub fn hear_lists(&mut self, server: consensus::NodeId, lists: &[consensus::Configuration]) {
-        self.record_peer_lists(server, lists);
+        self.record_peer_configurations(server, lists);
+    }
+
+    /// Former name of [`Self::record_peer_configurations`].
+    #[deprecated = "renamed to `record_peer_configurations`"]
+    pub fn record_peer_lists(&mut self, server: consensus::NodeId, lists: &[consensus::Configuration]) {
+        self.record_peer_configurations(server, lists);
+    }
+
+    /// Former name of [`Self::previous_configurations`].
+    #[deprecated = "renamed to `previous_configurations`"]
+    pub fn earlier_lists(&self) -> &[consensus::Configuration] {
+        self.previous_configurations()
     }
 
     /// Former name of [`Self::write_pending_since`].

@@ -3,7 +3,7 @@
 use crate::follow::{Follower, Stage};
 use crate::{Decision, Packet};
 use alloc::vec::Vec;
-use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, Position, SessionNote, SideMessage};
+use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, Position, SessionMessage, SideMessage};
 
 /// Maximum number of sessions in one PING. A leader closes the link after a packet that exceeds `jute.maxbuffer`.
 const TOUCHES_PER_PING_MAX: usize = 4096;
@@ -22,11 +22,11 @@ impl Follower<'_> {
             // Touched sessions normally go in the next ping reply (`LearnerSessionTracker.snapshot`). A driver that tracks
             // sessions on another thread collects them only after the reply, so send the first batch in a second reply. A leader
             // accepts any number of replies (`LearnerHandler.run`).
-            SideMessage::Sessions(SessionNote::Touched(touched)) => match self.following.pinged.take() {
+            SideMessage::Sessions(SessionMessage::Touched(touched)) => match self.following.pinged.take() {
                 Some(last) => self.send_touches(leader, last, touched),
                 None => self.following.touched.extend(touched),
             },
-            SideMessage::Sessions(message @ SessionNote::Revalidate { session, timeout }) => {
+            SideMessage::Sessions(message @ SessionMessage::Revalidate { session, timeout }) => {
                 // A confirmation must follow the earlier touches; see `confirm`.
                 if timeout < 0 && !self.following.touched.is_empty() {
                     let touched = core::mem::take(&mut self.following.touched).into_iter().collect();
@@ -35,7 +35,7 @@ impl Follower<'_> {
                 self.following.hosted.track_revalidation(session, None);
                 self.out.send(leader, Packet::Revalidate(message));
             }
-            SideMessage::Sessions(SessionNote::Revalidated { .. }) => {}
+            SideMessage::Sessions(SessionMessage::Revalidated { .. }) => {}
         }
     }
 
@@ -48,9 +48,9 @@ impl Follower<'_> {
     }
 
     /// Handles the leader's reply to a REVALIDATE.
-    pub(crate) fn on_revalidate(&mut self, from: NodeId, message: SessionNote) {
+    pub(crate) fn on_revalidate(&mut self, from: NodeId, message: SessionMessage) {
         match message {
-            SessionNote::Revalidated { session, .. } if self.following.stage == Stage::Serving => {
+            SessionMessage::Revalidated { session, .. } if self.following.stage == Stage::Serving => {
                 match self.following.hosted.complete_revalidation(session) {
                     Some(observer) => self.reply_to_observer(observer, Packet::Revalidate(message)),
                     None => self.out.push(Output::Told { from, note: SideMessage::Sessions(message) }),

@@ -335,9 +335,10 @@ impl Zab {
     /// list that its members use. Takes effect at the next step.
     ///
     /// Needed only for membership changes by rolling restart: the driver sends [`configuration`](Zab::configuration) and
-    /// [`earlier_lists`](Zab::earlier_lists) with each notification. Ignored if dynamic reconfiguration is enabled.
-    pub fn record_peer_lists(&mut self, server: NodeId, lists: &[Configuration]) {
-        self.ensemble.record_peer_lists(&self.log, server, lists);
+    /// [`previous_configurations`](Zab::previous_configurations) with each notification. Ignored if dynamic reconfiguration
+    /// is enabled.
+    pub fn record_peer_configurations(&mut self, server: NodeId, lists: &[Configuration]) {
+        self.ensemble.record_peer_configurations(&self.log, server, lists);
     }
 
     /// Records whether a peer is a Java server, which opens its quorum port only after it has won an election. Its voters then retry

@@ -254,9 +254,9 @@ impl ServerLists {
     }
 
     /// The greatest position that a quorum has reached.
-    pub(crate) fn reached(&self, value: impl Fn(NodeId) -> Position) -> Position {
+    pub(crate) fn quorum_value(&self, value: impl Fn(NodeId) -> Position) -> Position {
         if self.is_uniform {
-            return self.current.reached(value).unwrap_or(Position::ZERO);
+            return self.current.quorum_value(value).unwrap_or(Position::ZERO);
         }
         let lists = self.local().chain(self.peers.values().flatten());
         let mut values: Vec<Position> = lists.flat_map(|list| &list.voters).map(|&id| value(id)).collect();
@@ -352,7 +352,7 @@ mod tests {
         assert!(!quorum(&three, &[1, 3]), "2, 4 and 5 could elect another leader");
         assert!(quorum(&three, &[2, 3]));
         assert!(quorum(&three, &[1, 3, 4]));
-        let reached = |acked: [u64; 6]| three.reached(|id| Position::new(1, acked[id.0 as usize]));
+        let reached = |acked: [u64; 6]| three.quorum_value(|id| Position::new(1, acked[id.0 as usize]));
         assert_eq!(reached([0, 9, 0, 9, 0, 0]), Position::new(1, 0));
         assert_eq!(reached([0, 9, 0, 9, 0, 7]), Position::new(1, 7));
         assert_eq!(reached([0, 9, 8, 9, 0, 7]), Position::new(1, 8));
@@ -362,7 +362,7 @@ mod tests {
     }
 
     fn reached_of(lists: &ServerLists, acked: [u64; 6]) -> Position {
-        lists.reached(|id| Position::new(1, acked[id.0 as usize]))
+        lists.quorum_value(|id| Position::new(1, acked[id.0 as usize]))
     }
 
     #[test]

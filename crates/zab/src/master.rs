@@ -19,7 +19,7 @@ use crate::outputs::Outputs;
 use crate::{DropLearnerReason, Packet};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use consensus::{NodeId, Position, SessionNote, SmallMap};
+use consensus::{NodeId, Position, SessionMessage, SmallMap};
 
 /// The observers of a follower.
 #[derive(Clone, Default, Debug)]
@@ -130,7 +130,7 @@ impl Follower<'_> {
                 self.following.reads.push_back(SyncRequester::Observer(requester));
                 self.out.send(leader, Packet::SyncRequest);
             }
-            (Stage::Serving, Packet::Revalidate(note @ SessionNote::Revalidate { session, .. })) => {
+            (Stage::Serving, Packet::Revalidate(note @ SessionMessage::Revalidate { session, .. })) => {
                 self.following.hosted.track_revalidation(session, Some(requester));
                 self.out.send(leader, Packet::Revalidate(note));
             }

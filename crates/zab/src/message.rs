@@ -3,7 +3,7 @@
 use crate::Vote;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Entry, LinkKind, Position, SessionNote};
+use consensus::{Entry, LinkKind, Position, SessionMessage};
 
 /// A peer message. Each variant uses a separate connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -127,8 +127,8 @@ pub enum Packet {
         /// In a reply, the sessions touched since the previous reply, with their timeouts in milliseconds.
         touched: Vec<(i64, i32)>,
     },
-    /// A session validation request or its reply: REVALIDATE. Never carries `SessionNote::Touched`.
-    Revalidate(SessionNote),
+    /// A session validation request or its reply: REVALIDATE. Never carries `SessionMessage::Touched`.
+    Revalidate(SessionMessage),
     /// A client's write, for the leader to propose: REQUEST. The bytes are those of `Input::Tell`.
     Request(Bytes),
     /// Requests a SYNC once all current proposals are committed: REQUEST of type sync.

@@ -14,6 +14,7 @@ pub enum FinalizeWaitEndReason {
     },
     /// No better vote is possible: every voter has voted in this round, refuses connections on its election port, or is the
     /// leader that has just failed.
+    #[doc(alias = "AllVoted")]
     NobodyLeft {
         /// The number of voters that have voted.
         voted: usize,
@@ -67,6 +68,7 @@ pub enum LeaveReason {
         accepted: u64,
     },
     /// A reconfig designated a different leader.
+    #[doc(alias = "LeadershipTransfer")]
     HandsOver {
         /// The next leader.
         to: NodeId,
@@ -79,10 +81,16 @@ pub enum LeaveReason {
         lasted: Duration,
     },
     /// The leader violated the protocol.
+    #[doc(alias = "ProtocolViolation")]
     Nonsense {
         /// A description of the violation.
         what: &'static str,
     },
+}
+
+impl LeaveReason {
+    /// Preferred name of [`Self::OtherPart`].
+    pub const ROLE_CHANGED: Self = Self::OtherPart;
 }
 
 /// Why a leader stopped leading.
@@ -98,6 +106,7 @@ pub enum StepDownReason {
         lasted: Duration,
     },
     /// A phase of epoch establishment timed out without a quorum.
+    #[doc(alias = "QuorumTimeout")]
     NotEnoughCame {
         /// The phase that timed out.
         step: EpochPhase,
@@ -127,6 +136,7 @@ pub enum StepDownReason {
         mine: (u64, Position),
     },
     /// A peer has accepted a later epoch than the leader's, so it cannot follow until an election starts a higher one.
+    #[doc(alias = "HigherEpoch")]
     PromisedElsewhere {
         /// The server.
         peer: NodeId,
@@ -149,6 +159,7 @@ pub enum StepDownReason {
         by: NodeId,
     },
     /// A peer has a newer configuration. Only a server that knows that configuration may lead.
+    #[doc(alias = "StaleConfiguration")]
     OldList {
         /// The server.
         peer: NodeId,
@@ -156,6 +167,7 @@ pub enum StepDownReason {
         version: Position,
     },
     /// `Input::TransferLeadership` requested a leadership transfer.
+    #[doc(alias = "LeadershipTransfer")]
     HandsOver {
         /// The successor that the leader will vote for; `None` if no server is eligible.
         to: Option<NodeId>,
@@ -179,6 +191,7 @@ pub enum DropLearnerReason {
     /// This server is not the leader.
     DoesNotLead,
     /// The learner connected during an election that this server did not win in time.
+    #[doc(alias = "NotElected")]
     CameTooEarly {
         /// The time waited.
         waited: Duration,
@@ -189,6 +202,7 @@ pub enum DropLearnerReason {
         theirs: (u64, Position),
     },
     /// The learner has a newer configuration than the leader.
+    #[doc(alias = "NewerConfiguration")]
     LaterList {
         /// The learner's configuration version.
         version: Position,
@@ -218,6 +232,7 @@ pub enum DropLearnerReason {
     /// The snapshot did not reach the learner.
     SnapshotLost,
     /// The learner violated the protocol.
+    #[doc(alias = "ProtocolViolation")]
     Nonsense {
         /// A description of the violation.
         what: &'static str,
@@ -257,7 +272,7 @@ impl fmt::Display for LeaveReason {
                 write!(f, "local transaction log write pending for {}", DurationDisplay(*lasted))
             }
             LeaveReason::HandsOver { to: NodeId(to) } => write!(f, "reconfig designated server {to} as leader"),
-            LeaveReason::OtherPart => f.write_str("reconfig changed this server's role, reconnecting"),
+            &LeaveReason::ROLE_CHANGED => f.write_str("reconfig changed this server's role, reconnecting"),
             LeaveReason::OldEpoch { theirs, accepted } => {
                 write!(f, "leader's epoch {theirs} is below the accepted epoch {accepted}")
             }

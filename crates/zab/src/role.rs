@@ -182,7 +182,7 @@ impl Zab {
         self.detach_from_leader(reason);
         match reason {
             LeaveReason::HandsOver { to } => return self.switch_leader(to),
-            LeaveReason::OtherPart => return self.switch_leader(elected),
+            LeaveReason::ROLE_CHANGED => return self.switch_leader(elected),
             _ => {}
         }
         let delay = if self.ensemble.is_voter() {

@@ -35,8 +35,8 @@ impl Zab {
     }
 
     /// Previous server lists that still apply to quorums. The driver must persist them, restore them after a restart
-    /// ([`Config::earlier`]) and send them to peers ([`record_peer_lists`](Zab::record_peer_lists)).
-    pub fn earlier_lists(&self) -> &[Configuration] {
+    /// ([`Config::earlier`]) and send them to peers ([`record_peer_configurations`](Zab::record_peer_configurations)).
+    pub fn previous_configurations(&self) -> &[Configuration] {
         self.ensemble.lists.previous()
     }
 

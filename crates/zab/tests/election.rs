@@ -95,7 +95,7 @@ fn vote_for_removed_server_is_withdrawn() {
     server.out.clear();
     // The peers have dropped the previous list, and 5 is not in the current one.
     for peer in [3, 4, 5] {
-        server.zab.record_peer_lists(id(peer), &[list(&[2, 3, 4])]);
+        server.zab.record_peer_configurations(id(peer), &[list(&[2, 3, 4])]);
     }
     server.wait(millis(400));
     assert_eq!(server.notifications(3).last().map(|sent| (sent.vote, sent.round)), Some((vote(2, 1, LAST_ZXID), 2)));
@@ -189,11 +189,11 @@ fn former_voter_votes_again_if_a_voter_still_needs_it() {
         (Configuration::of([id(1), id(3)]), Configuration { learners: [id(3)].into(), ..Configuration::of([id(1), id(2)]) });
     for (lists, votes) in [(vec![new.clone()], false), (vec![old.clone()], false), (vec![new.clone(), old.clone()], true)] {
         let mut server = TestServer::with_config(Config::new(id(3), new.clone()), &durable, 9);
-        server.zab.record_peer_lists(id(1), &lists);
+        server.zab.record_peer_configurations(id(1), &lists);
         server.notify(1, State::Looking, vote(1, 1, 0), 1);
         server.wait(millis(10));
         let has_voted = server.notifications(1).iter().any(|sent| sent.vote == vote(3, 1, LAST_ZXID));
-        assert_eq!((server.zab.earlier_lists().contains(&old), has_voted), (votes, votes), "{lists:?}");
+        assert_eq!((server.zab.previous_configurations().contains(&old), has_voted), (votes, votes), "{lists:?}");
     }
 }
 
@@ -203,7 +203,7 @@ fn no_early_finalize_if_peers_list_more_voters() {
     let list = |voters: u64| Configuration::of((1..=voters).map(NodeId));
     let mut server = TestServer::with_config(Config::new(id(3), list(3)), &durable, 9);
     for voter in [1, 2] {
-        server.zab.record_peer_lists(id(voter), &[list(5)]);
+        server.zab.record_peer_configurations(id(voter), &[list(5)]);
         server.notify(voter, State::Looking, vote(4, 1, LAST_ZXID), 1);
     }
     assert_eq!(server.zab.state(), State::Looking, "voter 5 from the peers' list has not voted");

@@ -1,8 +1,10 @@
-//! Programs that were written against earlier names of public types still compile.
+//! Programs that were written against earlier names of public items still compile.
 
 #![allow(deprecated)]
 
+use consensus::{Configuration, NodeId};
 use std::any::TypeId;
+use zab::Zab;
 
 #[test]
 fn former_names_are_the_same_types() {
@@ -24,4 +26,21 @@ fn former_struct_names_warn() {
     let _: Option<zab::Beside> = None;
     #[expect(deprecated)]
     let _: Option<zab::Reconfiguration> = None;
+}
+
+#[test]
+fn former_methods_still_exist() {
+    let _: fn(&Zab) -> &[Configuration] = Zab::earlier_lists;
+    let _: fn(&mut Zab, NodeId, &[Configuration]) = Zab::hear_lists;
+    let _: fn(&mut Zab, NodeId, &[Configuration]) = Zab::record_peer_lists;
+}
+
+/// Only a variant can be imported, so these names cannot become associated constants.
+#[test]
+fn released_variants_keep_their_names() {
+    use zab::{Decision::KeepsAway, LeaveReason::OtherPart, StepDownReason::NotEnoughCame};
+
+    assert_eq!(OtherPart, zab::LeaveReason::ROLE_CHANGED);
+    let _ = |leader, times, pause| KeepsAway { leader, times, pause };
+    let _ = |step, came, of, waited| NotEnoughCame { step, came, of, waited };
 }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use consensus::{
     Configuration, Consensus as _, Entry, EntryKind, HardState, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
-    Position, ReadId, Rng, SessionNote, SideMessage, Snapshot,
+    Position, ReadId, Rng, SessionMessage, SideMessage, Snapshot,
 };
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -230,8 +230,8 @@ impl Server {
             17 => Packet::Commit { position: self.position() },
             18 => Packet::Inform { entry: self.next_entry() },
             19 => Packet::Ping { last: self.position(), touched: vec![(1, 2)] },
-            20 => Packet::Revalidate(SessionNote::Revalidate { session: 1, timeout: 2 }),
-            21 => Packet::Revalidate(SessionNote::Revalidated { session: 1, valid: true }),
+            20 => Packet::Revalidate(SessionMessage::Revalidate { session: 1, timeout: 2 }),
+            21 => Packet::Revalidate(SessionMessage::Revalidated { session: 1, valid: true }),
             22 if self.rng.one_in(1, 2) => Packet::Request(Bytes::from_static(b"r")),
             22 => Packet::SyncRequest,
             _ if self.rng.one_in(1, 2) => Packet::Sync,
@@ -276,9 +276,9 @@ impl Server {
                 let to = self.likely_peer();
                 let note = match self.rng.below(4) {
                     0 => SideMessage::Request(vec![(EntryKind::Command, Bytes::from_static(b"r"))]),
-                    1 => SideMessage::Sessions(SessionNote::Touched(vec![(1, 2)])),
-                    2 => SideMessage::Sessions(SessionNote::Revalidate { session: 1, timeout: 2 }),
-                    _ => SideMessage::Sessions(SessionNote::Revalidated { session: 1, valid: false }),
+                    1 => SideMessage::Sessions(SessionMessage::Touched(vec![(1, 2)])),
+                    2 => SideMessage::Sessions(SessionMessage::Revalidate { session: 1, timeout: 2 }),
+                    _ => SideMessage::Sessions(SessionMessage::Revalidated { session: 1, valid: false }),
                 };
                 self.step(Input::Tell { to, note });
             }

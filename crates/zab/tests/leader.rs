@@ -4,7 +4,7 @@ use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output, Position, ReadId, SessionNote,
+    Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output, Position, ReadId, SessionMessage,
     SideMessage,
 };
 use zab::{Config, Decision, Packet, State, StepDownReason, Vote};
@@ -207,9 +207,9 @@ fn clone_cannot_override_follower_lists() {
         }
         server.zab.state()
     };
-    server.zab.record_peer_lists(id(2), &[Configuration::of(present)]);
+    server.zab.record_peer_configurations(id(2), &[Configuration::of(present)]);
     server.notify(2, State::Following, server.zab.vote(), server.zab.round());
-    server.zab.record_peer_lists(id(2), &[Configuration::of(earlier)]);
+    server.zab.record_peer_configurations(id(2), &[Configuration::of(earlier)]);
     server.notify(2, State::Looking, Vote { leader: 2, ..server.zab.vote() }, server.zab.round());
     assert_eq!(run_two_ticks(&mut server), State::Leading);
     // After a disconnect, server 2 itself may have restarted with that list, so 2, 4 and 5 could elect another leader.
@@ -409,14 +409,14 @@ fn forwarded_requests_reach_the_driver() {
     server.receive(2, Packet::Request(request.clone()));
     let forwarded = SideMessage::Request(vec![(consensus::EntryKind::Command, request)]);
     assert!(server.out.contains(&Output::Told { from: id(2), note: forwarded }));
-    let revalidate = SessionNote::Revalidate { session: 7, timeout: 4_000 };
+    let revalidate = SessionMessage::Revalidate { session: 7, timeout: 4_000 };
     server.receive(2, Packet::Revalidate(revalidate.clone()));
     assert!(server.out.contains(&Output::Told { from: id(2), note: SideMessage::Sessions(revalidate) }));
-    let reply = SessionNote::Revalidated { session: 7, valid: true };
+    let reply = SessionMessage::Revalidated { session: 7, valid: true };
     server.step(Input::Tell { to: id(2), note: SideMessage::Sessions(reply.clone()) });
     assert_eq!(server.packets(2), [Packet::Revalidate(reply)]);
     server.receive(2, Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000)] });
-    let touched = SideMessage::Sessions(SessionNote::Touched(vec![(7, 4_000)]));
+    let touched = SideMessage::Sessions(SessionMessage::Touched(vec![(7, 4_000)]));
     assert!(server.out.contains(&Output::Told { from: id(2), note: touched }));
 }
 

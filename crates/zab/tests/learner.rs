@@ -3,7 +3,7 @@
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, millis};
 use consensus::{
-    Consensus as _, DropReason, Dropped, HardState, Input, LinkKind, LinkLoss, Output, ReadId, SessionNote, SideMessage,
+    Consensus as _, DropReason, Dropped, HardState, Input, LinkKind, LinkLoss, Output, ReadId, SessionMessage, SideMessage,
 };
 use zab::{Message, Notification, Packet, State};
 
@@ -328,7 +328,7 @@ fn ping_reply_carries_touched_sessions() {
     server.sync();
     server.receive(3, Packet::UpToDate);
     server.packets(3);
-    let touched = |sessions| SideMessage::Sessions(SessionNote::Touched(sessions));
+    let touched = |sessions| SideMessage::Sessions(SessionMessage::Touched(sessions));
     server.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000), (9, 6_000)]) });
     server.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000)]) });
     server.receive(3, Packet::Ping { last: at(5, 0), touched: vec![] });

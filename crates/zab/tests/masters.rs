@@ -4,7 +4,9 @@
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Input, LinkKind, LinkLoss, Output, Position, ReadId, SessionNote, SideMessage};
+use consensus::{
+    Configuration, Consensus as _, Input, LinkKind, LinkLoss, Output, Position, ReadId, SessionMessage, SideMessage,
+};
 use zab::{Config, Message, ObserverConfig, Packet, State, Vote};
 
 const LEADER: u64 = 3;
@@ -122,8 +124,8 @@ fn master_forwards_requests_and_routes_replies() {
     let mut server = follower(|_, _| {});
     sync_observer(&mut server, 4);
     sync_observer(&mut server, 5);
-    let (revalidate, request) = (SessionNote::Revalidate { session: 7, timeout: 100 }, Packet::Request(Bytes::from("write")));
-    let reply = |valid| Packet::Revalidate(SessionNote::Revalidated { session: 7, valid });
+    let (revalidate, request) = (SessionMessage::Revalidate { session: 7, timeout: 100 }, Packet::Request(Bytes::from("write")));
+    let reply = |valid| Packet::Revalidate(SessionMessage::Revalidated { session: 7, valid });
     server.receive(4, request.clone());
     server.step(Input::Read { id: ReadId(1) });
     server.step(Input::Tell { to: id(LEADER), note: SideMessage::Sessions(revalidate.clone()) });
@@ -265,8 +267,8 @@ fn observer_rejects_trunc_from_lagging_java_master() {
 #[test]
 fn confirmation_follows_the_earlier_touches() {
     let mut server = follower(|_, _| {});
-    let confirm = SessionNote::Revalidate { session: -1, timeout: -1 };
-    for note in [SessionNote::Touched(vec![(7, 4_000)]), confirm.clone()] {
+    let confirm = SessionMessage::Revalidate { session: -1, timeout: -1 };
+    for note in [SessionMessage::Touched(vec![(7, 4_000)]), confirm.clone()] {
         server.step(Input::Tell { to: id(LEADER), note: SideMessage::Sessions(note) });
     }
     assert_eq!(server.packets(LEADER), [ping(at(5, 2), &[(7, 4_000)]), Packet::Revalidate(confirm)]);

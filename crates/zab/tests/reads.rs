@@ -2,7 +2,7 @@
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
-use consensus::{Configuration, Consensus as _, Input, Instant, Output, Position, ReadId, SessionNote, SideMessage};
+use consensus::{Configuration, Consensus as _, Input, Instant, Output, Position, ReadId, SessionMessage, SideMessage};
 use zab::{Config, Packet, Recovered, Zab};
 
 fn disk() -> Durable {
@@ -206,8 +206,8 @@ fn read_only_mode_without_a_restart_shows_no_uncommitted_proposal() {
     assert!(server.apply().is_empty() && server.zab.serves_read_only());
 }
 
-const CONFIRM: SessionNote = SessionNote::Revalidate { session: -1, timeout: -1 };
-const CONFIRMED: SessionNote = SessionNote::Revalidated { session: -1, valid: true };
+const CONFIRM: SessionMessage = SessionMessage::Revalidate { session: -1, timeout: -1 };
+const CONFIRMED: SessionMessage = SessionMessage::Revalidated { session: -1, valid: true };
 
 #[test]
 fn confirmation_needs_a_quorum_but_no_commit() {
@@ -223,8 +223,8 @@ fn confirmation_needs_a_quorum_but_no_commit() {
 #[test]
 fn confirmations_and_revalidations_are_answered_in_order() {
     let mut server = leader(|_| {});
-    let request = |session| SessionNote::Revalidate { session, timeout: 4_000 };
-    let reply = SessionNote::Revalidated { session: 8, valid: false };
+    let request = |session| SessionMessage::Revalidate { session, timeout: 4_000 };
+    let reply = SessionMessage::Revalidated { session: 8, valid: false };
     for note in [CONFIRM, request(7), request(8)] {
         server.receive(6, Packet::Revalidate(note));
     }

@@ -2,7 +2,7 @@
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
-use consensus::{Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Position, SessionNote, SideMessage};
+use consensus::{Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Position, SessionMessage, SideMessage};
 use std::time::Duration;
 use zab::{Config, ObserverConfig, Packet, State, Vote, Zab};
 
@@ -175,8 +175,8 @@ fn unleased_learner_gets_a_session_only_after_a_quorum_has_the_list() {
     let mut server = successor(&[]);
     join(&mut server, JAVA, announcement(&[]));
     server.out.clear();
-    let valid = SessionNote::Revalidated { session: 7, valid: true };
-    server.receive(JAVA, Packet::Revalidate(SessionNote::Revalidate { session: 7, timeout: 4_000 }));
+    let valid = SessionMessage::Revalidated { session: 7, valid: true };
+    server.receive(JAVA, Packet::Revalidate(SessionMessage::Revalidate { session: 7, timeout: 4_000 }));
     server.step(Input::Tell { to: id(JAVA), note: SideMessage::Sessions(valid.clone()) });
     assert_eq!(server.packets(JAVA), []);
     crate::reads::echo(&mut server, 2);
@@ -239,7 +239,7 @@ fn touches_are_split_into_packets_that_java_accepts() {
     let mut server = server();
     follow(&mut server, 3, 5);
     let touched = (0..100_000).map(|session| (session, 4_000)).collect();
-    server.step(Input::Tell { to: id(3), note: SideMessage::Sessions(SessionNote::Touched(touched)) });
+    server.step(Input::Tell { to: id(3), note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
     server.receive(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     let count = |packet| if let Packet::Ping { touched, .. } = packet { touched.len() } else { 0 };
     let counts: Vec<usize> = server.packets(3).into_iter().map(count).collect();

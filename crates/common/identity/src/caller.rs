@@ -34,6 +34,6 @@ impl Caller {
             Probe::Sent(result) => result,
         };
         let pod = (self.is_in_pod == Some(true) && self.has_unique_name).then_some(self.process);
-        result.or_pod(pod, lacks_leader).is(self.process)
+        result.or_pod(pod, lacks_leader).is_process(self.process)
     }
 }

@@ -71,7 +71,7 @@ fn host_names_one_pod() {
 #[test]
 fn pod_name_overrides_a_probe_only_if_unique_and_without_a_leader() {
     let caller = Caller { process: 1, is_in_pod: Some(true), has_unique_name: true, has_rival: false };
-    let refused = Probe::Sent(AddressProbeResult::Nobody);
+    let refused = Probe::Sent(AddressProbeResult::NO_LISTENER);
     assert!(caller.is_member(refused, true) && !caller.is_member(refused, false));
     assert!(!Caller { has_unique_name: false, ..caller }.is_member(refused, true));
     assert!(!Caller { has_rival: true, ..caller }.is_member(Probe::Unresolved, false));

@@ -50,7 +50,7 @@ impl From<LeaveReason> for Reason {
             LeaveReason::Unreachable { .. } => Reason::Unreachable,
             LeaveReason::Silence { lasted } => Reason::PeerSilent { elapsed_ms: millis(lasted) },
             LeaveReason::OldEpoch { .. } => Reason::StaleTerm,
-            LeaveReason::HandsOver { .. } | LeaveReason::OtherPart => Reason::Reconfigured,
+            LeaveReason::HandsOver { .. } | LeaveReason::ROLE_CHANGED => Reason::Reconfigured,
             LeaveReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
             LeaveReason::Nonsense { .. } => Reason::ProtocolViolation,
         }

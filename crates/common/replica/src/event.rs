@@ -4,7 +4,7 @@ use crate::{CallHandle, ProtocolCommand, ProtocolReport};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
-use consensus::{Configuration, NodeId, Position, SessionNote, Snapshot};
+use consensus::{Configuration, NodeId, Position, SessionMessage, Snapshot};
 
 /// Correlates a request or query with its response. Chosen by the driver and unique within a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -44,7 +44,7 @@ pub enum Event<Machine, Request, Query> {
         machine: Box<Machine>,
     },
     /// Sends a session message to the leader, which may be this member. Dropped if there is no leader.
-    SendSessionMessage(SessionNote),
+    SendSessionMessage(SessionMessage),
     /// Transfers leadership. The response is sent when the outcome is known.
     TransferLeadership {
         /// Identifies the request.
@@ -74,7 +74,7 @@ pub enum Effect<Response, Event> {
         events: Vec<Event>,
     },
     /// A session message from the leader.
-    SessionMessage(SessionNote),
+    SessionMessage(SessionMessage),
     /// The new cluster membership.
     Reconfigured(Configuration),
     /// The member started or stopped serving clients.

@@ -9,7 +9,7 @@ use crate::{CallHandle, RequestId};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Configuration, DetachedSnapshot, DropReason, Entry, EntryKind, Instant, NodeId, Position, ReadId, Role, SessionNote,
+    Configuration, DetachedSnapshot, DropReason, Entry, EntryKind, Instant, NodeId, Position, ReadId, Role, SessionMessage,
     SideMessage, Snapshot,
 };
 
@@ -57,7 +57,7 @@ pub enum ProtocolCommand {
         /// The receiver.
         to: NodeId,
         /// The message.
-        note: SessionNote,
+        note: SessionMessage,
     },
     /// Close the quorum link to a peer, because a write that it forwarded was dropped.
     CloseLink {
@@ -157,7 +157,7 @@ impl ProtocolReport {
             ProtocolReport::SideMessage(_, SideMessage::Request(requests)) => {
                 requests.iter().map(|(_, encoded)| weight(encoded)).sum()
             }
-            ProtocolReport::SideMessage(_, SideMessage::Sessions(SessionNote::Touched(sessions))) => {
+            ProtocolReport::SideMessage(_, SideMessage::Sessions(SessionMessage::Touched(sessions))) => {
                 BOOKKEEPING_BYTES + size_of_val(sessions.as_slice())
             }
             ProtocolReport::SideMessage(..) | ProtocolReport::Link { .. } | ProtocolReport::Pinged => BOOKKEEPING_BYTES,

@@ -5,7 +5,7 @@ use crate::{CallHandle, Codec, Effect, Effects, EncodedRequest, ProtocolCommand,
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{EntryKind, Instant, NodeId, Position, Role, SessionNote, SideMessage, StateMachine};
+use consensus::{EntryKind, Instant, NodeId, Position, Role, SessionMessage, SideMessage, StateMachine};
 
 /// Maximum number of requests returned to their forwarders per epoch. Members learn of a new leader long before it is reached.
 const RETURNED_REQUESTS_MAX: usize = 100_000;
@@ -216,9 +216,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Notifies the leader of local session activity, or of a client that reconnected with an existing session.
-    pub(crate) fn report_sessions(&mut self, note: SessionNote, effects: &mut Effects<M>) {
+    pub(crate) fn report_sessions(&mut self, note: SessionMessage, effects: &mut Effects<M>) {
         // A negative timeout requests a confirmation of leadership, to which the protocol replies.
-        let is_for_machine = !matches!(note, SessionNote::Revalidate { timeout: ..0, .. });
+        let is_for_machine = !matches!(note, SessionMessage::Revalidate { timeout: ..0, .. });
         match self.leader() {
             Some(leader) if leader == self.me && is_for_machine => self.on_session_message(self.me, note, effects),
             Some(leader) => self.send_session_message(leader, note, effects),
@@ -226,8 +226,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    fn on_session_message(&mut self, from: NodeId, note: SessionNote, effects: &mut Effects<M>) {
-        if matches!(note, SessionNote::Revalidated { .. }) && self.leader() == Some(from) {
+    fn on_session_message(&mut self, from: NodeId, note: SessionMessage, effects: &mut Effects<M>) {
+        if matches!(note, SessionMessage::Revalidated { .. }) && self.leader() == Some(from) {
             return effects.push(Effect::SessionMessage(note));
         }
         if !self.leading {
@@ -245,7 +245,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    fn send_session_message(&self, to: NodeId, note: SessionNote, effects: &mut Effects<M>) {
+    fn send_session_message(&self, to: NodeId, note: SessionMessage, effects: &mut Effects<M>) {
         effects.push(Effect::Command(ProtocolCommand::SendSessionMessage { leadership: self.leadership, to, note }));
     }
 

@@ -428,7 +428,7 @@ impl Log {
             is_reset,
             lost: self.lost,
         }
-        .encode(self.pending.bytes.own());
+        .encode(self.pending.bytes.owned_mut());
         Ok(())
     }
 
@@ -443,7 +443,7 @@ impl Log {
         if end + MARK_RESERVE_BYTES > self.allocated {
             self.allocated = (end + MARK_RESERVE_BYTES).next_multiple_of(self.options.preallocate_bytes);
             zeroed = (end + MARK_RESERVE_BYTES).next_multiple_of(ZEROS.len() as u64).min(self.allocated);
-            self.pending.bytes.own().put_bytes(0, (zeroed - end) as usize);
+            self.pending.bytes.owned_mut().put_bytes(0, (zeroed - end) as usize);
         }
         let Segment { number, file, .. } = self.last_segment();
         let number = *number;

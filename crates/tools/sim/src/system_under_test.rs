@@ -19,7 +19,7 @@ use crate::world::World;
 use bytes::Bytes;
 use consensus::{
     Configuration, Consensus, Entry, Fetch, HardState, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Rng,
-    SessionNote, SmallMap, Snapshot, StateMachine,
+    SessionMessage, SmallMap, Snapshot, StateMachine,
 };
 use replica::{ProtocolEffects, ProtocolRunner, RequestResult, ShutdownPlan};
 use std::fmt;
@@ -251,7 +251,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Called when a member starts or stops serving clients.
     fn on_serving(_world: &mut World<Self>, _member: usize, _serving: bool) {}
     /// Called when a member receives a session notification.
-    fn on_session_note(_world: &mut World<Self>, _member: usize, _note: SessionNote) {}
+    fn on_session_note(_world: &mut World<Self>, _member: usize, _note: SessionMessage) {}
 
     /// Called after the protocol has run, before its effects are executed.
     fn after_protocol(_world: &mut World<Self>, _member: usize) {}

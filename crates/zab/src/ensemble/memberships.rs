@@ -457,7 +457,7 @@ impl Ensemble {
             return Err(LeaveReason::HandsOver { to });
         }
         if self.joins_as_participant() != self.is_participant {
-            return Err(LeaveReason::OtherPart);
+            return Err(LeaveReason::ROLE_CHANGED);
         }
         // The voter status may still have changed.
         self.update_voter_status();

@@ -8,7 +8,7 @@ use crate::{ConnectionEvent, ConnectionEventKind, ConnectionId, Connections, Ker
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Instant, SessionNote};
+use consensus::{Instant, SessionMessage};
 use core::net::SocketAddr;
 use znodes::{Id, OpResponse, WriteOp};
 use zookeeper_wire::client::{ConnectRequest, ConnectResponse};
@@ -119,8 +119,8 @@ impl Connections {
     }
 
     /// Handles the leader's response to a session revalidation.
-    pub(crate) fn on_revalidated(&mut self, note: SessionNote) {
-        let SessionNote::Revalidated { session, valid } = note else { return };
+    pub(crate) fn on_revalidated(&mut self, note: SessionMessage) {
+        let SessionMessage::Revalidated { session, valid } = note else { return };
         self.submissions.revalidations.on_response(session);
         if self.submissions.revalidations.contains(session) {
             return;

@@ -22,7 +22,7 @@ use crate::lease::CONFIRMATION_IDS;
 use crate::reply::{ReplyTarget, Responder};
 use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
 use alloc::vec::Vec;
-use consensus::{Consensus, Entry, Input, Instant, Position, Role, SessionNote};
+use consensus::{Consensus, Entry, Input, Instant, Position, Role, SessionMessage};
 use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, Rejection, RequestToken};
 use zab::{Message, Packet};
 use znodes::{ErrorCode, MultiOpResult, OpResponse, Response};
@@ -36,7 +36,7 @@ const OUTPUTS_CAPACITY_MAX: usize = 4096;
 pub(crate) enum IterationOutput {
     Applied(Position, Vec<znodes::Event>),
     Response(RequestToken, Outcome),
-    Session(SessionNote),
+    Session(SessionMessage),
     MoveRecorded(ConnectionId),
     StoppedServing,
     StartedServing,
@@ -88,7 +88,7 @@ impl Connections {
         event: &Event<Machine, Request, Query>,
         role: Role,
         now: Instant,
-    ) -> Option<SessionNote> {
+    ) -> Option<SessionMessage> {
         match event {
             Event::Report(ProtocolReport::Apply(entries)) => self.track_ownership(entries),
             Event::Report(ProtocolReport::Installing) => self.on_replacing_tree(),
@@ -102,7 +102,7 @@ impl Connections {
         self.table.track_ownership(&self.submissions, self.settings.tree.me, entries, on_move_recorded);
     }
 
-    pub(crate) fn report_touches(&mut self, is_leader: bool, now: Instant) -> Option<SessionNote> {
+    pub(crate) fn report_touches(&mut self, is_leader: bool, now: Instant) -> Option<SessionMessage> {
         self.touch_waiting(now);
         self.sessions.report_touches(&mut self.table, is_leader, now)
     }
@@ -130,7 +130,7 @@ impl Connections {
     }
 
     /// Buffers a session message from the leader.
-    pub fn on_session(&mut self, note: SessionNote) {
+    pub fn on_session(&mut self, note: SessionMessage) {
         self.outputs.push(IterationOutput::Session(note));
     }
 
@@ -159,7 +159,9 @@ impl Connections {
             match output {
                 IterationOutput::Applied(position, events) => self.dispatch_events(position, &events),
                 IterationOutput::Response(token, outcome) => self.complete_request(view, token, outcome),
-                IterationOutput::Session(SessionNote::Revalidated { session, valid }) if CONFIRMATION_IDS.contains(&session) => {
+                IterationOutput::Session(SessionMessage::Revalidated { session, valid })
+                    if CONFIRMATION_IDS.contains(&session) =>
+                {
                     self.complete_confirmation(view.now, session, valid);
                 }
                 IterationOutput::Session(note) => self.on_revalidated(note),

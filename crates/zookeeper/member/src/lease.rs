@@ -34,7 +34,7 @@
 
 use crate::ServerView;
 use crate::connection::Connection;
-use consensus::{Instant, SessionNote};
+use consensus::{Instant, SessionMessage};
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
@@ -165,11 +165,11 @@ impl Confirmations {
     }
 
     /// Begins a confirmation, and returns the note for the leader.
-    pub(crate) fn begin(&mut self, now: Instant) -> SessionNote {
+    pub(crate) fn begin(&mut self, now: Instant) -> SessionMessage {
         self.sequence = self.sequence.wrapping_add(1);
         let session = CONFIRMATION_IDS.start() + i64::from(self.sequence);
         self.pending = Some((session, now));
-        SessionNote::Revalidate { session, timeout: -1 }
+        SessionMessage::Revalidate { session, timeout: -1 }
     }
 
     /// Ignores the confirmation in flight because the leader has changed, and schedules a check.

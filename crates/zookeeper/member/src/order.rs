@@ -24,7 +24,7 @@ use crate::request::{is_for_replica, opcode_of};
 use crate::submissions::Submissions;
 use crate::table::ConnectionTable;
 use crate::{ConnectionId, ServerView};
-use consensus::{Entry, NodeId, SessionNote};
+use consensus::{Entry, NodeId, SessionMessage};
 use zookeeper_wire::{opcode, txn};
 
 /// What the log shows about a connection's right to write for its session.
@@ -51,9 +51,9 @@ pub(crate) enum Admission {
 
 impl Connection {
     /// Returns the note that asks the leader to move a global session to this connection.
-    pub(crate) fn claim_session(&mut self) -> SessionNote {
+    pub(crate) fn claim_session(&mut self) -> SessionMessage {
         self.ownership = Ownership::Claimed;
-        SessionNote::Revalidate { session: self.session, timeout: self.timeout }
+        SessionMessage::Revalidate { session: self.session, timeout: self.timeout }
     }
 
     /// Decides whether the request in `frame` may run now.

@@ -1,7 +1,7 @@
 //! Client requests for the replica.
 
 use alloc::vec::Vec;
-use consensus::{Entry, SessionNote};
+use consensus::{Entry, SessionMessage};
 use replica::{Event, ProtocolReport, RequestToken};
 use znodes::{ClientWriteRequest, Query};
 
@@ -15,7 +15,7 @@ pub struct QueuedReplicaRequests {
     /// `sync` requests, which must observe all earlier commits. Each completes exactly once.
     pub(crate) queries: Vec<(RequestToken, Query)>,
     /// Messages for the leader, which may be this server. Dropped if there is no leader.
-    pub(crate) notes: Vec<SessionNote>,
+    pub(crate) notes: Vec<SessionMessage>,
     /// Committed entries that have [waited for a read](crate::overtake).
     pub(crate) entries: Vec<Entry>,
 }
@@ -62,7 +62,7 @@ mod tests {
     fn revalidation_does_not_overtake_a_write() {
         let write =
             ClientWriteRequest { session: 7, cxid: 1, ids: Vec::new(), op: znodes::WriteOp::CreateSession { timeout: 4_000 } };
-        let notes = Vec::from([SessionNote::Revalidate { session: 7, timeout: 4_000 }]);
+        let notes = Vec::from([SessionMessage::Revalidate { session: 7, timeout: 4_000 }]);
         let requests = QueuedReplicaRequests { writes: Vec::from([(RequestToken(1), write)]), notes, ..Default::default() };
         let events: Vec<_> = requests.into_events::<()>().collect();
         assert!(matches!(events[..], [Event::Requests(_), Event::SendSessionMessage(_)]));

@@ -4,15 +4,15 @@
 //! client could leave a write behind a REVALIDATE that is still in transit, and that takes the session back from its next server.
 
 use alloc::collections::VecDeque;
-use consensus::SessionNote;
+use consensus::SessionMessage;
 
 /// The session ids of the requests to the current leader that have no response, oldest first.
 #[derive(Default)]
 pub(crate) struct PendingRevalidations(VecDeque<i64>);
 
 impl PendingRevalidations {
-    pub(crate) fn on_request(&mut self, note: &SessionNote) {
-        if let SessionNote::Revalidate { session, .. } = *note {
+    pub(crate) fn on_request(&mut self, note: &SessionMessage) {
+        if let SessionMessage::Revalidate { session, .. } = *note {
             self.0.push_back(session);
         }
     }

@@ -17,7 +17,7 @@ use crate::connection::{Connection, ConnectionStage};
 use crate::frames::has_complete_frame;
 use crate::table::ConnectionTable;
 use alloc::vec::Vec;
-use consensus::{Instant, SessionNote};
+use consensus::{Instant, SessionMessage};
 use core::time::Duration;
 use znodes::SessionTracker;
 
@@ -74,13 +74,18 @@ impl Sessions {
         self.pending_touches = self.take_touches(table);
     }
 
-    pub(crate) fn report_touches(&mut self, table: &mut ConnectionTable, is_leader: bool, now: Instant) -> Option<SessionNote> {
+    pub(crate) fn report_touches(
+        &mut self,
+        table: &mut ConnectionTable,
+        is_leader: bool,
+        now: Instant,
+    ) -> Option<SessionMessage> {
         let touches = self.take_touches(table);
         let touched = touches
             .iter()
             .filter_map(|touch| Some((touch.session, if is_leader { touch.remaining_ms(now)? } else { touch.timeout })));
         let touched: Vec<(i64, i32)> = touched.collect();
-        (!touched.is_empty()).then_some(SessionNote::Touched(touched))
+        (!touched.is_empty()).then_some(SessionMessage::Touched(touched))
     }
 
     /// Takes the touches of global sessions since the last call. Touches of local sessions are applied here.

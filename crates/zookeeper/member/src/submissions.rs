@@ -11,7 +11,7 @@ use crate::{ConnectionId, QueuedReplicaRequests};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use consensus::SessionNote;
+use consensus::SessionMessage;
 use replica::RequestToken;
 use znodes::{ClientWriteRequest, Query, QueryOp};
 
@@ -63,7 +63,7 @@ impl Submissions {
     }
 
     /// Queues a session's revalidation, or a confirmation, for the leader.
-    pub(crate) fn submit_revalidation(&mut self, note: SessionNote) {
+    pub(crate) fn submit_revalidation(&mut self, note: SessionMessage) {
         self.revalidations.on_request(&note);
         self.queued.notes.push(note);
     }

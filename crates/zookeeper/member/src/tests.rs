@@ -20,7 +20,7 @@ use crate::connection::ConnectionStage;
 use crate::view::ReplyBytesThisStep;
 use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, SendResult, ServerView, Settings, Sockets};
 use bytes::{Bytes, BytesMut};
-use consensus::{Instant, NodeId, Position, Role, SessionNote, StateMachine, WallTime};
+use consensus::{Instant, NodeId, Position, Role, SessionMessage, StateMachine, WallTime};
 use replica::{RequestResult, RequestToken};
 use std::borrow::ToOwned;
 use std::collections::HashMap;
@@ -196,10 +196,10 @@ impl Harness {
 
     fn deliver_notes(&mut self) {
         for note in core::mem::take(&mut self.connections.submissions.queued.notes) {
-            if let SessionNote::Revalidate { session, timeout: ..0 } = note
+            if let SessionMessage::Revalidate { session, timeout: ..0 } = note
                 && !self.has_legacy_leader
             {
-                self.connections.on_session(SessionNote::Revalidated { session, valid: true });
+                self.connections.on_session(SessionMessage::Revalidated { session, valid: true });
             } else if let Some(note) = self.tree.hear(self.now, ME, note) {
                 self.move_records.extend(self.tree.take_session_request());
                 self.connections.on_session(note);

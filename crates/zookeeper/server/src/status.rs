@@ -105,7 +105,7 @@ impl ProtocolStatus {
         (self.last, self.synced, self.writes_since) = (protocol.last(), protocol.synced(), protocol.write_pending_since());
         self.is_observer_master = protocol.is_observer_master();
         self.serves_read_only = protocol.serves_read_only();
-        self.is_membership_changing = protocol.memberships().count() > 1 || !protocol.earlier_lists().is_empty();
+        self.is_membership_changing = protocol.memberships().count() > 1 || !protocol.previous_configurations().is_empty();
         self.has_vote = configuration.weight(protocol.id()) > 0;
         if self.voters != configuration.voters {
             self.voters = configuration.voters.clone();

@@ -1,7 +1,7 @@
 //! Property tests for encode/decode round trips.
 
 use bytes::{Bytes, BytesMut};
-use consensus::{Entry, EntryKind, Position, SessionNote};
+use consensus::{Entry, EntryKind, Position, SessionMessage};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use zab::{Notification, Packet, State, Vote};
@@ -154,8 +154,8 @@ fn packet() -> impl Strategy<Value = Packet> {
         position().prop_map(|position| Packet::Commit { position }),
         entry().prop_map(|entry| Packet::Inform { entry }),
         (position(), vec(any::<(i64, i32)>(), 0..5)).prop_map(|(last, touched)| Packet::Ping { last, touched }),
-        any::<(i64, i32)>().prop_map(|(session, timeout)| Packet::Revalidate(SessionNote::Revalidate { session, timeout })),
-        any::<(i64, bool)>().prop_map(|(session, valid)| Packet::Revalidate(SessionNote::Revalidated { session, valid })),
+        any::<(i64, i32)>().prop_map(|(session, timeout)| Packet::Revalidate(SessionMessage::Revalidate { session, timeout })),
+        any::<(i64, bool)>().prop_map(|(session, valid)| Packet::Revalidate(SessionMessage::Revalidated { session, valid })),
         request.prop_map(|(session, cxid, ids, op)| Packet::Request(request::encode(&ClientWriteRequest {
             session,
             cxid,

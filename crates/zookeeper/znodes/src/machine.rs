@@ -9,7 +9,7 @@ use crate::tree::LeaderExpiryState;
 use crate::{ClientWriteRequest, Event, Query, Response, Settings, SnapshotCursor, Tree, TreeDigest, Txn, WriteOp};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DetachedSnapshot, Instant, NodeId, Position, Restore, RestoreError, SessionNote, StateMachine, WallTime};
+use consensus::{DetachedSnapshot, Instant, NodeId, Position, Restore, RestoreError, SessionMessage, StateMachine, WallTime};
 
 impl StateMachine for Tree {
     type Request = ClientWriteRequest;
@@ -79,24 +79,24 @@ impl StateMachine for Tree {
         });
     }
 
-    fn hear(&mut self, now: Instant, from: NodeId, note: SessionNote) -> Option<SessionNote> {
+    fn hear(&mut self, now: Instant, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
         self.now = now;
         let tracker = &mut self.leader_state.as_mut()?.tracker;
         match note {
-            SessionNote::Touched(sessions) => {
+            SessionMessage::Touched(sessions) => {
                 for (id, remaining_ms) in sessions {
                     tracker.record_touch(now, id, remaining_ms);
                 }
                 None
             }
-            SessionNote::Revalidate { session, timeout } => {
+            SessionMessage::Revalidate { session, timeout } => {
                 let valid = tracker.touch(now, session, timeout);
                 if valid {
                     self.begin_move(session, from);
                 }
-                Some(SessionNote::Revalidated { session, valid })
+                Some(SessionMessage::Revalidated { session, valid })
             }
-            SessionNote::Revalidated { .. } => None,
+            SessionMessage::Revalidated { .. } => None,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Tests of the session lifecycle, and of automatic deletion of containers and TTL nodes.
 
 use crate::support::{Leader, ME, SESSION, create, create_as, delete, ephemeral, set};
-use consensus::{Instant, NodeId, SessionNote, StateMachine};
+use consensus::{Instant, NodeId, SessionMessage, StateMachine};
 use core::time::Duration;
 use znodes::{Change, CreateMode, ErrorCode, Event, NodeEventKind, OpResponse, QueryOp, Settings, Tree, WriteOp};
 
@@ -86,8 +86,8 @@ fn revalidation_moves_session_ownership() {
     let request = leader.request(SESSION, &[], create("/stray", ""));
     let stray = leader.prepare(OTHER, request);
     assert_eq!(leader.apply(stray), Err(ErrorCode::SessionMoved));
-    let revalidate = SessionNote::Revalidate { session: SESSION, timeout: 10_000 };
-    assert_eq!(leader.on_session_note(OTHER, revalidate), Some(SessionNote::Revalidated { session: SESSION, valid: true }));
+    let revalidate = SessionMessage::Revalidate { session: SESSION, timeout: 10_000 };
+    assert_eq!(leader.on_session_note(OTHER, revalidate), Some(SessionMessage::Revalidated { session: SESSION, valid: true }));
     let record = leader.tree.take_session_request().unwrap();
     let record = leader.prepare(OTHER, record);
     assert!(record.moves_session_to(OTHER) && !record.moves_session_to(ME));
@@ -98,8 +98,8 @@ fn revalidation_moves_session_ownership() {
     assert_eq!(leader.execute(create("/b", "")), Err(ErrorCode::SessionMoved));
     // Even inside a multi, SessionMoved fails the whole request.
     assert_eq!(leader.execute(WriteOp::Multi(vec![create("/b", "")])), Err(ErrorCode::SessionMoved));
-    let revalidate = SessionNote::Revalidate { session: 99, timeout: 10_000 };
-    assert_eq!(leader.on_session_note(OTHER, revalidate), Some(SessionNote::Revalidated { session: 99, valid: false }));
+    let revalidate = SessionMessage::Revalidate { session: 99, timeout: 10_000 };
+    assert_eq!(leader.on_session_note(OTHER, revalidate), Some(SessionMessage::Revalidated { session: 99, valid: false }));
     assert_eq!(leader.tree.take_session_request(), None);
 }
 
@@ -107,7 +107,7 @@ fn revalidation_moves_session_ownership() {
 fn queued_writes_fail_even_if_the_session_has_returned() {
     let mut leader = leader();
     let revalidate = |leader: &mut Leader, server| {
-        leader.on_session_note(server, SessionNote::Revalidate { session: SESSION, timeout: 10_000 });
+        leader.on_session_note(server, SessionMessage::Revalidate { session: SESSION, timeout: 10_000 });
         leader.tree.take_session_request().unwrap()
     };
     let away = revalidate(&mut leader, OTHER);
@@ -127,7 +127,7 @@ fn queued_writes_fail_even_if_the_session_has_returned() {
 #[test]
 fn standalone_server_records_no_moves() {
     let mut leader = Leader::new(Settings { standalone: true, ..Settings::default() });
-    leader.on_session_note(ME, SessionNote::Revalidate { session: SESSION, timeout: 10_000 });
+    leader.on_session_note(ME, SessionMessage::Revalidate { session: SESSION, timeout: 10_000 });
     assert_eq!(leader.tree.take_session_request(), None);
     assert!(leader.execute(create("/a", "")).is_ok());
 }
@@ -137,7 +137,7 @@ fn idle_session_expires_at_first_tick_after_timeout() {
     let mut leader = leader();
     leader.execute(ephemeral("/e")).unwrap();
     leader.advance_clock(9_000);
-    leader.on_session_note(OTHER, SessionNote::Touched(vec![(SESSION, 10_000), (99, 10_000)]));
+    leader.on_session_note(OTHER, SessionMessage::Touched(vec![(SESSION, 10_000), (99, 10_000)]));
     // The session's bucket is due at 12 s, but the session has been touched since.
     leader.advance_clock(10_000);
     assert_eq!(leader.run_timers(), vec![]);
@@ -154,7 +154,7 @@ fn new_leader_restarts_session_timeouts() {
     leader.advance_clock(9_999);
     leader.tree.abandon();
     assert_eq!(leader.tree.deadline(), Instant::NEVER);
-    assert_eq!(leader.on_session_note(ME, SessionNote::Revalidate { session: SESSION, timeout: 10_000 }), None);
+    assert_eq!(leader.on_session_note(ME, SessionMessage::Revalidate { session: SESSION, timeout: 10_000 }), None);
     leader.tree.lead(leader.now);
     leader.advance_clock(10_000);
     assert_eq!(leader.run_timers(), vec![]);
@@ -201,7 +201,7 @@ fn container_is_deleted_after_last_child() {
     let keep_alive = |leader: &mut Leader| {
         for _ in 0..12 {
             leader.advance_clock(5_000);
-            leader.on_session_note(ME, SessionNote::Touched(vec![(SESSION, 10_000)]));
+            leader.on_session_note(ME, SessionMessage::Touched(vec![(SESSION, 10_000)]));
         }
     };
     keep_alive(&mut leader);
@@ -236,10 +236,10 @@ fn ttl_counts_from_last_modification() {
     assert_eq!(leader.tree.ttl_count(), 2);
     let advance_minute = |leader: &mut Leader| {
         leader.advance_clock(60_000);
-        leader.on_session_note(ME, SessionNote::Touched(vec![(SESSION, 100_000)]));
+        leader.on_session_note(ME, SessionMessage::Touched(vec![(SESSION, 100_000)]));
         leader.run_timers()
     };
-    leader.on_session_note(ME, SessionNote::Touched(vec![(SESSION, 100_000)]));
+    leader.on_session_note(ME, SessionMessage::Touched(vec![(SESSION, 100_000)]));
     assert_eq!(advance_minute(&mut leader), vec![]);
     leader.execute(set("/u", "", -1)).unwrap();
     assert_eq!(advance_minute(&mut leader), vec![Ok(OpResponse::Deleted)]);

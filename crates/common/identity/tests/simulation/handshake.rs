@@ -67,7 +67,7 @@ impl World {
         let name = self.name(node, caller);
         let probe = match self.resolve(name) {
             None => Probe::Unresolved,
-            Some(None) => Probe::Sent(AddressProbeResult::Nobody),
+            Some(None) => Probe::Sent(AddressProbeResult::NO_LISTENER),
             Some(Some(other)) if id(other) != id(caller) => Probe::Sent(AddressProbeResult::Unknown),
             Some(Some(other)) => Probe::Sent(AddressProbeResult::Process(self.nodes[other].process.unwrap())),
         };

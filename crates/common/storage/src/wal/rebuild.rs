@@ -99,7 +99,7 @@ impl LogRepair {
 
     fn encode(&self) -> GatherBuffer {
         let mut bytes = GatherBuffer::default();
-        self.header.encode(bytes.own());
+        self.header.encode(bytes.owned_mut());
         let seed = ChecksumSeed::of(self.header.identity, self.header.segment);
         let mut after = self.header.base;
         for (number, entry) in (self.header.first..).zip(&self.entries) {

@@ -111,7 +111,7 @@ pub(super) fn encode(
     append: Option<(Position, &[Entry])>,
 ) {
     frame(out, context, |out| {
-        let buffer = out.own();
+        let buffer = out.owned_mut();
         let voted = hard_state.is_some_and(|hard_state| hard_state.vote.is_some());
         let flags = [(hard_state.is_some(), HARD_STATE), (voted, VOTED), (append.is_some(), APPEND)];
         buffer.put_u8(flags.iter().filter(|(set, _)| *set).map(|(_, flag)| flag).sum());
@@ -126,7 +126,7 @@ pub(super) fn encode(
             buffer.put_u64_le(after.index);
             buffer.put_u32_le(u32::try_from(entries.len()).expect("entry count fits in u32"));
             for entry in entries {
-                let buffer = out.own();
+                let buffer = out.owned_mut();
                 buffer.put_u64_le(entry.position.epoch);
                 buffer.put_u8(match entry.kind {
                     EntryKind::Command => 0,
@@ -147,18 +147,18 @@ pub(super) fn encode_mark(context: RecordContext) -> Vec<u8> {
 }
 
 fn frame(out: &mut GatherBuffer, context: RecordContext, payload: impl FnOnce(&mut GatherBuffer)) {
-    let (start, before) = (out.own().len(), out.written());
-    let buffer = out.own();
+    let (start, before) = (out.owned_mut().len(), out.written());
+    let buffer = out.owned_mut();
     buffer.put_bytes(0, 8);
     buffer.put_u64_le(context.number);
     buffer.put_u64_le(context.synced);
     payload(out);
     let size = out.written() - before;
     let length = u32::try_from(size - RECORD_HEADER).expect("record length fits in u32");
-    out.own()[start + 4..start + 8].copy_from_slice(&length.to_le_bytes());
-    out.own().put_bytes(0, size.next_multiple_of(ALIGN as usize) - size);
+    out.owned_mut()[start + 4..start + 8].copy_from_slice(&length.to_le_bytes());
+    out.owned_mut().put_bytes(0, size.next_multiple_of(ALIGN as usize) - size);
     let checksum = context.seed.checksum(context.offset, out.slices(start + 4));
-    out.own()[start..start + 4].copy_from_slice(&checksum.to_le_bytes());
+    out.owned_mut()[start..start + 4].copy_from_slice(&checksum.to_le_bytes());
 }
 
 /// Encoded size of `entry`.

@@ -296,7 +296,7 @@ impl ProtocolIo for ProtocolLoop {
                 self.outputs.journal.record_throttled(event, &text);
             }
             PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
-            PeerEvent::Fitness { peer, is_fit } => self.protocol.consensus_mut().set_fit_to_lead(peer, is_fit),
+            PeerEvent::Fitness { peer, is_fit } => self.protocol.consensus_mut().set_leader_eligible(peer, is_fit),
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
             PeerEvent::SnapshotSent { to, delivered } => {
                 self.outputs.metrics.snapshot_sent(to, delivered);

@@ -146,7 +146,7 @@ async fn probe_last_address(probe: &Probe, url: &Url) -> Outcome {
 
 /// Returns the first process identified. Reports that nothing is listening only if all probes agree.
 async fn first_process(mut probes: FuturesUnordered<impl Future<Output = Outcome>>) -> Outcome {
-    let mut combined = Sent(AddressProbeResult::Nobody);
+    let mut combined = Sent(AddressProbeResult::NO_LISTENER);
     while let Some(result) = probes.next().await {
         match result {
             Sent(AddressProbeResult::Process(_)) => return result,
@@ -160,7 +160,7 @@ async fn first_process(mut probes: FuturesUnordered<impl Future<Output = Outcome
 async fn probe_endpoint(probe: &Probe, url: &Url, endpoint: Endpoint) -> AddressProbeResult {
     let socket = match endpoint.connect().await {
         Ok(socket) => socket,
-        Err(error) if error.kind() == ErrorKind::ConnectionRefused => return AddressProbeResult::Nobody,
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => return AddressProbeResult::NO_LISTENER,
         Err(_) => return AddressProbeResult::Unknown,
     };
     let Ok(stream) = probe.client.wrap_socket(url, socket).await else { return AddressProbeResult::Unknown };
@@ -238,7 +238,7 @@ mod tests {
         let listener = TcpListener::bind((LOCALHOST, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         drop(listener);
-        assert_eq!(probe_host("127.0.0.1", port).await, AddressProbeResult::Nobody);
+        assert_eq!(probe_host("127.0.0.1", port).await, AddressProbeResult::NO_LISTENER);
     }
 
     #[tokio::test]
@@ -248,7 +248,7 @@ mod tests {
             ("x-quorate-incarnation: 2a\r\nx-etcd-cluster-id: c1\r\nx-quorate-member: c\r\n", false),
             ("x-quorate-incarnation: 2a\r\nx-etcd-cluster-id: c2\r\nx-quorate-member: b\r\n", false),
         ] {
-            assert_eq!(probe_host("127.0.0.1", serve_once(headers).await).await.is(42), is_member, "{headers}");
+            assert_eq!(probe_host("127.0.0.1", serve_once(headers).await).await.is_process(42), is_member, "{headers}");
         }
     }
 

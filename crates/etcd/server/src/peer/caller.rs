@@ -99,7 +99,7 @@ fn reject(
     let name = transport.shared.known_members.name(peer.id);
     let probe_text = match probe {
         Sent(AddressProbeResult::Process(process)) => format!("process {process:x} responds there"),
-        Sent(AddressProbeResult::Nobody) => "nothing is listening there".to_owned(),
+        Sent(AddressProbeResult::NO_LISTENER) => "nothing is listening there".to_owned(),
         Sent(AddressProbeResult::Unknown) => "the member does not respond there".to_owned(),
         Unresolved => "its host name does not resolve".to_owned(),
     };

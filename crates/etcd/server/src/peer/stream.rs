@@ -67,7 +67,7 @@ impl Body for StreamBody {
         while batch.written() < BATCH_BYTES {
             match this.queue.poll_next(cx) {
                 Poll::Ready(Some(message)) => {
-                    batch.own().reserve(MESSAGE_BYTES_RESERVED);
+                    batch.owned_mut().reserve(MESSAGE_BYTES_RESERVED);
                     let envelope = Envelope { from: this.shared.identity.me, to: this.peer.id, message };
                     this.encoder.encode(&envelope, &mut batch);
                 }

@@ -8,7 +8,7 @@ use consensus::AddressProbeResult;
 
 /// Applies the server's rule: only the process listening at a member's address is that member.
 pub(super) fn accepts_caller<S: Stack>(world: &World<Raft<S>>, member: usize, peer: usize, caller: u64) -> bool {
-    probe(&world.members, &world.network, member, peer).is(caller)
+    probe(&world.members, &world.network, member, peer).is_process(caller)
 }
 
 /// Simulates a probe from `member` to the address of `peer`.
@@ -19,6 +19,6 @@ fn probe<S: Stack>(members: &Members<Raft<S>>, network: &Network, member: usize,
     } else if node.process.is_some() {
         AddressProbeResult::Process(node.incarnation)
     } else {
-        AddressProbeResult::Nobody
+        AddressProbeResult::NO_LISTENER
     }
 }

@@ -23,8 +23,8 @@ use crate::system_under_test::ResponseOf;
 use crate::world::World;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{
-    Configuration, DetachedSnapshot, Entry, EntryKind, Instant, NodeId, Position, Restore, RestoreError, SessionNote, SmallMap,
-    SmallSet, StateMachine, WallTime,
+    Configuration, DetachedSnapshot, Entry, EntryKind, Instant, NodeId, Position, Restore, RestoreError, SessionMessage,
+    SmallMap, SmallSet, StateMachine, WallTime,
 };
 use replica::{Codec, DecodedEntry, RequestId, RequestResult, Undecodable};
 use std::rc::Rc;
@@ -85,7 +85,7 @@ impl Stack for ZooKeeperStack {
         world.on_tree_events(member, position, events);
     }
 
-    fn on_session_note(world: &mut World<Zab<ZooKeeperStack>>, member: usize, note: SessionNote) {
+    fn on_session_note(world: &mut World<Zab<ZooKeeperStack>>, member: usize, note: SessionMessage) {
         world.on_session(member, note);
     }
 
@@ -407,13 +407,13 @@ impl StateMachine for CheckedTree {
         self.tree.lead(now);
     }
 
-    fn hear(&mut self, now: Instant, from: NodeId, note: SessionNote) -> Option<SessionNote> {
+    fn hear(&mut self, now: Instant, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
         match &note {
-            SessionNote::Touched(sessions) => {
+            SessionMessage::Touched(sessions) => {
                 sessions.iter().for_each(|&(session, timeout)| self.on_session_active(now, session, timeout));
             }
-            SessionNote::Revalidate { session, timeout } => self.on_session_active(now, *session, *timeout),
-            SessionNote::Revalidated { .. } => {}
+            SessionMessage::Revalidate { session, timeout } => self.on_session_active(now, *session, *timeout),
+            SessionMessage::Revalidated { .. } => {}
         }
         self.tree.hear(now, from, note)
     }

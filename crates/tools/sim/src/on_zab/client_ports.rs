@@ -19,7 +19,7 @@ use crate::plan::Plan;
 use crate::system_under_test::FIRST_CLIENT_TOKEN;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
-use consensus::{Input, Instant, Position, SessionNote, SmallMap, WallTime};
+use consensus::{Input, Instant, Position, SessionMessage, SmallMap, WallTime};
 use replica::{Event, RequestResult, RequestToken};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -367,7 +367,7 @@ impl World<Zab<ZooKeeperStack>> {
         self.port(member).connections.on_serving(serving);
     }
 
-    pub(super) fn on_session(&mut self, member: usize, note: SessionNote) {
+    pub(super) fn on_session(&mut self, member: usize, note: SessionMessage) {
         self.port(member).connections.on_session(note);
     }
 

@@ -55,7 +55,7 @@ use bytes::Bytes;
 use client_ports::ClientPortEvent;
 use config::EnsembleSettings;
 use connections::{LinkOrClientEvent, ServerConnections};
-use consensus::{Configuration, Entry, HardState, Input, Instant, LinkKind, Position, Rng, SessionNote, SmallMap, Snapshot};
+use consensus::{Configuration, Entry, HardState, Input, Instant, LinkKind, Position, Rng, SessionMessage, SmallMap, Snapshot};
 use input_record::InputSummary;
 use record::{ZabCheckerState, ZabMemberCheckerState};
 use replica::{OverloadPolicy, ProtocolEffects, ProtocolRunner, RequestResult};
@@ -115,7 +115,7 @@ pub(crate) trait Stack: Sized + 'static {
     ) {
     }
     /// See [`SystemUnderTest::on_session_note`].
-    fn on_session_note(_world: &mut World<Zab<Self>>, _member: usize, _note: SessionNote) {}
+    fn on_session_note(_world: &mut World<Zab<Self>>, _member: usize, _note: SessionMessage) {}
     /// See [`SystemUnderTest::on_serving`].
     fn on_serving(_world: &mut World<Zab<Self>>, _member: usize, _serving: bool) {}
     /// See [`SystemUnderTest::run_replica`].
@@ -260,7 +260,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         S::on_machine_events(world, member, position, events);
     }
 
-    fn on_session_note(world: &mut World<Zab<S>>, member: usize, note: SessionNote) {
+    fn on_session_note(world: &mut World<Zab<S>>, member: usize, note: SessionMessage) {
         S::on_session_note(world, member, note);
     }
 

@@ -189,13 +189,13 @@ pub(super) fn deliver_memberships<S: Stack>(
     memberships: &[Configuration],
 ) {
     let Some(process) = &mut members[member].process else { return };
-    process.protocol.consensus_mut().core_mut().record_peer_lists(id(peer), memberships);
+    process.protocol.consensus_mut().core_mut().record_peer_configurations(id(peer), memberships);
 }
 
 /// Persists the earlier memberships that a server still needs.
 pub(super) fn save_earlier_memberships<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
     let Some(process) = &world.members[member].process else { return };
-    let earlier = process.protocol.consensus().core().earlier_lists();
+    let earlier = process.protocol.consensus().core().previous_configurations();
     let stored = &mut world.links.rollout.members[member].earlier;
     if stored.as_slice() != earlier {
         let mut dropped = std::mem::replace(stored, earlier.to_vec());
@@ -208,7 +208,7 @@ pub(super) fn save_earlier_memberships<S: Stack>(world: &mut World<Zab<S>>, memb
 
 /// All memberships of a server, the current one first.
 pub(super) fn memberships_of(server: &zab::Zab) -> Vec<Configuration> {
-    std::iter::once(server.configuration()).chain(server.earlier_lists()).cloned().collect()
+    std::iter::once(server.configuration()).chain(server.previous_configurations()).cloned().collect()
 }
 
 /// Formats the voters of each membership.

@@ -1,7 +1,7 @@
 //! Tests of local sessions.
 
 use super::*;
-use consensus::SessionNote;
+use consensus::SessionMessage;
 use znodes::CreateMode;
 use zookeeper_wire::session::password;
 
@@ -86,7 +86,7 @@ fn session_is_upgraded_before_ephemeral_create() {
         assert_eq!(harness.take_touches().len(), 1, "an upgraded session is reported to the leader");
         reconnect(&mut harness, session);
         let notes = harness.connections.take_requests().notes;
-        assert_eq!(notes, [SessionNote::Revalidate { session, timeout: 10_000 }]);
+        assert_eq!(notes, [SessionMessage::Revalidate { session, timeout: 10_000 }]);
     }
 }
 

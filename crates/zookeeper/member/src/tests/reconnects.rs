@@ -21,7 +21,7 @@ impl Harness {
     }
 
     fn resume_elsewhere(&mut self, session: i64) {
-        self.tree.hear(self.now, OTHER, SessionNote::Revalidate { session, timeout: 10_000 });
+        self.tree.hear(self.now, OTHER, SessionMessage::Revalidate { session, timeout: 10_000 });
         let record = self.tree.take_session_request().expect("the leader records the move");
         let _ = self.apply_from(OTHER, record);
         self.finish_iteration();
@@ -54,7 +54,7 @@ fn revalidation_of_an_earlier_connection_does_not_open_a_later_one() {
     });
 
     for responses in [0, 1] {
-        harness.connections.on_session(SessionNote::Revalidated { session, valid: true });
+        harness.connections.on_session(SessionMessage::Revalidated { session, valid: true });
         harness.finish_iteration();
         assert_eq!(harness.frames(latest).len(), responses);
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::SessionTouch;
-use consensus::{Role, SessionNote};
+use consensus::{Role, SessionMessage};
 use zookeeper_wire::session::password;
 
 /// An input to a replica.
@@ -116,7 +116,7 @@ fn touches_are_collected_on_leader_timer_and_follower_ping() {
     harness.now = harness.now + Duration::from_secs(3);
     assert_eq!(harness.connections.before_event(&timer, follower, harness.now), None);
     assert_eq!(harness.connections.before_event(&ping, leader, harness.now), None);
-    let touched = |timeout| Some(SessionNote::Touched(vec![(session, timeout)]));
+    let touched = |timeout| Some(SessionMessage::Touched(vec![(session, timeout)]));
     assert_eq!(
         harness.connections.before_event(&timer, leader, harness.now),
         touched(7_000),

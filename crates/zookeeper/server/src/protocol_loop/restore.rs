@@ -147,7 +147,7 @@ impl ProtocolLoop {
                 // Replay the peer's memberships, which are reported only once per connection.
                 let configurations: Vec<_> =
                     self.status.peer_infos.memberships_of(peer).iter().map(Ensemble::configuration).collect();
-                self.protocol.consensus_mut().record_peer_lists(peer, &configurations);
+                self.protocol.consensus_mut().record_peer_configurations(peer, &configurations);
             }
         }
         replica

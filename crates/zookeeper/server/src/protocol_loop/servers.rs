@@ -117,7 +117,7 @@ impl ProtocolLoop {
             self.quorum.update_memberships(&self.memberships);
         }
         let configurations: Vec<_> = ensembles.iter().map(Ensemble::configuration).collect();
-        self.protocol.consensus_mut().record_peer_lists(peer, &configurations);
+        self.protocol.consensus_mut().record_peer_configurations(peer, &configurations);
         self.persist_previous_memberships();
     }
 
@@ -126,7 +126,7 @@ impl ProtocolLoop {
         if self.config.reconfig.is_some() {
             return;
         }
-        let changed = self.memberships.set_previous(self.protocol.consensus().earlier_lists());
+        let changed = self.memberships.set_previous(self.protocol.consensus().previous_configurations());
         if let Ok(false) = changed {
             return;
         }

@@ -4,7 +4,7 @@ use super::packet_type;
 use crate::jute::Reader;
 use crate::{Malformed, opcode, request, txn};
 use bytes::{Buf, Bytes, BytesMut};
-use consensus::{Entry, EntryKind, NodeId, Position, SessionNote};
+use consensus::{Entry, EntryKind, NodeId, Position, SessionMessage};
 use zab::Packet;
 
 /// Bytes before a packet's data: type, zxid, and the data's length.
@@ -225,12 +225,12 @@ fn touched(data: &Bytes) -> Result<Vec<(i64, i32)>, Malformed> {
 }
 
 /// Decodes REVALIDATE. A request has 12 bytes, and a response has 9.
-fn revalidate(data: &Bytes) -> Result<SessionNote, Malformed> {
+fn revalidate(data: &Bytes) -> Result<SessionMessage, Malformed> {
     let mut reader = Reader::new(data, data.len());
     let session = reader.long()?;
     Ok(if reader.remaining() >= 4 {
-        SessionNote::Revalidate { session, timeout: reader.int()? }
+        SessionMessage::Revalidate { session, timeout: reader.int()? }
     } else {
-        SessionNote::Revalidated { session, valid: reader.bool()? }
+        SessionMessage::Revalidated { session, valid: reader.bool()? }
     })
 }

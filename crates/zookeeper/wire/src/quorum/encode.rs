@@ -4,7 +4,7 @@ use super::{PROTOCOL_VERSION, packet_type};
 use crate::jute::Writer;
 use crate::request;
 use bytes::{Bytes, BytesMut};
-use consensus::{NodeId, Position, SessionNote};
+use consensus::{NodeId, Position, SessionMessage};
 use zab::Packet;
 
 /// The sender's id and configuration. The protocol's core leaves these packet fields to the driver.
@@ -133,14 +133,14 @@ fn data_packet(kind: i32, zxid: i64, data: impl FnOnce(&mut Writer)) -> Bytes {
 
 /// Encodes a session message. A REVALIDATE request has 12 bytes, and a response has 9. Touches are sent as a PING response, which
 /// a leader accepts at any time.
-fn revalidate(note: &SessionNote) -> Bytes {
+fn revalidate(note: &SessionMessage) -> Bytes {
     match note {
-        SessionNote::Touched(touched) => data_packet(packet_type::PING, 0, |writer| write_touched(touched, writer)),
-        SessionNote::Revalidate { session, timeout } => data_packet(packet_type::REVALIDATE, -1, |writer| {
+        SessionMessage::Touched(touched) => data_packet(packet_type::PING, 0, |writer| write_touched(touched, writer)),
+        SessionMessage::Revalidate { session, timeout } => data_packet(packet_type::REVALIDATE, -1, |writer| {
             writer.long(*session);
             writer.int(*timeout);
         }),
-        SessionNote::Revalidated { session, valid } => data_packet(packet_type::REVALIDATE, -1, |writer| {
+        SessionMessage::Revalidated { session, valid } => data_packet(packet_type::REVALIDATE, -1, |writer| {
             writer.long(*session);
             writer.bool(*valid);
         }),

@@ -2,7 +2,7 @@
 
 pub(crate) mod model;
 
-use consensus::{Instant, NodeId, Position, SessionNote, StateMachine, WallTime};
+use consensus::{Instant, NodeId, Position, SessionMessage, StateMachine, WallTime};
 use core::time::Duration;
 use znodes::{
     Acl, ClientWriteRequest, CreateMode, Event, Id, OpResponse, Permissions, Query, QueryOp, Response, Settings, Stat, Tree, Txn,
@@ -100,7 +100,7 @@ impl Leader {
         responses
     }
 
-    pub(crate) fn on_session_note(&mut self, from: NodeId, note: SessionNote) -> Option<SessionNote> {
+    pub(crate) fn on_session_note(&mut self, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
         self.tree.hear(self.now, from, note)
     }
 

@@ -74,7 +74,7 @@ impl<S: Stack> Checker<Raft<S>> {
     /// Time of the leader's last contact with a quorum, counting itself.
     fn last_quorum_contact(&self, member: usize, now: Instant) -> Instant {
         let record = &self.members[member];
-        let last_contact = self.configuration_of(member).reached(|id| {
+        let last_contact = self.configuration_of(member).quorum_value(|id| {
             let index = id.0 as usize - 1;
             if index == member { now } else { record.protocol.last_contact[index] }
         });
