@@ -156,6 +156,8 @@ struct QueuedLine(String);
 impl AuditRecord for QueuedLine {
     const LOG_NAME: &'static str = "log";
     const QUEUE_BYTES_MAX: usize = 8 << 20;
+    // One write per line: other processes may share the pipe, and only a write of up to `PIPE_BUF` bytes is atomic.
+    const BATCH_BYTES: usize = 1;
 
     fn text_bytes(&self) -> usize {
         self.0.len()
@@ -358,6 +360,21 @@ mod tests {
         });
         logged.recv_timeout(Duration::from_secs(60)).expect("logging finishes without a reader");
         assert!(BufReader::new(reader).lines().map(|line| line.unwrap().parse::<u32>().unwrap()).eq(0..2_000));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn each_queued_line_is_a_separate_write() {
+        use std::os::fd::OwnedFd;
+        use std::os::unix::net::UnixDatagram;
+
+        // A datagram socket preserves the boundaries of writes.
+        let (reader, writer) = UnixDatagram::pair().unwrap();
+        let outputs = Outputs(vec![Output::from_stream(std::fs::File::from(OwnedFd::from(writer))).unwrap()].into());
+        (0..1_000).for_each(|_| outputs.make_writer().write_all(b"line\n").unwrap());
+        for _ in 0..1_000 {
+            assert_eq!(reader.recv(&mut [0; 64]).unwrap(), 5);
+        }
     }
 
     /// Runs itself as a child process, whose log is read only after the last line is queued.

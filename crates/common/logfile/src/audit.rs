@@ -18,11 +18,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 use tracing::error;
 
-/// Size above which a batch takes no more records.
-const BATCH_BYTES: usize = 64 << 10;
 /// Timeout for writing the queued records in a flush or at shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum interval between two reports of lost records.
@@ -34,6 +33,8 @@ pub trait AuditRecord: Send + 'static {
     const LOG_NAME: &'static str = "audit log";
     /// Maximum total size of the queued records.
     const QUEUE_BYTES_MAX: usize = 64 << 20;
+    /// Size from which a batch takes no more records.
+    const BATCH_BYTES: usize = 64 << 10;
 
     /// Approximate size of the record's variable-length fields.
     fn text_bytes(&self) -> usize;
@@ -94,6 +95,7 @@ pub struct AuditCounts {
 /// Writes records in order on its own thread. Dropping the writer waits up to five seconds for the queue and a sync of the file.
 pub struct AuditWriter<R> {
     queue: Sender<Message<R>>,
+    thread_id: ThreadId,
     counters: Arc<Counters>,
 }
 
@@ -131,14 +133,16 @@ impl<R: AuditRecord> AuditWriter<R> {
             reported: 0,
             reported_at: None,
         };
-        std::thread::Builder::new().name(R::LOG_NAME.to_owned()).spawn(move || thread.run(&messages))?;
-        Ok(AuditWriter { queue, counters })
+        let handle = std::thread::Builder::new().name(R::LOG_NAME.to_owned()).spawn(move || thread.run(&messages))?;
+        Ok(AuditWriter { queue, thread_id: handle.thread().id(), counters })
     }
 
     /// Queues a record, or drops it if the queue is full. Never blocks.
     pub fn record(&self, record: R) {
         let bytes = queued_size(&record);
-        let reserve = |queued| (queued < R::QUEUE_BYTES_MAX).then_some(queued + bytes);
+        // The ordinary log's thread reports its losses through this queue, which is likely to be full then.
+        let is_loss_report = || std::thread::current().id() == self.thread_id;
+        let reserve = |queued| (queued < R::QUEUE_BYTES_MAX || is_loss_report()).then_some(queued + bytes);
         if self.counters.queued_bytes.fetch_update(Relaxed, Relaxed, reserve).is_err()
             || self.queue.send(Message::Record(record)).is_err()
         {
@@ -216,7 +220,7 @@ impl WriterThread {
                     Message::Flush(sender) => flushes.push(sender),
                     Message::Close(sender) => closing = Some(sender),
                 }
-                if batch.len() >= BATCH_BYTES {
+                if batch.len() >= R::BATCH_BYTES {
                     break;
                 }
             }
@@ -293,6 +297,16 @@ mod tests {
         (0..20_000).for_each(|number| writer.record(Numbered(number, 0)));
         drop(writer);
         assert!(std::fs::read_to_string(path).unwrap().lines().map(|line| line.parse::<u32>().unwrap()).eq(0..20_000));
+    }
+
+    #[test]
+    fn full_queue_accepts_a_record_from_its_own_thread() {
+        let mut writer = AuditWriter::start_with(Box::new(io::sink()), None).unwrap();
+        writer.counters.queued_bytes.store(Numbered::QUEUE_BYTES_MAX, Relaxed);
+        writer.record(Numbered(1, 0));
+        writer.thread_id = std::thread::current().id();
+        writer.record(Numbered(2, 0));
+        assert_eq!(writer.counts().dropped, 1);
     }
 
     #[test]
