@@ -291,6 +291,22 @@ fn memory_and_startup_benches_spawn_members() {
 }
 
 #[test]
+fn space_bench_measures_the_data_file_and_the_snapshot() {
+    let go = peer("etcd-3.5.16/etcd").map(|binary| ("go", binary));
+    for (server, binary) in [("quorate", quorate_binary())].into_iter().chain(go) {
+        let mut command = Command::new(quorate_binary());
+        command.args("bench etcd space --value-size 6000 --keys 500 --batch 50 --json".split(' '));
+        let output = command.args(["--peer", server, "--binary"]).arg(binary).output().expect("run quorate");
+        let report: Value =
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
+        assert_eq!(report["value_bytes"], 3_000_000, "{report}");
+        for size in ["data_file_bytes", "snapshot_bytes"] {
+            assert!(matches!(report[size].as_u64(), Some(3_000_000..30_000_000)), "{report}");
+        }
+    }
+}
+
+#[test]
 fn replace_bench_adds_a_member_that_serves_the_keys() {
     let output = Command::new(quorate_binary()).args(["bench", "etcd", "replace", "--keys", "2500", "--json"]).output().unwrap();
     let report: Value =

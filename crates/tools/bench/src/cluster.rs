@@ -69,6 +69,10 @@ impl LocalEtcdCluster {
         self.endpoints.clone()
     }
 
+    pub(super) fn data_dir(&self, index: usize) -> PathBuf {
+        self.work_dir.join(&self.members[index].name)
+    }
+
     /// Starts a member's process.
     pub(super) fn spawn(&mut self, index: usize) -> Result<(), String> {
         self.members[index].spawn()
@@ -76,9 +80,8 @@ impl LocalEtcdCluster {
 
     /// Deletes the data of a member that has exited, so that its next start joins the cluster as a new member.
     pub(super) fn prepare_to_join(&mut self, index: usize) -> Result<(), String> {
-        let member = &mut self.members[index];
-        member.add_argument("--initial-cluster-state=existing");
-        let dir = self.work_dir.join(&member.name);
+        self.members[index].add_argument("--initial-cluster-state=existing");
+        let dir = self.data_dir(index);
         fs::remove_dir_all(&dir).map_err(|error| format!("cannot delete {}: {error}", dir.display()))
     }
 

@@ -8,6 +8,7 @@ mod lists;
 mod replace;
 mod requests;
 mod servers;
+mod space;
 mod stalled_watcher;
 mod startup;
 mod streams;
@@ -34,6 +35,7 @@ pub(super) async fn measure(workload: &WorkloadCommand) -> Result<String, String
             WorkloadCommand::Kubernetes(options) => kubernetes::measure(options).await,
             WorkloadCommand::Idle(options) => idle::measure(options).await,
             WorkloadCommand::Memory(options) => fill::measure(options).await,
+            WorkloadCommand::Space(options) => space::measure(options).await,
             WorkloadCommand::Startup(options) => startup::measure(options).await,
             WorkloadCommand::Replace(options) => replace::measure(options).await,
         }

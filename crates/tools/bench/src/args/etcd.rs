@@ -44,6 +44,9 @@ pub enum WorkloadCommand {
     /// Measure memory usage with a large keyspace
     #[command(after_help = "Example: quorate bench etcd memory --keys 10000000")]
     Memory(FillArgs),
+    /// Measure the size of the data file and of a snapshot
+    #[command(after_help = "Example: quorate bench etcd space --value-size 6000 --keys 10000 --batch 50")]
+    Space(FillArgs),
     /// Measure startup time with a large keyspace
     #[command(after_help = "Example, with a keyspace of 1 GiB: quorate bench etcd startup --keys 3835000")]
     Startup(FillArgs),
@@ -66,7 +69,7 @@ pub struct ServerArgs {
     /// Path of a different server binary to benchmark
     #[arg(long)]
     pub(crate) binary: Option<PathBuf>,
-    /// Number of members to start [default: 3; 1 for memory and startup]
+    /// Number of members to start [default: 3; 1 for memory, space and startup]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) members: Option<u16>,
     /// Round-trip time to add between the members, in milliseconds [default: none]
