@@ -14,9 +14,6 @@ use alloc::collections::{BTreeMap, VecDeque};
 use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Role, Ticket};
 use core::time::Duration;
 
-/// Timeout for a Java winner to open its quorum port. Older Java learners try five times, a second apart; newer ones, 100 ms apart.
-const JAVA_LISTEN_TIMEOUT: Duration = Duration::from_secs(4);
-
 /// The state of a server that follows an elected leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Following {
@@ -274,8 +271,9 @@ impl Follower<'_> {
 
     /// Whether a Java winner still has time to open its quorum port. If its voters leave, it waits for them until initLimit.
     fn waits_for_java_winner(&self) -> bool {
-        // This server may have skipped the finalize wait, which the winner never does.
-        let timeout = self.ensemble.config.finalize_wait + JAVA_LISTEN_TIMEOUT;
+        // This server may have skipped the finalize wait, which the winner never does. A longer timeout would block a healthy
+        // quorum for longer than Java does, if the winner is paused or a firewall rejects its connections.
+        let timeout = self.ensemble.config.finalize_wait + self.ensemble.config.connect_timeout();
         self.ensemble.is_voter() && !self.following.leader_seems_gone && self.now.since(self.following.since) < timeout
     }
 

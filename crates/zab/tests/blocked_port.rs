@@ -117,7 +117,8 @@ fn attempts_on_java_winner(how: LinkLoss, event: impl FnOnce(&mut TestServer)) -
 #[test]
 fn only_a_running_java_winner_gets_more_time_to_listen() {
     use LinkLoss::{Lost, Refused};
-    assert_eq!(attempts_on_java_winner(Refused, |_| {}), Some(43));
+    // A Java voter makes its last attempt at the time of the seventh.
+    assert_eq!(attempts_on_java_winner(Refused, |_| {}), Some(8));
     assert_eq!(attempts_on_java_winner(Lost, |_| {}), Some(5));
     assert_eq!(attempts_on_java_winner(Refused, |server| server.zab.set_peer_is_java(id(3), false)), Some(5));
 

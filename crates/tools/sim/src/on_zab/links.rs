@@ -302,8 +302,13 @@ fn deliver<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member:
             if message.link() == LinkKind::Election {
                 rollout::deliver_peer_memberships(&mut world.members, member, peer);
             }
+            let is_java_notification = message.link() == LinkKind::Election && world.plan.config.java_server == Some(peer);
             if let Some(process) = &mut world.members[member].process {
-                process.protocol.consensus_mut().core_mut().receive_reconfig_info(reconfig_info);
+                let core = process.protocol.consensus_mut().core_mut();
+                if is_java_notification {
+                    core.set_peer_is_java(id(peer), true);
+                }
+                core.receive_reconfig_info(reconfig_info);
             }
             world.step(member, Input::Receive { from: id(peer), message });
         }
