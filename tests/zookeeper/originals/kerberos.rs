@@ -301,6 +301,20 @@ fn election_needs_no_kdc_after_the_first_tickets_have_expired() {
 }
 
 #[test]
+fn server_with_a_new_key_rejoins_before_the_tickets_for_its_old_key_expire() {
+    let Some(realm) = Realm::start(&SERVERS, "1h") else { return };
+    let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);
+    ensemble.respawn_all();
+
+    ensemble.servers[0].kill();
+    let keytab = realm.keytab(SERVERS[0]);
+    fs::remove_file(&keytab).unwrap();
+    realm.rotate_key(SERVERS[0], &keytab);
+    ensemble.respawn_all();
+    wait_for_line(&ensemble.servers[1..], "was rejected; see the peer's log");
+}
+
+#[test]
 fn ensemble_survives_ticket_expiry_and_kdc_outage() {
     let Some(mut realm) = Realm::start(&SERVERS, "3s") else { return };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);

@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 const EMPTY_KEYTAB: &str = "MEMORY:quorate-no-keys";
-/// Interval between checks of an external cache, which loses its service tickets whenever `kinit` runs.
+/// Interval between checks of an external cache, for which the keytab takes over when it expires.
 const EXTERNAL_CACHE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Gets service tickets. It tries the ticket cache first, then the keytab (Java: `Krb5LoginModule`, in the same order).
@@ -18,8 +18,15 @@ pub struct Initiator {
     keys: Option<KeytabPathAndPrincipal>,
     /// Name of the in-memory cache for tickets obtained with the keytab. Locked while the library may refill the cache.
     memory_cache: Mutex<String>,
-    /// Name of the cache that a renewal fills and then exchanges with `memory_cache`, so that no login waits for it.
-    spare_cache: Mutex<String>,
+    spare_cache: Mutex<SpareCache>,
+}
+
+/// The cache that a renewal fills and then exchanges with the one in use, so that no login waits for it.
+#[derive(Debug)]
+struct SpareCache {
+    name: String,
+    /// Number of services for which the previous renewal obtained no ticket.
+    missing_tickets: usize,
 }
 
 /// The result of [`Initiator::renew`].
@@ -68,7 +75,8 @@ impl Initiator {
     }
 
     fn new(cache: Option<ExternalTicketCache>, keys: Option<KeytabPathAndPrincipal>) -> Initiator {
-        Initiator { cache, keys, memory_cache: Mutex::new(new_memory_cache()), spare_cache: Mutex::new(new_memory_cache()) }
+        let spare_cache = Mutex::new(SpareCache { name: new_memory_cache(), missing_tickets: 0 });
+        Initiator { cache, keys, memory_cache: Mutex::new(new_memory_cache()), spare_cache }
     }
 
     /// Returns the client principal, unless it depends on the contents of the cache.
@@ -99,6 +107,8 @@ impl Initiator {
 
     /// Obtains tickets for `services` in advance, so that handshakes with them need no KDC. Blocks on the KDC.
     ///
+    /// Adds nothing to an external cache: a ticket there could not be replaced after the service's key has changed.
+    ///
     /// # Errors
     ///
     /// Fails if no ticket-granting ticket can be obtained. The previous tickets then remain in use.
@@ -106,10 +116,7 @@ impl Initiator {
         let library = Library::get()?;
         if let Some(cache) = &self.cache {
             match cache.credential(library) {
-                Ok(_) => {
-                    let errors = self.fetch_tickets(library, services, || cache.credential(library));
-                    return Ok(Renewal { interval: EXTERNAL_CACHE_INTERVAL, errors });
-                }
+                Ok(_) => return Ok(Renewal { interval: EXTERNAL_CACHE_INTERVAL, errors: Vec::new() }),
                 Err(error) if self.keys.is_none() => return Err(error),
                 Err(_) => {}
             }
@@ -117,27 +124,21 @@ impl Initiator {
 
         let keys = self.keys.as_ref().expect("every constructor sets a cache or a keytab");
         let mut spare_cache = self.spare_cache.lock().unwrap_or_else(PoisonError::into_inner);
-        library.destroy_cache(&spare_cache);
-        let (_, seconds) = credential_from_keytab(library, keys, &mut spare_cache)?;
-        let errors = self.fetch_tickets(library, services, || Ok(credential_from_keytab(library, keys, &mut spare_cache)?.0));
+        library.destroy_cache(&spare_cache.name);
+        let (_, seconds) = credential_from_keytab(library, keys, &mut spare_cache.name)?;
 
-        // A KDC that has just failed must not cost the previous tickets.
-        if errors.len() < services.len() {
+        // An abandoned handshake leaves the service's ticket in the cache.
+        let mut errors = Vec::new();
+        for service in services {
+            let acquired = credential_from_keytab(library, keys, &mut spare_cache.name);
+            errors.extend(acquired.and_then(|(credential, _)| self.initiate(library, credential, service)).err());
+        }
+
+        if spare_cache.record_renewal(errors.len(), services.len()) {
             let mut memory_cache = self.memory_cache.lock().unwrap_or_else(PoisonError::into_inner);
-            std::mem::swap(&mut *memory_cache, &mut *spare_cache);
+            std::mem::swap(&mut *memory_cache, &mut spare_cache.name);
         }
         Ok(Renewal { interval: Duration::from_secs(u64::from(seconds)) / 2, errors })
-    }
-
-    /// Starts and abandons a handshake with each service, which leaves its ticket in the credential's cache.
-    fn fetch_tickets(
-        &self,
-        library: Library,
-        services: &[String],
-        mut acquire: impl FnMut() -> Result<Credential, KerberosError>,
-    ) -> Vec<KerberosError> {
-        let fetch = |service: &String| acquire().and_then(|credential| self.initiate(library, credential, service)).err();
-        services.iter().filter_map(fetch).collect()
     }
 
     fn initiate(
@@ -154,6 +155,15 @@ impl Initiator {
         let (target, mut context) = (library.name(&service).map_err(gss_error())?, library.context());
         let (token, is_established) = context.initiate(&credential, &target, &[]).map_err(gss_error())?;
         Ok((ClientHandshake { context, credential, target, is_established }, token))
+    }
+}
+
+impl SpareCache {
+    /// Records a renewal, and returns whether its tickets replace those in use. A KDC that fails halfway must not cost valid
+    /// tickets, but a principal that stays unknown must not prevent the renewal of the others.
+    fn record_renewal(&mut self, missing_tickets: usize, services: usize) -> bool {
+        let previously_missing = std::mem::replace(&mut self.missing_tickets, missing_tickets);
+        missing_tickets < services && missing_tickets <= previously_missing
     }
 }
 
@@ -218,5 +228,17 @@ impl ClientHandshake {
         strip_layer_header(&self.context.unwrap(token).map_err(gss_error())?)?;
         // No authorization identity follows: the client acts as its own principal.
         Ok((None, self.context.wrap(&NO_SECURITY_LAYER).map_err(KerberosError::gss("failed to sign the security layer choice"))?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SpareCache;
+
+    #[test]
+    fn incomplete_renewal_replaces_the_tickets_only_if_it_repeats() {
+        let mut cache = SpareCache { name: String::new(), missing_tickets: 0 };
+        let replaced = [0, 1, 1, 2, 2, 0].map(|missing_tickets| cache.record_renewal(missing_tickets, 2));
+        assert_eq!(replaced, [true, false, true, false, false, true]);
     }
 }

@@ -83,7 +83,10 @@ impl PeerInitiator {
                 (IN_PROGRESS, Some(handshake)) => handshake.step(&packet.token).map_err(|error| auth_error(error.to_string()))?,
                 // Accept success only after the peer has authenticated itself.
                 (SUCCESS, None) => return Ok(()),
-                _ => return Err(auth_error(rejected)),
+                _ => {
+                    self.renewal.lock().unwrap_or_else(PoisonError::into_inner).on_ticket_rejected();
+                    return Err(auth_error(rejected));
+                }
             };
         }
     }

@@ -4,7 +4,7 @@
 use kerberos::{Initiator, Renewal};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tracing::warn;
 
 /// Minimum interval between scheduled renewals.
@@ -13,12 +13,16 @@ const INTERVAL_MIN: Duration = Duration::from_secs(1);
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 /// Maximum interval after a failed renewal.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// Minimum interval between renewals that rejected tickets cause.
+const REJECTION_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// Controls the renewal thread, which starts with the first peer and exits after this value is dropped.
 #[derive(Debug, Default)]
 pub(super) struct TicketRenewal {
     services: Vec<String>,
     updates: Option<Sender<Vec<String>>>,
+    /// When a rejected ticket last caused a renewal.
+    last_rejection: Option<Instant>,
 }
 
 impl TicketRenewal {
@@ -29,6 +33,16 @@ impl TicketRenewal {
         if services != self.services {
             self.services.clone_from(&services);
             let _ = self.updates.get_or_insert_with(|| spawn(initiator.clone())).send(services);
+        }
+    }
+
+    /// Renews early, because the peer's key may have changed since its ticket was issued.
+    pub(super) fn on_ticket_rejected(&mut self) {
+        if let Some(updates) = &self.updates
+            && self.last_rejection.is_none_or(|at| at.elapsed() >= REJECTION_INTERVAL_MIN)
+        {
+            self.last_rejection = Some(Instant::now());
+            let _ = updates.send(self.services.clone());
         }
     }
 }
