@@ -39,6 +39,9 @@ All keys of ZooKeeper 3.9. A trailing `.*` matches all keys with that prefix.
 - **rejected**: not supported. With a non-default value, startup fails, because ignoring the key could put data or security at risk.
 
 An unknown key logs a warning with the closest match. A rejected key only warns while its feature is disabled.
+
+Do not copy the defaults of `admin.snapshot.enabled` and `admin.restore.enabled` into zoo.cfg: an explicit `true`
+[opens the command to more clients](../zookeeper/security.md#admin-server).
 ";
 
 /// Returns the file name and content of each page.
