@@ -9,6 +9,8 @@
 //!
 //! [`Scenario`] runs them in rounds. A test with a plot of its own calls [`Cluster`] and the checkers directly. Either way, the
 //! cluster's ledger records every write of a [`Writer`].
+//!
+//! [`Nodes`] and [`Registers`] are the cluster and the workload of `raft-node`'s key-value example.
 
 pub mod checkers;
 mod client;
@@ -25,9 +27,10 @@ mod scenario;
 pub mod workload;
 
 pub use client::Client;
-pub use cluster::{ArchiveKind, Cluster, Disk, FileSystem, Network, Product, SAMPLE_TIMEOUTS, Spec};
+pub use cluster::{ArchiveKind, Cluster, Disk, FileSystem, Network, NodeDisk, Nodes, Product, SAMPLE_TIMEOUTS, Spec};
 pub use fault::{Cut, Fault, Injected};
 pub use scenario::{Round, Scenario, Surge, Target};
+pub use workload::registers::Registers;
 pub use workload::writers::{Keys, Load, Route, Writer, Writers, Writes};
 
 /// Defines the tests `NAME::etcd` and `NAME::zookeeper` for each function `NAME(Product)`.

@@ -11,5 +11,6 @@ pub mod elections;
 pub mod faults;
 pub mod full_disks;
 pub mod incidents;
+pub mod node;
 pub mod other_builds;
 pub mod sites;

@@ -1,11 +1,14 @@
 //! A blocking client for either product. After a failure or a timeout, it reconnects to its next address.
 
 mod etcd;
+mod line;
 mod zookeeper;
 
 use super::{Cluster, Product};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+pub use line::LineClient;
 
 pub const ROOT_PASSWORD: &str = "secret";
 

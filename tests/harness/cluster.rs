@@ -4,6 +4,7 @@ mod archive;
 mod certificates;
 mod cgroup;
 mod members;
+mod nodes;
 mod shim;
 mod spec;
 mod volume;
@@ -27,7 +28,7 @@ use std::time::Duration;
 use volume::Volume;
 
 pub use archive::ArchiveKind;
-
+pub use nodes::{NodeDisk, Nodes};
 pub use spec::{Disk, Network, Product, SAMPLE_TIMEOUTS, Spec};
 pub use volume::FileSystem;
 

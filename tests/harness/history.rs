@@ -1,5 +1,7 @@
 //! The record of one round's clients, and the checks of the guarantees. Times are microseconds of one monotonic clock.
 
+pub mod register;
+
 use super::report::{Outcome, Report};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,6 +3,7 @@
 mod balancer;
 mod etcdctl;
 mod recipes;
+pub mod registers;
 pub mod writers;
 
 use super::history::History;

@@ -376,7 +376,7 @@ pub fn http_get(url: &str, path: &str) -> Option<String> {
     Some(response)
 }
 
-fn tail(path: &Path, bytes: usize) -> String {
+pub fn tail(path: &Path, bytes: usize) -> String {
     let text = fs::read(path).unwrap_or_default();
     String::from_utf8_lossy(&text[text.len().saturating_sub(bytes)..]).into_owned()
 }

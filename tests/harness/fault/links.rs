@@ -25,12 +25,13 @@ pub enum Cut {
 }
 
 impl Cut {
-    /// The senders and receivers.
-    fn links(self, cluster: &Cluster, member: usize) -> Vec<(usize, usize)> {
-        let others = match self {
-            Cut::OneLink => vec![(member + 1) % cluster.all().len()],
-            Cut::Isolation => [cluster.all_but(&[member]), vec![CLIENTS]].concat(),
-            _ => cluster.all_but(&[member]),
+    /// The senders and receivers, in a cluster of `size` members.
+    pub fn links(self, size: usize, member: usize) -> Vec<(usize, usize)> {
+        let peers = (0..size).filter(|&peer| peer != member);
+        let others: Vec<usize> = match self {
+            Cut::OneLink => vec![(member + 1) % size],
+            Cut::Isolation => peers.chain([CLIENTS]).collect(),
+            _ => peers.collect(),
         };
         let outbound = others.iter().filter(|_| self != Cut::InboundLoss).map(|&other| (member, other));
         let inbound = others.iter().filter(|_| self != Cut::OutboundLoss).map(|&other| (other, member));
@@ -39,7 +40,7 @@ impl Cut {
 }
 
 pub fn set_flow(cluster: &Cluster, member: usize, cut: Cut, flow: Flow) -> Repair {
-    set_links(cluster, cut.links(cluster, member), flow)
+    set_links(cluster, cut.links(cluster.all().len(), member), flow)
 }
 
 pub fn delay(cluster: &Cluster, member: usize, delay: Duration) -> Repair {
@@ -57,7 +58,7 @@ pub fn drop_packets(cluster: &Cluster, member: usize, cut: Cut) -> Repair {
         let link = format!("ip link set {}", network::link(member));
         return change(None, &format!("{link} nomaster"), &format!("{link} master bridge0"));
     }
-    filter("forward", cut.links(cluster, member).into_iter().map(|(from, to)| between(from, to)))
+    filter("forward", cut.links(cluster.all().len(), member).into_iter().map(|(from, to)| between(from, to)))
 }
 
 pub fn lose_packets(member: usize, receivers: &[usize], percent: u8) -> Repair {
