@@ -9,12 +9,14 @@ pub mod cuts;
 pub mod descriptors;
 pub mod disk_thread;
 pub mod host_probe;
+#[cfg(feature = "http")]
 pub mod http_client;
 pub mod integrity;
 pub mod journal_queue;
 pub mod management;
 pub mod memory_limit;
 pub mod own_pod;
+#[cfg(feature = "http")]
 pub mod page;
 pub mod panic_watch;
 pub mod peer_socket;
@@ -27,9 +29,11 @@ pub mod second_loop;
 pub mod shutdown;
 pub mod space;
 pub mod srv;
+#[cfg(feature = "http")]
 pub mod status_client;
 pub mod task;
 pub mod threads;
 pub mod timer;
+#[cfg(feature = "http")]
 pub mod web;
 pub mod withdrawal;
