@@ -137,6 +137,8 @@ pub enum Event {
 
     /// A peer's address refuses connections.
     PeerDown { peer: String },
+    /// `raft-node`: the handshake with a member, or with a process at an IP address, failed.
+    HandshakeFailed { peer: String, error: String },
     /// A peer's process accepts connections, but TLS with it fails.
     TlsFailed { peer: String, error: String },
     /// After [`Event::TlsFailed`], TLS succeeded, or the peer stopped accepting connections.

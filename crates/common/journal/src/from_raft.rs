@@ -4,6 +4,16 @@ use crate::{Event, Reason, millis};
 use consensus::NodeId;
 use raft::{CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, VoteRejection};
 
+/// Whether the leadership history is reconstructed from this decision, so that it must never be throttled.
+pub fn affects_leadership(decision: &Decision) -> bool {
+    let is_transfer_campaign = matches!(decision, Decision::Stood { why: CampaignReason::Transfer { .. }, .. });
+    let changes_leader = matches!(
+        decision,
+        Decision::Won { .. } | Decision::SteppedDown { .. } | Decision::HandsOver { .. } | Decision::Transfers { .. }
+    );
+    changes_leader || is_transfer_campaign
+}
+
 impl From<&Decision> for Event {
     fn from(decision: &Decision) -> Event {
         match *decision {

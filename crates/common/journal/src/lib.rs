@@ -25,6 +25,7 @@ mod status;
 
 pub use event::{Event, ProbeResult, millis};
 pub use file::{Journal, JournalLine};
+pub use from_raft::affects_leadership;
 pub use legacy::legacy_started_as_only_voter;
 pub use reason::Reason;
 pub use record::{Record, Source, encode, parse};

@@ -6,8 +6,8 @@ use crate::disk::DataCommand;
 use crate::peer::Transport;
 use crate::shared::status::SharedStatus;
 use consensus::NodeId;
-use journal::{Event, Source, StatusEvent, millis};
-use raft::{CampaignReason, Decision};
+use journal::{Event, Source, StatusEvent, affects_leadership, millis};
+use raft::Decision;
 use runtime::clock::wall;
 use runtime::journal_queue::{JournalEntry, JournalLimiter};
 use std::sync::Arc;
@@ -111,14 +111,4 @@ impl DecisionLogger {
             let _ = self.data.send(DataCommand::Journal(record));
         }
     }
-}
-
-/// These decisions are never throttled, because the leadership history is reconstructed from them.
-fn affects_leadership(decision: &Decision) -> bool {
-    let is_transfer_campaign = matches!(decision, Decision::Stood { why: CampaignReason::Transfer { .. }, .. });
-    let changes_leader = matches!(
-        decision,
-        Decision::Won { .. } | Decision::SteppedDown { .. } | Decision::HandsOver { .. } | Decision::Transfers { .. }
-    );
-    changes_leader || is_transfer_campaign
 }
