@@ -66,6 +66,7 @@ fn may_depend(from: &str, to: &str) -> bool {
     match from {
         "raft" | "zab" => to == "consensus",
         "common" => ["consensus", "raft", "zab", "common"].contains(&to),
+        "raft-node" => ["consensus", "raft", "common", "raft-node"].contains(&to),
         "etcd" => ["consensus", "raft", "common", "etcd"].contains(&to),
         "zookeeper" => ["consensus", "zab", "common", "zookeeper"].contains(&to),
         "operations" => ["consensus", "raft", "zab", "common", "etcd", "zookeeper", "operations"].contains(&to),
@@ -97,6 +98,7 @@ mod tests {
         assert!(!allows("common/runtime", "etcd/wire"));
         assert!(!allows("zookeeper/server", "etcd/server") && !allows("etcd/server", "zab"));
         assert!(!allows("etcd/client", "tools/dev") && !allows("raft", "common/storage"));
+        assert!(allows("raft-node", "common/replica") && !allows("raft-node", "etcd/wire"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The check that both ends of a connection make.
 
 use crate::{Claim, History, PodName};
-use consensus::{DirIdMismatch, NodeId};
+use consensus::{DirIdMismatch, DirIds, NodeId};
 use core::fmt;
 
 /// What a process knows about itself.
@@ -58,6 +58,22 @@ impl Identity {
         } else {
             Ok(())
         }
+    }
+
+    /// The directory ids of `peer` that this member must compare and store. `is_founder` selects the initial members.
+    ///
+    /// A later member may have lost its disk between its contacts with two others. Their disagreement must not separate those two.
+    pub fn relevant_dir_ids(&self, peer: &Identity, is_founder: impl Fn(NodeId) -> bool) -> DirIds {
+        let is_relevant = |id| is_founder(id) || id == self.member || id == peer.member || self.history.dir_ids.get(id).is_none();
+        peer.history.dir_ids.clone().filtered(is_relevant)
+    }
+
+    /// Whether `peer` knows an earlier directory of this member, and no other member has accepted the current one.
+    pub fn has_lost_data(&self, peer: &Identity) -> bool {
+        let own = &self.history.dir_ids;
+        let differs = peer.history.dir_ids.get(self.member).is_some_and(|known| Some(known) != own.get(self.member));
+        let is_peer = self.history.cluster == peer.history.cluster && peer.member != self.member;
+        is_peer && differs && own.iter().all(|(id, _)| id == self.member)
     }
 
     /// Whether `peer`, which reports that it has removed this member, was recovered from the same history. A recovery replaces the

@@ -20,6 +20,7 @@
 //! - `timers` handles timer-generated commands, such as expirations.
 //! - `snapshot` triggers snapshots, and `stall` detects a stalled replica.
 //! - `batching` groups proposals into replication rounds, and `overload` implements admission control.
+//! - `roster` is the membership of a state machine that has none of its own, and `catch_up` decides when a learner may vote.
 //! - `priority` moves leadership to the preferred member.
 //! - `space` classifies the free disk space, and `availability` decides when a member must look down to clients.
 
@@ -32,6 +33,7 @@ mod apply;
 mod availability;
 mod batching;
 mod call;
+mod catch_up;
 mod change;
 mod codec;
 mod event;
@@ -47,6 +49,7 @@ mod read;
 mod request;
 mod respond;
 mod resubmit;
+mod roster;
 mod shutdown;
 mod snapshot;
 mod space;
@@ -57,6 +60,7 @@ mod transfer;
 pub use apply::ApplyObserver;
 pub use availability::{Availability, Impairment, PeerAbility, SUSPECT_SYNC_AGE};
 pub use call::{CallGuard, CallHandle};
+pub use catch_up::CatchUp;
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Effect, Event, Rejection, RequestResult, RequestToken};
 pub use event_loop::{InputBatch, ProtocolLoop};
@@ -66,6 +70,7 @@ pub use priority::{LeaderPriority, PriorityAnnouncement, PriorityTransfer, Prior
 pub use protocol::ProtocolRunner;
 pub use protocol_effect::{ProtocolEffect, ProtocolEffects};
 pub use protocol_io::{Diagnostic, NetworkOp, Notice, ProtocolIo, StorageOp};
+pub use roster::{Roster, RosterChange, RosterError};
 pub use shutdown::{Shutdown, ShutdownPlan, ShutdownStep, ShutdownView};
 pub use space::{SpaceLevel, SpaceLimits};
 

@@ -2,6 +2,7 @@
 
 mod abandoned;
 mod batching;
+mod catch_up;
 mod early_apply;
 mod harness;
 mod overload;

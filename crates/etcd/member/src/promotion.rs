@@ -1,7 +1,6 @@
 //! Decides when a new member has caught up enough to vote (Raft thesis §4.2.1).
 //!
-//! Replication to the member is split into rounds. A round ends when the member has all entries that the leader had at its start.
-//! If that took less than an election timeout, the member's vote will not delay commits for longer.
+//! [`CatchUp`] measures the rounds of replication to the member.
 //!
 //! The thesis aborts the change after ten rounds. Here the addition has already been acknowledged to the operator, so rounds
 //! continue and the promotion is reported as overdue.
@@ -9,9 +8,8 @@
 use consensus::{Instant, NodeId};
 use core::time::Duration;
 use keyspace::Member;
+use replica::CatchUp;
 
-/// Time, in election timeouts, after which a promotion is overdue.
-const OVERDUE_TIMEOUTS: u32 = 10;
 /// Percentage of the leader's log that a learner needs to count as in sync (etcd's readyPercentThreshold).
 const READY_PERCENT: u64 = 90;
 
@@ -94,87 +92,5 @@ impl AutoPromotion {
             catch_up.interrupt();
         }
         Some(PendingPromotion { member, is_overdue: catch_up.is_overdue(now), action })
-    }
-}
-
-/// Catch-up progress of one member.
-#[derive(Debug)]
-struct CatchUp {
-    election_timeout: Duration,
-    since: Instant,
-    round: Option<Round>,
-}
-
-#[derive(Debug)]
-struct Round {
-    target: u64,
-    deadline: Instant,
-    /// The round was still incomplete at or after its deadline. Infrequent samples alone do not make it slow.
-    is_slow: bool,
-}
-
-impl CatchUp {
-    /// Starts tracking a member that awaits promotion.
-    fn new(now: Instant, election_timeout: Duration) -> CatchUp {
-        CatchUp { election_timeout, since: now, round: None }
-    }
-
-    /// Takes a sample at the leader, whose log ends at `last`. Returns whether to promote the member.
-    fn on_progress(&mut self, now: Instant, matched: u64, last: u64) -> bool {
-        if let Some(round) = self.round.as_mut().filter(|round| matched < round.target) {
-            round.is_slow |= now >= round.deadline;
-            return false;
-        }
-        let next = Round { target: last, deadline: now + self.election_timeout, is_slow: false };
-        self.round.replace(next).is_some_and(|ended| !ended.is_slow)
-    }
-
-    /// Abandons the current round because the member disconnected or leadership changed.
-    fn interrupt(&mut self) {
-        self.round = None;
-    }
-
-    /// Whether the operator should be warned.
-    fn is_overdue(&self, now: Instant) -> bool {
-        now.since(self.since) >= self.election_timeout * OVERDUE_TIMEOUTS
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const TIMEOUT: Duration = Duration::from_secs(1);
-
-    fn at(ms: u64) -> Instant {
-        Instant::ZERO + Duration::from_millis(ms)
-    }
-
-    /// The leader starts with 100,000 entries and appends one per millisecond.
-    fn promoted_at(matched: impl Fn(u64) -> u64) -> Option<u64> {
-        let mut catch_up = CatchUp::new(at(0), TIMEOUT);
-        (0..200_000).step_by(200).find(|&ms| catch_up.on_progress(at(ms), matched(ms).min(100_000 + ms), 100_000 + ms))
-    }
-
-    #[test]
-    fn promotion_requires_lag_within_election_timeout() {
-        for lag in (0..3000).step_by(50) {
-            assert_eq!(promoted_at(|ms| 100_000 + ms - lag).is_some(), lag <= 1000, "{lag} ms");
-        }
-    }
-
-    #[test]
-    fn rounds_shrink_while_a_backlog_is_replicated() {
-        let promoted = promoted_at(|ms| 3 * ms).expect("replication outpaces the writes");
-        assert!((49_000..51_000).contains(&promoted), "{promoted}");
-    }
-
-    #[test]
-    fn interrupted_round_is_discarded_and_promotion_becomes_overdue() {
-        let mut catch_up = CatchUp::new(at(0), TIMEOUT);
-        assert!(!catch_up.on_progress(at(0), 0, 5));
-        catch_up.interrupt();
-        assert!(!catch_up.on_progress(at(9000), 5, 9000));
-        assert!(!catch_up.is_overdue(at(9999)) && catch_up.is_overdue(at(10_000)));
     }
 }

@@ -1,0 +1,109 @@
+//! A replicated membership with addresses, and the rules for changing it.
+//!
+//! A member starts as a learner, so an addition never changes a quorum. A removed id is never used again, because its earlier
+//! votes and acknowledgements would count for the new member. Every change is idempotent.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use consensus::{Configuration, NodeId, Position};
+use core::fmt;
+use serde::{Deserialize, Serialize};
+
+/// The members of a cluster. The field names are a stored format.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Roster {
+    /// The index of the last change, which is committed. 0 for the initial members.
+    pub index: u64,
+    /// The term of the last change.
+    pub term: u64,
+    /// The address of each voter and learner.
+    pub addresses: BTreeMap<u64, String>,
+    pub voters: BTreeSet<u64>,
+    pub removed: BTreeSet<u64>,
+}
+
+/// A change of one member. The names are a stored format.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RosterChange {
+    AddLearner { id: u64, address: String },
+    Promote { id: u64 },
+    Remove { id: u64 },
+}
+
+/// Why a change is invalid. Each variant names a member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RosterError {
+    Unknown(u64),
+    Removed(u64),
+    IdInUse(u64),
+    AddressInUse(u64),
+    LastVoter(u64),
+}
+
+impl Roster {
+    /// The initial members, which all vote.
+    pub fn new(addresses: BTreeMap<u64, String>) -> Roster {
+        Roster { index: 0, term: 0, voters: addresses.keys().copied().collect(), addresses, removed: BTreeSet::new() }
+    }
+
+    /// Applies a committed change, unless it was checked against another roster than this one. Returns whether it did.
+    pub fn apply(&mut self, position: Position, checked_index: u64, change: &RosterChange) -> bool {
+        let Some(next) = self.after(change).ok().filter(|_| checked_index == self.index) else { return false };
+        *self = Roster { index: position.index, term: position.epoch, ..next };
+        true
+    }
+
+    /// The members after `change`. They equal `self` if the change has been made already.
+    pub fn after(&self, change: &RosterChange) -> Result<Roster, RosterError> {
+        let mut next = self.clone();
+        match *change {
+            RosterChange::AddLearner { id, .. } | RosterChange::Promote { id } if self.removed.contains(&id) => {
+                return Err(RosterError::Removed(id));
+            }
+            RosterChange::AddLearner { id, ref address } => {
+                if let Some((&owner, _)) = self.addresses.iter().find(|&(&owner, used)| owner != id && used == address) {
+                    return Err(RosterError::AddressInUse(owner));
+                }
+                if next.addresses.insert(id, address.clone()).is_some_and(|previous| previous != *address) {
+                    return Err(RosterError::IdInUse(id));
+                }
+            }
+            RosterChange::Remove { id } if self.removed.contains(&id) => {}
+            RosterChange::Promote { id } | RosterChange::Remove { id } if !self.addresses.contains_key(&id) => {
+                return Err(RosterError::Unknown(id));
+            }
+            RosterChange::Promote { id } => {
+                next.voters.insert(id);
+            }
+            RosterChange::Remove { id } => {
+                next.addresses.remove(&id);
+                next.voters.remove(&id);
+                next.removed.insert(id);
+                if next.voters.is_empty() {
+                    return Err(RosterError::LastVoter(id));
+                }
+            }
+        }
+        Ok(next)
+    }
+
+    pub fn configuration(&self) -> Configuration {
+        let learners = self.addresses.keys().filter(|id| !self.voters.contains(id)).copied().map(NodeId).collect();
+        Configuration { learners, ..Configuration::of(self.voters.iter().copied().map(NodeId)) }
+    }
+}
+
+impl fmt::Display for RosterError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RosterError::Unknown(id) => write!(f, "the cluster has no member {id}"),
+            RosterError::Removed(id) => write!(f, "member {id} was removed; use a new id"),
+            RosterError::IdInUse(id) => write!(f, "member {id} exists with another address; use a new id"),
+            RosterError::AddressInUse(id) => write!(f, "member {id} has this address; remove it first, or use another address"),
+            RosterError::LastVoter(id) => write!(f, "member {id} is the last voter; promote another member first"),
+        }
+    }
+}
+
+impl core::error::Error for RosterError {}

@@ -1,0 +1,20 @@
+//! The data directory.
+//!
+//! ```text
+//!   raft-node          the format version, the member's identity and its peers' addresses
+//!   log/               the WAL, with its summary file beside it
+//!   snapshot           the latest snapshot, replaced atomically
+//!   journal            events for `quorate why`
+//!   quorate.reserve/   space that is held back for a full disk
+//!   lock               locked while the member runs
+//! ```
+
+mod directory;
+mod metadata;
+mod snapshot;
+mod threads;
+
+pub(crate) use directory::{Directory, RECEIVED_SNAPSHOT};
+pub(crate) use metadata::Metadata;
+pub(crate) use snapshot::{CHUNK_BYTES_MAX, SnapshotFile, SnapshotHeader, SnapshotWriter};
+pub(crate) use threads::{CapturedSnapshot, DiskEvent, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotCommand};

@@ -1,0 +1,155 @@
+//! Creates, recovers and replaces the files of a locked data directory.
+
+use super::{Metadata, SnapshotFile};
+use crate::NodeError;
+use consensus::{HardState, NodeId, Persist, Position, Ticket};
+use runtime::space::SpaceMonitor;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use storage::{Disk, DiskError, DiskOperation, Identity, Lock, Log, LogOptions, disk_error, list_dir, replace_file};
+
+const LOCK: &str = "lock";
+const METADATA: &str = "raft-node";
+const METADATA_TEMP: &str = "raft-node.tmp";
+/// Exists until the WAL is created, which distinguishes an interrupted first start from lost metadata.
+const METADATA_INITIAL: &str = "raft-node.new";
+const SNAPSHOT: &str = "snapshot";
+pub(super) const SAVED_SNAPSHOT: &str = "snapshot.new";
+pub(crate) const RECEIVED_SNAPSHOT: &str = "snapshot.received";
+
+pub(crate) struct Directory {
+    pub(crate) disk: Disk,
+    pub(crate) space: SpaceMonitor,
+    snapshot: Mutex<Option<SnapshotFile>>,
+    _lock: Lock,
+}
+
+impl Directory {
+    /// Locks the directory. Returns no metadata if the member is new.
+    pub(crate) fn open(path: &Path) -> Result<(Directory, Option<Metadata>), NodeError> {
+        let space = SpaceMonitor::new(path, None);
+        let disk = space.protect_data(Disk::test_override().unwrap_or(Disk::private)(path));
+        disk.create_dir("").map_err(disk_error(&disk, DiskOperation::Create, "")).map_err(NodeError::disk)?;
+        let lock = disk.lock(LOCK).map_err(|error| match error.kind() {
+            ErrorKind::WouldBlock => NodeError::AlreadyRunning(format!("another process uses {}", path.display())),
+            _ => NodeError::disk(disk_error(&disk, DiskOperation::Open, LOCK)(error)),
+        })?;
+        let directory = Directory { disk, space, snapshot: Mutex::default(), _lock: lock };
+
+        let names = list_dir(&directory.disk, "").map_err(NodeError::disk)?.unwrap_or_default();
+        let exists = |name: &str| names.iter().any(|existing| existing == name);
+        if !exists(METADATA) {
+            let used = ["log", storage::LOG_SUMMARY, SNAPSHOT].into_iter().find(|name| exists(name) && !exists(METADATA_INITIAL));
+            return match used {
+                Some(name) => Err(NodeError::Corrupt(format!("{} contains {name}, but no file {METADATA}", path.display()))),
+                None => Ok((directory, None)),
+            };
+        }
+
+        let metadata = directory.read_metadata()?;
+        if exists(SNAPSHOT) {
+            *directory.lock_snapshot() = Some(SnapshotFile::open(&directory.disk, SNAPSHOT, metadata.cluster())?);
+        }
+        Ok((directory, Some(metadata)))
+    }
+
+    pub(crate) fn create_log(&self, metadata: &Metadata) -> Result<Log, DiskError> {
+        replace_file(&self.disk, METADATA_TEMP, METADATA_INITIAL, metadata.encode().as_bytes())?;
+        storage::remove_segments(&self.disk)?;
+        let log = Log::create(&self.disk, LogOptions::default(), identity(metadata), Position::ZERO, HardState::default())?;
+        self.rename(METADATA_INITIAL, METADATA)?;
+        Ok(log)
+    }
+
+    pub(crate) fn recover_log(&self, metadata: &Metadata) -> Result<Log, NodeError> {
+        let mut log = Log::open(&self.disk, LogOptions::default(), identity(metadata)).map_err(NodeError::recovery)?;
+        if self.snapshot_position().index < log.base().index {
+            let path = self.disk.describe(SNAPSHOT);
+            return Err(NodeError::Corrupt(format!(
+                "{path} is missing or too old: the WAL starts after entry {}",
+                log.base().index
+            )));
+        }
+        self.finish_interrupted_work(&mut log, metadata).map_err(NodeError::disk)?;
+        Ok(log)
+    }
+
+    pub(crate) fn store_metadata(&self, metadata: &Metadata) -> Result<(), DiskError> {
+        replace_file(&self.disk, METADATA_TEMP, METADATA, metadata.encode().as_bytes())
+    }
+
+    /// May wait for the disk.
+    pub(crate) fn snapshot(&self) -> Option<SnapshotFile> {
+        self.lock_snapshot().clone()
+    }
+
+    pub(crate) fn snapshot_position(&self) -> Position {
+        self.lock_snapshot().as_ref().map_or(Position::ZERO, |file| file.header.position())
+    }
+
+    /// Makes the synced file `name` the current snapshot, unless a newer one was installed in the meantime.
+    pub(super) fn publish(&self, name: &str, file: &SnapshotFile) -> Result<(), DiskError> {
+        let mut current = self.lock_snapshot();
+        if current.as_ref().is_some_and(|current| current.header.index >= file.header.index) {
+            return self.remove(name);
+        }
+        self.rename(name, SNAPSHOT)?;
+
+        // Closing the replaced file frees its blocks, which must not delay the WAL's thread.
+        let _replaced = current.replace(file.renamed(self.disk.describe(SNAPSHOT)));
+        drop(current);
+        Ok(())
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Result<(), DiskError> {
+        match self.disk.remove(name) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            result => result.map_err(disk_error(&self.disk, DiskOperation::Remove, name)),
+        }
+    }
+
+    fn finish_interrupted_work(&self, log: &mut Log, metadata: &Metadata) -> Result<(), DiskError> {
+        self.remove(SAVED_SNAPSHOT)?;
+        self.remove(RECEIVED_SNAPSHOT)?;
+        // The last process may have renamed a file without making that durable.
+        self.sync()?;
+        if !log.contains(self.snapshot_position()) {
+            log.reset_to(self.snapshot_position())?;
+        }
+
+        // The WAL's commit index may predate a removal, and an election would then need the vote of the removed member.
+        let change = Position::new(metadata.roster.term, metadata.roster.index);
+        if log.contains(change) && log.hard_state().committed < change.index {
+            let hard_state = HardState { committed: change.index, ..log.hard_state() };
+            log.write(&[Persist { ticket: Ticket::default(), promise: Some(hard_state), append: None }])?;
+        }
+        log.sync()
+    }
+
+    fn read_metadata(&self) -> Result<Metadata, NodeError> {
+        let bytes = self.disk.open(METADATA).and_then(|file| {
+            let mut bytes = vec![0; file.len()?.min(16 << 20) as usize];
+            file.read_at(0, &mut bytes).map(|_| bytes)
+        });
+        let bytes = bytes.map_err(disk_error(&self.disk, DiskOperation::Read, METADATA)).map_err(NodeError::disk)?;
+        Metadata::decode(&bytes, &self.disk.describe(METADATA))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> Result<(), DiskError> {
+        self.disk.rename(from, to).map_err(disk_error(&self.disk, DiskOperation::Rename, from))?;
+        self.sync()
+    }
+
+    fn sync(&self) -> Result<(), DiskError> {
+        self.disk.sync_dir("").map_err(disk_error(&self.disk, DiskOperation::Sync, ""))
+    }
+
+    fn lock_snapshot(&self) -> MutexGuard<'_, Option<SnapshotFile>> {
+        self.snapshot.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn identity(metadata: &Metadata) -> Identity {
+    Identity::of(metadata.cluster(), NodeId(metadata.id))
+}

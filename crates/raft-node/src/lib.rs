@@ -1,0 +1,66 @@
+//! A complete Raft member for your own state machine.
+//!
+//! Implement [`StateMachine`], and start a [`Node`] in each process. `docs/raft-node.md` is the manual.
+//!
+//! ```no_run
+//! # async fn elect() -> Result<(), raft_node::NodeError> {
+//! use raft_node::{Node, Options, parse_peers};
+//!
+//! let peers = parse_peers("1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003")?;
+//! let node = Node::start(Options::new(1, "data/1", peers), ()).await?;
+//! let mut watch = node.leadership();
+//! while let Some(leadership) = watch.next().await {
+//!     println!("fencing token: {:?}", leadership.token);
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! A member runs on its own threads, so its futures work on any executor. [`tokio`] is re-exported for programs that have none.
+//!
+//! # Source layout
+//!
+//! The crate only performs I/O. The rules are in `raft`, `replica` and `identity`, which Quorate's servers run too.
+//!
+//! ```text
+//!   node ──▶ calls ──▶ replica_loop ◀──▶ protocol_loop ◀──▶ peer: links, handshakes, snapshot transfers
+//!     └─▶ admin ─┘       machine              └──▶ disk: WAL, snapshots, metadata
+//! ```
+//!
+//! `startup` opens or creates the data directory, and `supervisor` starts and stops the threads.
+
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod admin;
+mod calls;
+mod codec;
+mod disk;
+mod error;
+mod frame;
+mod links;
+mod machine;
+mod node;
+mod options;
+mod peer;
+mod protocol_loop;
+mod recorder;
+mod replica_loop;
+mod shared;
+mod startup;
+mod state_machine;
+mod status;
+mod supervisor;
+
+pub use error::{Cause, Error, NodeError};
+pub use node::Node;
+#[cfg(feature = "tls")]
+pub use options::Tls;
+pub use options::{Options, parse_peers};
+pub use state_machine::{Snapshot, StateMachine};
+pub use status::{Leadership, LeadershipWatch, Member, Status};
+/// Tokio 1, with the features `rt`, `macros`, `net`, `io-util`, `signal`, `sync` and `time`.
+pub use tokio;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/raft-node.md")]
+struct Manual;

@@ -1,0 +1,92 @@
+//! The state and the send buffer of the connection to each peer.
+
+use consensus::NodeId;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
+
+/// Maximum size of a send buffer. It exceeds all admitted writes plus the appends in flight, so only a peer that has stopped
+/// reading loses messages.
+const BUFFER_BYTES_MAX: usize = 96 << 20;
+
+#[derive(Default)]
+pub(crate) struct Links(Mutex<BTreeMap<NodeId, Link>>);
+
+#[derive(Default)]
+struct Link {
+    session: Option<Arc<Session>>,
+    /// Why there is no session.
+    error: Option<String>,
+    /// The socket address that the peer's name last led to.
+    address: Option<SocketAddr>,
+}
+
+/// One connection. Its unsent messages end with it.
+#[derive(Default)]
+pub(crate) struct Session {
+    pub(crate) process: u64,
+    pub(crate) received_bytes: Arc<AtomicU64>,
+    pub(crate) has_output: Notify,
+    output: Mutex<Vec<u8>>,
+}
+
+impl Links {
+    pub(crate) fn open(&self, peer: NodeId, process: u64, received_bytes: Arc<AtomicU64>) -> Arc<Session> {
+        let session = Arc::new(Session { process, received_bytes, ..Session::default() });
+        lock(&self.0).entry(peer).or_default().session = Some(session.clone());
+        session
+    }
+
+    /// Returns whether the error differs from the previous one.
+    pub(crate) fn close(&self, peer: NodeId, error: &str) -> bool {
+        let mut links = lock(&self.0);
+        let link = links.entry(peer).or_default();
+        link.session = None;
+        link.error.replace(error.to_owned()).as_deref() != Some(error)
+    }
+
+    pub(crate) fn clear(&self) {
+        lock(&self.0).clear();
+    }
+
+    pub(crate) fn session(&self, peer: NodeId) -> Option<Arc<Session>> {
+        lock(&self.0).get(&peer)?.session.clone()
+    }
+
+    /// The connected process, or the reason why there is none.
+    pub(crate) fn process(&self, peer: NodeId) -> Result<u64, String> {
+        match lock(&self.0).get(&peer) {
+            Some(Link { session: Some(session), .. }) => Ok(session.process),
+            Some(Link { error: Some(error), .. }) => Err(error.clone()),
+            _ => Err("not connected".to_owned()),
+        }
+    }
+
+    pub(crate) fn address(&self, peer: NodeId) -> Option<SocketAddr> {
+        lock(&self.0).get(&peer)?.address
+    }
+
+    pub(crate) fn set_address(&self, peer: NodeId, address: SocketAddr) {
+        lock(&self.0).entry(peer).or_default().address = Some(address);
+    }
+}
+
+impl Session {
+    pub(crate) fn send(&self, encode: impl FnOnce(&mut Vec<u8>)) {
+        let mut output = lock(&self.output);
+        if output.len() < BUFFER_BYTES_MAX {
+            encode(&mut output);
+            self.has_output.notify_one();
+        }
+    }
+
+    pub(crate) fn swap_output(&self, empty: &mut Vec<u8>) {
+        std::mem::swap(&mut *lock(&self.output), empty);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,143 @@
+//! The handle of a running member.
+
+use crate::admin::Admin;
+use crate::calls::Calls;
+use crate::shared::Shared;
+use crate::supervisor::{self, Running};
+use crate::{Cause, Error, LeadershipWatch, Member, NodeError, Options, StateMachine, Status};
+use consensus::NodeId;
+use replica::RosterChange;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::task::JoinSet;
+
+/// A running member. Every method works at any member, leader or not.
+///
+/// Clones share the member. Dropping the last one stops it in the background; [`Node::stop`] also waits. Dropping the future of a
+/// call is safe, and leaves its outcome unknown.
+pub struct Node<S: StateMachine>(Arc<Running<S>>);
+
+impl<S: StateMachine> Node<S> {
+    /// Starts a member, without waiting for an election. `machine` is the state before the first command. It must be the same on
+    /// every member and at every start.
+    pub async fn start(options: Options, machine: S) -> Result<Node<S>, NodeError> {
+        options.validate().map_err(NodeError::InvalidOptions)?;
+        Ok(Node(Arc::new(supervisor::start(options, machine).await?)))
+    }
+
+    /// Replicates a command, and returns the result of [`StateMachine::apply`] once a majority has synced it to disk.
+    ///
+    /// A command that an election loses is submitted again, and is never applied twice. Under overload, the call waits.
+    pub async fn write(&self, command: impl AsRef<[u8]>) -> Result<S::Response, Error> {
+        let bytes = command.as_ref().len();
+        let bytes_max = self.shared().options.command_bytes_max;
+        if bytes > bytes_max {
+            return Err(Error::NotApplied(Cause::TooLarge { bytes, bytes_max }));
+        }
+        self.calls().write(command).await
+    }
+
+    /// Runs [`StateMachine::query`] on a state that includes every write that completed before this call, at any member.
+    pub async fn read(&self, query: S::Query) -> Result<S::Response, Error> {
+        self.calls().read(|machine| machine.state().query(query)).await
+    }
+
+    /// Adds a member that does not vote yet. Then start it with [`Options::join`]. Repeating this call does no harm.
+    pub async fn add_learner(&self, id: u64, address: impl Into<String>) -> Result<(), Error> {
+        let address = address.into();
+        crate::options::validate_member(id, &address).map_err(|problem| Error::NotApplied(Cause::InvalidMember(problem)))?;
+        self.administer(|admin| admin.change(RosterChange::AddLearner { id, address })).await
+    }
+
+    /// Waits until a learner has caught up, and makes it a voter. Repeating this call does no harm.
+    pub async fn promote(&self, id: u64) -> Result<(), Error> {
+        self.administer(|admin| admin.change(RosterChange::Promote { id })).await
+    }
+
+    /// Removes a member permanently, unless the cluster would lose its quorum. A leader first transfers its leadership. The removed
+    /// member stops with [`NodeError::Removed`]. Repeating this call does no harm.
+    pub async fn remove(&self, id: u64) -> Result<(), Error> {
+        self.administer(|admin| admin.change(RosterChange::Remove { id })).await
+    }
+
+    /// Makes the voter `id` the leader.
+    pub async fn transfer_leadership(&self, id: u64) -> Result<(), Error> {
+        self.administer(|admin| admin.transfer(id)).await
+    }
+
+    /// Watches the leader and this member's fencing token.
+    pub fn leadership(&self) -> LeadershipWatch {
+        let mut receiver = self.shared().leadership.clone();
+        receiver.mark_changed();
+        LeadershipWatch(receiver)
+    }
+
+    /// Returns this member's state, without contacting another.
+    pub fn status(&self) -> Status {
+        let shared = self.shared();
+        let metadata = shared.metadata();
+        let members = metadata.roster.addresses.iter().map(|(&id, address)| Member {
+            id,
+            address: address.clone(),
+            is_voter: metadata.roster.voters.contains(&id),
+            error: shared.links.process(NodeId(id)).err().filter(|_| id != shared.options.id),
+        });
+        Status {
+            id: shared.options.id,
+            leader: shared.leader(),
+            term: shared.term.load(Ordering::Relaxed),
+            applied: shared.applied.load(Ordering::Relaxed),
+            snapshot: shared.snapshot.load(Ordering::Relaxed),
+            members: members.collect(),
+        }
+    }
+
+    /// Stops the member: withdraws its token, transfers its leadership, lets pending calls finish, and releases the directory and
+    /// the port. Returns the same result as [`Node::stopped`].
+    pub async fn stop(&self) -> Result<(), NodeError> {
+        self.shared().stop_requested.notify_one();
+        self.stopped().await
+    }
+
+    /// Waits until the member has stopped. Returns an error if it failed or was removed.
+    pub async fn stopped(&self) -> Result<(), NodeError> {
+        let mut exit = self.0.exit.clone();
+        let result = exit.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
+        result.unwrap_or_else(|| Err(NodeError::panicked()))
+    }
+
+    /// Runs an operation on the member's runtime, because it needs timers and sockets.
+    async fn administer<F>(&self, operation: impl FnOnce(Admin<S>) -> F) -> Result<(), Error>
+    where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        let _turn = self.shared().admin_lock.lock().await;
+        let Some(transport) = self.0.transport.upgrade() else { return Err(Error::NotApplied(Cause::Stopped)) };
+
+        // Dropping the set cancels the operation.
+        let mut task = JoinSet::new();
+        task.spawn_on(operation(Admin::new(self.calls().clone(), transport)), &self.0.runtime);
+        task.join_next().await.and_then(Result::ok).unwrap_or(Err(Error::OutcomeUnknown(Cause::Stopped)))
+    }
+
+    fn shared(&self) -> &Shared {
+        &self.0.shared
+    }
+
+    fn calls(&self) -> &Arc<Calls<S>> {
+        &self.0.calls
+    }
+}
+
+impl<S: StateMachine> Clone for Node<S> {
+    fn clone(&self) -> Node<S> {
+        Node(self.0.clone())
+    }
+}
+
+impl<S: StateMachine> fmt::Debug for Node<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Node").field(&self.status()).finish()
+    }
+}

@@ -1,0 +1,205 @@
+//! The transport: one TCP connection for each pair of members, and one for each snapshot transfer.
+//!
+//! ```text
+//!   lower id                                higher id
+//!      ◀──────────── Invite ───────────────    while disconnected: ends the other side's redial delay
+//!      ───────────── Link ────────────────▶
+//!      ◀──────────── Inquire ──────────────    is the caller the process at that member's address?
+//!      ◀═══ metadata, messages, pings ════▶    on the Link connection
+//! ```
+//!
+//! Both ends of every connection send their [`Metadata`] and verify the other's. A member stores what it learns before it reads a
+//! message. A process on a copy of a data directory passes that check, but is not at the member's address.
+
+mod connection;
+mod link;
+mod listener;
+mod message;
+mod security;
+mod snapshot;
+
+pub(crate) use connection::{Connection, Hello, Purpose, Request};
+pub(crate) use link::REDIAL_DELAY_MAX;
+pub(crate) use listener::serve;
+pub(crate) use security::Security;
+
+use crate::NodeError;
+use crate::disk::{Directory, Metadata, ReceivedSnapshot};
+use crate::frame::{self, invalid};
+use crate::recorder::Recorder;
+use crate::shared::Shared;
+use consensus::{HostProbe, LinkLoss, NodeId, ProbeOutcome};
+use raft::Message;
+use replica::Roster;
+use runtime::clock::random_u64;
+use runtime::contacts::PeerProbe;
+use runtime::host_probe::probe_host;
+use runtime::panic_watch::PanicWatch;
+use std::io;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::spawn_blocking;
+
+/// Maximum size of the received messages that wait for the protocol. Further ones wait in the network.
+const INBOX_BYTES_MAX: usize = 64 << 20;
+
+/// An input for the protocol loop from another task.
+pub(crate) enum PeerEvent {
+    Received { from: NodeId, message: Message, _permit: OwnedSemaphorePermit },
+    Connected { peer: NodeId, process: u64 },
+    Disconnected { peer: NodeId, how: LinkLoss },
+    HostProbed(HostProbe, ProbeOutcome),
+    SnapshotSent { to: NodeId, delivered: bool },
+    SnapshotArrived { from: NodeId, term: u64, received: Box<ReceivedSnapshot> },
+    Transfer(Option<NodeId>),
+    Stopping,
+}
+
+pub(crate) struct Transport {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) panics: PanicWatch,
+    directory: Arc<Directory>,
+    security: Security,
+    /// Random for each start.
+    process: u64,
+    events: UnboundedSender<PeerEvent>,
+    inbox: Arc<Semaphore>,
+    incoming_snapshot: Arc<Semaphore>,
+    metadata_lock: Mutex<()>,
+    /// Dropped last: once the journal's thread has exited, the directory is released.
+    pub(crate) recorder: Recorder,
+}
+
+impl Transport {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        directory: Arc<Directory>,
+        security: Security,
+        recorder: Recorder,
+        events: UnboundedSender<PeerEvent>,
+    ) -> Transport {
+        Transport {
+            shared,
+            panics: PanicWatch::default(),
+            directory,
+            security,
+            process: random_u64(),
+            events,
+            inbox: Arc::new(Semaphore::new(INBOX_BYTES_MAX)),
+            incoming_snapshot: Arc::new(Semaphore::new(1)),
+            metadata_lock: Mutex::default(),
+            recorder,
+        }
+    }
+
+    /// Spawns a task whose panic stops the member.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        runtime::task::spawn(self.panics.task(task));
+    }
+
+    pub(crate) fn report(&self, event: PeerEvent) {
+        // The protocol loop may have stopped.
+        let _ = self.events.send(event);
+    }
+
+    /// Drops the message if the peer is not connected.
+    pub(crate) fn send(&self, to: NodeId, message: &Message) {
+        if let Some(session) = self.shared.links.session(to) {
+            session.send(|buffer| frame::put(buffer, 0, |buffer| message::encode(buffer, message)));
+        }
+    }
+
+    pub(crate) fn send_snapshot(self: &Arc<Self>, to: NodeId, term: u64) {
+        self.spawn(snapshot::send(self.clone(), to, term));
+    }
+
+    pub(crate) fn probe_host(self: &Arc<Self>, probe: HostProbe) {
+        let Some(address) = self.shared.links.address(probe.peer) else { return };
+        let counter = self.shared.links.session(probe.peer).map(|session| session.received_bytes.clone()).unwrap_or_default();
+        let transport = self.clone();
+        let report = move |outcome| transport.report(PeerEvent::HostProbed(probe, outcome));
+        self.spawn(probe_host(address, probe.timeout, move || counter.load(Ordering::Relaxed), report));
+    }
+
+    pub(crate) fn probe_peer(&self, probe: PeerProbe) {
+        let addresses = self.shared.links.address(probe.peer).into_iter().collect();
+        let recorder = self.recorder.clone();
+        self.spawn(async move {
+            if let Some((event, text)) = probe.run(addresses).await {
+                recorder.record(event, &text);
+            }
+        });
+    }
+
+    pub(crate) fn store_roster(self: &Arc<Self>, roster: Roster) {
+        let transport = self.clone();
+        self.spawn(async move { drop(transport.update_metadata(move |own| Ok(own.with_roster(&roster))).await) });
+    }
+
+    /// Connects to a member's address, and verifies the process there.
+    pub(crate) async fn dial(self: &Arc<Self>, peer: NodeId, purpose: Purpose) -> io::Result<(Connection, Hello)> {
+        let address = self.shared.metadata().roster.addresses.get(&peer.0).cloned();
+        self.dial_at(&address.ok_or_else(|| invalid("it is not a member"))?, peer, purpose).await
+    }
+
+    async fn dial_at(self: &Arc<Self>, address: &str, peer: NodeId, purpose: Purpose) -> io::Result<(Connection, Hello)> {
+        let request = Request { to: peer.0, purpose, caller: Some(self.hello()) };
+        let (connection, hello) = Connection::dial(&self.security, &self.shared.options, address, &request).await?;
+        self.learn(peer, hello.metadata.clone()).await?;
+        self.shared.links.set_address(peer, connection.address);
+        Ok((connection, hello))
+    }
+
+    fn hello(&self) -> Hello {
+        let metadata = Metadata::clone(&self.shared.metadata());
+        Hello { process: self.process, applied: self.shared.applied.load(Ordering::Relaxed), metadata }
+    }
+
+    /// Verifies a peer's metadata, and stores what is new.
+    async fn learn(self: &Arc<Self>, peer: NodeId, theirs: Metadata) -> io::Result<()> {
+        self.stop_if_data_lost(&theirs);
+        self.update_metadata(move |own| own.merge(&theirs, peer)).await
+    }
+
+    fn stop_if_data_lost(&self, theirs: &Metadata) {
+        if self.shared.metadata().has_lost_data(theirs) {
+            self.shared.fail(NodeError::DataLost);
+        }
+    }
+
+    async fn update_metadata(
+        self: &Arc<Self>,
+        update: impl Fn(&Metadata) -> Result<Metadata, String> + Send + 'static,
+    ) -> io::Result<()> {
+        let current = self.shared.metadata();
+        if update(&current).map_err(invalid)? == *current {
+            return Ok(());
+        }
+
+        let stored = self.on_disk(move |transport| {
+            let _lock = transport.metadata_lock.lock().unwrap_or_else(PoisonError::into_inner);
+            let current = transport.shared.metadata();
+            match update(&current) {
+                Ok(updated) if updated != *current => {
+                    transport.directory.store_metadata(&updated).map_err(NodeError::disk)?;
+                    transport.shared.metadata.send_replace(Arc::new(updated));
+                    Ok(Ok(()))
+                }
+                unchanged => Ok(unchanged.map(drop)),
+            }
+        });
+        stored.await?.map_err(invalid)
+    }
+
+    /// Runs disk I/O on another thread, to its end even if the future is dropped. An error stops the member.
+    async fn on_disk<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Transport) -> Result<T, NodeError> + Send + 'static,
+    ) -> io::Result<T> {
+        let transport = self.clone();
+        let task = spawn_blocking(move || work(&transport).inspect_err(|error| transport.shared.fail(error.clone())));
+        task.await?.map_err(io::Error::other)
+    }
+}

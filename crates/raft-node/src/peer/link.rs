@@ -1,0 +1,206 @@
+//! Keeps the connection to one peer, until that peer is removed.
+
+use super::connection::{Reader, Writer, network_timeout};
+use super::message::{self, Frame};
+use super::{Connection, PeerEvent, Purpose, Transport};
+use crate::frame;
+use crate::links::Session;
+use crate::options::COMMAND_BYTES_LIMIT;
+use consensus::{LinkLoss, NodeId};
+use journal::Event;
+use runtime::peer_socket::{connect, is_refused};
+use std::convert::Infallible;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc::Receiver;
+use tokio::time::{sleep, timeout};
+
+const REDIAL_DELAY_MIN: Duration = Duration::from_millis(5);
+pub(crate) const REDIAL_DELAY_MAX: Duration = Duration::from_millis(250);
+const PING_INTERVAL: Duration = Duration::from_millis(500);
+const FRAME_BYTES_MAX: usize = 2 * COMMAND_BYTES_LIMIT;
+/// The size that each message counts in the inbox in addition to its bytes.
+const MESSAGE_OVERHEAD_BYTES: usize = 256;
+/// Maximum capacity that a send buffer retains.
+const RETAINED_BYTES_MAX: usize = 2 << 20;
+
+pub(super) enum Incoming {
+    Invitation,
+    /// A verified connection from this process.
+    Link(Connection, u64),
+}
+
+struct Link {
+    transport: Arc<Transport>,
+    peer: NodeId,
+}
+
+pub(super) async fn run(transport: Arc<Transport>, peer: NodeId, incoming: Receiver<Incoming>) {
+    let link = Link { transport, peer };
+    let shared = &link.transport.shared;
+    let removed = async {
+        shared.wait_for_metadata(|metadata| metadata.roster.removed.contains(&peer.0)).await;
+        // The peer may still have to learn of its removal, or to transfer its leadership.
+        sleep(network_timeout(&shared.options)).await;
+    };
+    tokio::select! {
+        () = removed => link.close("removed"),
+        () = link.maintain(incoming) => {}
+    }
+}
+
+impl Link {
+    async fn maintain(&self, mut incoming: Receiver<Incoming>) {
+        let mut replacement = None;
+        let mut delay = Duration::ZERO;
+        loop {
+            let (connection, process) = match replacement.take() {
+                Some(accepted) => accepted,
+                None => self.establish(&mut incoming, delay).await,
+            };
+
+            let opened_at = Instant::now();
+            tokio::select! {
+                Err(error) = self.exchange(connection, process) => self.close(&error.to_string()),
+                accepted = next_link(&mut incoming) => {
+                    self.close("reconnecting");
+                    replacement = Some(accepted);
+                }
+            }
+            delay = if opened_at.elapsed() > REDIAL_DELAY_MAX { Duration::ZERO } else { next_delay(delay) };
+        }
+    }
+
+    async fn establish(&self, incoming: &mut Receiver<Incoming>, mut delay: Duration) -> (Connection, u64) {
+        let mut is_reported_down = false;
+        loop {
+            if !delay.is_zero()
+                && let Ok(Some(Incoming::Link(connection, process))) = timeout(delay, incoming.recv()).await
+            {
+                return (connection, process);
+            }
+            delay = next_delay(delay);
+
+            let attempt = async {
+                let dialed = self.dial().await;
+                if let Err(error) = &dialed {
+                    self.record_failure(error);
+                    is_reported_down = is_reported_down || self.report_if_down().await;
+                }
+                dialed
+            };
+            tokio::select! {
+                accepted = next_link(incoming) => return accepted,
+                dialed = attempt => if let Ok(Some(dialed)) = dialed {
+                    return dialed;
+                },
+            }
+        }
+    }
+
+    /// Returns `None` if the peer has to dial.
+    async fn dial(&self) -> io::Result<Option<(Connection, u64)>> {
+        if self.transport.shared.metadata().roster.removed.contains(&self.peer.0) {
+            return Ok(None);
+        }
+        if self.peer < self.transport.shared.id() {
+            self.transport.dial(self.peer, Purpose::Invite).await?;
+            self.transport.shared.links.close(self.peer, "it is running, but has not connected to this member's address");
+            return Ok(None);
+        }
+
+        let (mut connection, hello) = self.transport.dial(self.peer, Purpose::Link).await?;
+        // The peer sends its first frame once it has verified this process.
+        connection.reader.fill(1).await?;
+        Ok(Some((connection, hello.process)))
+    }
+
+    fn record_failure(&self, error: &io::Error) {
+        let text = error.to_string();
+        if self.transport.shared.links.close(self.peer, &text) && error.kind() == ErrorKind::InvalidData {
+            let event = Event::HandshakeFailed { peer: self.peer.to_string(), error: text };
+            self.transport.recorder.warn(event, &format!("rejected the process at the address of m{}: {error}", self.peer.0));
+        }
+    }
+
+    /// Reports a peer whose process has exited, so that its followers need no timeout.
+    async fn report_if_down(&self) -> bool {
+        let shared = &self.transport.shared;
+        let Some(address) = shared.links.address(self.peer) else { return false };
+        let is_down = timeout(shared.options.election_timeout, is_refused(connect(address))).await == Ok(true);
+        if is_down {
+            let text = format!("cannot connect to m{}: connection refused", self.peer.0);
+            self.transport.recorder.warn(Event::PeerDown { peer: self.peer.to_string() }, &text);
+            self.transport.report(PeerEvent::Disconnected { peer: self.peer, how: LinkLoss::Refused });
+        }
+        is_down
+    }
+
+    async fn exchange(&self, Connection { reader, writer, .. }: Connection, process: u64) -> io::Result<Infallible> {
+        let session = self.transport.shared.links.open(self.peer, process, reader.received_bytes.clone());
+        self.transport.report(PeerEvent::Connected { peer: self.peer, process });
+        tokio::select! {
+            biased;
+            never = self.announce(&session) => Ok(never),
+            failed = write(writer, &session) => failed,
+            failed = self.read(reader) => failed,
+        }
+    }
+
+    /// Sends this member's metadata whenever it changes, and pings in between.
+    async fn announce(&self, session: &Session) -> Infallible {
+        let mut metadata = self.transport.shared.metadata.subscribe();
+        loop {
+            session.send(|buffer| frame::put(buffer, 0, |buffer| message::encode_metadata(buffer, &metadata.borrow())));
+            while timeout(PING_INTERVAL, metadata.changed()).await.is_err() {
+                session.send(|buffer| frame::put(buffer, 0, |_| {}));
+            }
+        }
+    }
+
+    async fn read(&self, mut reader: Reader) -> io::Result<Infallible> {
+        loop {
+            let payload = reader.frame(FRAME_BYTES_MAX).await?;
+            let bytes = (payload.len() + MESSAGE_OVERHEAD_BYTES) as u32;
+            match message::decode(payload)? {
+                Frame::Ping => {}
+                Frame::Metadata(metadata) => self.transport.learn(self.peer, metadata).await?,
+                Frame::Message(message) => {
+                    let permit = self.transport.inbox.clone().acquire_many_owned(bytes).await.map_err(io::Error::other)?;
+                    self.transport.report(PeerEvent::Received { from: self.peer, message, _permit: permit });
+                }
+            }
+        }
+    }
+
+    fn close(&self, reason: &str) {
+        self.transport.shared.links.close(self.peer, reason);
+        self.transport.report(PeerEvent::Disconnected { peer: self.peer, how: LinkLoss::Lost });
+    }
+}
+
+async fn write(mut writer: Writer, session: &Session) -> io::Result<Infallible> {
+    let mut buffer = Vec::new();
+    loop {
+        session.has_output.notified().await;
+        session.swap_output(&mut buffer);
+        writer.write(&buffer).await?;
+        buffer.clear();
+        buffer.shrink_to(RETAINED_BYTES_MAX);
+    }
+}
+
+async fn next_link(incoming: &mut Receiver<Incoming>) -> (Connection, u64) {
+    loop {
+        match incoming.recv().await {
+            Some(Incoming::Link(connection, process)) => return (connection, process),
+            Some(Incoming::Invitation) => {}
+            None => std::future::pending().await,
+        }
+    }
+}
+
+fn next_delay(delay: Duration) -> Duration {
+    (delay * 2).clamp(REDIAL_DELAY_MIN, REDIAL_DELAY_MAX)
+}

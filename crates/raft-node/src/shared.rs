@@ -1,0 +1,89 @@
+//! The state that a member's threads and handles share. It outlives the member, so it holds no file, socket or thread.
+
+use crate::disk::Metadata;
+use crate::links::Links;
+use crate::{Leadership, NodeError, Options};
+use consensus::NodeId;
+use runtime::clock::Clock;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use tokio::sync::{Mutex, Notify, watch};
+
+pub(crate) struct Shared {
+    pub(crate) options: Options,
+    pub(crate) clock: Clock,
+    /// Published only once it is durable.
+    pub(crate) metadata: watch::Sender<Arc<Metadata>>,
+    pub(crate) leadership: watch::Receiver<Leadership>,
+    pub(crate) links: Links,
+    pub(crate) term: AtomicU64,
+    pub(crate) applied: AtomicU64,
+    pub(crate) snapshot: AtomicU64,
+    /// Held during a membership change or a transfer.
+    pub(crate) admin_lock: Mutex<()>,
+    pub(crate) stop_requested: Notify,
+    /// Set once the protocol has stopped, to end the remaining work.
+    pub(crate) has_stopped: AtomicBool,
+    failure: watch::Sender<Option<NodeError>>,
+}
+
+impl Shared {
+    pub(crate) fn new(options: Options, metadata: Metadata, leadership: watch::Receiver<Leadership>) -> Shared {
+        Shared {
+            options,
+            clock: Clock::new(),
+            metadata: watch::Sender::new(Arc::new(metadata)),
+            leadership,
+            links: Links::default(),
+            term: AtomicU64::default(),
+            applied: AtomicU64::default(),
+            snapshot: AtomicU64::default(),
+            admin_lock: Mutex::default(),
+            stop_requested: Notify::new(),
+            has_stopped: AtomicBool::default(),
+            failure: watch::Sender::default(),
+        }
+    }
+
+    pub(crate) fn id(&self) -> NodeId {
+        NodeId(self.options.id)
+    }
+
+    pub(crate) fn leader(&self) -> Option<u64> {
+        self.leadership.borrow().leader
+    }
+
+    pub(crate) fn metadata(&self) -> Arc<Metadata> {
+        self.metadata.borrow().clone()
+    }
+
+    pub(crate) async fn wait_for_metadata(&self, condition: impl Fn(&Metadata) -> bool) {
+        let _ = self.metadata.subscribe().wait_for(|metadata| condition(metadata)).await;
+    }
+
+    /// Returns false if the member stops first.
+    pub(crate) async fn wait_for_leader(&self, condition: impl Fn(u64) -> bool) -> bool {
+        self.leadership.clone().wait_for(|leadership| leadership.leader.is_some_and(&condition)).await.is_ok()
+    }
+
+    /// Stops the member. The first error is the one that it reports.
+    pub(crate) fn fail(&self, error: NodeError) {
+        self.failure.send_modify(|failure| {
+            failure.get_or_insert(error);
+        });
+    }
+
+    /// Returns the failure callback of a thread.
+    pub(crate) fn on_failure(self: &Arc<Self>, panicked: fn() -> NodeError) -> impl Fn(Option<NodeError>) + Send + use<> {
+        let shared = self.clone();
+        move |error| shared.fail(error.unwrap_or_else(panicked))
+    }
+
+    pub(crate) fn failure(&self) -> Option<NodeError> {
+        self.failure.borrow().clone()
+    }
+
+    pub(crate) async fn failed(&self) {
+        let _ = self.failure.subscribe().wait_for(Option::is_some).await;
+    }
+}

@@ -1,0 +1,142 @@
+//! Recovers a member from its directory, or creates one that bootstraps or joins a cluster.
+
+use crate::disk::{Directory, Metadata};
+use crate::machine::Machine;
+use crate::peer::{Connection, Hello, Purpose, REDIAL_DELAY_MAX, Request, Security};
+use crate::{NodeError, Options, StateMachine};
+use consensus::NodeId;
+use replica::Roster;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use storage::Log;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+pub(crate) struct Opened<S> {
+    pub(crate) directory: Arc<Directory>,
+    pub(crate) metadata: Metadata,
+    pub(crate) log: Log,
+    pub(crate) machine: Machine<S>,
+    pub(crate) security: Security,
+    pub(crate) listener: TcpListener,
+}
+
+/// Blocks the runtime, which has no other work yet. A new member stores nothing until all checks have passed.
+pub(crate) async fn open<S: StateMachine>(options: &Options, state: S) -> Result<Opened<S>, NodeError> {
+    let security = Security::new(options)?;
+    let (directory, stored) = Directory::open(&options.dir)?;
+    let is_new = stored.is_none();
+    let metadata = match stored {
+        Some(stored) => check_stored(options, stored)?,
+        None if options.join => join(options, &security).await?,
+        None => bootstrap(options, &security).await?,
+    };
+
+    let machine = match directory.snapshot() {
+        Some(file) => {
+            catch_unwind(AssertUnwindSafe(|| Machine::restore(state, &file))).map_err(|_| NodeError::machine_panicked())??
+        }
+        None => Machine::new(state, Roster::new(metadata.founders.clone())),
+    };
+    let listener = listen(options, &security).await?;
+    let log =
+        if is_new { directory.create_log(&metadata).map_err(NodeError::disk)? } else { directory.recover_log(&metadata)? };
+    Ok(Opened { directory: Arc::new(directory), metadata, log, machine, security, listener })
+}
+
+fn check_stored(options: &Options, stored: Metadata) -> Result<Metadata, NodeError> {
+    let dir = options.dir.display();
+    if stored.id != options.id {
+        return Err(NodeError::InvalidOptions(format!("id is {}, but {dir} belongs to member {}", options.id, stored.id)));
+    }
+    match stored.roster.addresses.get(&stored.id) {
+        None => Err(NodeError::Removed),
+        Some(address) if address != options.address() => Err(NodeError::InvalidOptions(format!(
+            "this member's address is {}, but {dir} belongs to the member at {address}; to move a member, replace it",
+            options.address()
+        ))),
+        Some(_) => Ok(stored),
+    }
+}
+
+/// The initial members start in any order, so an unreachable one is no error.
+async fn bootstrap(options: &Options, security: &Security) -> Result<Metadata, NodeError> {
+    let own = Metadata::new(options.id, options.peers.clone());
+    for (id, response) in inquire(options, security, |id| id != options.id).await {
+        if let Ok(hello) = response {
+            check_peer(options, &own, id, &hello.metadata)?;
+        }
+    }
+    Ok(own)
+}
+
+async fn join(options: &Options, security: &Security) -> Result<Metadata, NodeError> {
+    let deadline = Instant::now() + options.request_timeout;
+    loop {
+        let mut joined = None;
+        let mut problems = Vec::new();
+        for (id, response) in inquire(options, security, |id| id != options.id).await {
+            let peer = format!("member {id} at {}", options.peers[&id]);
+            match response.map(|hello| hello.metadata) {
+                Ok(theirs) if theirs.roster.removed.contains(&options.id) => return Err(NodeError::Removed),
+                Ok(theirs) if theirs.roster.addresses.get(&options.id).is_some_and(|address| address == options.address()) => {
+                    let own = joined.unwrap_or_else(|| Metadata::new(options.id, theirs.founders.clone()));
+                    check_peer(options, &own, id, &theirs)?;
+                    joined = Some(own.with_roster(&theirs.roster));
+                }
+                Ok(_) => problems.push(format!("{peer} knows no member {} at {}: add it first", options.id, options.address())),
+                Err(error) => problems.push(format!("{peer}: {error}")),
+            }
+        }
+
+        match joined {
+            Some(own) => return Ok(own),
+            None if Instant::now() >= deadline => return Err(NodeError::CannotJoin(problems.join("; "))),
+            None => sleep(REDIAL_DELAY_MAX).await,
+        }
+    }
+}
+
+fn check_peer(options: &Options, own: &Metadata, id: u64, theirs: &Metadata) -> Result<(), NodeError> {
+    if own.founders == theirs.founders && theirs.roster.removed.contains(&own.id) {
+        return Err(NodeError::Removed);
+    }
+    if own.has_lost_data(theirs) {
+        return Err(NodeError::DataLost);
+    }
+    // A later member may have taken over the address.
+    let merged = own.merge(theirs, NodeId(theirs.id));
+    merged.map(drop).map_err(|reason| NodeError::CannotJoin(format!("rejected the process at {}: {reason}", options.peers[&id])))
+}
+
+async fn listen(options: &Options, security: &Security) -> Result<TcpListener, NodeError> {
+    // Without a separate listen address, a second process fails to bind.
+    if options.listen.is_some()
+        && let [(_, Ok(hello))] = &inquire(options, security, |id| id == options.id).await[..]
+    {
+        return Err(NodeError::AlreadyRunning(format!(
+            "member {} is already running at {}",
+            hello.metadata.id,
+            options.address()
+        )));
+    }
+    let address = options.listen.map_or_else(|| options.address().to_owned(), |address| address.to_string());
+    TcpListener::bind(&address).await.map_err(|error| {
+        NodeError::System(format!("cannot listen on {address}: {error}; use a free port of this host, or set the listen option"))
+    })
+}
+
+async fn inquire(options: &Options, security: &Security, is_selected: impl Fn(u64) -> bool) -> Vec<(u64, io::Result<Hello>)> {
+    let mut inquiries = JoinSet::new();
+    for id in options.peers.keys().copied().filter(|&id| is_selected(id)) {
+        let options = options.clone();
+        let security = security.clone();
+        inquiries.spawn(async move {
+            let request = Request { to: id, purpose: Purpose::Inquire, caller: None };
+            (id, Connection::dial(&security, &options, &options.peers[&id], &request).await.map(|(_, hello)| hello))
+        });
+    }
+    inquiries.join_all().await
+}

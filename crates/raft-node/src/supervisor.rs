@@ -1,0 +1,263 @@
+//! A member's main thread. It starts the other threads, runs the protocol and the transport, and stops everything.
+
+use crate::calls::Calls;
+use crate::codec::Codec;
+use crate::disk::{Directory, DiskQueues, Metadata};
+use crate::machine::Machine;
+use crate::peer::{self, PeerEvent, REDIAL_DELAY_MAX, Transport};
+use crate::protocol_loop::ProtocolLoop;
+use crate::recorder::Recorder;
+use crate::replica_loop::{ReplicaInput, ReplicaLoop};
+use crate::shared::Shared;
+use crate::startup::{self, Opened};
+use crate::{Leadership, NodeError, Options, StateMachine};
+use consensus::{NodeId, Position, Role, StateMachine as _};
+use journal::{Event, millis};
+use raft::Raft;
+use replica::{ProtocolRunner, Replica, Shutdown, ShutdownPlan, ShutdownStep};
+use runtime::clock::random_u64;
+use runtime::disk_thread::DiskThread;
+use runtime::integrity::Integrity;
+use runtime::protocol_queues::ProtocolInputQueues;
+use runtime::replica_queue;
+use std::marker::PhantomData;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+use storage::{Log, RecoveredLogMetadata};
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+/// Timeout for a stopped member's state machine to return from its current method.
+const MACHINE_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+type Exit = Option<Result<(), NodeError>>;
+
+/// What the handles of a member share. Dropping it stops the member.
+pub(crate) struct Running<S: StateMachine> {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) calls: Arc<Calls<S>>,
+    pub(crate) transport: Weak<Transport>,
+    pub(crate) runtime: Handle,
+    /// Set once the directory and the port are released.
+    pub(crate) exit: watch::Receiver<Exit>,
+}
+
+impl<S: StateMachine> Drop for Running<S> {
+    fn drop(&mut self) {
+        self.shared.stop_requested.notify_one();
+    }
+}
+
+pub(crate) async fn start<S: StateMachine>(options: Options, state: S) -> Result<Running<S>, NodeError> {
+    let (started, running) = oneshot::channel();
+    let (exited, mut exit) = watch::channel(None);
+    let thread = thread::Builder::new().name(format!("raft-{}", options.id)).spawn(move || {
+        exited.send_replace(Some(run(options, state, started, exited.subscribe())));
+    });
+    thread.map_err(NodeError::thread)?;
+
+    if let Ok(running) = running.await {
+        return Ok(running);
+    }
+    let error = exit.wait_for(Option::is_some).await.ok().and_then(|result| result.clone()?.err());
+    Err(error.unwrap_or_else(NodeError::panicked))
+}
+
+fn run<S: StateMachine>(
+    options: Options,
+    state: S,
+    started: oneshot::Sender<Running<S>>,
+    exit: watch::Receiver<Exit>,
+) -> Result<(), NodeError> {
+    let runtime = Builder::new_current_thread().enable_all().build().map_err(NodeError::thread)?;
+    let opened = runtime.block_on(startup::open(&options, state))?;
+    let (leadership, watched) = watch::channel(Leadership::default());
+    let shared = Arc::new(Shared::new(options, opened.metadata.clone(), watched));
+
+    let mut supervisor =
+        Supervisor { shared: shared.clone(), _directory: opened.directory.clone(), threads: Vec::new(), replica: None };
+    if let Err(error) = runtime.block_on(supervisor.serve(opened, leadership, started, exit)) {
+        shared.fail(error);
+    }
+
+    // This drops the tasks, and with them the sockets and the threads' queues. It does not wait for a DNS lookup.
+    runtime.shutdown_background();
+    supervisor.join();
+    shared.failure().map_or(Ok(()), Err)
+}
+
+struct Supervisor<S: StateMachine> {
+    shared: Arc<Shared>,
+    /// Keeps the directory locked while any thread may write to it.
+    _directory: Arc<Directory>,
+    threads: Vec<JoinHandle<()>>,
+    replica: Option<DiskThread<ReplicaInput<S>>>,
+}
+
+impl<S: StateMachine> Supervisor<S> {
+    async fn serve(
+        &mut self,
+        opened: Opened<S>,
+        leadership: watch::Sender<Leadership>,
+        started: oneshot::Sender<Running<S>>,
+        exit: watch::Receiver<Exit>,
+    ) -> Result<(), NodeError> {
+        let Opened { directory, metadata, log, machine, security, listener } = opened;
+        let shared = self.shared.clone();
+        let recorder = self.start_journal(&directory)?;
+        let space_recorder = recorder.clone();
+        let record_space = move |event, text: String| space_recorder.warn(event, &text);
+        let _space_monitor = directory.space.start(Integrity::default(), record_space).map_err(NodeError::thread)?;
+
+        let (peer_events, peers) = unbounded_channel();
+        let transport = Arc::new(Transport::new(shared.clone(), directory.clone(), security, recorder, peer_events));
+        transport.spawn(peer::serve(transport.clone(), listener));
+        // A sole initial member has no peer to ask whether it has lost its disk. Members that joined it would dial in this time.
+        let bootstraps_alone = metadata.roster.addresses.len() == 1 && log.hard_state().epoch == 0;
+        if bootstraps_alone && timeout(REDIAL_DELAY_MAX * 2, shared.failed()).await.is_ok() {
+            return Ok(());
+        }
+
+        let (runner, replica) = assemble(&shared, &log, machine);
+        let (disk_events, disk) = unbounded_channel();
+        let queues = DiskQueues::start(log, &shared, &directory, disk_events, &mut self.threads).map_err(NodeError::thread)?;
+
+        let (to_protocol, from_replica) = replica_queue::channel();
+        let replica_loop = ReplicaLoop::new(replica, shared.clone(), to_protocol);
+        let name = format!("raft-{}-machine", shared.options.id);
+        let thread = DiskThread::start(name, shared.on_failure(NodeError::machine_panicked), |inputs| replica_loop.run(inputs));
+        let to_replica = self.replica.insert(thread.map_err(NodeError::thread)?).commands.clone();
+        let calls = Arc::new(Calls::new(to_replica.clone()));
+
+        let inputs = ProtocolInputQueues { peers, disk, replica: from_replica };
+        let protocol_loop = ProtocolLoop::new(runner, transport.clone(), queues, leadership);
+        transport.spawn(protocol_loop.run(inputs, move |messages| drop(to_replica.send(ReplicaInput::Protocol(messages)))));
+
+        // If the caller has given up, the handle is dropped, which requests a stop.
+        let running =
+            Running { shared, calls: calls.clone(), transport: Arc::downgrade(&transport), runtime: Handle::current(), exit };
+        drop(started.send(running));
+        wait_for_end(&transport, &calls).await;
+        Ok(())
+    }
+
+    fn start_journal(&mut self, directory: &Directory) -> Result<Recorder, NodeError> {
+        let (recorder, thread) = Recorder::start(self.shared.options.id, &directory.disk)?;
+        self.threads.push(thread);
+
+        let cluster = format!("{:x}", self.shared.metadata().cluster());
+        let timeout_ms = millis(self.shared.options.election_timeout);
+        let text = format!("started in cluster {cluster}, with an election timeout of {timeout_ms} ms");
+        recorder.record(Event::Started { cluster: Some(cluster), timeout_ms }, &text);
+        Ok(recorder)
+    }
+
+    fn join(self) {
+        self.shared.has_stopped.store(true, Ordering::Relaxed);
+        self.shared.links.clear();
+        if let Some(replica) = self.replica {
+            let _ = replica.commands.send(ReplicaInput::Wake);
+            // This thread writes none of the member's files, so one that hangs in the user's code can be left behind.
+            let deadline = Instant::now() + MACHINE_EXIT_TIMEOUT;
+            while !replica.handle.is_finished() && Instant::now() < deadline {
+                thread::sleep(Duration::from_millis(1));
+            }
+        }
+        self.threads.into_iter().for_each(|thread| drop(thread.join()));
+    }
+}
+
+fn assemble<S: StateMachine>(
+    shared: &Shared,
+    log: &Log,
+    machine: Machine<S>,
+) -> (ProtocolRunner<Raft>, Replica<Machine<S>, Codec<S>>) {
+    let RecoveredLogMetadata { hard_state, base, terms, last, .. } = log.metadata();
+    let applied = machine.applied();
+    let configuration = machine.roster.configuration();
+    let recovered = raft::Recovered { promise: hard_state, base, terms, last, applied, configuration: configuration.clone() };
+    shared.term.store(hard_state.epoch, Ordering::Relaxed);
+    shared.applied.store(applied.index, Ordering::Relaxed);
+    shared.snapshot.store(applied.index, Ordering::Relaxed);
+
+    let Options { heartbeat_interval, election_timeout, request_timeout, snapshot_entries, snapshot_bytes, .. } = shared.options;
+    let config = raft::Config { heartbeat_interval, election_timeout, ..raft::Config::new(shared.id()) };
+    let defaults = replica::Options::default();
+    let options = replica::Options {
+        request_timeout,
+        failure_detector: true,
+        stall_timeout: election_timeout,
+        // About one replication round under load.
+        batch_delay_max: Duration::from_millis(3),
+        snapshot_entries,
+        snapshot_bytes,
+        entries_kept: defaults.entries_kept.min(snapshot_entries / 2),
+        ..defaults
+    };
+
+    let raft = Raft::new(config, recovered, random_u64(), shared.clock.now());
+    let runner = ProtocolRunner::new(shared.id(), raft, options.clone());
+    let replica = Replica::new(shared.id(), runner.state(), machine, Codec(PhantomData), configuration, options);
+    (runner, replica)
+}
+
+async fn wait_for_end<S: StateMachine>(transport: &Transport, calls: &Calls<S>) {
+    let Transport { shared, recorder, panics, .. } = transport;
+    let graceful = async {
+        tokio::select! {
+            () = shared.stop_requested.notified() => recorder.record(Event::StopRequested, "was asked to stop"),
+            () = shared.wait_for_metadata(Metadata::is_removed) => {}
+        }
+        shut_down(transport, calls).await;
+    };
+    tokio::select! {
+        () = graceful => {}
+        () = shared.failed() => {}
+        () = panics.panicked() => shared.fail(NodeError::panicked()),
+    }
+
+    calls.close();
+    if shared.metadata().is_removed() {
+        shared.fail(NodeError::Removed);
+    }
+    if let Some(error) = shared.failure() {
+        recorder.warn(Event::Failed { error: error.to_string() }, &format!("stopped: {error}"));
+    }
+}
+
+async fn shut_down<S: StateMachine>(transport: &Transport, calls: &Calls<S>) {
+    let shared = &transport.shared;
+    let Options { id, election_timeout, .. } = shared.options;
+    transport.report(PeerEvent::Stopping);
+
+    let has_successor = shared.metadata().roster.voters.iter().any(|&voter| shared.links.session(NodeId(voter)).is_some());
+    let plan = ShutdownPlan {
+        transfer_timeout: has_successor.then_some(election_timeout * 2),
+        successor_timeout: election_timeout,
+        drain_timeout: election_timeout * 2,
+        pending_timeout: Duration::ZERO,
+        flush_timeout: None,
+    };
+    // With this plan, only the role matters.
+    let status = || {
+        let leader = shared.leader().map(NodeId);
+        let role = if leader == Some(shared.id()) { Role::Leader } else { Role::Follower { leader } };
+        replica::Status { epoch: 0, role, leader, committed: Position::ZERO, applied: Position::ZERO, pending: 0 }
+    };
+    let execute = |step| async move {
+        if step == ShutdownStep::TransferLeadership {
+            transport.report(PeerEvent::Transfer(None));
+            shared.wait_for_leader(|leader| leader != id).await;
+        } else {
+            calls.close();
+            while !calls.is_idle() || shared.admin_lock.try_lock().is_err() {
+                sleep(Shutdown::POLL_INTERVAL).await;
+            }
+        }
+    };
+    runtime::shutdown::run(plan, status, execute).await;
+}

@@ -1,0 +1,193 @@
+//! Writes, reads and the leadership.
+
+use crate::cluster::{Cluster, read, soon, until};
+use journal::Event;
+use raft_node::{Cause, Error, NodeError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+#[tokio::test]
+async fn write_at_any_member_is_visible_at_all() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.write_line(2, String::new()).await;
+    for via in [1, 2, 3].repeat(5) {
+        cluster.write(via, 1).await;
+        cluster.verify().await;
+    }
+}
+
+#[tokio::test]
+async fn calls_survive_leader_crashes_and_writes_apply_exactly_once() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    let is_done = Arc::new(AtomicBool::new(false));
+    let mut clients = JoinSet::new();
+    for client in 0..16 {
+        let node = cluster.nodes[&1].clone();
+        let is_done = is_done.clone();
+        clients.spawn(async move {
+            let mut written = Vec::new();
+            while !is_done.load(Ordering::Relaxed) {
+                let line = format!("{client} {}", written.len());
+                assert_eq!(node.write(&line).await.unwrap(), [line.as_str()]);
+                assert!(client > 0 || read(&node).await.unwrap().contains(&line));
+                written.push(line);
+            }
+            written
+        });
+    }
+
+    for leader in [2, 3, 2] {
+        cluster.nodes[&1].transfer_leadership(leader).await.unwrap();
+        cluster.crash(leader).await;
+        cluster.write(1, 1).await;
+        cluster.start(leader).await;
+    }
+    is_done.store(true, Ordering::Relaxed);
+
+    let mut expected = [clients.join_all().await.concat(), cluster.written.clone()].concat();
+    let mut applied = read(&cluster.nodes[&2]).await.unwrap();
+    expected.sort();
+    applied.sort();
+    assert!(applied == expected);
+}
+
+#[tokio::test]
+async fn overload_makes_calls_wait() {
+    let cluster = Cluster::running(3, |_| {}).await;
+    let follower = &cluster.nodes[&(cluster.leader().await.0 % 3 + 1)];
+    let mut writes = JoinSet::new();
+    // More than the replica admits at once.
+    for _ in 0..80 {
+        let node = follower.clone();
+        writes.spawn(async move { node.write(vec![b'x'; 1 << 20]).await.map(drop) });
+    }
+    assert_eq!(writes.join_all().await, vec![Ok(()); 80]);
+}
+
+#[tokio::test]
+async fn oversized_command_is_not_applied() {
+    let mut cluster = Cluster::running(1, |options| options.command_bytes_max = 10).await;
+    let result = cluster.nodes[&1].write("x".repeat(11)).await;
+    assert!(matches!(result, Err(Error::NotApplied(Cause::TooLarge { bytes: 11, bytes_max: 10, .. }))));
+    cluster.write_line(1, "x".repeat(10)).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn write_that_times_out_or_is_dropped_without_a_leader_is_never_applied() {
+    let mut cluster = Cluster::plan(5, |_| {});
+    let impatient = cluster.try_start(1, |options| options.request_timeout = Duration::from_millis(50)).await.unwrap();
+    assert_eq!(impatient.write("timed out").await, Err(Error::NotApplied(Cause::NoLeader)));
+    assert_eq!(read(&impatient).await, Err(Error::NotApplied(Cause::NoLeader)));
+    cluster.start(2).await;
+    assert!(timeout(Duration::from_millis(50), cluster.nodes[&2].write("dropped")).await.is_err());
+
+    cluster.start(3).await;
+    cluster.write(2, 3).await;
+    cluster.verify().await;
+    impatient.stop().await.unwrap();
+    assert_eq!(impatient.write("late").await, Err(Error::NotApplied(Cause::Stopped)));
+    assert_eq!(impatient.remove(2).await, Err(Error::NotApplied(Cause::Stopped)));
+}
+
+#[tokio::test]
+async fn leader_without_a_quorum_withdraws_its_token_and_cannot_know_an_outcome() {
+    let mut cluster = Cluster::running(2, |options| options.election_timeout = Duration::from_secs(2)).await;
+    let (leader, _) = cluster.leader().await;
+    let node = cluster.nodes[&leader].clone();
+    cluster.stop(3 - leader).await;
+
+    let (result, ()) = tokio::join!(node.write("in doubt"), async {
+        let mut watch = node.leadership();
+        while soon(watch.next()).await.unwrap().token.is_some() {}
+        cluster.stop(leader).await;
+    });
+    assert_eq!(result, Err(Error::OutcomeUnknown(Cause::Stopped)));
+}
+
+#[tokio::test]
+async fn tokens_increase_and_end_with_the_member() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    for is_graceful in [true, false] {
+        let (leader, token) = cluster.leader().await;
+        let mut watch = cluster.nodes[&leader].leadership();
+        if is_graceful {
+            cluster.stop(leader).await
+        } else {
+            cluster.crash(leader).await
+        }
+        assert_eq!(watch.next().await.unwrap().token, None);
+        assert_eq!(watch.next().await, None);
+        assert!(cluster.leader().await.1 > token);
+
+        let records = journal::parse(&cluster.journal(leader));
+        assert!(records.iter().all(|record| record.source.to_string() == format!("m{leader}")));
+        assert!(records.iter().any(|record| matches!(record.event, Event::Leading { term, .. } if term == token)));
+        assert!(records.iter().any(|record| match record.event {
+            Event::TransferStarted { .. } => is_graceful,
+            Event::Failed { .. } => !is_graceful,
+            _ => false,
+        }));
+        cluster.start(leader).await;
+    }
+}
+
+#[tokio::test]
+async fn stopping_leader_transfers_to_a_running_voter() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.nodes[&3].transfer_leadership(3).await.unwrap();
+    cluster.verify().await;
+    cluster.stop(1).await;
+    until(|| cluster.nodes[&3].status().members[0].error.is_some()).await;
+    cluster.stop(3).await;
+
+    let transfer = Event::TransferStarted { to: "m2".to_owned() };
+    assert!(journal::parse(&cluster.journal(3)).iter().any(|record| record.event == transfer));
+}
+
+#[tokio::test]
+async fn blocked_state_machine_delays_no_acknowledgement_and_gets_no_token() {
+    let mut cluster = Cluster::running(2, |_| {}).await;
+    cluster.nodes[&1].transfer_leadership(1).await.unwrap();
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let (entered, has_entered) = tokio::sync::oneshot::channel();
+    let node = cluster.nodes[&2].clone();
+    let block = move || {
+        entered.send(()).unwrap();
+        released.recv().unwrap_err();
+    };
+    let blocked = tokio::spawn(async move { node.read(Box::new(block)).await });
+    has_entered.await.unwrap();
+
+    cluster.write(1, 5).await;
+    cluster.nodes[&1].transfer_leadership(2).await.unwrap();
+    assert_eq!(cluster.nodes[&2].leadership().next().await.unwrap().token, None);
+    drop(release);
+    blocked.await.unwrap().unwrap();
+    cluster.leader().await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn dropping_the_last_handle_stops_the_member() {
+    let mut cluster = Cluster::running(1, |_| {}).await;
+    let mut watch = cluster.nodes.remove(&1).unwrap().leadership();
+    while soon(watch.next()).await.is_some() {}
+    until(|| storage::Disk::real(&cluster.dir(1)).lock("lock").is_ok()).await;
+    cluster.start(1).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn failed_snapshot_stops_the_member_and_loses_nothing() {
+    let mut cluster = Cluster::running(1, |options| options.snapshot_entries = 3).await;
+    cluster.write_line(1, "unserializable".to_owned()).await;
+    assert!(matches!(soon(cluster.nodes[&1].stopped()).await, Err(NodeError::StateMachine(_))));
+
+    cluster.options.get_mut(&1).unwrap().snapshot_entries = 100;
+    cluster.start(1).await;
+    cluster.verify().await;
+}

@@ -1,0 +1,134 @@
+//! Adding, promoting and removing members.
+
+use crate::cluster::{Cluster, soon, until};
+use consensus::Position;
+use raft_node::{Cause, Error, NodeError};
+use replica::{Roster, RosterChange};
+use std::time::Duration;
+
+#[tokio::test]
+async fn member_is_replaced_through_a_snapshot() {
+    let mut cluster = Cluster::running(3, |options| options.snapshot_entries = 20).await;
+    cluster.crash(3).await;
+    for _ in 0..3 {
+        cluster.write_line(1, "x".repeat(1 << 20)).await;
+    }
+    cluster.write(1, 25).await;
+    until(|| cluster.nodes.values().all(|node| node.status().snapshot > 0)).await;
+
+    // The new member takes over the address, and makes no snapshot of its own.
+    let address = cluster.address(3);
+    let options = cluster.options.get_mut(&4).unwrap();
+    options.snapshot_entries = u64::MAX;
+    options.peers.remove(&3);
+    options.peers.insert(4, address);
+    let follower = 3 - cluster.leader().await.0;
+    cluster.nodes[&follower].remove(3).await.unwrap();
+    cluster.add_voter(follower, 4).await;
+    assert!(cluster.nodes[&4].status().snapshot > 0);
+
+    cluster.crash(4).await;
+    cluster.start(4).await;
+    cluster.crash(1).await;
+    cluster.write(4, 1).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn leader_removes_itself_and_the_last_voter_restarts_alone() {
+    let mut cluster = Cluster::running(1, |_| {}).await;
+    cluster.add_voter(1, 2).await;
+    let first = cluster.nodes.remove(&1).unwrap();
+    first.remove(1).await.unwrap();
+    assert_eq!(soon(first.stopped()).await, Err(NodeError::Removed));
+    assert_eq!(cluster.try_start(1, |_| {}).await.unwrap_err(), NodeError::Removed);
+
+    cluster.crash(2).await;
+    cluster.start(2).await;
+    cluster.write(2, 1).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn member_that_was_removed_while_down_stops() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.stop(2).await;
+    for _ in 0..2 {
+        cluster.nodes[&1].remove(2).await.unwrap();
+    }
+    assert_eq!(soon(cluster.try_start(2, |_| {}).await.unwrap().stopped()).await, Err(NodeError::Removed));
+
+    let result = cluster.nodes[&3].add_learner(2, cluster.address(2)).await;
+    assert!(matches!(result, Err(Error::NotApplied(Cause::InvalidMember(_)))));
+    std::fs::remove_dir_all(cluster.dir(2)).unwrap();
+    assert_eq!(cluster.try_start(2, |_| {}).await.unwrap_err(), NodeError::Removed);
+}
+
+#[tokio::test]
+async fn returning_member_finds_a_cluster_of_members_that_it_never_knew() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.stop(3).await;
+    for (old, new) in [(1, 4), (2, 5)] {
+        cluster.add_voter(old, new).await;
+        cluster.nodes[&new].remove(old).await.unwrap();
+        assert_eq!(soon(cluster.nodes.remove(&old).unwrap().stopped()).await, Err(NodeError::Removed));
+    }
+
+    cluster.start(3).await;
+    cluster.write(3, 1).await;
+    cluster.verify().await;
+    assert_eq!(cluster.nodes[&3].status().members.iter().map(|member| member.id).collect::<Vec<_>>(), [3, 4, 5]);
+}
+
+#[tokio::test]
+async fn no_change_loses_the_quorum() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.stop(3).await;
+    assert_eq!(cluster.nodes[&1].remove(2).await, Err(Error::NotApplied(Cause::WouldLoseQuorum)));
+    assert!(matches!(cluster.nodes[&1].transfer_leadership(3).await, Err(Error::NotApplied(_))));
+
+    cluster.nodes[&1].add_learner(4, cluster.address(4)).await.unwrap();
+    let impatient = cluster.try_start(3, |options| options.request_timeout = Duration::from_secs(1)).await.unwrap();
+    soon(async { while impatient.promote(4).await.unwrap_err() != Error::NotApplied(Cause::NotCaughtUp) {} }).await;
+    impatient.stop().await.unwrap();
+    cluster.write(1, 1).await;
+}
+
+#[tokio::test]
+async fn concurrent_changes_all_take_effect() {
+    let cluster = Cluster::running(3, |_| {}).await;
+    let add = |via: u64| cluster.nodes[&via].add_learner(via + 3, cluster.address(via + 3));
+    assert_eq!(tokio::join!(add(1), add(2), add(3)), (Ok(()), Ok(()), Ok(())));
+    until(|| cluster.nodes[&1].status().members.len() == 6).await;
+}
+
+#[test]
+fn change_that_was_checked_against_an_older_roster_is_void() {
+    let mut roster = Roster::new((1..=3).map(|id| (id, id.to_string())).collect());
+    assert!(roster.apply(Position::new(1, 5), 0, &RosterChange::Remove { id: 1 }));
+    assert!(!roster.apply(Position::new(1, 6), 0, &RosterChange::Remove { id: 2 }));
+    assert_eq!(roster.voters, [2, 3].into());
+}
+
+#[tokio::test]
+async fn invalid_changes_and_joins_are_rejected() {
+    let cluster = Cluster::running(1, |_| {}).await;
+    let node = &cluster.nodes[&1];
+    for result in [
+        node.remove(1).await,
+        node.remove(2).await,
+        node.promote(2).await,
+        node.transfer_leadership(2).await,
+        node.add_learner(1, cluster.address(2)).await,
+        node.add_learner(2, cluster.address(1)).await,
+        node.add_learner(2, "no port").await,
+    ] {
+        assert!(matches!(result, Err(Error::NotApplied(Cause::InvalidMember(_)))), "{result:?}");
+    }
+
+    let not_added = cluster.try_start(2, |options| options.request_timeout = Duration::from_millis(1)).await;
+    assert!(matches!(not_added, Err(NodeError::CannotJoin(_))));
+    node.add_learner(2, cluster.address(2)).await.unwrap();
+    assert!(matches!(cluster.try_start(2, |options| options.join = false).await, Err(NodeError::CannotJoin(_))));
+    cluster.try_start(2, |_| {}).await.unwrap().stop().await.unwrap();
+}

@@ -1,0 +1,151 @@
+//! Processes that are not the expected peer, host names and TLS.
+
+use crate::cluster::{Cluster, soon, until};
+use raft_node::{NodeError, Tls};
+use std::fs;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+fn reports(cluster: &Cluster, id: u64, text: &str) -> bool {
+    cluster.nodes[&id].status().members.iter().any(|member| member.error.as_ref().is_some_and(|error| error.contains(text)))
+}
+
+#[tokio::test]
+async fn other_protocols_on_the_peer_port_are_rejected() {
+    let mut cluster = Cluster::running(1, |_| {}).await;
+    let greetings: [(&[u8], &str); 4] = [
+        (b"GET / HTTP/1.1\r\n\r\n", "does not use raft-node's protocol"),
+        (b"raft-node\x02", "protocol version 2"),
+        (b"raft-node\x01\xff\xff\xff\xff\0\0\0\0", "the maximum is"),
+        (b"raft-node\x01\0\0\0\0\0\0\0\0", "checksum mismatch"),
+    ];
+    for (greeting, reason) in greetings {
+        let mut socket = tokio::net::TcpStream::connect(cluster.address(1)).await.unwrap();
+        socket.write_all(greeting).await.unwrap();
+        soon(socket.read_to_end(&mut Vec::new())).await.unwrap();
+        until(|| cluster.journal(1).contains(reason)).await;
+    }
+    cluster.write(1, 1).await;
+}
+
+#[tokio::test]
+async fn cluster_next_door_with_the_same_ids_is_rejected() {
+    let mut cluster = Cluster::running(2, |_| {}).await;
+    let mut neighbor = Cluster::running(1, |_| {}).await;
+    neighbor.nodes[&1].add_learner(2, cluster.address(2)).await.unwrap();
+    until(|| reports(&neighbor, 1, "another cluster") && cluster.journal(2).contains("another cluster")).await;
+
+    neighbor.write(1, 5).await;
+    cluster.write(2, 1).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn wiped_member_does_not_return_under_its_id() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.stop(3).await;
+    fs::remove_dir_all(cluster.dir(3)).unwrap();
+    for join in [false, true] {
+        assert_eq!(cluster.try_start(3, |options| options.join = join).await.unwrap_err(), NodeError::DataLost);
+    }
+
+    cluster.stop(1).await;
+    cluster.stop(2).await;
+    let wiped = cluster.try_start(3, |_| {}).await.unwrap();
+    cluster.start(1).await;
+    assert_eq!(soon(wiped.stopped()).await, Err(NodeError::DataLost));
+    cluster.start(2).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn wiped_sole_initial_member_stops() {
+    let mut cluster = Cluster::running(1, |_| {}).await;
+    cluster.add_voter(1, 2).await;
+    cluster.stop(1).await;
+    fs::remove_dir_all(cluster.dir(1)).unwrap();
+    assert_eq!(soon(async { cluster.try_start(1, |_| {}).await?.stopped().await }).await, Err(NodeError::DataLost));
+}
+
+#[tokio::test]
+async fn survivor_stays_apart_from_a_second_bootstrap() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    for id in 1..=3 {
+        cluster.stop(id).await;
+    }
+    for id in [2, 3] {
+        fs::remove_dir_all(cluster.dir(id)).unwrap();
+        cluster.start(id).await;
+    }
+    cluster.write(2, 1).await;
+
+    cluster.start(1).await;
+    until(|| [1, 2].iter().all(|&id| reports(&cluster, id, "another data directory"))).await;
+    cluster.write(2, 1).await;
+    assert_eq!(cluster.nodes[&1].status().leader, None);
+}
+
+#[tokio::test]
+async fn copy_of_a_directory_is_not_the_member() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.stop(1).await;
+    assert!(std::process::Command::new("cp").arg("-R").args([cluster.dir(1), cluster.dir(6)]).status().unwrap().success());
+    let mut options = cluster.options[&1].clone();
+    options.dir = cluster.dir(6);
+    options.listen = Some(cluster.address(6).parse().unwrap());
+    cluster.options.insert(6, options);
+
+    cluster.start(6).await;
+    until(|| cluster.journal(2).contains("cannot be verified")).await;
+    cluster.start(1).await;
+    until(|| cluster.journal(2).contains("stop the copy")).await;
+    cluster.write(1, 1).await;
+    assert_eq!(cluster.nodes[&6].status().leader, None);
+
+    cluster.stop(6).await;
+    assert!(matches!(cluster.try_start(6, |_| {}).await, Err(NodeError::AlreadyRunning(_))));
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn address_can_be_a_host_name() {
+    let mut cluster = Cluster::running(1, |_| {}).await;
+    let port = std::net::TcpListener::bind("localhost:0").unwrap().local_addr().unwrap().port();
+    cluster.options.get_mut(&2).unwrap().peers.insert(2, format!("localhost:{port}"));
+    cluster.add_voter(1, 2).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn tls_carries_messages_and_snapshots_and_requires_the_ca() {
+    let mut cluster = Cluster::plan(3, |options| options.snapshot_entries = 10);
+    let hosts = [cluster.address(1).rsplit_once(':').unwrap().0.to_owned()];
+    let [trusted, mut untrusted] = ["trusted", "untrusted"].map(|name| {
+        let validity = Duration::from_secs(86_400);
+        let issuer = tls::Issuer::new(name, validity).unwrap();
+        let ca = issuer.issued.write(cluster.root.path(), &format!("{name}-ca")).unwrap();
+        let issued = issuer.issue(tls::CertificateParams { common_name: "member", hosts: &hosts, validity }).unwrap();
+        let files = issued.write(cluster.root.path(), name).unwrap();
+        Tls::new(files.certificate, files.key, ca.certificate)
+    });
+    untrusted.ca.clone_from(&trusted.ca);
+    cluster.options.values_mut().for_each(|options| options.tls = Some(trusted.clone()));
+    cluster.start(2).await;
+    cluster.start(3).await;
+    cluster.write_line(2, "x".repeat(1 << 20)).await;
+    cluster.write(3, 30).await;
+
+    for tls in [None, Some(untrusted)] {
+        until(|| reports(&cluster, 2, "refused")).await;
+        let rejected = cluster.try_start(1, |options| options.tls = tls).await.unwrap();
+        until(|| reports(&cluster, 2, "TLS failed")).await;
+        assert_eq!(rejected.status().applied, 0);
+        rejected.stop().await.unwrap();
+    }
+    let missing = cluster.try_start(1, |options| options.tls.as_mut().unwrap().key = cluster.dir(6)).await;
+    assert!(matches!(missing, Err(NodeError::InvalidOptions(_))));
+
+    cluster.start(1).await;
+    cluster.verify().await;
+    until(|| [2, 3].iter().any(|&id| cluster.journal(id).contains("sending_snapshot"))).await;
+}
