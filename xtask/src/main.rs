@@ -14,6 +14,7 @@ mod incidents;
 mod lint;
 mod messages;
 mod mutants;
+mod node_project;
 mod other_builds;
 mod peers;
 mod prove;

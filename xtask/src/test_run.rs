@@ -2,7 +2,7 @@
 
 use crate::compiler::Environment;
 use crate::lint;
-use crate::shell::{cargo, format_command, root};
+use crate::shell::{cargo, format_command, root, run};
 use crate::stages::TestResults;
 use std::fs::{self, File, Permissions};
 use std::hash::{BuildHasher, RandomState};
@@ -36,6 +36,11 @@ impl TestRun<'_> {
     /// Runs tests, streams their output and counts the results. `selection` is passed to cargo and `filter` to the test binaries.
     /// Returns an error only if the tests could not run.
     pub(crate) fn run(&self, selection: &[&str], filter: &[&str]) -> Result<TestResults, String> {
+        if selection.contains(&"--tests") || selection.contains(&"processes") {
+            // The process tests run this example. Given a selection, `cargo test` builds an example only as a test.
+            run(cargo("build").args(selection).args(["--profile=test", "--example=key_value"]).envs(self.compiler.clone()))?;
+        }
+
         let mut command = cargo("test");
         if self.drops_privileges {
             let runner = serde_json::json!([root().join(".ci/unprivileged")]);

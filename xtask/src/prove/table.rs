@@ -8,7 +8,7 @@ use crate::shell::{root, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{self, LONG_EFFORT, PROCESSES, SHORT_EFFORT, UNDER_LOAD};
 use crate::test_run::cargo_test;
-use crate::{chart, fuzz, incidents, mutants, other_builds};
+use crate::{chart, fuzz, incidents, mutants, node_project, other_builds};
 use std::process::Command;
 
 type Outcome = Result<TestResults, String>;
@@ -26,7 +26,7 @@ enum Action {
     Group(fn(&Options) -> Stages),
 }
 
-pub(super) static STAGES: [Stage; 28] = [
+pub(super) static STAGES: [Stage; 29] = [
     group("checks", |options| test::checks(options.length == Length::Full)),
     stage("release", |options| processes(options, &["--skip", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))),
     stage("chaos", |options| processes(options, &["--test-threads=1", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))),
@@ -46,6 +46,7 @@ pub(super) static STAGES: [Stage; 28] = [
         rounds(options, "random_pairs_of_faults::", 180, 3_600)
     }),
     timed("faults", |options| rounds(options, "no_worse_than_on_the_original::", 180, 3_600)),
+    timed("node", node),
     stage("elections", elections),
     stage("failover", failovers),
     timed("stability", no_needless_elections),
@@ -149,6 +150,17 @@ fn rounds(options: &Options, tests: &str, gate_seconds: u64, full_seconds: u64) 
     let variables =
         [("QUORATE_FAULTS_SECONDS", options.value("--seconds", &seconds)), ("QUORATE_FAULTS_ONLY", options.value("--only", ""))];
     processes(options, &filter, &variables)
+}
+
+/// Runs the service of `raft-node`'s manual under faults.
+fn node(options: &Options) -> Outcome {
+    test::install_tools(test::FAULT_TOOLS)?;
+    test::install_tools(test::DISK_TOOLS)?;
+    let binary = node_project::build()?.display().to_string();
+
+    let seconds = options.duration(60, 900).as_secs().to_string();
+    let variables = [("QUORATE_NODE_BINARY", binary.as_str()), ("QUORATE_NODE_SECONDS", seconds.as_str())];
+    processes(options, &["--include-ignored", "--nocapture", "scenarios::node::"], &variables)
 }
 
 /// The simulator's slow tests, and new seeds for the simulations of identities, pods and backups.
