@@ -102,6 +102,9 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
     if arguments.first().is_some_and(|name| name == "backup") {
         return backup::measure(&arguments[1..]);
     }
+    if arguments.first().is_some_and(|name| name == "node") {
+        return crate::standalone::run_release("node-bench", &arguments[1..]);
+    }
 
     let (selected, binary) = match arguments {
         [selected @ .., flag, file] if flag == "--binary" => {
@@ -115,7 +118,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
         [name] if name == "zookeeper" => vec![&zookeeper::PAGE],
         [name] if name == "cores" => Vec::new(),
         _ => {
-            let expected = "[etcd | zookeeper | cores | backup] [--binary FILE]";
+            let expected = "[etcd | zookeeper | cores | backup] [--binary FILE], or node [ROUNDS]";
             return Err(format!("unknown benchmark {:?}; expected {expected}", selected.join(" ")));
         }
     };

@@ -19,6 +19,7 @@ pub(crate) fn clippy_env() -> Result<compiler::Environment, String> {
 
 /// Applies Clippy and rustfmt fixes, and regenerates the protobuf code and docs/reference/.
 pub(crate) fn fix() -> Result<(), String> {
+    crate::standalone::update_lock_file()?;
     crate::messages::write()?;
     run(cargo("clippy").args(["--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
     WORKSPACE_MANIFESTS.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--manifest-path", manifest])))?;

@@ -1,9 +1,11 @@
 //! Builds the programs in `tests/standalone`, a separate workspace for dependencies that nothing else needs.
 
 use crate::lint;
-use crate::shell::{cargo, read, root, run_quiet};
+use crate::shell::{cargo, read, root, run, run_quiet};
 use std::path::PathBuf;
 use std::process::Command;
+
+const MANIFEST: &str = "tests/standalone/Cargo.toml";
 
 /// Builds the packages together, since they share most dependencies. Returns the output directory.
 pub(crate) fn build(names: &[&str]) -> Result<PathBuf, String> {
@@ -16,10 +18,23 @@ pub(crate) fn build(names: &[&str]) -> Result<PathBuf, String> {
     Ok(target().join("debug"))
 }
 
+/// Runs an optimized build, without Clippy, which changes the generated code.
+pub(crate) fn run_release(name: &str, arguments: &[String]) -> Result<(), String> {
+    run(standalone_cargo("run").args(["--release", "--package", name, "--"]).args(arguments))
+}
+
+/// The lock file includes `raft-node`'s dependencies, so a change in the root workspace can make it stale.
+pub(crate) fn check_lock_file() -> Result<(), String> {
+    run_quiet(standalone_cargo("update").arg("--workspace")).map_err(|error| format!("{error}; run `cargo xtask fix`"))
+}
+
+pub(crate) fn update_lock_file() -> Result<(), String> {
+    run(cargo("update").args(["--workspace", "--manifest-path", MANIFEST]))
+}
+
 fn standalone_cargo(command: &str) -> Command {
-    let manifest = root().join("tests/standalone/Cargo.toml");
     let mut cargo = cargo(command);
-    cargo.args(["--quiet", "--locked", "--manifest-path"]).arg(manifest).env("CARGO_TARGET_DIR", target());
+    cargo.args(["--quiet", "--locked", "--manifest-path", MANIFEST]).env("CARGO_TARGET_DIR", target());
     cargo
 }
 

@@ -4,7 +4,7 @@ use crate::search::search;
 use crate::shell::{built, cargo, exists, is_ci, is_root, run};
 use crate::stages::Stages;
 use crate::test_run::{REQUIRED, TestRun};
-use crate::{compiler, deny, dist, lint, messages, mutants, peers, release_config, script_lint, tidy};
+use crate::{compiler, deny, dist, lint, messages, mutants, peers, release_config, script_lint, standalone, tidy};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -122,6 +122,7 @@ pub(crate) fn checks(is_complete: bool) -> Stages {
             background.run("release configuration", release_config::check);
             background.run("dependencies", || deny::check(false));
             background.run("JavaScript and Python lints", script_lint::check);
+            background.run("standalone lock file", standalone::check_lock_file);
             background.run("messages", messages::check);
             background.run("package installation", dist::check_package);
             // The protocol crates' examples are the starting point for embedders. All other crates set `doctest = false`.

@@ -8,7 +8,7 @@ use crate::shell::{root, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{self, LONG_EFFORT, PROCESSES, SHORT_EFFORT, UNDER_LOAD};
 use crate::test_run::cargo_test;
-use crate::{chart, fuzz, incidents, mutants, node_project, other_builds};
+use crate::{chart, fuzz, incidents, mutants, node_project, other_builds, standalone};
 use std::process::Command;
 
 type Outcome = Result<TestResults, String>;
@@ -152,10 +152,11 @@ fn rounds(options: &Options, tests: &str, gate_seconds: u64, full_seconds: u64) 
     processes(options, &filter, &variables)
 }
 
-/// Runs the service of `raft-node`'s manual under faults.
+/// Runs the service of `raft-node`'s manual under faults, and lints its benchmark.
 fn node(options: &Options) -> Outcome {
     test::install_tools(test::FAULT_TOOLS)?;
     test::install_tools(test::DISK_TOOLS)?;
+    standalone::build(&["node-bench"])?;
     let binary = node_project::build()?.display().to_string();
 
     let seconds = options.duration(60, 900).as_secs().to_string();
