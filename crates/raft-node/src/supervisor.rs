@@ -12,7 +12,7 @@ use crate::shared::Shared;
 use crate::startup::{self, Opened};
 use crate::{Leadership, NodeError, Options, StateMachine};
 use consensus::{NodeId, Position, Role, StateMachine as _};
-use journal::{Event, millis};
+use journal::{Event, RAFT_NODE_PREFIX, millis};
 use raft::Raft;
 use replica::{ProtocolRunner, Replica, Shutdown, ShutdownPlan, ShutdownStep};
 use runtime::clock::random_u64;
@@ -149,7 +149,7 @@ impl<S: StateMachine> Supervisor<S> {
         let (recorder, thread) = Recorder::start(self.shared.options.id, &directory.disk)?;
         self.threads.push(thread);
 
-        let cluster = format!("{:x}", self.shared.metadata().cluster());
+        let cluster = format!("{RAFT_NODE_PREFIX}{:x}", self.shared.metadata().cluster());
         let timeout_ms = millis(self.shared.options.election_timeout);
         let text = format!("started in cluster {cluster}, with an election timeout of {timeout_ms} ms");
         recorder.record(Event::Started { cluster: Some(cluster), timeout_ms }, &text);

@@ -12,7 +12,7 @@ use std::time::Duration;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Event {
-    /// The process started. The timeout is etcd's election timeout or ZooKeeper's sync limit. Only etcd has a cluster id.
+    /// The process started. The timeout is etcd's election timeout or ZooKeeper's sync limit. ZooKeeper has no cluster id.
     Started { cluster: Option<String>, timeout_ms: u64 },
     /// The process exited during startup.
     StartFailed { error: String },

@@ -30,3 +30,6 @@ pub use legacy::legacy_started_as_only_voter;
 pub use reason::Reason;
 pub use record::{Record, Source, encode, parse};
 pub use status::StatusEvent;
+
+/// The prefix of the cluster id in [`Event::Started`] that distinguishes a `raft-node` service from etcd.
+pub const RAFT_NODE_PREFIX: &str = "raft-node-";

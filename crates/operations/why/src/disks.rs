@@ -13,7 +13,7 @@ pub(super) fn describe_full(journals: &Journals) -> Option<String> {
     let first = full.values().min_by_key(|entry| entry.at)?;
     let (members, since) = (format_list(full.keys().copied().collect()), format_time(first.at));
     let subject = if full.len() == 1 { format!("the disk of {members} has") } else { format!("the disks of {members} have") };
-    Some(format!("Why: {subject} been full since {since}.\nWhat to do: {}. No restart is needed.\n", advice(first)))
+    Some(format!("Why: {subject} been full since {since}.\nWhat to do: {}. No restart is needed.\n", advice(journals, first)))
 }
 
 /// The members whose disks were full at this time, with the entries that reported it.
@@ -30,9 +30,11 @@ pub(super) fn full_at(journals: &Journals, at: Timestamp) -> BTreeMap<&str, &Ent
     full
 }
 
-pub(super) fn advice(report: &Entry) -> &'static str {
+pub(super) fn advice(journals: &Journals, report: &Entry) -> &'static str {
     if report.is_zookeeper {
         "run zkCleanup.sh or enable autopurge, delete other files, or enlarge the disk"
+    } else if journals.is_raft_node() {
+        "delete other files, or enlarge the disk"
     } else {
         "compact the history with `quorate compact`, delete other files, or enlarge the disk; `quorate status` tells which applies"
     }

@@ -3,7 +3,7 @@
 use super::clocks;
 use super::entry::{Entry, duration};
 use jiff::{SignedDuration, Timestamp};
-use journal::{Event, Reason};
+use journal::{Event, RAFT_NODE_PREFIX, Reason};
 use std::collections::BTreeSet;
 
 /// Assumed if no journal records a start: the default sync timeout of ZooKeeper.
@@ -37,6 +37,12 @@ impl Journals {
     /// Whether this member's journal was loaded.
     pub(super) fn has(&self, member: &str) -> bool {
         self.members.contains(member)
+    }
+
+    /// Whether the members run a `raft-node` service, to which etcd's commands do not apply.
+    pub(super) fn is_raft_node(&self) -> bool {
+        self.all()
+            .any(|entry| matches!(&entry.event, Event::Started { cluster: Some(id), .. } if id.starts_with(RAFT_NODE_PREFIX)))
     }
 
     pub(super) fn all(&self) -> impl DoubleEndedIterator<Item = &Entry> {

@@ -25,7 +25,7 @@ struct LoadedJournal {
 /// The cluster that a journal belongs to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum ClusterIdentity {
-    /// The etcd cluster id, which earlier versions did not record.
+    /// The cluster id of etcd or `raft-node`, which earlier versions did not record.
     Etcd(Option<String>),
     /// ZooKeeper ensembles have no id.
     ZooKeeper,
@@ -171,6 +171,7 @@ fn belongs_to_other_cluster(source: &LoadedJournal, id: &str) -> bool {
 fn name(cluster: &ClusterIdentity, journals: &Journals) -> String {
     let members = journals.members().collect::<Vec<_>>().join(", ");
     match cluster {
+        ClusterIdentity::Etcd(Some(id)) if journals.is_raft_node() => format!("cluster {id} ({members})"),
         ClusterIdentity::Etcd(Some(id)) => format!("etcd cluster {id} ({members})"),
         ClusterIdentity::Etcd(None) => format!("etcd cluster with unknown id ({members})"),
         ClusterIdentity::ZooKeeper => format!("ZooKeeper ensemble ({members})"),
@@ -240,5 +241,20 @@ mod tests {
         assert_eq!(names(&["a", "b", "c"]), expected.map(|name| Some(name.to_owned())));
         let Err(error) = read(&["c", "d"]) else { panic!("journals of two ensembles should be rejected") };
         assert!(error.contains("from different ensembles; specify the journals of one ensemble only"), "{error}");
+    }
+
+    #[test]
+    fn raft_node_cluster_gets_neither_the_name_nor_the_advice_of_etcd() {
+        let started = Event::Started { cluster: Some("raft-node-aa".to_owned()), timeout_ms: 1000 };
+        let source = journal::Source::Member("m1".to_owned());
+        let lines = [started, Event::DiskFull { available_bytes: 0 }]
+            .map(|event| format!("2026-12-22T04:58:00Z {}\n", journal::encode(&source, &event, "m1 text")));
+        let entries = parse(&lines.concat());
+        let identity = cluster(&entries);
+        let journals = Journals::merge(entries);
+
+        assert_eq!(name(&identity, &journals), "cluster raft-node-aa (m1)");
+        let report = crate::disks::describe_full(&journals).expect("a full disk");
+        assert!(report.contains("What to do: delete other files, or enlarge the disk."), "{report}");
     }
 }

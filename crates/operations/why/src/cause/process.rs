@@ -58,7 +58,7 @@ impl LeadershipEndEvidence<'_> {
             return None;
         }
         let leader = self.leader_name();
-        let advice = disks::advice(disks::full_at(self.journals, self.until).get(leader)?);
+        let advice = disks::advice(self.journals, disks::full_at(self.journals, self.until).get(leader)?);
         Some(self.cause(format!("{leader}'s disk was full, so it gave up leadership"), Some(advice.to_owned())))
     }
 
@@ -190,6 +190,7 @@ impl LeadershipEndEvidence<'_> {
             return Some(cause);
         }
         let description = match target {
+            Some(to) if self.journals.is_raft_node() => format!("leadership was transferred from {leader} to {to} on request"),
             Some(to) => format!("leadership was transferred from {leader} to {to} on request, such as by `etcdctl move-leader`"),
             None if self.journals.has(leader) => {
                 format!("{leader} transferred leadership: it was shut down, or a transfer was requested")
