@@ -75,7 +75,7 @@ impl<S: StateMachine> Admin<S> {
             return Ok(true);
         }
 
-        if let RosterChange::Promote { id } = *change {
+        if let RosterChange::Promote { id, .. } = *change {
             self.obstacle = Cause::NotCaughtUp;
             self.wait_until_caught_up(id).await;
         }

@@ -52,7 +52,7 @@ impl<S: StateMachine> Node<S> {
 
     /// Waits until a learner has caught up, and makes it a voter. Repeating this call does no harm.
     pub async fn promote(&self, id: u64) -> Result<(), Error> {
-        self.administer(|admin| admin.change(RosterChange::Promote { id })).await
+        self.administer(|admin| admin.change(RosterChange::Promote { id, dir_id: None })).await
     }
 
     /// Removes a member permanently, unless the cluster would lose its quorum. A leader first transfers its leadership. The removed

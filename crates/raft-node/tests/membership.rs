@@ -1,9 +1,7 @@
 //! Adding, promoting and removing members.
 
 use crate::cluster::{Cluster, soon, until};
-use consensus::Position;
 use raft_node::{Cause, Error, NodeError};
-use replica::{Roster, RosterChange};
 use std::time::Duration;
 
 #[tokio::test]
@@ -100,14 +98,6 @@ async fn concurrent_changes_all_take_effect() {
     let add = |via: u64| cluster.nodes[&via].add_learner(via + 3, cluster.address(via + 3));
     assert_eq!(tokio::join!(add(1), add(2), add(3)), (Ok(()), Ok(()), Ok(())));
     until(|| cluster.nodes[&1].status().members.len() == 6).await;
-}
-
-#[test]
-fn change_that_was_checked_against_an_older_roster_is_void() {
-    let mut roster = Roster::new((1..=3).map(|id| (id, id.to_string())).collect());
-    assert!(roster.apply(Position::new(1, 5), 0, &RosterChange::Remove { id: 1 }));
-    assert!(!roster.apply(Position::new(1, 6), 0, &RosterChange::Remove { id: 2 }));
-    assert_eq!(roster.voters, [2, 3].into());
 }
 
 #[tokio::test]

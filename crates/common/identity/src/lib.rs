@@ -19,6 +19,7 @@ extern crate alloc;
 
 mod caller;
 mod claim;
+mod data_loss;
 mod founding;
 mod history;
 mod pod_name;
@@ -26,6 +27,7 @@ mod verify;
 
 pub use caller::{Caller, Probe};
 pub use claim::Claim;
+pub use data_loss::{FirstStart, is_rolled_back};
 pub use founding::Founding;
 pub use history::{History, Lineage};
 pub use pod_name::PodName;

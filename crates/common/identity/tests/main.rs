@@ -2,5 +2,6 @@
 
 #![allow(unreachable_pub, reason = "modules of a single test binary")]
 
+mod data_loss;
 mod rules;
 mod simulation;

@@ -5,7 +5,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
-use consensus::{Configuration, NodeId, Position};
+use consensus::{Configuration, DirId, DirIds, NodeId, Position};
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,8 @@ pub struct Roster {
     pub addresses: BTreeMap<u64, String>,
     pub voters: BTreeSet<u64>,
     pub removed: BTreeSet<u64>,
+    /// The data directory with which each later voter was promoted. No other may vote under its id.
+    pub dir_ids: BTreeMap<u64, u64>,
 }
 
 /// A change of one member. The names are a stored format.
@@ -27,7 +29,7 @@ pub struct Roster {
 #[serde(rename_all = "snake_case")]
 pub enum RosterChange {
     AddLearner { id: u64, address: String },
-    Promote { id: u64 },
+    Promote { id: u64, dir_id: Option<u64> },
     Remove { id: u64 },
 }
 
@@ -44,7 +46,8 @@ pub enum RosterError {
 impl Roster {
     /// The initial members, which all vote.
     pub fn new(addresses: BTreeMap<u64, String>) -> Roster {
-        Roster { index: 0, term: 0, voters: addresses.keys().copied().collect(), addresses, removed: BTreeSet::new() }
+        let voters = addresses.keys().copied().collect();
+        Roster { index: 0, term: 0, voters, addresses, removed: BTreeSet::new(), dir_ids: BTreeMap::new() }
     }
 
     /// Applies a committed change, unless it was checked against another roster than this one. Returns whether it did.
@@ -58,7 +61,7 @@ impl Roster {
     pub fn after(&self, change: &RosterChange) -> Result<Roster, RosterError> {
         let mut next = self.clone();
         match *change {
-            RosterChange::AddLearner { id, .. } | RosterChange::Promote { id } if self.removed.contains(&id) => {
+            RosterChange::AddLearner { id, .. } | RosterChange::Promote { id, .. } if self.removed.contains(&id) => {
                 return Err(RosterError::Removed(id));
             }
             RosterChange::AddLearner { id, ref address } => {
@@ -70,15 +73,18 @@ impl Roster {
                 }
             }
             RosterChange::Remove { id } if self.removed.contains(&id) => {}
-            RosterChange::Promote { id } | RosterChange::Remove { id } if !self.addresses.contains_key(&id) => {
+            RosterChange::Promote { id, .. } | RosterChange::Remove { id } if !self.addresses.contains_key(&id) => {
                 return Err(RosterError::Unknown(id));
             }
-            RosterChange::Promote { id } => {
-                next.voters.insert(id);
+            RosterChange::Promote { id, dir_id } => {
+                if next.voters.insert(id) {
+                    next.dir_ids.extend(dir_id.map(|dir_id| (id, dir_id)));
+                }
             }
             RosterChange::Remove { id } => {
                 next.addresses.remove(&id);
                 next.voters.remove(&id);
+                next.dir_ids.remove(&id);
                 next.removed.insert(id);
                 if next.voters.is_empty() {
                     return Err(RosterError::LastVoter(id));
@@ -86,6 +92,28 @@ impl Roster {
             }
         }
         Ok(next)
+    }
+
+    /// Whether a process on this data directory may act as `member`.
+    pub fn admits(&self, member: NodeId, dir_id: Option<DirId>) -> bool {
+        self.dir_ids.get(&member.0).is_none_or(|&promoted| DirId::new(promoted) == dir_id)
+    }
+
+    pub fn committed_dir_ids(&self) -> DirIds {
+        let pairs = self.dir_ids.iter().filter_map(|(&id, &dir_id)| Some((NodeId(id), DirId::new(dir_id)?)));
+        pairs.fold(DirIds::default(), |dir_ids, (id, dir_id)| dir_ids.with_dir_id(id, dir_id))
+    }
+
+    /// The entry beyond `committed` that this roster proves to be committed, if the log has it. Until a member commits a removal,
+    /// its election may need the vote of the removed member.
+    pub fn proven_commit(&self, committed: u64, log_contains: impl FnOnce(Position) -> bool) -> Option<Position> {
+        let change = Position::new(self.term, self.index);
+        (committed < change.index && log_contains(change)).then_some(change)
+    }
+
+    /// Whether the removed `member` may stop permanently: every quorum includes a voter that has stored its removal.
+    pub fn releases(&self, member: u64, informed: &BTreeSet<u64>) -> bool {
+        self.removed.contains(&member) && self.voters.intersection(informed).count() * 2 >= self.voters.len()
     }
 
     pub fn configuration(&self) -> Configuration {

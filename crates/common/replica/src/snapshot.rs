@@ -40,6 +40,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         effects.push(Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)));
     }
 
+    /// Declares that the driver could not save `snapshot`, so that another one can begin.
+    pub fn abandon_snapshot(&mut self, snapshot: &Snapshot) {
+        if self.saving_snapshot.as_ref() == Some(snapshot) {
+            self.saving_snapshot = None;
+        }
+    }
+
     /// Lets the protocol compact the log up to the snapshot, except for a tail kept for lagging followers.
     pub(crate) fn on_snapshot_saved(&mut self, snapshot: Snapshot, effects: &mut Effects<M>) {
         if self.saving_snapshot.as_ref() != Some(&snapshot) {

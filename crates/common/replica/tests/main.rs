@@ -9,6 +9,7 @@ mod overload;
 mod priority;
 mod reads;
 mod resubmit;
+mod roster;
 mod threads;
 
 use consensus::{Configuration, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId, Position, Role, Snapshot};

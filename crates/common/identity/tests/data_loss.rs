@@ -1,0 +1,40 @@
+//! Wiped and rolled-back directories.
+
+use consensus::{DirIds, NodeId, Position};
+use identity::{FirstStart, History, Identity, is_rolled_back};
+
+fn member(id: u64, dir_ids: &str) -> Identity {
+    Identity {
+        member: NodeId(id),
+        history: History { dir_ids: DirIds::parse(dir_ids).unwrap(), ..History::default() },
+        pod: None,
+    }
+}
+
+#[test]
+fn member_that_would_bootstrap_alone_has_no_peers() {
+    assert_eq!([1, 2].map(|founders| FirstStart::Bootstrap { founders }.may_have_peers()), [false, true]);
+    assert!(FirstStart::Join.may_have_peers());
+}
+
+#[test]
+fn bootstrap_tolerates_a_foreign_minority() {
+    assert_eq!([2, 3].map(|founders| FirstStart::Bootstrap { founders }.tolerates(1)), [false, true]);
+    assert!(!FirstStart::Join.tolerates(1));
+}
+
+#[test]
+fn committed_directory_takes_precedence_within_one_bootstrap() {
+    let committed = DirIds::parse("4=d").unwrap();
+    assert_eq!(member(1, "1=a,4=e").with_committed(&committed), member(1, "1=a,4=d"));
+    assert_eq!(member(4, "1=a,4=e").with_committed(&committed), member(4, "1=a,4=e"));
+
+    let is_displaced = |own| member(4, own).is_displaced(&member(1, "1=a,4=d"), &committed, |id| id == NodeId(1));
+    assert_eq!(["1=a,4=e", "1=a,4=d", "1=b,4=e"].map(is_displaced), [true, false, false]);
+}
+
+#[test]
+fn log_must_reach_the_acknowledged_entry() {
+    let logs = [(2, 5), (3, 6), (2, 4), (1, 9)].map(|(term, index)| Position::new(term, index));
+    assert_eq!(logs.map(|last| is_rolled_back(last, Position::new(2, 5))), [false, false, true, true]);
+}
