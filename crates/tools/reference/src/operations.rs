@@ -37,8 +37,8 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
     (
         "auth",
         opcode::AUTH,
-        "schemes `digest` (SHA1) and `ip`; returns AUTHFAILED for other schemes, and above 4,096 identities or 512 KiB of \
-         identities per connection",
+        "schemes `digest`, `ip` and, if configured, `ensemble`; returns AUTHFAILED for other schemes, and above 4,096 \
+         identities or 512 KiB of identities per connection",
     ),
     ("setWatches", opcode::SET_WATCHES, ""),
     ("sasl", opcode::SASL, "Kerberos and DIGEST-MD5; see [SASL authentication](../zookeeper/security.md#sasl-authentication)"),
