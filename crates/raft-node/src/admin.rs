@@ -5,18 +5,19 @@
 //! ```
 
 use crate::calls::Calls;
-use crate::peer::{PeerEvent, Purpose, Transport};
+use crate::peer::{Hello, Transport};
+use crate::protocol_loop::LocalEvent;
 use crate::{Cause, Error, StateMachine};
 use consensus::NodeId;
 use journal::Event;
-use replica::{CatchUp, Roster, RosterChange};
+use replica::{CatchUp, Readiness, Roster, RosterChange};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// Interval between attempts, and between samples of a learner's progress.
+/// Interval between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) struct Admin<S: StateMachine> {
@@ -36,12 +37,12 @@ impl<S: StateMachine> Admin<S> {
     pub(crate) async fn change(mut self, change: RosterChange) -> Result<(), Error> {
         let shared = self.transport.shared.clone();
         let attempts = async {
-            while !self.attempt(&change).await? {
+            while !self.attempt(change.clone()).await? {
                 sleep(RETRY_INTERVAL).await;
             }
             Ok(())
         };
-        let result = timeout(shared.options.request_timeout, attempts).await;
+        let result = timeout(shared.options.admin_timeout(), attempts).await;
         self.conclude(result.ok())
     }
 
@@ -51,40 +52,44 @@ impl<S: StateMachine> Admin<S> {
             if !self.roster().await?.voters.contains(&id) {
                 return Err(Cause::InvalidMember(format!("member {id} is not a voter; choose a voter")));
             }
-            // A transfer to an unreachable member would only block writes.
-            if applied_index(self.transport.clone(), id).await.is_none() {
-                return Err(Cause::InvalidMember(format!("member {id} is unreachable; choose another voter")));
-            }
-
-            self.is_in_doubt = true;
             while shared.leader() != Some(id) {
+                // A transfer to a member that is not ready would only block writes.
+                self.obstacle = Cause::NotCaughtUp;
+                if self.wait_until_ready(&[id].into()).await.is_none() {
+                    return Err(Cause::InvalidMember(format!(
+                        "member {id} is unreachable or has a full disk; choose another voter"
+                    )));
+                }
+                self.obstacle = Cause::TimedOut;
+                self.is_in_doubt = true;
                 self.request_transfer(id).await?;
             }
             Ok(())
         };
-        let result = timeout(shared.options.request_timeout, attempts).await;
+        let result = timeout(shared.options.admin_timeout(), attempts).await;
         self.conclude(result.ok())
     }
 
     /// Returns whether the change is made and stored.
-    async fn attempt(&mut self, change: &RosterChange) -> Result<bool, Cause> {
+    async fn attempt(&mut self, mut change: RosterChange) -> Result<bool, Cause> {
         let shared = self.transport.shared.clone();
         let roster = self.roster().await?;
-        let next = roster.after(change).map_err(|error| Cause::InvalidMember(error.to_string()))?;
+        let next = roster.after(&change).map_err(|error| Cause::InvalidMember(error.to_string()))?;
         if next == roster {
             return Ok(true);
         }
 
-        if let RosterChange::Promote { id, .. } = *change {
+        if let RosterChange::Promote { id, dir_id } = &mut change {
             self.obstacle = Cause::NotCaughtUp;
-            self.wait_until_caught_up(id).await;
+            let learner = self.wait_until_caught_up(*id).await;
+            *dir_id = learner.metadata.dir_id().and_then(|dir_id| u64::from_str_radix(&dir_id.to_string(), 16).ok());
         }
         if next.voters != roster.voters {
             self.obstacle = Cause::WouldLoseQuorum;
-            let quorum = self.reachable_quorum(&next).await.ok_or(Cause::WouldLoseQuorum)?;
+            let successor = self.wait_until_ready(&next.voters).await.ok_or(Cause::WouldLoseQuorum)?;
             self.obstacle = Cause::TimedOut;
             if shared.leader().is_some_and(|leader| !next.voters.contains(&leader)) {
-                return self.request_transfer(quorum[0]).await.map(|()| false);
+                return self.request_transfer(successor).await.map(|()| false);
             }
         }
 
@@ -101,44 +106,47 @@ impl<S: StateMachine> Admin<S> {
             },
         }
         let current = &shared.metadata().roster;
-        Ok(current.after(change).as_ref() == Ok(current))
+        Ok(current.after(&change).as_ref() == Ok(current))
     }
 
     async fn roster(&self) -> Result<Roster, Cause> {
-        let roster = self.calls.read(|machine| machine.roster.clone()).await;
+        let roster = self.calls.roster().await;
         let roster = roster.map_err(|(Error::NotApplied(cause) | Error::OutcomeUnknown(cause))| cause)?;
         self.transport.shared.wait_for_metadata(|metadata| metadata.roster.index >= roster.index).await;
         Ok(roster)
     }
 
-    async fn wait_until_caught_up(&self, id: u64) {
+    async fn wait_until_caught_up(&self, id: u64) -> Hello {
         let shared = &self.transport.shared;
         let mut catch_up = CatchUp::new(shared.clock.now(), shared.options.election_timeout);
+        let mut survey = self.transport.survey(&[id].into());
         loop {
-            match applied_index(self.transport.clone(), id).await {
-                Some(applied) if catch_up.on_progress(shared.clock.now(), applied, shared.applied.load(Ordering::Relaxed)) => {
-                    return;
+            match survey.next().await.1 {
+                Some(hello)
+                    if catch_up.on_progress(shared.clock.now(), hello.applied, shared.applied.load(Ordering::Relaxed)) =>
+                {
+                    return hello;
                 }
                 Some(_) => {}
                 None => catch_up.interrupt(),
             }
-            sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// Returns the first voters that respond, once they are a quorum.
-    async fn reachable_quorum(&self, roster: &Roster) -> Option<Vec<u64>> {
-        let mut inquiries = JoinSet::new();
-        for &id in &roster.voters {
-            let inquiry = applied_index(self.transport.clone(), id);
-            inquiries.spawn(async move { inquiry.await.map(|_| id) });
+    /// Waits until a majority of `voters` has reached this member's current state, and returns the best leader among them.
+    async fn wait_until_ready(&self, voters: &BTreeSet<u64>) -> Option<u64> {
+        let index = self.transport.shared.applied.load(Ordering::Relaxed);
+        let mut survey = self.transport.survey(voters);
+        let mut applied = BTreeMap::new();
+        loop {
+            let (id, hello) = survey.next().await;
+            applied.insert(id, hello.filter(|hello| hello.has_space).map(|hello| hello.applied));
+            match Readiness::of(voters, index, &applied) {
+                Readiness::Ready { successor } => return Some(successor),
+                Readiness::Unavailable => return None,
+                Readiness::Pending => {}
+            }
         }
-
-        let mut reachable = Vec::new();
-        while !roster.configuration().is_quorum(|id| reachable.contains(&id.0)) {
-            reachable.extend(inquiries.join_next().await?.ok().flatten());
-        }
-        Some(reachable)
     }
 
     /// Returns once the transfer has succeeded, or the leader has given it up.
@@ -146,7 +154,7 @@ impl<S: StateMachine> Admin<S> {
         let Transport { shared, recorder, .. } = &*self.transport;
         recorder
             .record(Event::TransferRequested { to: NodeId(id).to_string() }, &format!("requests a leadership transfer to m{id}"));
-        self.transport.report(PeerEvent::Transfer(Some(NodeId(id))));
+        self.transport.report_local(LocalEvent::Transfer(Some(NodeId(id))));
         match timeout(shared.options.election_timeout * 2, shared.wait_for_leader(|leader| leader == id)).await {
             Ok(false) => Err(Cause::Stopped),
             _ => Ok(()),
@@ -156,11 +164,4 @@ impl<S: StateMachine> Admin<S> {
     fn conclude(self, result: Option<Result<(), Cause>>) -> Result<(), Error> {
         result.unwrap_or(Err(self.obstacle)).map_err(if self.is_in_doubt { Error::OutcomeUnknown } else { Error::NotApplied })
     }
-}
-
-async fn applied_index(transport: Arc<Transport>, id: u64) -> Option<u64> {
-    if id == transport.shared.options.id {
-        return Some(transport.shared.applied.load(Ordering::Relaxed));
-    }
-    transport.dial(NodeId(id), Purpose::Inquire).await.ok().map(|(_, hello)| hello.applied)
 }

@@ -2,50 +2,81 @@
 
 use crate::machine::{Command, Machine};
 use crate::replica_loop::{PendingWrite, ReplicaInput};
+use crate::shared::Shared;
+use crate::ticks::Ticks;
 use crate::{Cause, Error, StateMachine, codec};
-use replica::{CallGuard, RequestId, RosterChange};
+use replica::{CallGuard, RequestId, Roster, RosterChange, SpaceLevel};
 use runtime::clock::random_u64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
+use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// Maximum size of the pending calls. Further calls wait. It is below the limit at which the replica rejects them.
 const PENDING_BYTES_MAX: usize = 32 << 20;
 /// The size that each call counts in addition to its command. At most 8,192 calls are pending.
 const CALL_BYTES: usize = 4096;
+/// Time beyond the request timeout in which the replica's thread can report a more precise outcome.
+const RESPONSE_GRACE: Duration = Duration::from_secs(3);
 const STOPPED: Error = Error::NotApplied(Cause::Stopped);
 
 pub(crate) struct Calls<S: StateMachine> {
     replica: Sender<ReplicaInput<S>>,
+    shared: Arc<Shared>,
+    pub(crate) ticks: Ticks,
     capacity: Arc<Semaphore>,
+    /// Number of successful calls, which distinguishes overload from an outage.
+    completed: AtomicU64,
     /// Random for each start, so that request ids are unique without a clock or a stored counter.
     id_prefix: u64,
     next_id: AtomicU64,
 }
 
 impl<S: StateMachine> Calls<S> {
-    pub(crate) fn new(replica: Sender<ReplicaInput<S>>) -> Calls<S> {
+    pub(crate) fn new(replica: Sender<ReplicaInput<S>>, shared: Arc<Shared>, ticks: Ticks) -> Calls<S> {
         let capacity = Arc::new(Semaphore::new(PENDING_BYTES_MAX));
-        Calls { replica, capacity, id_prefix: random_u64(), next_id: AtomicU64::new(random_u64()) }
+        Calls {
+            replica,
+            shared,
+            ticks,
+            capacity,
+            completed: AtomicU64::new(0),
+            id_prefix: random_u64(),
+            next_id: AtomicU64::new(random_u64()),
+        }
     }
 
     pub(crate) async fn write(&self, command: impl AsRef<[u8]>) -> Result<S::Response, Error> {
         let bytes = command.as_ref().len();
-        let response = self.submit(bytes, move |id| codec::user_command(id, command.as_ref())).await?;
+        if !self.shared.has_space() {
+            let freed = async { drop(self.shared.space.subscribe().wait_for(|&level| level < SpaceLevel::Low).await) };
+            self.ticks.timeout(self.shared.options.request_timeout, Cause::DiskFull, freed).await.map_err(Error::NotApplied)?;
+        }
+
+        let permit = self.admit(bytes).await?;
+        let response = self.submit(permit, move |id| codec::user_command(id, command.as_ref())).await?;
         Ok(response.expect("a command has a response"))
     }
 
     /// Succeeds once the entry is applied, even if another change came first and voided it.
     pub(crate) async fn change(&self, checked_index: u64, change: RosterChange) -> Result<(), Error> {
-        self.submit(0, |id| codec::change_command(id, checked_index, change)).await.map(drop)
+        self.submit(self.admit_admin()?, |id| codec::change_command(id, checked_index, change)).await.map(drop)
     }
 
-    pub(crate) async fn read<T: Send + 'static>(
+    pub(crate) async fn query(&self, query: S::Query) -> Result<S::Response, Error> {
+        self.read(self.admit(0).await?, |machine| machine.state().query(query)).await
+    }
+
+    pub(crate) async fn roster(&self) -> Result<Roster, Error> {
+        self.read(self.admit_admin()?, |machine| machine.roster.clone()).await
+    }
+
+    async fn read<T: Send + 'static>(
         &self,
+        permit: OwnedSemaphorePermit,
         query: impl FnOnce(&Machine<S>) -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let permit = self.admit(0).await?;
         let (reply, response) = oneshot::channel();
         let read = ReplicaInput::Read(Box::new(move |machine| {
             let _permit = permit;
@@ -54,7 +85,7 @@ impl<S: StateMachine> Calls<S> {
             }
         }));
         self.replica.send(read).map_err(|_| STOPPED)?;
-        response.await.unwrap_or(Err(STOPPED))
+        self.wait(response, Error::NotApplied).await
     }
 
     /// Rejects all calls that are not admitted yet.
@@ -66,8 +97,11 @@ impl<S: StateMachine> Calls<S> {
         self.capacity.available_permits() == PENDING_BYTES_MAX
     }
 
-    async fn submit(&self, bytes: usize, encode: impl FnOnce(RequestId) -> Command) -> Result<Option<S::Response>, Error> {
-        let permit = self.admit(bytes).await?;
+    async fn submit(
+        &self,
+        permit: OwnedSemaphorePermit,
+        encode: impl FnOnce(RequestId) -> Command,
+    ) -> Result<Option<S::Response>, Error> {
         let id = RequestId(u128::from(self.id_prefix) << 64 | u128::from(self.next_id.fetch_add(1, Ordering::Relaxed)));
 
         // If this future is dropped, the guard withdraws a write that still waits for a leader.
@@ -75,10 +109,33 @@ impl<S: StateMachine> Calls<S> {
         let (reply, response) = oneshot::channel();
         let pending = PendingWrite { reply, _permit: permit };
         self.replica.send(ReplicaInput::Write(encode(id), call.handle(), pending)).map_err(|_| STOPPED)?;
-        response.await.unwrap_or(Err(Error::OutcomeUnknown(Cause::Stopped)))
+        self.wait(response, Error::OutcomeUnknown).await
     }
 
+    /// Returns even if the state machine blocks the replica's thread.
+    async fn wait<T>(&self, response: oneshot::Receiver<Result<T, Error>>, error: fn(Cause) -> Error) -> Result<T, Error> {
+        let received = self.ticks.timeout(self.shared.options.request_timeout + RESPONSE_GRACE, Cause::TimedOut, response).await;
+        let response = received.map_err(error)?.unwrap_or_else(|_| Err(error(Cause::Stopped)))?;
+        self.completed.fetch_add(1, Ordering::Relaxed);
+        Ok(response)
+    }
+
+    /// Waits for as long as other calls succeed.
     async fn admit(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Error> {
-        self.capacity.clone().acquire_many_owned((bytes + CALL_BYTES) as u32).await.map_err(|_| STOPPED)
+        let mut permit = std::pin::pin!(self.capacity.clone().acquire_many_owned((bytes + CALL_BYTES) as u32));
+        loop {
+            let completed = self.completed.load(Ordering::Relaxed);
+            match self.ticks.timeout(self.shared.options.request_timeout, Cause::TimedOut, &mut permit).await {
+                Ok(Ok(permit)) => return Ok(permit),
+                Err(Cause::TimedOut) if self.completed.load(Ordering::Relaxed) != completed => {}
+                Err(Cause::TimedOut) => return Err(Error::NotApplied(self.shared.timeout_cause())),
+                _ => return Err(STOPPED),
+            }
+        }
+    }
+
+    /// Administration runs one call at a time, and does not queue behind the user's calls.
+    fn admit_admin(&self) -> Result<OwnedSemaphorePermit, Error> {
+        self.capacity.clone().try_acquire_many_owned(0).map_err(|_| STOPPED)
     }
 }

@@ -6,6 +6,7 @@
 //!   snapshot           the latest snapshot, replaced atomically
 //!   journal            events for `quorate why`
 //!   quorate.reserve/   space that is held back for a full disk
+//!   data-lost.ID       keeps this member from starting again, as does removed.ID
 //!   lock               locked while the member runs
 //! ```
 
@@ -14,7 +15,7 @@ mod metadata;
 mod snapshot;
 mod threads;
 
-pub(crate) use directory::{Directory, RECEIVED_SNAPSHOT};
+pub(crate) use directory::{DATA_LOST, Directory, RECEIVED_SNAPSHOT, REMOVED};
 pub(crate) use metadata::Metadata;
 pub(crate) use snapshot::{CHUNK_BYTES_MAX, SnapshotFile, SnapshotHeader, SnapshotWriter};
-pub(crate) use threads::{CapturedSnapshot, DiskEvent, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotCommand};
+pub(crate) use threads::{CapturedSnapshot, DiskQueues, LogCommand, ReceivedSnapshot};

@@ -5,6 +5,8 @@ use std::io::ErrorKind;
 use storage::{DiskError, RecoveryError};
 
 const REPLACE: &str = "remove this member from the cluster, and add one with a new id and an empty directory";
+pub(crate) const SOLE_FOUNDER: &str = "peers lists only this member, so it would bootstrap a second cluster if it lost its directory; \
+                                       restart it with the join option to run with other members";
 
 /// A failed call.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -46,15 +48,18 @@ pub enum Cause {
     /// The id or the address does not fit the current membership.
     #[error("{0}")]
     InvalidMember(String),
-    /// The learner did not catch up within the request timeout.
-    #[error("the learner has not caught up; check that it is running, and try again")]
+    /// The learner, or the target of a transfer, did not catch up within the request timeout.
+    #[error("the member has not caught up; check that it is running, and try again")]
     NotCaughtUp,
-    /// After the change, the reachable voters would be no majority.
-    #[error("the reachable voters would be no majority; start or remove the unreachable voters first")]
+    /// After the change, the voters that are reachable and up to date would be no majority.
+    #[error("the healthy voters would be no majority; repair or remove the unreachable, lagging or full ones first")]
     WouldLoseQuorum,
     /// Another membership change is in progress.
     #[error("another membership change is in progress; try again")]
     ChangeInProgress,
+    /// This member's disk stayed almost full for the request timeout.
+    #[error("this member's disk is full; free some space, or use another member")]
+    DiskFull,
 }
 
 /// The reason why a member cannot start, or has stopped. `Debug` prints the message too, so `main` can return this error.
@@ -73,8 +78,8 @@ pub enum NodeError {
     /// A newer release wrote the data.
     #[error("{0}; upgrade raft-node")]
     Unsupported(String),
-    /// The cluster knows this id with another data directory.
-    #[error("this member has run before with another data directory, whose votes and entries it lacks; {REPLACE}")]
+    /// The cluster knows this id with another data directory, or with a newer state of this one.
+    #[error("this member's data directory was wiped, replaced or rolled back, so it lacks earlier votes and entries; {REPLACE}")]
     DataLost,
     /// The member was removed.
     #[error("this member was removed from the cluster; to return, add it with a new id and an empty directory")]
@@ -82,7 +87,7 @@ pub enum NodeError {
     /// A new member's peers belong to another cluster, do not know it, or are unreachable.
     #[error("cannot join the cluster: {0}")]
     CannotJoin(String),
-    /// The state machine panicked, or failed to write or restore a snapshot.
+    /// The state machine panicked, hung during a stop, or failed to write or restore a snapshot.
     #[error("the state machine failed: {0}")]
     StateMachine(String),
     /// A disk, a socket or a thread failed.

@@ -19,7 +19,7 @@
 //!
 //! # Source layout
 //!
-//! The crate only performs I/O. The rules are in `raft`, `replica` and `identity`, which Quorate's servers run too.
+//! The crate only performs I/O. The rules are in `raft`, `replica` and `identity`.
 //!
 //! ```text
 //!   node ──▶ calls ──▶ replica_loop ◀──▶ protocol_loop ◀──▶ peer: links, handshakes, snapshot transfers
@@ -30,6 +30,10 @@
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+
+// The unit tests share the cluster of the integration tests.
+#[cfg(test)]
+extern crate self as raft_node;
 
 mod admin;
 mod calls;
@@ -50,6 +54,9 @@ mod startup;
 mod state_machine;
 mod status;
 mod supervisor;
+#[cfg(test)]
+mod tests;
+mod ticks;
 
 pub use error::{Cause, Error, NodeError};
 pub use node::Node;

@@ -1,15 +1,12 @@
 //! The state and the send buffer of the connection to each peer.
 
+use crate::peer::{Frame, Outbox};
 use consensus::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
-
-/// Maximum size of a send buffer. It exceeds all admitted writes plus the appends in flight, so only a peer that has stopped
-/// reading loses messages.
-const BUFFER_BYTES_MAX: usize = 96 << 20;
 
 #[derive(Default)]
 pub(crate) struct Links(Mutex<BTreeMap<NodeId, Link>>);
@@ -29,7 +26,7 @@ pub(crate) struct Session {
     pub(crate) process: u64,
     pub(crate) received_bytes: Arc<AtomicU64>,
     pub(crate) has_output: Notify,
-    output: Mutex<Vec<u8>>,
+    outbox: Mutex<Outbox>,
 }
 
 impl Links {
@@ -74,16 +71,15 @@ impl Links {
 }
 
 impl Session {
-    pub(crate) fn send(&self, encode: impl FnOnce(&mut Vec<u8>)) {
-        let mut output = lock(&self.output);
-        if output.len() < BUFFER_BYTES_MAX {
-            encode(&mut output);
-            self.has_output.notify_one();
-        }
+    pub(crate) fn send(&self, frame: &Frame) {
+        lock(&self.outbox).push(frame);
+        self.has_output.notify_one();
     }
 
-    pub(crate) fn swap_output(&self, empty: &mut Vec<u8>) {
-        std::mem::swap(&mut *lock(&self.output), empty);
+    pub(crate) fn take_output(&self, empty: &mut Vec<u8>) {
+        if lock(&self.outbox).take(empty) {
+            self.has_output.notify_one();
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::admin::Admin;
 use crate::calls::Calls;
+use crate::error::SOLE_FOUNDER;
 use crate::shared::Shared;
 use crate::supervisor::{self, Running};
 use crate::{Cause, Error, LeadershipWatch, Member, NodeError, Options, StateMachine, Status};
@@ -16,7 +17,7 @@ use tokio::task::JoinSet;
 ///
 /// Clones share the member. Dropping the last one stops it in the background; [`Node::stop`] also waits. Dropping the future of a
 /// call is safe, and leaves its outcome unknown.
-pub struct Node<S: StateMachine>(Arc<Running<S>>);
+pub struct Node<S: StateMachine>(pub(crate) Arc<Running<S>>);
 
 impl<S: StateMachine> Node<S> {
     /// Starts a member, without waiting for an election. `machine` is the state before the first command. It must be the same on
@@ -29,6 +30,7 @@ impl<S: StateMachine> Node<S> {
     /// Replicates a command, and returns the result of [`StateMachine::apply`] once a majority has synced it to disk.
     ///
     /// A command that an election loses is submitted again, and is never applied twice. Under overload, the call waits.
+    /// Concurrent writes are applied in any order.
     pub async fn write(&self, command: impl AsRef<[u8]>) -> Result<S::Response, Error> {
         let bytes = command.as_ref().len();
         let bytes_max = self.shared().options.command_bytes_max;
@@ -40,13 +42,16 @@ impl<S: StateMachine> Node<S> {
 
     /// Runs [`StateMachine::query`] on a state that includes every write that completed before this call, at any member.
     pub async fn read(&self, query: S::Query) -> Result<S::Response, Error> {
-        self.calls().read(|machine| machine.state().query(query)).await
+        self.calls().query(query).await
     }
 
     /// Adds a member that does not vote yet. Then start it with [`Options::join`]. Repeating this call does no harm.
     pub async fn add_learner(&self, id: u64, address: impl Into<String>) -> Result<(), Error> {
         let address = address.into();
         crate::options::validate_member(id, &address).map_err(|problem| Error::NotApplied(Cause::InvalidMember(problem)))?;
+        if !self.shared().options.first_start().may_have_peers() {
+            return Err(Error::NotApplied(Cause::InvalidMember(SOLE_FOUNDER.to_owned())));
+        }
         self.administer(|admin| admin.change(RosterChange::AddLearner { id, address })).await
     }
 
@@ -56,7 +61,7 @@ impl<S: StateMachine> Node<S> {
     }
 
     /// Removes a member permanently, unless the cluster would lose its quorum. A leader first transfers its leadership. The removed
-    /// member stops with [`NodeError::Removed`]. Repeating this call does no harm.
+    /// member stops with [`NodeError::Removed`] once the remaining voters know. Repeating this call does no harm.
     pub async fn remove(&self, id: u64) -> Result<(), Error> {
         self.administer(|admin| admin.change(RosterChange::Remove { id })).await
     }
@@ -112,7 +117,10 @@ impl<S: StateMachine> Node<S> {
     where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let _turn = self.shared().admin_lock.lock().await;
+        let shared = self.shared();
+        let locked =
+            self.calls().ticks.timeout(shared.options.admin_timeout(), Cause::ChangeInProgress, shared.admin_lock.lock());
+        let _lock = locked.await.map_err(Error::NotApplied)?;
         let Some(transport) = self.0.transport.upgrade() else { return Err(Error::NotApplied(Cause::Stopped)) };
 
         // Dropping the set cancels the operation.

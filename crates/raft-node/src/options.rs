@@ -1,6 +1,7 @@
 //! The settings of a member.
 
 use crate::NodeError;
+use identity::FirstStart;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -23,6 +24,8 @@ pub struct Options {
     pub peers: BTreeMap<u64, String>,
     /// Whether the first start joins a running cluster, after [`Node::add_learner`](crate::Node::add_learner). `peers` then needs
     /// at least one running member. Default: bootstrap a new cluster.
+    ///
+    /// A member that has bootstrapped alone must be restarted with this option before it can add members.
     pub join: bool,
     /// The address to listen on. Default: this member's address in `peers`.
     pub listen: Option<SocketAddr>,
@@ -31,7 +34,8 @@ pub struct Options {
     /// Minimum silence before a running leader is replaced; a dead one is replaced sooner. At least five heartbeat intervals, and
     /// the same on every member. Default: 1 s.
     pub election_timeout: Duration,
-    /// Timeout for the cluster's response to a call, and for joining. Default: 7 s.
+    /// Timeout for the cluster's response to a call, and for joining. Keep it above three election timeouts, or calls may fail
+    /// during an election. Default: 7 s.
     pub request_timeout: Duration,
     /// Number of log entries between snapshots. Default: 100,000.
     pub snapshot_entries: u64,
@@ -97,8 +101,6 @@ impl Options {
         let Options { id, heartbeat_interval, election_timeout, request_timeout, command_bytes_max, .. } = *self;
         let problem = if !self.peers.contains_key(&id) {
             format!("peers has no address for this member; add {id}=HOST:PORT")
-        } else if self.join && self.peers.len() == 1 {
-            "join is set, but peers has no other member; add the address of a running one".to_owned()
         } else if self.dir.as_os_str().is_empty() {
             "dir is empty: expected the path of the data directory".to_owned()
         } else if heartbeat_interval < Duration::from_millis(1) {
@@ -115,6 +117,20 @@ impl Options {
             return Ok(());
         };
         Err(problem)
+    }
+
+    pub(crate) fn first_start(&self) -> FirstStart {
+        if self.join { FirstStart::Join } else { FirstStart::Bootstrap { founders: self.peers.len() } }
+    }
+
+    /// Number of entries before a snapshot that are retained for slow followers.
+    pub(crate) fn entries_kept(&self) -> u64 {
+        replica::Options::default().entries_kept.min(self.snapshot_entries / 2)
+    }
+
+    /// Timeout for a membership change or a transfer, which take several round trips and possibly an election.
+    pub(crate) fn admin_timeout(&self) -> Duration {
+        self.request_timeout.max(self.election_timeout * 3)
     }
 
     /// This member's address. The options must be valid.

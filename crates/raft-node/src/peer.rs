@@ -15,20 +15,25 @@ mod connection;
 mod link;
 mod listener;
 mod message;
+mod outbox;
 mod security;
 mod snapshot;
+mod survey;
 
 pub(crate) use connection::{Connection, Hello, Purpose, Request};
 pub(crate) use link::REDIAL_DELAY_MAX;
 pub(crate) use listener::serve;
+pub(crate) use message::Frame;
+pub(crate) use outbox::Outbox;
 pub(crate) use security::Security;
 
 use crate::NodeError;
-use crate::disk::{Directory, Metadata, ReceivedSnapshot};
-use crate::frame::{self, invalid};
+use crate::disk::{Directory, Metadata, RECEIVED_SNAPSHOT, ReceivedSnapshot};
+use crate::frame::invalid;
+use crate::protocol_loop::LocalEvent;
 use crate::recorder::Recorder;
 use crate::shared::Shared;
-use consensus::{HostProbe, LinkLoss, NodeId, ProbeOutcome};
+use consensus::{DirId, HostProbe, LinkLoss, NodeId, Position, ProbeOutcome};
 use raft::Message;
 use replica::Roster;
 use runtime::clock::random_u64;
@@ -45,16 +50,16 @@ use tokio::task::spawn_blocking;
 /// Maximum size of the received messages that wait for the protocol. Further ones wait in the network.
 const INBOX_BYTES_MAX: usize = 64 << 20;
 
-/// An input for the protocol loop from another task.
+/// An input for the protocol loop from the network.
 pub(crate) enum PeerEvent {
-    Received { from: NodeId, message: Message, _permit: OwnedSemaphorePermit },
+    Received { from: NodeId, dir_id: Option<DirId>, message: Message, _permit: OwnedSemaphorePermit },
     Connected { peer: NodeId, process: u64 },
     Disconnected { peer: NodeId, how: LinkLoss },
     HostProbed(HostProbe, ProbeOutcome),
     SnapshotSent { to: NodeId, delivered: bool },
     SnapshotArrived { from: NodeId, term: u64, received: Box<ReceivedSnapshot> },
-    Transfer(Option<NodeId>),
-    Stopping,
+    Space { peer: NodeId, has_space: bool },
+    Acknowledged(Position),
 }
 
 pub(crate) struct Transport {
@@ -65,9 +70,10 @@ pub(crate) struct Transport {
     /// Random for each start.
     process: u64,
     events: UnboundedSender<PeerEvent>,
+    local_events: UnboundedSender<LocalEvent>,
     inbox: Arc<Semaphore>,
     incoming_snapshot: Arc<Semaphore>,
-    metadata_lock: Mutex<()>,
+    pub(crate) metadata_lock: Mutex<()>,
     /// Dropped last: once the journal's thread has exited, the directory is released.
     pub(crate) recorder: Recorder,
 }
@@ -79,6 +85,7 @@ impl Transport {
         security: Security,
         recorder: Recorder,
         events: UnboundedSender<PeerEvent>,
+        local_events: UnboundedSender<LocalEvent>,
     ) -> Transport {
         Transport {
             shared,
@@ -87,6 +94,7 @@ impl Transport {
             security,
             process: random_u64(),
             events,
+            local_events,
             inbox: Arc::new(Semaphore::new(INBOX_BYTES_MAX)),
             incoming_snapshot: Arc::new(Semaphore::new(1)),
             metadata_lock: Mutex::default(),
@@ -104,11 +112,24 @@ impl Transport {
         let _ = self.events.send(event);
     }
 
-    /// Drops the message if the peer is not connected.
-    pub(crate) fn send(&self, to: NodeId, message: &Message) {
+    pub(crate) fn report_local(&self, event: LocalEvent) {
+        let _ = self.local_events.send(event);
+    }
+
+    /// Drops the frame if the peer is not connected.
+    pub(crate) fn send(&self, to: NodeId, frame: &Frame) {
         if let Some(session) = self.shared.links.session(to) {
-            session.send(|buffer| frame::put(buffer, 0, |buffer| message::encode(buffer, message)));
+            session.send(frame);
         }
+    }
+
+    pub(crate) fn discard_snapshot(self: &Arc<Self>, received: ReceivedSnapshot) {
+        let transport = self.clone();
+        let remove = move |transport: &Transport| {
+            let _received = received;
+            transport.directory.remove(RECEIVED_SNAPSHOT).map_err(NodeError::disk)
+        };
+        self.spawn(async move { drop(transport.on_disk(remove).await) });
     }
 
     pub(crate) fn send_snapshot(self: &Arc<Self>, to: NodeId, term: u64) {
@@ -146,7 +167,8 @@ impl Transport {
 
     async fn dial_at(self: &Arc<Self>, address: &str, peer: NodeId, purpose: Purpose) -> io::Result<(Connection, Hello)> {
         let request = Request { to: peer.0, purpose, caller: Some(self.hello()) };
-        let (connection, hello) = Connection::dial(&self.security, &self.shared.options, address, &request).await?;
+        let last_known = self.shared.links.address(peer);
+        let (connection, hello) = Connection::dial(&self.security, &self.shared.options, address, last_known, &request).await?;
         self.learn(peer, hello.metadata.clone()).await?;
         self.shared.links.set_address(peer, connection.address);
         Ok((connection, hello))
@@ -154,13 +176,30 @@ impl Transport {
 
     fn hello(&self) -> Hello {
         let metadata = Metadata::clone(&self.shared.metadata());
-        Hello { process: self.process, applied: self.shared.applied.load(Ordering::Relaxed), metadata }
+        Hello {
+            process: self.process,
+            applied: self.shared.applied.load(Ordering::Relaxed),
+            has_space: self.shared.has_space(),
+            metadata,
+        }
     }
 
     /// Verifies a peer's metadata, and stores what is new.
     async fn learn(self: &Arc<Self>, peer: NodeId, theirs: Metadata) -> io::Result<()> {
         self.stop_if_data_lost(&theirs);
         self.update_metadata(move |own| own.merge(&theirs, peer)).await
+    }
+
+    /// Like `learn`, for a connected peer. Its messages wait only for the founders' directory ids, which identify the bootstrap.
+    async fn learn_update(self: &Arc<Self>, peer: NodeId, theirs: Metadata) -> io::Result<()> {
+        let own = self.shared.metadata();
+        let has_new_founder = theirs.dir_ids.iter().any(|(id, _)| own.is_founder(id) && own.dir_ids.get(id).is_none());
+        if has_new_founder || own.merge(&theirs, peer).is_err() {
+            return self.learn(peer, theirs).await;
+        }
+        let transport = self.clone();
+        self.spawn(async move { drop(transport.learn(peer, theirs).await) });
+        Ok(())
     }
 
     fn stop_if_data_lost(&self, theirs: &Metadata) {

@@ -1,13 +1,15 @@
 //! The I/O of the protocol's [event loop](replica::event_loop). It never waits for a disk or for the state machine.
 
-use crate::Leadership;
-use crate::disk::{CapturedSnapshot, DiskEvent, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotCommand, SnapshotFile};
-use crate::peer::{PeerEvent, Transport};
-use consensus::{Input, LinkKind, NodeId, Role, Snapshot};
+use crate::disk::{CapturedSnapshot, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotFile};
+use crate::peer::{Frame, PeerEvent, Transport};
+use crate::recorder::Recorder;
+use crate::{Leadership, NodeError};
+use consensus::{Input, LinkKind, NodeId, Position, Role, Snapshot};
 use journal::Event;
 use raft::{Body, Decision, Message, Raft};
 use replica::{
-    Diagnostic, InputBatch, NetworkOp, ProtocolCommand, ProtocolIo, ProtocolReport, ProtocolRunner, Roster, StorageOp, event_loop,
+    Diagnostic, InputBatch, NetworkOp, ProtocolCommand, ProtocolIo, ProtocolReport, ProtocolRunner, Roster, SpaceLevel,
+    StorageOp, event_loop, fencing_token,
 };
 use runtime::clock::{ClockJumpDetector, wall};
 use runtime::contacts::{ContactAction, ContactTracker};
@@ -18,10 +20,20 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 
+/// An input from a disk thread or a local task. Backpressure does not delay it.
+pub(crate) enum LocalEvent {
+    Input(Input<Message>),
+    ToReplica(ToReplica),
+    Transfer(Option<NodeId>),
+    Stopping,
+}
+
 pub(crate) enum ToReplica {
     Report(ProtocolReport),
     SnapshotSaved(Snapshot),
+    SnapshotAbandoned(Snapshot),
     Installed(SnapshotFile),
+    Space(SpaceLevel),
 }
 
 pub(crate) enum FromReplica {
@@ -36,6 +48,10 @@ pub(crate) struct ProtocolLoop {
     transport: Arc<Transport>,
     disk: DiskQueues,
     leadership: watch::Sender<Leadership>,
+    /// At least as new as the protocol's configuration, whereas the stored roster may lag.
+    roster: Roster,
+    /// Whether this member's directory is outdated, so that it must ignore its peers.
+    has_lost_data: bool,
     is_stopping: bool,
     contacts: ContactTracker,
     /// The messages of this iteration, which wake the replica only once.
@@ -50,6 +66,7 @@ impl ProtocolLoop {
         transport: Arc<Transport>,
         disk: DiskQueues,
         leadership: watch::Sender<Leadership>,
+        roster: Roster,
     ) -> Self {
         ProtocolLoop {
             protocol: replica::ProtocolLoop::new(runner, transport.shared.clock.now()),
@@ -57,6 +74,8 @@ impl ProtocolLoop {
             transport,
             disk,
             leadership,
+            roster,
+            has_lost_data: false,
             is_stopping: false,
             to_replica: Vec::new(),
             captured: None,
@@ -66,7 +85,7 @@ impl ProtocolLoop {
 
     pub(crate) async fn run(
         mut self,
-        mut inputs: ProtocolInputQueues<PeerEvent, DiskEvent, FromReplica>,
+        mut inputs: ProtocolInputQueues<PeerEvent, LocalEvent, FromReplica>,
         send_to_replica: impl Fn(Vec<ToReplica>),
     ) {
         let clock = self.transport.shared.clock;
@@ -82,6 +101,7 @@ impl ProtocolLoop {
             if let Some((event, text)) = jumps.check(now, wall()) {
                 self.transport.recorder.record(event, &text);
             }
+            batch.disk.extend(self.shared_commit().map(LocalEvent::Input));
             let Ok(()) = event_loop::run_iteration(&mut self, now, &mut batch);
             if !self.to_replica.is_empty() {
                 send_to_replica(std::mem::take(&mut self.to_replica));
@@ -96,11 +116,39 @@ impl ProtocolLoop {
         }
     }
 
-    /// The protocol's own choice may be a voter that has just stopped.
-    fn connected_successor(&self) -> Option<NodeId> {
-        let connected =
-            self.protocol.consensus().successors().filter(|&(id, ..)| self.transport.shared.links.session(id).is_some());
-        connected.max_by_key(|&(_, matched, _)| matched).map(|(id, ..)| id)
+    fn adopt_roster(&mut self, roster: Roster) {
+        let shared = &self.transport.shared;
+        if !roster.admits(shared.id(), shared.metadata().dir_id()) {
+            self.stop_for_lost_data();
+        }
+        if roster.index > self.roster.index {
+            self.roster.clone_from(&roster);
+        }
+        self.transport.store_roster(roster);
+    }
+
+    fn stop_for_lost_data(&mut self) {
+        self.has_lost_data = true;
+        self.transport.shared.fail(NodeError::DataLost);
+    }
+
+    /// Tells a follower how far its log must reach, before the protocol resets its progress.
+    fn send_acknowledged(&self, peer: NodeId) {
+        let raft = self.protocol.consensus();
+        if let Some((_, progress)) = raft.progress().find(|&(id, _)| id == peer) {
+            let index = progress.matched().min(raft.commit_index());
+            self.transport.send(peer, &Frame::Acknowledged(Position::new(raft.term_at(index).unwrap_or(0), index)));
+        }
+    }
+
+    /// The message with which a removed member would report its commit index. That member may have stopped.
+    fn shared_commit(&self) -> Option<Input<Message>> {
+        let raft = self.protocol.consensus();
+        let metadata = raft.leader().is_none().then(|| self.transport.shared.metadata())?;
+        let hint =
+            metadata.roster.proven_commit(raft.commit_index(), |change| raft.term_at(change.index) == Some(change.epoch))?;
+        let from = NodeId(*metadata.roster.removed.last()?);
+        Some(Input::Receive { from, message: Message { term: 0, body: Body::Refused { previous: 0, hint } } })
     }
 
     fn publish(&self, leadership: Leadership) {
@@ -118,7 +166,7 @@ impl Drop for ProtocolLoop {
 impl ProtocolIo for ProtocolLoop {
     type Core = Raft;
     type PeerEvent = PeerEvent;
-    type DiskEvent = DiskEvent;
+    type DiskEvent = LocalEvent;
     type ReplicaMessage = FromReplica;
     /// A thread that fails reports to the supervisor, so send errors are ignored too.
     type Error = Infallible;
@@ -127,27 +175,32 @@ impl ProtocolIo for ProtocolLoop {
         &mut self.protocol
     }
 
-    fn on_disk(&mut self, event: DiskEvent) -> Result<(), Infallible> {
+    fn on_disk(&mut self, event: LocalEvent) -> Result<(), Infallible> {
         match event {
-            DiskEvent::Input(input) => self.protocol.handle(input),
-            DiskEvent::SnapshotSaved(snapshot) => self.to_replica.push(ToReplica::SnapshotSaved(snapshot)),
-            DiskEvent::Installed(file) => self.to_replica.push(ToReplica::Installed(file)),
+            LocalEvent::Input(input) => self.protocol.handle(input),
+            LocalEvent::ToReplica(message) => self.to_replica.push(message),
+            LocalEvent::Transfer(to) => self.protocol.on_command(ProtocolCommand::TransferLeadership(to)),
+            LocalEvent::Stopping => self.is_stopping = true,
         }
         Ok(())
     }
 
     fn on_peer(&mut self, event: PeerEvent) {
         match event {
+            _ if self.has_lost_data => {}
+            PeerEvent::Received { from, dir_id, .. } if !self.roster.admits(from, dir_id) => {}
             PeerEvent::Received { from, message, .. } => {
                 self.protocol.handle(Input::Receive { from, message });
                 self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
             }
             PeerEvent::Connected { peer, process } => {
+                self.send_acknowledged(peer);
                 self.protocol.consensus_mut().set_accepts_bound_proposals(peer, true);
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, true);
                 self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation: process });
             }
             PeerEvent::Disconnected { peer, how } => {
+                self.protocol.consensus_mut().set_leader_eligible(peer, false);
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, false);
                 self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
@@ -155,22 +208,31 @@ impl ProtocolIo for ProtocolLoop {
             PeerEvent::SnapshotSent { to, delivered } => self.protocol.handle(Input::SnapshotSent { to, delivered }),
             PeerEvent::SnapshotArrived { from, term, received } => {
                 let message = Message { term, body: Body::InstallSnapshot { snapshot: received.file.header.metadata() } };
+                self.adopt_roster(received.file.header.roster.clone());
                 self.received = Some(received);
                 self.protocol.handle(Input::SnapshotArrived { from, message });
             }
-            PeerEvent::Transfer(to) => {
-                let to = to.or_else(|| self.connected_successor());
-                self.protocol.on_command(ProtocolCommand::TransferLeadership(to));
+            PeerEvent::Space { peer, has_space } => self.protocol.consensus_mut().set_leader_eligible(peer, has_space),
+            PeerEvent::Acknowledged(position) => {
+                let raft = self.protocol.consensus();
+                if identity::is_rolled_back(raft.lost_entries().unwrap_or(raft.last()), position) {
+                    self.stop_for_lost_data();
+                }
             }
-            PeerEvent::Stopping => self.is_stopping = true,
         }
     }
 
     fn on_replica(&mut self, message: FromReplica) {
         match message {
-            FromReplica::Command(command) => self.protocol.on_command(command),
+            FromReplica::Command(command) => {
+                if let Some(superseded) = self.captured.take_if(|_| matches!(command, ProtocolCommand::Installed(_))) {
+                    // Its destructor is the user's code.
+                    tokio::task::spawn_blocking(move || drop(superseded));
+                }
+                self.protocol.on_command(command);
+            }
             FromReplica::Captured(captured) => self.captured = Some(captured),
-            FromReplica::Roster(roster) => self.transport.store_roster(roster),
+            FromReplica::Roster(roster) => self.adopt_roster(roster),
         }
     }
 
@@ -181,9 +243,7 @@ impl ProtocolIo for ProtocolLoop {
         let raft = self.protocol.consensus();
         self.transport.shared.term.store(raft.term(), Ordering::Relaxed);
 
-        // The token is the term: it has one leader, and a quorum has stored it. The leader's first entry follows all earlier ones.
-        let is_established = raft.role() == Role::Leader && raft.term_at(raft.applied()) == Some(raft.term());
-        let token = (is_established && !self.is_stopping).then_some(raft.term());
+        let token = fencing_token(raft.role(), raft.term(), raft.term_at(raft.applied()), self.is_stopping);
         self.publish(Leadership { leader: raft.leader().map(|leader| leader.0), token });
         Ok(())
     }
@@ -199,7 +259,7 @@ impl ProtocolIo for ProtocolLoop {
             StorageOp::Fetch(fetch) => drop(self.disk.reads.send(fetch)),
             StorageOp::SaveSnapshot { .. } => {
                 let captured = self.captured.take().expect("a snapshot is captured before it is saved");
-                drop(self.disk.snapshots.send(SnapshotCommand::Save(captured)));
+                drop(self.disk.snapshots.send(captured));
             }
             StorageOp::InstallSnapshot { .. } => {
                 let received = self.received.take().expect("the protocol installs the snapshot that has just arrived");
@@ -207,7 +267,7 @@ impl ProtocolIo for ProtocolLoop {
             }
             StorageOp::DiscardSnapshot => {
                 let received = self.received.take().expect("the protocol discards the snapshot that has just arrived");
-                drop(self.disk.snapshots.send(SnapshotCommand::Discard(received)));
+                self.transport.discard_snapshot(*received);
             }
         }
         Ok(())
@@ -215,7 +275,7 @@ impl ProtocolIo for ProtocolLoop {
 
     fn network(&mut self, op: NetworkOp<Message>) -> Result<(), Infallible> {
         match op {
-            NetworkOp::Send { to, message } => self.transport.send(to, &message),
+            NetworkOp::Send { to, message } => self.transport.send(to, &Frame::Message(message)),
             NetworkOp::SendSnapshot { to, message } => self.transport.send_snapshot(to, message.term),
             NetworkOp::ProbeHost(probe) => self.transport.probe_host(probe),
             NetworkOp::Connect { .. } | NetworkOp::Disconnect { .. } | NetworkOp::AnnouncePriority(_) => {}
@@ -241,7 +301,10 @@ impl ProtocolIo for ProtocolLoop {
                     self.contacts.on_leader_silent(now, leader);
                 }
             }
-            Diagnostic::Notice(notice) => recorder.warn(self.contacts.on_notice(now, notice), &notice.to_string()),
+            Diagnostic::Notice(notice) => {
+                let record = if notice.is_warning() { Recorder::warn } else { Recorder::record };
+                record(recorder, self.contacts.on_notice(now, notice), &notice.to_string());
+            }
         }
     }
 }

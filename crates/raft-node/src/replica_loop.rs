@@ -5,11 +5,11 @@ use crate::machine::{Command, Machine};
 use crate::protocol_loop::{FromReplica, ToReplica};
 use crate::shared::Shared;
 use crate::{Cause, Error, NodeError, StateMachine};
-use consensus::{Instant, WallTime};
-use replica::{CallHandle, Effect, Effects, Event, ProtocolCommand, Rejection, Replica, RequestResult, RequestToken};
+use consensus::{Instant, Snapshot, WallTime};
+use replica::{CallHandle, Effect, Effects, Event, ProtocolCommand, Rejection, Replica, RequestResult, RequestToken, SpaceLevel};
 use runtime::replica_queue;
 use std::collections::BTreeMap;
-use std::mem::take;
+use std::mem::{replace, take};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
@@ -55,6 +55,9 @@ pub(crate) struct ReplicaLoop<S: StateMachine> {
     /// The read batches to submit at `submit_reads_at`.
     unsubmitted_reads: Vec<(RequestToken, ())>,
     submit_reads_at: Instant,
+    space: SpaceLevel,
+    /// The latest snapshot on disk.
+    saved: Snapshot,
 }
 
 impl<S: StateMachine> ReplicaLoop<S> {
@@ -64,6 +67,8 @@ impl<S: StateMachine> ReplicaLoop<S> {
         protocol: replica_queue::Sender<FromReplica>,
     ) -> Self {
         ReplicaLoop {
+            saved: replica.snapshot_metadata(),
+            space: SpaceLevel::Enough,
             replica,
             now: shared.clock.now(),
             shared,
@@ -120,7 +125,7 @@ impl<S: StateMachine> ReplicaLoop<S> {
             self.handle(Event::Timeout)?;
         }
         while let Some(batch) = self.reads.first_entry().filter(|batch| batch.get().deadline <= self.now) {
-            let cause = if self.shared.leader().is_some() { Cause::TimedOut } else { Cause::NoLeader };
+            let cause = self.shared.timeout_cause();
             batch.remove().reads.into_iter().for_each(|read| read(Err(Error::NotApplied(cause.clone()))));
         }
         Ok(())
@@ -143,19 +148,54 @@ impl<S: StateMachine> ReplicaLoop<S> {
     fn on_protocol(&mut self, message: ToReplica) -> Result<(), NodeError> {
         match message {
             ToReplica::Report(report) => self.handle(Event::Report(report)),
-            ToReplica::SnapshotSaved(snapshot) => self.handle(Event::SnapshotSaved(snapshot)),
+            ToReplica::SnapshotSaved(snapshot) => self.on_snapshot_saved(snapshot),
+            ToReplica::SnapshotAbandoned(snapshot) => {
+                self.replica.abandon_snapshot(&snapshot);
+                Ok(())
+            }
+            ToReplica::Space(level) => self.on_space(level),
             ToReplica::Installed(file) => {
                 let machine = Box::new(Machine::restore(self.replica.machine_mut().take_state(), &file)?);
-                self.handle(Event::Installed { snapshot: file.header.metadata(), machine })?;
-                self.report_roster();
-                Ok(())
+                self.saved = file.header.metadata();
+                self.handle(Event::Installed { snapshot: file.header.metadata(), machine })
             }
         }
     }
 
+    fn on_snapshot_saved(&mut self, snapshot: Snapshot) -> Result<(), NodeError> {
+        self.handle(Event::SnapshotSaved(snapshot.clone()))?;
+        let previous = replace(&mut self.saved, snapshot);
+        if self.space >= SpaceLevel::Scarce {
+            self.trim_log(self.saved.clone());
+        } else if self.saved.position.index < previous.position.index + self.shared.options.entries_kept() {
+            // The entries are so large that the usual tail would exceed `snapshot_bytes`.
+            self.trim_log(previous);
+        }
+        Ok(())
+    }
+
+    fn on_space(&mut self, level: SpaceLevel) -> Result<(), NodeError> {
+        if replace(&mut self.space, level) < level {
+            self.trim_log(self.saved.clone());
+            if self.replica.status().applied > self.saved.position {
+                self.handle(Event::TakeSnapshot)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn trim_log(&self, snapshot: Snapshot) {
+        self.protocol.send(FromReplica::Command(ProtocolCommand::TrimLog(snapshot)), false);
+    }
+
     fn handle(&mut self, event: Event<Machine<S>, Command, ()>) -> Result<(), NodeError> {
         let mut effects = take(&mut self.effects);
+        let roster_index = self.replica.machine().roster.index;
         self.replica.handle(self.now, WallTime::default(), event, &mut effects);
+        // The protocol loop must know a voter's directory before it counts that voter.
+        if self.replica.machine().roster.index != roster_index {
+            self.report_roster();
+        }
         self.shared.applied.store(self.replica.status().applied.index, Ordering::Relaxed);
         if let Some(captured) = self.replica.machine_mut().captured.take() {
             self.protocol.send(FromReplica::Captured(captured), false);
@@ -168,9 +208,8 @@ impl<S: StateMachine> ReplicaLoop<S> {
                     self.protocol.send(FromReplica::Command(command), is_deferrable);
                 }
                 Effect::Respond { token, result } => self.respond(token, result),
-                Effect::Reconfigured(_) => self.report_roster(),
                 Effect::Stop(reason) => return Err(NodeError::Unsupported(reason)),
-                Effect::Notify { .. } | Effect::SessionMessage(_) | Effect::Serving(_) => {}
+                Effect::Reconfigured(_) | Effect::Notify { .. } | Effect::SessionMessage(_) | Effect::Serving(_) => {}
             }
         }
         self.effects = effects;

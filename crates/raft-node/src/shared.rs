@@ -2,9 +2,11 @@
 
 use crate::disk::Metadata;
 use crate::links::Links;
-use crate::{Leadership, NodeError, Options};
+use crate::{Cause, Leadership, NodeError, Options};
 use consensus::NodeId;
+use replica::SpaceLevel;
 use runtime::clock::Clock;
+use runtime::space::SpaceMonitor;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use tokio::sync::{Mutex, Notify, watch};
@@ -16,6 +18,7 @@ pub(crate) struct Shared {
     pub(crate) metadata: watch::Sender<Arc<Metadata>>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) links: Links,
+    pub(crate) space: SpaceMonitor,
     pub(crate) term: AtomicU64,
     pub(crate) applied: AtomicU64,
     pub(crate) snapshot: AtomicU64,
@@ -28,13 +31,19 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(options: Options, metadata: Metadata, leadership: watch::Receiver<Leadership>) -> Shared {
+    pub(crate) fn new(
+        options: Options,
+        metadata: Metadata,
+        leadership: watch::Receiver<Leadership>,
+        space: SpaceMonitor,
+    ) -> Shared {
         Shared {
             options,
             clock: Clock::new(),
             metadata: watch::Sender::new(Arc::new(metadata)),
             leadership,
             links: Links::default(),
+            space,
             term: AtomicU64::default(),
             applied: AtomicU64::default(),
             snapshot: AtomicU64::default(),
@@ -51,6 +60,15 @@ impl Shared {
 
     pub(crate) fn leader(&self) -> Option<u64> {
         self.leadership.borrow().leader
+    }
+
+    pub(crate) fn timeout_cause(&self) -> Cause {
+        if self.leader().is_some() { Cause::TimedOut } else { Cause::NoLeader }
+    }
+
+    /// Whether the disk has room for more writes.
+    pub(crate) fn has_space(&self) -> bool {
+        self.space.level() < SpaceLevel::Low
     }
 
     pub(crate) fn metadata(&self) -> Arc<Metadata> {

@@ -1,6 +1,7 @@
 //! Recovers a member from its directory, or creates one that bootstraps or joins a cluster.
 
-use crate::disk::{Directory, Metadata};
+use crate::disk::{DATA_LOST, Directory, Metadata};
+use crate::error::SOLE_FOUNDER;
 use crate::machine::Machine;
 use crate::peer::{Connection, Hello, Purpose, REDIAL_DELAY_MAX, Request, Security};
 use crate::{NodeError, Options, StateMachine};
@@ -23,16 +24,27 @@ pub(crate) struct Opened<S> {
     pub(crate) listener: TcpListener,
 }
 
-/// Blocks the runtime, which has no other work yet. A new member stores nothing until all checks have passed.
+/// Blocks the runtime, which has no other work yet. A new member stores no metadata until all checks have passed.
 pub(crate) async fn open<S: StateMachine>(options: &Options, state: S) -> Result<Opened<S>, NodeError> {
     let security = Security::new(options)?;
-    let (directory, stored) = Directory::open(&options.dir)?;
+    if options.join && options.peers.len() == 1 && !Directory::is_initialized(&options.dir) {
+        return Err(NodeError::InvalidOptions(format!(
+            "join is set and {} has no data, but peers has no other member; add the address of a running one",
+            options.dir.display()
+        )));
+    }
+
+    let (directory, stored) = Directory::open(&options.dir, options.id)?;
     let is_new = stored.is_none();
     let metadata = match stored {
-        Some(stored) => check_stored(options, stored)?,
-        None if options.join => join(options, &security).await?,
-        None => bootstrap(options, &security).await?,
+        Some(stored) => check_stored(options, stored),
+        None if options.join => join(options, &security).await,
+        None => bootstrap(options, &security).await,
     };
+    if metadata == Err(NodeError::DataLost) {
+        directory.mark(DATA_LOST, options.id);
+    }
+    let metadata = metadata?;
 
     let machine = match directory.snapshot() {
         Some(file) => {
@@ -52,21 +64,27 @@ fn check_stored(options: &Options, stored: Metadata) -> Result<Metadata, NodeErr
         return Err(NodeError::InvalidOptions(format!("id is {}, but {dir} belongs to member {}", options.id, stored.id)));
     }
     match stored.roster.addresses.get(&stored.id) {
-        None => Err(NodeError::Removed),
         Some(address) if address != options.address() => Err(NodeError::InvalidOptions(format!(
             "this member's address is {}, but {dir} belongs to the member at {address}; to move a member, replace it",
             options.address()
         ))),
-        Some(_) => Ok(stored),
+        Some(_) if stored.roster.addresses.len() > 1 && !options.first_start().may_have_peers() => {
+            Err(NodeError::InvalidOptions(SOLE_FOUNDER.to_owned()))
+        }
+        // The remaining voters may still need a removed member.
+        _ => Ok(stored),
     }
 }
 
 /// The initial members start in any order, so an unreachable one is no error.
 async fn bootstrap(options: &Options, security: &Security) -> Result<Metadata, NodeError> {
     let own = Metadata::new(options.id, options.peers.clone());
+    let mut foreign_peers = 0;
     for (id, response) in inquire(options, security, |id| id != options.id).await {
-        if let Ok(hello) = response {
-            check_peer(options, &own, id, &hello.metadata)?;
+        let Ok(hello) = response else { continue };
+        match check_peer(options, &own, id, &hello.metadata) {
+            Err(NodeError::CannotJoin(_)) if options.first_start().tolerates(foreign_peers + 1) => foreign_peers += 1,
+            result => result?,
         }
     }
     Ok(own)
@@ -135,7 +153,7 @@ async fn inquire(options: &Options, security: &Security, is_selected: impl Fn(u6
         let security = security.clone();
         inquiries.spawn(async move {
             let request = Request { to: id, purpose: Purpose::Inquire, caller: None };
-            (id, Connection::dial(&security, &options, &options.peers[&id], &request).await.map(|(_, hello)| hello))
+            (id, Connection::dial(&security, &options, &options.peers[&id], None, &request).await.map(|(_, hello)| hello))
         });
     }
     inquiries.join_all().await

@@ -37,7 +37,7 @@ pub struct Snapshot(pub(crate) Box<WriteState>);
 
 impl Snapshot {
     /// Wraps a function that serializes the state. Its output is buffered, checksummed and streamed to disk. An error stops the
-    /// member.
+    /// member. A member that stops does not wait for the function, whose further writes fail.
     pub fn new(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Snapshot {
         Snapshot(Box::new(write))
     }

@@ -2,14 +2,15 @@
 
 use crate::calls::Calls;
 use crate::codec::Codec;
-use crate::disk::{Directory, DiskQueues, Metadata};
+use crate::disk::{DATA_LOST, Directory, DiskQueues, Metadata, REMOVED};
 use crate::machine::Machine;
-use crate::peer::{self, PeerEvent, REDIAL_DELAY_MAX, Transport};
-use crate::protocol_loop::ProtocolLoop;
+use crate::peer::{self, Transport};
+use crate::protocol_loop::{LocalEvent, ProtocolLoop, ToReplica};
 use crate::recorder::Recorder;
 use crate::replica_loop::{ReplicaInput, ReplicaLoop};
 use crate::shared::Shared;
 use crate::startup::{self, Opened};
+use crate::ticks::{self, Ticks};
 use crate::{Leadership, NodeError, Options, StateMachine};
 use consensus::{NodeId, Position, Role, StateMachine as _};
 use journal::{Event, RAFT_NODE_PREFIX, millis};
@@ -20,6 +21,7 @@ use runtime::disk_thread::DiskThread;
 use runtime::integrity::Integrity;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::replica_queue;
+use std::collections::BTreeSet;
 use std::marker::PhantomData;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -70,16 +72,31 @@ pub(crate) async fn start<S: StateMachine>(options: Options, state: S) -> Result
 fn run<S: StateMachine>(
     options: Options,
     state: S,
-    started: oneshot::Sender<Running<S>>,
+    mut started: oneshot::Sender<Running<S>>,
     exit: watch::Receiver<Exit>,
 ) -> Result<(), NodeError> {
     let runtime = Builder::new_current_thread().enable_all().build().map_err(NodeError::thread)?;
-    let opened = runtime.block_on(startup::open(&options, state))?;
-    let (leadership, watched) = watch::channel(Leadership::default());
-    let shared = Arc::new(Shared::new(options, opened.metadata.clone(), watched));
+    let opened = runtime.block_on(async {
+        tokio::select! {
+            opened = startup::open(&options, state) => opened.map(Some),
+            () = started.closed() => Ok(None),
+        }
+    });
+    let Ok(Some(opened)) = opened else {
+        runtime.shutdown_background();
+        return opened.map(drop);
+    };
 
-    let mut supervisor =
-        Supervisor { shared: shared.clone(), _directory: opened.directory.clone(), threads: Vec::new(), replica: None };
+    let (leadership, watched) = watch::channel(Leadership::default());
+    let shared = Arc::new(Shared::new(options, opened.metadata.clone(), watched, opened.directory.space.clone()));
+
+    let mut supervisor = Supervisor {
+        shared: shared.clone(),
+        directory: opened.directory.clone(),
+        ticks: watch::Sender::new(0),
+        threads: Vec::new(),
+        replica: None,
+    };
     if let Err(error) = runtime.block_on(supervisor.serve(opened, leadership, started, exit)) {
         shared.fail(error);
     }
@@ -93,7 +110,9 @@ fn run<S: StateMachine>(
 struct Supervisor<S: StateMachine> {
     shared: Arc<Shared>,
     /// Keeps the directory locked while any thread may write to it.
-    _directory: Arc<Directory>,
+    directory: Arc<Directory>,
+    /// Dropping it ends the calls that the replica's thread has not responded to.
+    ticks: watch::Sender<u64>,
     threads: Vec<JoinHandle<()>>,
     replica: Option<DiskThread<ReplicaInput<S>>>,
 }
@@ -114,34 +133,33 @@ impl<S: StateMachine> Supervisor<S> {
         let _space_monitor = directory.space.start(Integrity::default(), record_space).map_err(NodeError::thread)?;
 
         let (peer_events, peers) = unbounded_channel();
-        let transport = Arc::new(Transport::new(shared.clone(), directory.clone(), security, recorder, peer_events));
+        let (local_events, disk) = unbounded_channel();
+        let transport =
+            Arc::new(Transport::new(shared.clone(), directory.clone(), security, recorder, peer_events, local_events.clone()));
         transport.spawn(peer::serve(transport.clone(), listener));
-        // A sole initial member has no peer to ask whether it has lost its disk. Members that joined it would dial in this time.
-        let bootstraps_alone = metadata.roster.addresses.len() == 1 && log.hard_state().epoch == 0;
-        if bootstraps_alone && timeout(REDIAL_DELAY_MAX * 2, shared.failed()).await.is_ok() {
-            return Ok(());
-        }
+        transport.spawn(ticks::count(self.ticks.clone()));
+        transport.spawn(watch_space(transport.clone()));
 
+        let roster = metadata.with_roster(&machine.roster).roster;
         let (runner, replica) = assemble(&shared, &log, machine);
-        let (disk_events, disk) = unbounded_channel();
-        let queues = DiskQueues::start(log, &shared, &directory, disk_events, &mut self.threads).map_err(NodeError::thread)?;
+        let queues = DiskQueues::start(log, &shared, &directory, local_events, &mut self.threads).map_err(NodeError::thread)?;
 
         let (to_protocol, from_replica) = replica_queue::channel();
         let replica_loop = ReplicaLoop::new(replica, shared.clone(), to_protocol);
         let name = format!("raft-{}-machine", shared.options.id);
         let thread = DiskThread::start(name, shared.on_failure(NodeError::machine_panicked), |inputs| replica_loop.run(inputs));
         let to_replica = self.replica.insert(thread.map_err(NodeError::thread)?).commands.clone();
-        let calls = Arc::new(Calls::new(to_replica.clone()));
+        let calls = Arc::new(Calls::new(to_replica.clone(), shared.clone(), Ticks(self.ticks.subscribe())));
 
         let inputs = ProtocolInputQueues { peers, disk, replica: from_replica };
-        let protocol_loop = ProtocolLoop::new(runner, transport.clone(), queues, leadership);
+        let protocol_loop = ProtocolLoop::new(runner, transport.clone(), queues, leadership, roster);
         transport.spawn(protocol_loop.run(inputs, move |messages| drop(to_replica.send(ReplicaInput::Protocol(messages)))));
 
         // If the caller has given up, the handle is dropped, which requests a stop.
         let running =
             Running { shared, calls: calls.clone(), transport: Arc::downgrade(&transport), runtime: Handle::current(), exit };
         drop(started.send(running));
-        wait_for_end(&transport, &calls).await;
+        wait_for_end(&transport, &calls, &directory).await;
         Ok(())
     }
 
@@ -159,6 +177,10 @@ impl<S: StateMachine> Supervisor<S> {
     fn join(self) {
         self.shared.has_stopped.store(true, Ordering::Relaxed);
         self.shared.links.clear();
+        if self.shared.failure() == Some(NodeError::DataLost) {
+            self.directory.mark(DATA_LOST, self.shared.options.id);
+        }
+
         if let Some(replica) = self.replica {
             let _ = replica.commands.send(ReplicaInput::Wake);
             // This thread writes none of the member's files, so one that hangs in the user's code can be left behind.
@@ -166,7 +188,13 @@ impl<S: StateMachine> Supervisor<S> {
             while !replica.handle.is_finished() && Instant::now() < deadline {
                 thread::sleep(Duration::from_millis(1));
             }
+            if !replica.handle.is_finished() {
+                self.shared.fail(NodeError::StateMachine(
+                    "one of its methods is still running; the member has stopped without it".to_owned(),
+                ));
+            }
         }
+        drop(self.ticks);
         self.threads.into_iter().for_each(|thread| drop(thread.join()));
     }
 }
@@ -176,7 +204,7 @@ fn assemble<S: StateMachine>(
     log: &Log,
     machine: Machine<S>,
 ) -> (ProtocolRunner<Raft>, Replica<Machine<S>, Codec<S>>) {
-    let RecoveredLogMetadata { hard_state, base, terms, last, .. } = log.metadata();
+    let RecoveredLogMetadata { hard_state, base, terms, last, lost, .. } = log.metadata();
     let applied = machine.applied();
     let configuration = machine.roster.configuration();
     let recovered = raft::Recovered { promise: hard_state, base, terms, last, applied, configuration: configuration.clone() };
@@ -186,7 +214,6 @@ fn assemble<S: StateMachine>(
 
     let Options { heartbeat_interval, election_timeout, request_timeout, snapshot_entries, snapshot_bytes, .. } = shared.options;
     let config = raft::Config { heartbeat_interval, election_timeout, ..raft::Config::new(shared.id()) };
-    let defaults = replica::Options::default();
     let options = replica::Options {
         request_timeout,
         failure_detector: true,
@@ -195,24 +222,48 @@ fn assemble<S: StateMachine>(
         batch_delay_max: Duration::from_millis(3),
         snapshot_entries,
         snapshot_bytes,
-        entries_kept: defaults.entries_kept.min(snapshot_entries / 2),
-        ..defaults
+        entries_kept: shared.options.entries_kept(),
+        ..replica::Options::default()
     };
 
-    let raft = Raft::new(config, recovered, random_u64(), shared.clock.now());
+    let mut raft = Raft::new(config, recovered, random_u64(), shared.clock.now());
+    if let Some(bound) = lost {
+        raft.recover_lost_entries(bound);
+    }
     let runner = ProtocolRunner::new(shared.id(), raft, options.clone());
     let replica = Replica::new(shared.id(), runner.state(), machine, Codec(PhantomData), configuration, options);
     (runner, replica)
 }
 
-async fn wait_for_end<S: StateMachine>(transport: &Transport, calls: &Calls<S>) {
-    let Transport { shared, recorder, panics, .. } = transport;
+/// Reports the disk's level to the replica. A leader with a full disk transfers its leadership, if another voter has space.
+async fn watch_space(transport: Arc<Transport>) {
+    let shared = &transport.shared;
+    let mut level = shared.space.subscribe();
+    loop {
+        transport.report_local(LocalEvent::ToReplica(ToReplica::Space(*level.borrow_and_update())));
+        if !shared.has_space() && shared.leader() == Some(shared.options.id) {
+            transport.report_local(LocalEvent::Transfer(None));
+        }
+        let _ = timeout(shared.options.election_timeout * 4, level.changed()).await;
+    }
+}
+
+async fn wait_for_end<S: StateMachine>(transport: &Arc<Transport>, calls: &Calls<S>, directory: &Directory) {
+    let Transport { shared, recorder, panics, .. } = &**transport;
+    let removal = async {
+        shared.wait_for_metadata(Metadata::is_removed).await;
+        shut_down(transport, calls).await;
+        wait_for_release(transport).await;
+    };
     let graceful = async {
         tokio::select! {
-            () = shared.stop_requested.notified() => recorder.record(Event::StopRequested, "was asked to stop"),
-            () = shared.wait_for_metadata(Metadata::is_removed) => {}
+            () = shared.stop_requested.notified() => {
+                recorder.record(Event::StopRequested, "was asked to stop");
+                shut_down(transport, calls).await;
+            }
+            // A full disk must not delay the end.
+            () = removal => storage::without_reserve(|| directory.mark(REMOVED, shared.options.id)).0,
         }
-        shut_down(transport, calls).await;
     };
     tokio::select! {
         () = graceful => {}
@@ -229,10 +280,29 @@ async fn wait_for_end<S: StateMachine>(transport: &Transport, calls: &Calls<S>) 
     }
 }
 
+/// Waits until the remaining voters can elect a leader without this removed member.
+async fn wait_for_release(transport: &Arc<Transport>) {
+    let shared = &transport.shared;
+    let mut informed = BTreeSet::new();
+    loop {
+        let roster = &shared.metadata().roster;
+        let mut survey = transport.survey(&roster.voters);
+        while shared.metadata().roster.index == roster.index {
+            let (id, hello) = survey.next().await;
+            if hello.is_some_and(|hello| hello.metadata.roster.removed.contains(&shared.options.id)) {
+                informed.insert(id);
+            }
+            if roster.releases(shared.options.id, &informed) {
+                return;
+            }
+        }
+    }
+}
+
 async fn shut_down<S: StateMachine>(transport: &Transport, calls: &Calls<S>) {
     let shared = &transport.shared;
     let Options { id, election_timeout, .. } = shared.options;
-    transport.report(PeerEvent::Stopping);
+    transport.report_local(LocalEvent::Stopping);
 
     let has_successor = shared.metadata().roster.voters.iter().any(|&voter| shared.links.session(NodeId(voter)).is_some());
     let plan = ShutdownPlan {
@@ -250,7 +320,7 @@ async fn shut_down<S: StateMachine>(transport: &Transport, calls: &Calls<S>) {
     };
     let execute = |step| async move {
         if step == ShutdownStep::TransferLeadership {
-            transport.report(PeerEvent::Transfer(None));
+            transport.report_local(LocalEvent::Transfer(None));
             shared.wait_for_leader(|leader| leader != id).await;
         } else {
             calls.close();

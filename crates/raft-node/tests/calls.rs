@@ -1,6 +1,6 @@
 //! Writes, reads and the leadership.
 
-use crate::cluster::{Cluster, read, soon, until};
+use crate::cluster::{Cluster, block, read, soon, until};
 use journal::Event;
 use raft_node::{Cause, Error, NodeError};
 use std::sync::Arc;
@@ -64,7 +64,8 @@ async fn overload_makes_calls_wait() {
         let node = follower.clone();
         writes.spawn(async move { node.write(vec![b'x'; 1 << 20]).await.map(drop) });
     }
-    assert_eq!(writes.join_all().await, vec![Ok(()); 80]);
+    let errors: Vec<_> = writes.join_all().await.into_iter().filter_map(Result::err).collect();
+    assert_eq!(errors, [], "{}", cluster.journal(follower.status().id));
 }
 
 #[tokio::test]
@@ -150,23 +151,16 @@ async fn stopping_leader_transfers_to_a_running_voter() {
 
 #[tokio::test]
 async fn blocked_state_machine_delays_no_acknowledgement_and_gets_no_token() {
-    let mut cluster = Cluster::running(2, |_| {}).await;
+    let mut cluster = Cluster::running(2, |options| options.election_timeout = Duration::from_secs(3)).await;
     cluster.nodes[&1].transfer_leadership(1).await.unwrap();
-    let (release, released) = std::sync::mpsc::channel::<()>();
-    let (entered, has_entered) = tokio::sync::oneshot::channel();
-    let node = cluster.nodes[&2].clone();
-    let block = move || {
-        entered.send(()).unwrap();
-        released.recv().unwrap_err();
-    };
-    let blocked = tokio::spawn(async move { node.read(Box::new(block)).await });
-    has_entered.await.unwrap();
-
+    let release = block(&cluster.nodes[&2]).await;
     cluster.write(1, 5).await;
+    drop(release);
+
+    let release = block(&cluster.nodes[&2]).await;
     cluster.nodes[&1].transfer_leadership(2).await.unwrap();
     assert_eq!(cluster.nodes[&2].leadership().next().await.unwrap().token, None);
     drop(release);
-    blocked.await.unwrap().unwrap();
     cluster.leader().await;
     cluster.verify().await;
 }
@@ -188,6 +182,42 @@ async fn failed_snapshot_stops_the_member_and_loses_nothing() {
     assert!(matches!(soon(cluster.nodes[&1].stopped()).await, Err(NodeError::StateMachine(_))));
 
     cluster.options.get_mut(&1).unwrap().snapshot_entries = 100;
+    cluster.start(1).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn hung_state_machine_hangs_no_call() {
+    let cluster = Cluster::plan(1, |options| options.request_timeout = Duration::from_millis(500));
+    let node = cluster.try_start(1, |_| {}).await.unwrap();
+    let _release = soon(block(&node)).await;
+    let results = soon(async { tokio::join!(node.write("x"), read(&node)) }).await;
+    assert_eq!(results, (Err(Error::OutcomeUnknown(Cause::TimedOut)), Err(Error::NotApplied(Cause::TimedOut))));
+
+    // The hung member never frees the capacity that the later writes wait for.
+    let mut writes = JoinSet::new();
+    for node in vec![node.clone(); 33] {
+        writes.spawn(async move { node.write(vec![b'x'; 1 << 20]).await });
+    }
+    assert!(soon(writes.join_all()).await.contains(&Err(Error::NotApplied(Cause::TimedOut))));
+}
+
+#[tokio::test]
+async fn hung_state_machine_is_reported_by_stop_which_ends_its_calls() {
+    let cluster = Cluster::running(1, |options| options.request_timeout = Duration::from_secs(3600)).await;
+    let node = &cluster.nodes[&1];
+    let _release = block(node).await;
+    let (written, stopped) = soon(async { tokio::join!(node.write("x"), node.stop()) }).await;
+    assert_eq!(written, Err(Error::OutcomeUnknown(Cause::Stopped)));
+    assert!(matches!(stopped, Err(NodeError::StateMachine(_))));
+}
+
+#[tokio::test]
+async fn hung_snapshot_does_not_delay_stop() {
+    let mut cluster = Cluster::running(1, |options| options.snapshot_entries = 3).await;
+    cluster.write_line(1, "endless snapshot".to_owned()).await;
+    until(|| cluster.dir(1).join("snapshot.new").exists()).await;
+    cluster.stop(1).await;
     cluster.start(1).await;
     cluster.verify().await;
 }

@@ -1,6 +1,6 @@
 //! A cluster whose state machine records every command.
 
-use raft_node::{Error, Node, NodeError, Options, Snapshot, StateMachine};
+use raft_node::{Cause, Error, Node, NodeError, Options, Snapshot, StateMachine};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 use std::net::{Ipv4Addr, TcpListener};
@@ -34,6 +34,9 @@ impl StateMachine for Lines {
         Snapshot::new(move |output| {
             if lines.iter().any(|line| line == "unserializable") {
                 return Err(io::Error::other("unserializable"));
+            }
+            while lines.iter().any(|line| line == "endless snapshot") {
+                std::thread::park();
             }
             lines.iter().try_for_each(|line| writeln!(output, "{line}"))
         })
@@ -81,6 +84,15 @@ impl Cluster {
         }
         until(|| cluster.nodes.values().flat_map(|node| node.status().members).all(|member| member.error.is_none())).await;
         cluster.write(1, 1).await;
+        cluster
+    }
+
+    /// A sole member that can add others.
+    pub(crate) async fn growable() -> Cluster {
+        let mut cluster = Cluster::running(1, |_| {}).await;
+        cluster.stop(1).await;
+        cluster.options.get_mut(&1).unwrap().join = true;
+        cluster.start(1).await;
         cluster
     }
 
@@ -171,6 +183,22 @@ impl Drop for Cluster {
 
 pub(crate) async fn read(node: &Node<Lines>) -> Result<Vec<String>, Error> {
     node.read(Box::new(|| {})).await
+}
+
+/// Blocks the state machine until the result is dropped.
+pub(crate) async fn block(node: &Node<Lines>) -> std::sync::mpsc::Sender<()> {
+    loop {
+        let (release, released) = std::sync::mpsc::channel();
+        let (entered, has_entered) = tokio::sync::oneshot::channel();
+        let hook = move || {
+            let _ = entered.send(());
+            released.recv().unwrap_err();
+        };
+        tokio::select! {
+            Ok(()) = has_entered => return release,
+            result = node.read(Box::new(hook)) => assert_ne!(result, Err(Error::NotApplied(Cause::Stopped))),
+        }
+    }
 }
 
 pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {

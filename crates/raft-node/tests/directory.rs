@@ -130,3 +130,18 @@ async fn invalid_options_create_nothing() {
     assert!(!cluster.dir(1).exists());
     assert!(parse_peers("1=a:1,1=b:1").is_err() && parse_peers("a:1").is_err());
 }
+
+#[tokio::test]
+async fn snapshot_bytes_also_limits_the_retained_entries() {
+    let mut cluster = Cluster::running(3, |options| options.snapshot_bytes = 1).await;
+    cluster.stop(3).await;
+    for _ in 0..4 {
+        let applied = cluster.nodes[&1].status().applied;
+        while cluster.nodes.values().any(|node| node.status().snapshot <= applied) {
+            cluster.write(cluster.leader().await.0, 1).await;
+        }
+    }
+    cluster.start(3).await;
+    cluster.verify().await;
+    until(|| [1, 2].iter().any(|&id| cluster.journal(id).contains("sending_snapshot"))).await;
+}

@@ -1,6 +1,6 @@
 //! Adding, promoting and removing members.
 
-use crate::cluster::{Cluster, soon, until};
+use crate::cluster::{Cluster, block, soon, until};
 use raft_node::{Cause, Error, NodeError};
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ async fn member_is_replaced_through_a_snapshot() {
 
 #[tokio::test]
 async fn leader_removes_itself_and_the_last_voter_restarts_alone() {
-    let mut cluster = Cluster::running(1, |_| {}).await;
+    let mut cluster = Cluster::growable().await;
     cluster.add_voter(1, 2).await;
     let first = cluster.nodes.remove(&1).unwrap();
     first.remove(1).await.unwrap();
@@ -102,7 +102,7 @@ async fn concurrent_changes_all_take_effect() {
 
 #[tokio::test]
 async fn invalid_changes_and_joins_are_rejected() {
-    let cluster = Cluster::running(1, |_| {}).await;
+    let cluster = Cluster::growable().await;
     let node = &cluster.nodes[&1];
     for result in [
         node.remove(1).await,
@@ -121,4 +121,49 @@ async fn invalid_changes_and_joins_are_rejected() {
     node.add_learner(2, cluster.address(2)).await.unwrap();
     assert!(matches!(cluster.try_start(2, |options| options.join = false).await, Err(NodeError::CannotJoin(_))));
     cluster.try_start(2, |_| {}).await.unwrap().stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn removed_voter_runs_until_the_last_voter_has_stored_the_removal() {
+    let mut cluster = Cluster::running(2, |_| {}).await;
+    cluster.nodes[&1].transfer_leadership(1).await.unwrap();
+    // The leader commits the removal, and fails to store its metadata.
+    let obstacle = cluster.dir(1).join("raft-node.tmp");
+    std::fs::create_dir(&obstacle).unwrap();
+    cluster.nodes[&2].remove(2).await.unwrap();
+    assert!(matches!(soon(cluster.nodes[&1].stopped()).await, Err(NodeError::System(_))));
+    assert_eq!(soon(cluster.nodes.remove(&2).unwrap().stop()).await, Err(NodeError::Removed));
+
+    std::fs::remove_dir(obstacle).unwrap();
+    let removed = cluster.try_start(2, |_| {}).await.unwrap();
+    cluster.start(1).await;
+    assert_eq!(soon(removed.stopped()).await, Err(NodeError::Removed));
+    cluster.write(1, 1).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn lagging_voter_is_neither_a_successor_nor_part_of_the_remaining_quorum() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.stop(1).await;
+    cluster.options.get_mut(&1).unwrap().request_timeout = Duration::from_secs(2);
+    cluster.start(1).await;
+    cluster.nodes[&2].transfer_leadership(2).await.unwrap();
+    let _release = block(&cluster.nodes[&3]).await;
+    cluster.write(2, 1).await;
+
+    let node = &cluster.nodes[&1];
+    soon(async { while node.remove(2).await.unwrap_err() != Error::NotApplied(Cause::WouldLoseQuorum) {} }).await;
+    soon(async { while node.transfer_leadership(3).await.unwrap_err() != Error::NotApplied(Cause::NotCaughtUp) {} }).await;
+}
+
+#[tokio::test]
+async fn canceled_start_releases_the_directory() {
+    let cluster = Cluster::plan(1, |options| options.request_timeout = Duration::from_secs(3600));
+    let peer = tokio::net::TcpListener::bind(cluster.address(1)).await.unwrap();
+    tokio::select! {
+        result = cluster.try_start(2, |_| {}) => panic!("{result:?}"),
+        _ = soon(peer.accept()) => {}
+    }
+    until(|| storage::Disk::real(&cluster.dir(2)).lock("lock").is_ok()).await;
 }

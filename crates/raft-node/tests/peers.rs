@@ -1,7 +1,7 @@
 //! Processes that are not the expected peer, host names and TLS.
 
 use crate::cluster::{Cluster, soon, until};
-use raft_node::{NodeError, Tls};
+use raft_node::{Cause, Error, NodeError, Tls};
 use std::fs;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -31,7 +31,7 @@ async fn other_protocols_on_the_peer_port_are_rejected() {
 #[tokio::test]
 async fn cluster_next_door_with_the_same_ids_is_rejected() {
     let mut cluster = Cluster::running(2, |_| {}).await;
-    let mut neighbor = Cluster::running(1, |_| {}).await;
+    let mut neighbor = Cluster::growable().await;
     neighbor.nodes[&1].add_learner(2, cluster.address(2)).await.unwrap();
     until(|| reports(&neighbor, 1, "another cluster") && cluster.journal(2).contains("another cluster")).await;
 
@@ -51,7 +51,46 @@ async fn wiped_member_does_not_return_under_its_id() {
 
     cluster.stop(1).await;
     cluster.stop(2).await;
+    assert_eq!(cluster.try_start(3, |_| {}).await.unwrap_err(), NodeError::DataLost);
+    fs::remove_dir_all(cluster.dir(3)).unwrap();
     let wiped = cluster.try_start(3, |_| {}).await.unwrap();
+    cluster.start(1).await;
+    assert_eq!(soon(wiped.stopped()).await, Err(NodeError::DataLost));
+    assert_eq!(cluster.try_start(3, |_| {}).await.unwrap_err(), NodeError::DataLost);
+    cluster.start(2).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn wiped_sole_founder_cannot_bootstrap_again_while_its_peers_are_down() {
+    let mut cluster = Cluster::running(1, |_| {}).await;
+    let result = cluster.nodes[&1].add_learner(2, cluster.address(2)).await;
+    assert!(matches!(result, Err(Error::NotApplied(Cause::InvalidMember(text))) if text.contains("join")));
+
+    cluster = Cluster::growable().await;
+    cluster.add_voter(1, 2).await;
+    cluster.stop(2).await;
+    cluster.stop(1).await;
+    assert!(matches!(cluster.try_start(1, |options| options.join = false).await, Err(NodeError::InvalidOptions(_))));
+    fs::remove_dir_all(cluster.dir(1)).unwrap();
+    assert!(matches!(cluster.try_start(1, |_| {}).await, Err(NodeError::InvalidOptions(_))));
+}
+
+#[tokio::test]
+async fn wiped_later_voter_stops_although_a_lagging_member_accepted_it() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.nodes[&3].add_learner(4, cluster.address(4)).await.unwrap();
+    cluster.stop(3).await;
+    cluster.add_voter(1, 4).await;
+    cluster.write(1, 1).await;
+    for id in [4, 2, 1] {
+        cluster.stop(id).await;
+    }
+
+    fs::remove_dir_all(cluster.dir(4)).unwrap();
+    cluster.start(3).await;
+    let wiped = cluster.try_start(4, |_| {}).await.unwrap();
+    until(|| wiped.status().members[2].error.is_none()).await;
     cluster.start(1).await;
     assert_eq!(soon(wiped.stopped()).await, Err(NodeError::DataLost));
     cluster.start(2).await;
@@ -59,12 +98,47 @@ async fn wiped_member_does_not_return_under_its_id() {
 }
 
 #[tokio::test]
-async fn wiped_sole_initial_member_stops() {
-    let mut cluster = Cluster::running(1, |_| {}).await;
-    cluster.add_voter(1, 2).await;
-    cluster.stop(1).await;
-    fs::remove_dir_all(cluster.dir(1)).unwrap();
-    assert_eq!(soon(async { cluster.try_start(1, |_| {}).await?.stopped().await }).await, Err(NodeError::DataLost));
+async fn rolled_back_member_stops() {
+    // Only the leader that received an acknowledgement knows of it, and a sole voter remains the leader.
+    let mut cluster = Cluster::growable().await;
+    cluster.nodes[&1].add_learner(2, cluster.address(2)).await.unwrap();
+    cluster.start(2).await;
+    cluster.stop(2).await;
+    assert!(std::process::Command::new("cp").arg("-R").args([cluster.dir(2), cluster.dir(6)]).status().unwrap().success());
+    cluster.start(2).await;
+    // A member syncs and acknowledges a membership change before it applies it.
+    cluster.nodes[&2].add_learner(3, cluster.address(3)).await.unwrap();
+    cluster.write(2, 3).await;
+    cluster.stop(2).await;
+
+    let start_copy = || cluster.try_start(2, |options| options.dir = cluster.dir(6));
+    assert_eq!(soon(start_copy().await.unwrap().stopped()).await, Err(NodeError::DataLost));
+    assert_eq!(start_copy().await.unwrap_err(), NodeError::DataLost);
+    cluster.start(2).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn majority_bootstraps_beside_a_misconfigured_member() {
+    let mut cluster = Cluster::plan(3, |_| {});
+    cluster.options.get_mut(&3).unwrap().peers.remove(&1);
+    for id in [3, 2, 1] {
+        cluster.start(id).await;
+    }
+    cluster.write(1, 1).await;
+}
+
+#[tokio::test]
+async fn idle_connections_make_room_for_new_ones() {
+    let mut cluster = Cluster::plan(1, |options| options.election_timeout = Duration::from_secs(600));
+    cluster.start(1).await;
+    let mut sockets = Vec::new();
+    for _ in 0..70 {
+        sockets.push(tokio::net::TcpStream::connect(cluster.address(1)).await.unwrap());
+    }
+    assert_eq!(soon(sockets[0].read(&mut [0])).await.unwrap(), 0);
+    sockets[69].write_all(b"raft-node").await.unwrap();
+    assert_eq!(soon(sockets[69].read_u8()).await.unwrap(), b'r');
 }
 
 #[tokio::test]
@@ -109,7 +183,7 @@ async fn copy_of_a_directory_is_not_the_member() {
 
 #[tokio::test]
 async fn address_can_be_a_host_name() {
-    let mut cluster = Cluster::running(1, |_| {}).await;
+    let mut cluster = Cluster::growable().await;
     let port = std::net::TcpListener::bind("localhost:0").unwrap().local_addr().unwrap().port();
     cluster.options.get_mut(&2).unwrap().peers.insert(2, format!("localhost:{port}"));
     cluster.add_voter(1, 2).await;

@@ -14,6 +14,9 @@ const METADATA: &str = "raft-node";
 const METADATA_TEMP: &str = "raft-node.tmp";
 /// Exists until the WAL is created, which distinguishes an interrupted first start from lost metadata.
 const METADATA_INITIAL: &str = "raft-node.new";
+pub(crate) const DATA_LOST: &str = "data-lost";
+pub(crate) const REMOVED: &str = "removed";
+const MARKER_TEMP: &str = "marker.tmp";
 const SNAPSHOT: &str = "snapshot";
 pub(super) const SAVED_SNAPSHOT: &str = "snapshot.new";
 pub(crate) const RECEIVED_SNAPSHOT: &str = "snapshot.received";
@@ -26,8 +29,12 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
+    pub(crate) fn is_initialized(path: &Path) -> bool {
+        path.join(METADATA).try_exists().unwrap_or(true)
+    }
+
     /// Locks the directory. Returns no metadata if the member is new.
-    pub(crate) fn open(path: &Path) -> Result<(Directory, Option<Metadata>), NodeError> {
+    pub(crate) fn open(path: &Path, id: u64) -> Result<(Directory, Option<Metadata>), NodeError> {
         let space = SpaceMonitor::new(path, None);
         let disk = space.protect_data(Disk::test_override().unwrap_or(Disk::private)(path));
         disk.create_dir("").map_err(disk_error(&disk, DiskOperation::Create, "")).map_err(NodeError::disk)?;
@@ -39,6 +46,11 @@ impl Directory {
 
         let names = list_dir(&directory.disk, "").map_err(NodeError::disk)?.unwrap_or_default();
         let exists = |name: &str| names.iter().any(|existing| existing == name);
+        for (marker, error) in [(DATA_LOST, NodeError::DataLost), (REMOVED, NodeError::Removed)] {
+            if exists(&format!("{marker}.{id}")) {
+                return Err(error);
+            }
+        }
         if !exists(METADATA) {
             let used = ["log", storage::LOG_SUMMARY, SNAPSHOT].into_iter().find(|name| exists(name) && !exists(METADATA_INITIAL));
             return match used {
@@ -77,6 +89,13 @@ impl Directory {
 
     pub(crate) fn store_metadata(&self, metadata: &Metadata) -> Result<(), DiskError> {
         replace_file(&self.disk, METADATA_TEMP, METADATA, metadata.encode().as_bytes())
+    }
+
+    /// Makes every later start of member `id` fail, even if no peer is reachable then.
+    pub(crate) fn mark(&self, marker: &str, id: u64) {
+        if let Err(error) = replace_file(&self.disk, MARKER_TEMP, &format!("{marker}.{id}"), &[]) {
+            tracing::error!(member = id, %error, "cannot mark the directory; do not start this member again");
+        }
     }
 
     /// May wait for the disk.
@@ -118,9 +137,7 @@ impl Directory {
             log.reset_to(self.snapshot_position())?;
         }
 
-        // The WAL's commit index may predate a removal, and an election would then need the vote of the removed member.
-        let change = Position::new(metadata.roster.term, metadata.roster.index);
-        if log.contains(change) && log.hard_state().committed < change.index {
+        if let Some(change) = metadata.roster.proven_commit(log.hard_state().committed, |change| log.contains(change)) {
             let hard_state = HardState { committed: change.index, ..log.hard_state() };
             log.write(&[Persist { ticket: Ticket::default(), promise: Some(hard_state), append: None }])?;
         }

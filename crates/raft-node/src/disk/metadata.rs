@@ -44,20 +44,31 @@ impl Metadata {
         self.roster.removed.contains(&self.id)
     }
 
+    pub(crate) fn dir_id(&self) -> Option<DirId> {
+        self.dir_ids.get(NodeId(self.id))
+    }
+
+    pub(crate) fn is_founder(&self, id: NodeId) -> bool {
+        self.founders.contains_key(&id.0)
+    }
+
     pub(crate) fn has_lost_data(&self, peer: &Metadata) -> bool {
-        self.identity().has_lost_data(&peer.identity())
+        let own = self.identity();
+        let theirs = peer.identity();
+        own.has_lost_data(&theirs) || own.is_displaced(&theirs, &peer.roster.committed_dir_ids(), |id| self.is_founder(id))
     }
 
     /// Checks that `peer` is the member `expected` of this cluster. Returns the metadata with everything that it adds.
     pub(crate) fn merge(&self, peer: &Metadata, expected: NodeId) -> Result<Metadata, String> {
-        let own = self.identity();
-        let is_founder = |id: NodeId| self.founders.contains_key(&id.0);
-        let mut claim = Claim::new(peer.identity());
+        let mut merged = self.with_roster(&peer.roster);
+        let committed = merged.roster.committed_dir_ids();
+        let own = self.identity().with_committed(&committed);
+        let is_founder = |id| self.is_founder(id);
+        let mut claim = Claim::new(peer.identity().with_committed(&committed));
         claim.sender.history.dir_ids = own.relevant_dir_ids(&claim.sender, is_founder);
         own.verify(&claim, expected, &[]).map_err(|stranger| self.explain(&stranger, peer))?;
 
-        let mut merged = self.with_roster(&peer.roster);
-        let dir_ids = self.dir_ids.merge(&claim.sender.history.dir_ids).expect("the histories are verified");
+        let dir_ids = own.history.dir_ids.merge(&claim.sender.history.dir_ids).expect("the histories are verified");
         merged.dir_ids = dir_ids.filtered(|id| is_founder(id) || id == own.member || !merged.roster.removed.contains(&id.0));
         Ok(merged)
     }
@@ -139,6 +150,37 @@ mod tests {
 
         let of_second_bootstrap = member(5).merge(&member(2), NodeId(2)).unwrap();
         assert!(one.merge(&of_second_bootstrap, NodeId(5)).is_err());
+    }
+
+    #[test]
+    fn promotion_corrects_a_member_that_accepted_another_directory() {
+        let member = |id| Metadata::new(id, [(1, "a:1".to_owned())].into());
+        let promoted = Metadata { dir_ids: DirIds::parse("4=7").unwrap(), ..member(4) };
+        let wiped = member(4);
+        let mut one = member(1).merge(&wiped, NodeId(4)).unwrap();
+        one.roster.dir_ids.insert(4, 7);
+        assert!(one.merge(&wiped, NodeId(4)).is_err() && one.merge(&promoted, NodeId(4)).is_ok());
+    }
+
+    #[test]
+    fn noise_is_rejected_and_does_not_panic_behind_a_valid_checksum() {
+        let mut own = Metadata::new(1, [(1, "a:1".to_owned()), (2, "b:1".to_owned())].into());
+        own.dir_ids = DirIds::parse("1=a,2=b,4=7").unwrap();
+        own.roster.dir_ids.insert(4, 7);
+        let file = own.encode();
+        for noisy in crate::tests::noise(file.as_bytes()) {
+            assert!(Metadata::decode(&noisy, "file").ok().is_none_or(|decoded| decoded == own));
+        }
+
+        let mut accepted = 0;
+        for noisy in crate::tests::noise(file.trim_end().rsplit_once('\n').unwrap().0.as_bytes()) {
+            let lines = String::from_utf8_lossy(&noisy);
+            if let Ok(peer) = Metadata::decode(format!("{lines}\n{}", checksum(&lines)).as_bytes(), "file") {
+                peer.roster.configuration();
+                accepted += usize::from(!own.has_lost_data(&peer) && own.merge(&peer, NodeId(peer.id)).is_ok());
+            }
+        }
+        assert!(accepted > 0);
     }
 
     #[test]

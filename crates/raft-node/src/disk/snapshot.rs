@@ -168,3 +168,33 @@ impl FrameCursor {
         NodeError::disk(DiskError { operation, path: self.path.clone(), source })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn noise_is_reported_as_corruption_or_changes_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = Disk::preview(dir.path());
+        let header = SnapshotHeader { term: 2, index: 9, roster: Roster::new([(1, "a:1".to_owned())].into()) };
+        let mut writer = SnapshotWriter::create(&disk, "snapshot", 7, header).unwrap();
+        writer.append(b"first").and_then(|()| writer.append(b"second")).unwrap();
+        let file = writer.finish().unwrap().data.file;
+        let mut original = vec![0; file.len().unwrap() as usize];
+        file.read_at(0, &mut original).unwrap();
+
+        for noisy in crate::tests::noise(&original) {
+            let disk = Disk::preview(dir.path());
+            disk.create("snapshot").unwrap().write_at(0, &noisy).unwrap();
+            let read = SnapshotFile::open(&disk, "snapshot", 7).and_then(|file| {
+                let mut reader = file.reader();
+                Ok([reader.next_chunk()?, reader.next_chunk()?, reader.next_chunk()?].concat())
+            });
+            match read {
+                Ok(data) => assert!(noisy.starts_with(&original) && data == b"firstsecond"),
+                Err(error) => assert!(noisy != original && matches!(error, NodeError::Corrupt(_)), "{error}"),
+            }
+        }
+    }
+}

@@ -3,40 +3,34 @@
 use super::directory::{RECEIVED_SNAPSHOT, SAVED_SNAPSHOT};
 use super::{CHUNK_BYTES_MAX, Directory, SnapshotFile, SnapshotHeader, SnapshotWriter};
 use crate::NodeError;
+use crate::protocol_loop::{LocalEvent, ToReplica};
 use crate::shared::Shared;
-use consensus::{Fetch, Input, Persist, Snapshot};
+use consensus::{Fetch, Input, Persist};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, Sender};
-use std::thread::JoinHandle;
-use storage::{DiskError, DurablePosition, Log};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, sync_channel};
+use std::thread::{Builder, JoinHandle};
+use std::time::Duration;
+use storage::{DiskError, DurablePosition, Log, without_reserve};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::UnboundedSender;
+
+/// Interval between checks for a stop while the user's snapshot produces no data.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The threads exit once this is dropped.
 pub(crate) struct DiskQueues {
     pub(crate) log: Sender<LogCommand>,
     pub(crate) reads: Sender<Fetch>,
-    pub(crate) snapshots: Sender<SnapshotCommand>,
+    pub(crate) snapshots: Sender<CapturedSnapshot>,
 }
 
 pub(crate) enum LogCommand {
     Persist(Vec<Persist>),
     Compact { upto: u64 },
     Install(Box<ReceivedSnapshot>),
-}
-
-pub(crate) enum SnapshotCommand {
-    Save(CapturedSnapshot),
-    Discard(Box<ReceivedSnapshot>),
-}
-
-pub(crate) enum DiskEvent {
-    Input(Input<raft::Message>),
-    SnapshotSaved(Snapshot),
-    Installed(SnapshotFile),
 }
 
 pub(crate) struct CapturedSnapshot {
@@ -54,7 +48,7 @@ pub(crate) struct ReceivedSnapshot {
 struct Context {
     shared: Arc<Shared>,
     directory: Arc<Directory>,
-    events: UnboundedSender<DiskEvent>,
+    events: UnboundedSender<LocalEvent>,
 }
 
 impl DiskQueues {
@@ -62,28 +56,25 @@ impl DiskQueues {
         log: Log,
         shared: &Arc<Shared>,
         directory: &Arc<Directory>,
-        events: UnboundedSender<DiskEvent>,
+        events: UnboundedSender<LocalEvent>,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<DiskQueues> {
         let context = Context { shared: shared.clone(), directory: directory.clone(), events };
         let reader = log.reader();
         Ok(DiskQueues {
-            log: context.spawn("wal", NodeError::panicked, threads, |context, commands| {
+            log: context.spawn("wal", threads, |context, commands| {
                 let mut worker = LogWorker { log, context };
                 write_log(&mut worker, commands).and_then(|()| worker.log.close()).map_err(NodeError::disk)
             })?,
-            reads: context.spawn("reads", NodeError::panicked, threads, move |context, fetches| {
+            reads: context.spawn("reads", threads, move |context, fetches| {
                 fetches.iter().try_for_each(|fetch: Fetch| {
                     let entries = reader.read(fetch.first, fetch.last, fetch.budget).map_err(NodeError::disk)?;
-                    context.report(DiskEvent::Input(Input::Fetched { reader: fetch.reader, entries }));
+                    context.report(LocalEvent::Input(Input::Fetched { reader: fetch.reader, entries }));
                     Ok(())
                 })
             })?,
-            snapshots: context.spawn("snapshot", NodeError::machine_panicked, threads, |context, commands| {
-                commands.iter().try_for_each(|command| match command {
-                    SnapshotCommand::Save(captured) => context.save(captured),
-                    SnapshotCommand::Discard(_received) => context.directory.remove(RECEIVED_SNAPSHOT).map_err(NodeError::disk),
-                })
+            snapshots: context.spawn("snapshot", threads, |context, snapshots| {
+                snapshots.iter().try_for_each(|captured| context.save(captured))
             })?,
         })
     }
@@ -93,33 +84,59 @@ impl Context {
     fn spawn<C: Send + 'static>(
         &self,
         name: &str,
-        panicked: fn() -> NodeError,
         threads: &mut Vec<JoinHandle<()>>,
         work: impl FnOnce(Context, &Receiver<C>) -> Result<(), NodeError> + Send + 'static,
     ) -> io::Result<Sender<C>> {
         let context = self.clone();
         let name = format!("raft-{}-{name}", self.shared.options.id);
-        let thread = DiskThread::start(name, self.shared.on_failure(panicked), |commands| work(context, commands))?;
+        let thread = DiskThread::start(name, self.shared.on_failure(NodeError::panicked), |commands| work(context, commands))?;
         threads.push(thread.handle);
         Ok(thread.commands)
     }
 
-    fn save(&self, CapturedSnapshot { header, data }: CapturedSnapshot) -> Result<(), NodeError> {
-        let writer = SnapshotWriter::create(&self.directory.disk, SAVED_SNAPSHOT, self.shared.metadata().cluster(), header)?;
-        let mut output =
-            BufWriter::with_capacity(CHUNK_BYTES_MAX, SnapshotOutput { writer, shared: &self.shared, result: Ok(()) });
-        let written = (data.0)(&mut output).and_then(|()| output.flush());
-        if self.shared.has_stopped.load(Ordering::Relaxed) {
-            return self.directory.remove(SAVED_SNAPSHOT).map_err(NodeError::disk);
+    /// Abandons a snapshot that does not fit on the disk, because its partial file would take the WAL's space.
+    fn save(&self, captured: CapturedSnapshot) -> Result<(), NodeError> {
+        let snapshot = captured.header.metadata();
+        let outcome = match without_reserve(|| self.write_snapshot(captured)) {
+            (Ok(Some(file)), _) => self.publish(SAVED_SNAPSHOT, &file).map(|()| ToReplica::SnapshotSaved(snapshot)),
+            (Err(error), false) => return Err(error),
+            (result, _) => {
+                if let Err(error) = result {
+                    tracing::warn!(member = self.shared.options.id, %error, "abandoned a snapshot; free some disk space");
+                }
+                self.directory.remove(SAVED_SNAPSHOT).map(|()| ToReplica::SnapshotAbandoned(snapshot))
+            }
+        };
+        self.report(LocalEvent::ToReplica(outcome.map_err(NodeError::disk)?));
+        Ok(())
+    }
+
+    /// Returns `None` if the member stops, or installs a newer snapshot.
+    fn write_snapshot(&self, CapturedSnapshot { header, data }: CapturedSnapshot) -> Result<Option<SnapshotFile>, NodeError> {
+        // The user's code gets a thread without any file, which can be left behind.
+        let (sender, chunks) = sync_channel(1);
+        let serializer = Builder::new().name(format!("raft-{}-serialize", self.shared.options.id)).spawn(move || {
+            let mut output = BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkSender(sender));
+            (data.0)(&mut output).and_then(|()| output.flush())
+        });
+        let serializer = serializer.map_err(NodeError::thread)?;
+
+        let index = header.index;
+        let mut writer = SnapshotWriter::create(&self.directory.disk, SAVED_SNAPSHOT, self.shared.metadata().cluster(), header)?;
+        loop {
+            if self.shared.has_stopped.load(Ordering::Relaxed) || self.shared.snapshot.load(Ordering::Relaxed) > index {
+                return Ok(None);
+            }
+            match chunks.recv_timeout(STOP_CHECK_INTERVAL) {
+                Ok(chunk) => writer.append(&chunk)?,
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
         }
 
-        let (output, _) = output.into_parts();
-        output.result?;
+        let written = serializer.join().map_err(|_| NodeError::machine_panicked())?;
         written.map_err(|error| NodeError::StateMachine(format!("cannot write a snapshot: {error}")))?;
-        let file = output.writer.finish()?;
-        self.publish(SAVED_SNAPSHOT, &file).map_err(NodeError::disk)?;
-        self.report(DiskEvent::SnapshotSaved(file.header.metadata()));
-        Ok(())
+        writer.finish().map(Some)
     }
 
     fn publish(&self, name: &str, file: &SnapshotFile) -> Result<(), DiskError> {
@@ -128,29 +145,19 @@ impl Context {
         Ok(())
     }
 
-    fn report(&self, event: DiskEvent) {
+    fn report(&self, event: LocalEvent) {
         // The protocol loop may have stopped.
         let _ = self.events.send(event);
     }
 }
 
-/// The writer that the user's snapshot gets. It keeps the first error, which the user's code might ignore.
-struct SnapshotOutput<'a> {
-    writer: SnapshotWriter,
-    shared: &'a Shared,
-    result: Result<(), NodeError>,
-}
+/// The writer that the user's snapshot gets.
+struct ChunkSender(SyncSender<Vec<u8>>);
 
-impl Write for SnapshotOutput<'_> {
+impl Write for ChunkSender {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        if self.shared.has_stopped.load(Ordering::Relaxed) {
-            return Err(io::Error::other("the member has stopped"));
-        }
         let chunk = &data[..data.len().min(CHUNK_BYTES_MAX)];
-        if self.result.is_ok() {
-            self.result = self.writer.append(chunk);
-        }
-        self.result.clone().map(|()| chunk.len()).map_err(io::Error::other)
+        self.0.send(chunk.to_vec()).map(|()| chunk.len()).map_err(|_| io::Error::other("the snapshot was abandoned"))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -175,7 +182,7 @@ impl LogWriter for LogWorker {
         self.log.write(batch)?;
         self.log.sync()?;
         if let Some(last) = batch.last() {
-            self.context.report(DiskEvent::Input(Input::Persisted { ticket: last.ticket }));
+            self.context.report(LocalEvent::Input(Input::Persisted { ticket: last.ticket }));
         }
         Ok(())
     }
@@ -189,7 +196,7 @@ impl LogWriter for LogWorker {
             LogCommand::Install(received) => {
                 let position = received.file.header.position();
                 self.log.install_snapshot(position, || self.context.publish(RECEIVED_SNAPSHOT, &received.file))?;
-                self.context.report(DiskEvent::Installed(received.file));
+                self.context.report(LocalEvent::ToReplica(ToReplica::Installed(received.file)));
                 Ok(())
             }
         }

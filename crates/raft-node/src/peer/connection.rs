@@ -50,6 +50,7 @@ pub(crate) enum Purpose {
 pub(crate) struct Hello {
     pub(crate) process: u64,
     pub(crate) applied: u64,
+    pub(crate) has_space: bool,
     pub(crate) metadata: Metadata,
 }
 
@@ -74,16 +75,22 @@ pub(super) fn network_timeout(options: &Options) -> Duration {
 }
 
 impl Connection {
-    /// Resolves `address` again, and tries each result.
+    /// Resolves `address` again, and tries each result. Uses `last_known` if the lookup fails.
     pub(crate) async fn dial(
         security: &Security,
         options: &Options,
         address: &str,
+        last_known: Option<SocketAddr>,
         request: &Request,
     ) -> Result<(Connection, Hello)> {
         let limit = network_timeout(options);
+        let addresses = match timeout(limit, lookup_host(address)).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(addresses) => addresses.collect(),
+            Err(error) => vec![last_known.ok_or(error)?],
+        };
+
         let mut connected = Err(Error::other("the host name has no address"));
-        for resolved in lookup_host(address).await? {
+        for resolved in addresses {
             connected = timeout(limit, peer_socket::connect(resolved)).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
             if connected.is_ok() {
                 break;

@@ -2,11 +2,12 @@
 
 use super::connection::{Reader, Writer, network_timeout};
 use super::message::{self, Frame};
-use super::{Connection, PeerEvent, Purpose, Transport};
-use crate::frame;
+use super::{Connection, Hello, PeerEvent, Purpose, Transport};
+use crate::disk::Metadata;
+use crate::frame::invalid;
 use crate::links::Session;
 use crate::options::COMMAND_BYTES_LIMIT;
-use consensus::{LinkLoss, NodeId};
+use consensus::{DirId, LinkLoss, NodeId};
 use journal::Event;
 use runtime::peer_socket::{connect, is_refused};
 use std::convert::Infallible;
@@ -28,7 +29,7 @@ const RETAINED_BYTES_MAX: usize = 2 << 20;
 pub(super) enum Incoming {
     Invitation,
     /// A verified connection from this process.
-    Link(Connection, u64),
+    Link(Connection, Box<Hello>),
 }
 
 struct Link {
@@ -55,14 +56,14 @@ impl Link {
         let mut replacement = None;
         let mut delay = Duration::ZERO;
         loop {
-            let (connection, process) = match replacement.take() {
+            let (connection, hello) = match replacement.take() {
                 Some(accepted) => accepted,
                 None => self.establish(&mut incoming, delay).await,
             };
 
             let opened_at = Instant::now();
             tokio::select! {
-                Err(error) = self.exchange(connection, process) => self.close(&error.to_string()),
+                Err(error) = self.exchange(connection, hello) => self.close(&error.to_string()),
                 accepted = next_link(&mut incoming) => {
                     self.close("reconnecting");
                     replacement = Some(accepted);
@@ -72,13 +73,13 @@ impl Link {
         }
     }
 
-    async fn establish(&self, incoming: &mut Receiver<Incoming>, mut delay: Duration) -> (Connection, u64) {
+    async fn establish(&self, incoming: &mut Receiver<Incoming>, mut delay: Duration) -> (Connection, Box<Hello>) {
         let mut is_reported_down = false;
         loop {
             if !delay.is_zero()
-                && let Ok(Some(Incoming::Link(connection, process))) = timeout(delay, incoming.recv()).await
+                && let Ok(Some(Incoming::Link(connection, hello))) = timeout(delay, incoming.recv()).await
             {
-                return (connection, process);
+                return (connection, hello);
             }
             delay = next_delay(delay);
 
@@ -100,7 +101,7 @@ impl Link {
     }
 
     /// Returns `None` if the peer has to dial.
-    async fn dial(&self) -> io::Result<Option<(Connection, u64)>> {
+    async fn dial(&self) -> io::Result<Option<(Connection, Box<Hello>)>> {
         if self.transport.shared.metadata().roster.removed.contains(&self.peer.0) {
             return Ok(None);
         }
@@ -113,7 +114,7 @@ impl Link {
         let (mut connection, hello) = self.transport.dial(self.peer, Purpose::Link).await?;
         // The peer sends its first frame once it has verified this process.
         connection.reader.fill(1).await?;
-        Ok(Some((connection, hello.process)))
+        Ok(Some((connection, Box::new(hello))))
     }
 
     fn record_failure(&self, error: &io::Error) {
@@ -137,38 +138,54 @@ impl Link {
         is_down
     }
 
-    async fn exchange(&self, Connection { reader, writer, .. }: Connection, process: u64) -> io::Result<Infallible> {
+    async fn exchange(&self, Connection { reader, writer, .. }: Connection, hello: Box<Hello>) -> io::Result<Infallible> {
+        let process = hello.process;
         let session = self.transport.shared.links.open(self.peer, process, reader.received_bytes.clone());
         self.transport.report(PeerEvent::Connected { peer: self.peer, process });
         tokio::select! {
             biased;
             never = self.announce(&session) => Ok(never),
             failed = write(writer, &session) => failed,
-            failed = self.read(reader) => failed,
+            failed = self.read(reader, hello.metadata.dir_id()) => failed,
         }
     }
 
     /// Sends this member's metadata whenever it changes, and pings in between.
     async fn announce(&self, session: &Session) -> Infallible {
         let mut metadata = self.transport.shared.metadata.subscribe();
+        let ping = || session.send(&Frame::Ping { has_space: self.transport.shared.has_space() });
         loop {
-            session.send(|buffer| frame::put(buffer, 0, |buffer| message::encode_metadata(buffer, &metadata.borrow())));
+            ping();
+            session.send(&Frame::Metadata(Box::new(Metadata::clone(&metadata.borrow()))));
             while timeout(PING_INTERVAL, metadata.changed()).await.is_err() {
-                session.send(|buffer| frame::put(buffer, 0, |_| {}));
+                ping();
             }
         }
     }
 
-    async fn read(&self, mut reader: Reader) -> io::Result<Infallible> {
+    async fn read(&self, mut reader: Reader, dir_id: Option<DirId>) -> io::Result<Infallible> {
+        let mut fragments = Vec::new();
+        let mut reassembled = None;
         loop {
-            let payload = reader.frame(FRAME_BYTES_MAX).await?;
+            let payload = match reassembled.take() {
+                Some(payload) => payload,
+                None => reader.frame(FRAME_BYTES_MAX).await?,
+            };
             let bytes = (payload.len() + MESSAGE_OVERHEAD_BYTES) as u32;
             match message::decode(payload)? {
-                Frame::Ping => {}
-                Frame::Metadata(metadata) => self.transport.learn(self.peer, metadata).await?,
+                Frame::Ping { has_space } => self.transport.report(PeerEvent::Space { peer: self.peer, has_space }),
+                Frame::Acknowledged(position) => self.transport.report(PeerEvent::Acknowledged(position)),
+                Frame::Metadata(metadata) => self.transport.learn_update(self.peer, *metadata).await?,
+                Frame::Fragment { data, .. } if fragments.len() + data.len() > FRAME_BYTES_MAX => {
+                    return Err(invalid("the peer sent an oversized message"));
+                }
+                Frame::Fragment { data, is_last } => {
+                    fragments.extend_from_slice(&data);
+                    reassembled = is_last.then(|| std::mem::take(&mut fragments).into_boxed_slice().into());
+                }
                 Frame::Message(message) => {
                     let permit = self.transport.inbox.clone().acquire_many_owned(bytes).await.map_err(io::Error::other)?;
-                    self.transport.report(PeerEvent::Received { from: self.peer, message, _permit: permit });
+                    self.transport.report(PeerEvent::Received { from: self.peer, dir_id, message, _permit: permit });
                 }
             }
         }
@@ -184,17 +201,17 @@ async fn write(mut writer: Writer, session: &Session) -> io::Result<Infallible> 
     let mut buffer = Vec::new();
     loop {
         session.has_output.notified().await;
-        session.swap_output(&mut buffer);
+        session.take_output(&mut buffer);
         writer.write(&buffer).await?;
         buffer.clear();
         buffer.shrink_to(RETAINED_BYTES_MAX);
     }
 }
 
-async fn next_link(incoming: &mut Receiver<Incoming>) -> (Connection, u64) {
+async fn next_link(incoming: &mut Receiver<Incoming>) -> (Connection, Box<Hello>) {
     loop {
         match incoming.recv().await {
-            Some(Incoming::Link(connection, process)) => return (connection, process),
+            Some(Incoming::Link(connection, hello)) => return (connection, hello),
             Some(Incoming::Invitation) => {}
             None => std::future::pending().await,
         }

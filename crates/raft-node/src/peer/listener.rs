@@ -6,16 +6,19 @@ use super::{Connection, Purpose, Request, Transport, snapshot};
 use crate::frame::invalid;
 use consensus::{AddressProbeResult, NodeId};
 use journal::Event;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{Sender, channel};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
-/// Maximum number of concurrent handshakes. Further connections wait in the kernel.
+/// Maximum number of connections that have not sent their request. A further one evicts the oldest.
+const GREETINGS_MAX: usize = 64;
+/// Maximum number of requests in progress. Further ones are dropped.
 const HANDSHAKES_MAX: usize = 256;
 /// Delay after a failed `accept`, for example for lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -23,18 +26,35 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 pub(crate) async fn serve(transport: Arc<Transport>, listener: TcpListener) {
     let mut metadata = transport.shared.metadata.subscribe();
     let mut links = BTreeMap::new();
+    let mut greetings = JoinSet::new();
+    let mut oldest_first = VecDeque::<AbortHandle>::new();
     let mut handshakes = JoinSet::new();
     loop {
         start_links(&transport, &mut links);
         tokio::select! {
             _ = metadata.changed() => {}
-            accepted = listener.accept(), if handshakes.len() < HANDSHAKES_MAX => match accepted {
-                Ok((socket, address)) => drop(handshakes.spawn(accept(transport.clone(), socket, address.ip().to_string()))),
+            accepted = listener.accept() => match accepted {
+                Ok((socket, address)) => {
+                    oldest_first.retain(|greeting| !greeting.is_finished());
+                    if oldest_first.len() == GREETINGS_MAX && let Some(oldest) = oldest_first.pop_front() {
+                        oldest.abort();
+                    }
+                    oldest_first.push_back(greetings.spawn(greet(transport.clone(), socket, address.ip())));
+                    // A caller whose request has arrived must be read before later connections evict it.
+                    tokio::task::yield_now().await;
+                }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a peer connection");
                     sleep(ACCEPT_RETRY_DELAY).await;
                 }
             },
+            Some(greeted) = greetings.join_next() => {
+                if let Ok(Some((connection, request))) = greeted && handshakes.len() < HANDSHAKES_MAX {
+                    let transport = transport.clone();
+                    let ip = connection.address.ip();
+                    handshakes.spawn(async move { recorded(&transport, ip, handshake(&transport, connection, request).await)? });
+                }
+            }
             Some(finished) = handshakes.join_next() => {
                 start_links(&transport, &mut links);
                 if let Ok(Some((peer, incoming))) = finished && let Some(link) = links.get(&peer) {
@@ -57,22 +77,30 @@ fn start_links(transport: &Arc<Transport>, links: &mut BTreeMap<NodeId, Sender<I
     }
 }
 
-async fn accept(transport: Arc<Transport>, socket: TcpStream, ip: String) -> Option<(NodeId, Incoming)> {
+async fn greet(transport: Arc<Transport>, socket: TcpStream, ip: IpAddr) -> Option<(Connection, Request)> {
     // A probe sends nothing.
     let Ok(Ok(1..)) = timeout(network_timeout(&transport.shared.options), socket.peek(&mut [0])).await else { return None };
-    match handshake(&transport, socket).await {
+    recorded(&transport, ip, Connection::accept(&transport.security, &transport.shared.options, socket, &transport.hello()).await)
+}
+
+/// Records a rejection in the journal.
+fn recorded<T>(transport: &Transport, ip: IpAddr, result: io::Result<T>) -> Option<T> {
+    match result {
         Err(error) if error.kind() == ErrorKind::InvalidData => {
             let text = format!("rejected a connection from {ip}: {error}");
-            transport.recorder.warn(Event::HandshakeFailed { peer: ip, error: error.to_string() }, &text);
+            transport.recorder.warn(Event::HandshakeFailed { peer: ip.to_string(), error: error.to_string() }, &text);
             None
         }
-        result => result.ok()?,
+        result => result.ok(),
     }
 }
 
-async fn handshake(transport: &Arc<Transport>, socket: TcpStream) -> io::Result<Option<(NodeId, Incoming)>> {
+async fn handshake(
+    transport: &Arc<Transport>,
+    connection: Connection,
+    request: Request,
+) -> io::Result<Option<(NodeId, Incoming)>> {
     let shared = &transport.shared;
-    let (connection, request) = Connection::accept(&transport.security, &shared.options, socket, &transport.hello()).await?;
     let Request { to, purpose, caller: Some(caller) } = request else { return Ok(None) };
 
     let id = caller.metadata.id;
@@ -100,7 +128,7 @@ async fn handshake(transport: &Arc<Transport>, socket: TcpStream) -> io::Result<
             if !AddressProbeResult::Process(found.process).is_process(caller.process) {
                 return Err(not_the_member());
             }
-            Ok(matches!(purpose, Purpose::Link).then(|| (peer, Incoming::Link(connection, caller.process))))
+            Ok(matches!(purpose, Purpose::Link).then(|| (peer, Incoming::Link(connection, Box::new(caller)))))
         }
         Purpose::Snapshot { term, header } => {
             if shared.links.process(peer).map_err(io::Error::other)? != caller.process {

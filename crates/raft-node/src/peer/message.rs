@@ -1,7 +1,9 @@
 //! The payload of a link's frames.
 //!
 //! ```text
-//!   ping       empty
+//!   ping       128: u8 │ has space: u8
+//!   fragment   129: u8 │ is last: u8 │ a part of another payload
+//!   acked      130: u8 │ term: u64 │ index: u64
 //!   metadata   0: u8 │ JSON
 //!   message    tag: u8 │ term: u64 │ numbers: u64 each │ a context, or entries, up to the end
 //!   entry      term: u64, only in an append │ kind: u8 │ length: u32 │ data
@@ -15,19 +17,46 @@ use raft::{Body, Message};
 use std::io;
 
 const METADATA: u8 = 0;
+const PING: u8 = 128;
+const FRAGMENT: u8 = 129;
+const ACKNOWLEDGED: u8 = 130;
 
-pub(super) enum Frame {
-    Ping,
-    Metadata(Metadata),
+#[derive(PartialEq, Debug)]
+pub(crate) enum Frame {
+    Ping {
+        has_space: bool,
+    },
+    Metadata(Box<Metadata>),
     Message(Message),
+    Fragment {
+        data: Bytes,
+        is_last: bool,
+    },
+    /// From the leader: the last committed entry that the receiver has acknowledged.
+    Acknowledged(Position),
 }
 
-pub(super) fn encode_metadata(buffer: &mut Vec<u8>, metadata: &Metadata) {
-    buffer.push(METADATA);
-    serde_json::to_writer(buffer, metadata).expect("metadata is valid JSON");
+pub(super) fn encode(buffer: &mut Vec<u8>, frame: &Frame) {
+    match frame {
+        Frame::Ping { has_space } => buffer.extend([PING, u8::from(*has_space)]),
+        Frame::Metadata(metadata) => {
+            buffer.push(METADATA);
+            serde_json::to_writer(buffer, metadata).expect("metadata is valid JSON");
+        }
+        Frame::Message(message) => encode_message(buffer, message),
+        Frame::Fragment { data, is_last } => {
+            buffer.extend([FRAGMENT, u8::from(*is_last)]);
+            buffer.extend_from_slice(data);
+        }
+        Frame::Acknowledged(position) => {
+            buffer.push(ACKNOWLEDGED);
+            buffer.put_u64(position.epoch);
+            buffer.put_u64(position.index);
+        }
+    }
 }
 
-pub(super) fn encode(buffer: &mut Vec<u8>, message: &Message) {
+fn encode_message(buffer: &mut Vec<u8>, message: &Message) {
     let mut put = |tag: u8, numbers: &[u64], context: &[u8]| {
         buffer.push(tag);
         buffer.put_u64(message.term);
@@ -70,7 +99,10 @@ fn put_data(buffer: &mut Vec<u8>, kind: EntryKind, data: &[u8]) {
 
 pub(super) fn decode(mut payload: Bytes) -> io::Result<Frame> {
     let frame = match payload.try_get_u8() {
-        Err(_) => Some(Frame::Ping),
+        Err(_) => None,
+        Ok(PING) => payload.try_get_u8().ok().map(|flag| Frame::Ping { has_space: flag != 0 }),
+        Ok(FRAGMENT) => payload.try_get_u8().ok().map(|flag| Frame::Fragment { data: payload, is_last: flag != 0 }),
+        Ok(ACKNOWLEDGED) => Decoder(payload).position().map(Frame::Acknowledged),
         Ok(METADATA) => serde_json::from_slice(&payload).ok().map(Frame::Metadata),
         Ok(tag) => Decoder(payload).message(tag).map(Frame::Message),
     };
@@ -134,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_round_trip_and_damaged_ones_do_not_panic() {
+    fn frames_round_trip_and_noise_does_not_panic() {
         let last = Position::new(3, 7);
         let context = || Bytes::from("context");
         let entry = |index, kind| Entry { position: Position::new(4, index), kind, data: context() };
@@ -158,16 +190,22 @@ mod tests {
             Body::TransferLeadership { to: NodeId(2) },
             Body::TimeoutNow,
         ];
-        for message in bodies.map(|body| Message { term: 5, body }) {
+        let others =
+            [Frame::Ping { has_space: true }, Frame::Fragment { data: context(), is_last: true }, Frame::Acknowledged(last)];
+        let round_trip = |frame: &Frame| {
             let mut encoded = Vec::new();
-            encode(&mut encoded, &message);
-            let is_equal = |bytes: Vec<u8>| matches!(decode(bytes.into()), Ok(Frame::Message(decoded)) if decoded == message);
-
+            encode(&mut encoded, frame);
+            assert_eq!(decode(encoded.clone().into()).unwrap(), *frame);
+            encoded
+        };
+        for frame in bodies.map(|body| Frame::Message(Message { term: 5, body })).iter().chain(&others) {
+            let encoded = round_trip(frame);
             for length in 0..encoded.len() {
-                assert!(!is_equal(encoded[..length].to_vec()));
-                is_equal([&encoded[..length], &[0xff; 40]].concat());
+                assert_ne!(decode(encoded[..length].to_vec().into()).ok().as_ref(), Some(frame));
             }
-            assert!(is_equal(encoded), "{message:?}");
+            for decoded in crate::tests::noise(&encoded).filter_map(|noisy| decode(noisy.into()).ok()) {
+                round_trip(&decoded);
+            }
         }
     }
 }
