@@ -76,10 +76,9 @@ impl Session {
         self.has_output.notify_one();
     }
 
-    pub(crate) fn take_output(&self, empty: &mut Vec<u8>) {
-        if lock(&self.outbox).take(empty) {
-            self.has_output.notify_one();
-        }
+    /// Returns whether more output remains.
+    pub(crate) fn take_output(&self, empty: &mut Vec<u8>) -> bool {
+        lock(&self.outbox).take(empty)
     }
 }
 

@@ -56,7 +56,8 @@ async fn calls_survive_leader_crashes_and_writes_apply_exactly_once() {
 
 #[tokio::test]
 async fn overload_makes_calls_wait() {
-    let cluster = Cluster::running(3, |_| {}).await;
+    // A link closes after three election timeouts of silence, and loses its forwarded writes. A starved test must not cause that.
+    let cluster = Cluster::running(3, |options| options.election_timeout = Duration::from_secs(8)).await;
     let follower = &cluster.nodes[&(cluster.leader().await.0 % 3 + 1)];
     let mut writes = JoinSet::new();
     // More than the replica admits at once.

@@ -20,6 +20,8 @@ use tokio::time::{sleep, timeout};
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(5);
 pub(crate) const REDIAL_DELAY_MAX: Duration = Duration::from_millis(250);
 const PING_INTERVAL: Duration = Duration::from_millis(500);
+/// Minimum silence before a link is closed, as in Go etcd. Its forwarded writes are then lost, and time out.
+const SILENCE_MIN: Duration = Duration::from_secs(5);
 const FRAME_BYTES_MAX: usize = 2 * COMMAND_BYTES_LIMIT;
 /// The size that each message counts in the inbox in addition to its bytes.
 const MESSAGE_OVERHEAD_BYTES: usize = 256;
@@ -164,6 +166,7 @@ impl Link {
     }
 
     async fn read(&self, mut reader: Reader, dir_id: Option<DirId>) -> io::Result<Infallible> {
+        reader.silence_max = reader.silence_max.max(SILENCE_MIN);
         let mut fragments = Vec::new();
         let mut reassembled = None;
         loop {
@@ -200,11 +203,16 @@ impl Link {
 async fn write(mut writer: Writer, session: &Session) -> io::Result<Infallible> {
     let mut buffer = Vec::new();
     loop {
-        session.has_output.notified().await;
-        session.take_output(&mut buffer);
+        let has_more = session.take_output(&mut buffer);
         writer.write(&buffer).await?;
         buffer.clear();
         buffer.shrink_to(RETAINED_BYTES_MAX);
+        if has_more {
+            // The reader and the protocol share this thread.
+            tokio::task::yield_now().await;
+        } else {
+            session.has_output.notified().await;
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 //! acknowledgements until the leader steps down.
 
 use super::message::{self, Frame};
-use crate::frame::{self, HEADER_BYTES};
+use crate::frame;
 use bytes::Bytes;
 use raft::{Body, Message};
 use std::collections::VecDeque;
@@ -28,14 +28,17 @@ impl Outbox {
         if start + self.backlog_bytes >= BYTES_MAX {
             return;
         }
-        put(&mut self.frames, frame);
 
-        let is_proposal = matches!(frame, Frame::Message(Message { body: Body::Propose { .. }, .. }));
-        if is_proposal && (self.frames.len() > FRAGMENT_BYTES_MAX || !self.backlog.is_empty()) {
-            let payload = self.frames.split_off(start + HEADER_BYTES);
-            self.frames.truncate(start);
+        let fits = |bytes: usize| self.backlog.is_empty() && start + bytes <= FRAGMENT_BYTES_MAX;
+        if let Frame::Message(Message { body: Body::Propose { proposals }, .. }) = frame
+            && !fits(proposals.iter().map(|(_, data)| data.len()).sum())
+        {
+            let mut payload = Vec::new();
+            message::encode(&mut payload, frame);
             self.backlog_bytes += payload.len();
             self.backlog.push_back(payload.into());
+        } else {
+            put(&mut self.frames, frame);
         }
     }
 
