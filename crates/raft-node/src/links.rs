@@ -6,7 +6,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::sync::Notify;
+
+/// Maximum delay of a frame that may wait for the next one.
+const SEND_DELAY_MAX: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
 pub(crate) struct Links(Mutex<BTreeMap<NodeId, Link>>);
@@ -25,7 +29,7 @@ struct Link {
 pub(crate) struct Session {
     pub(crate) process: u64,
     pub(crate) received_bytes: Arc<AtomicU64>,
-    pub(crate) has_output: Notify,
+    has_output: Notify,
     outbox: Mutex<Outbox>,
 }
 
@@ -74,6 +78,20 @@ impl Session {
     pub(crate) fn send(&self, frame: &Frame) {
         lock(&self.outbox).push(frame);
         self.has_output.notify_one();
+    }
+
+    pub(crate) fn on_peer_forwarded(&self) {
+        lock(&self.outbox).on_peer_forwarded();
+    }
+
+    pub(crate) async fn wait_for_output(&self) {
+        self.has_output.notified().await;
+        let urgent = async {
+            while lock(&self.outbox).may_wait() {
+                self.has_output.notified().await;
+            }
+        };
+        let _ = tokio::time::timeout(SEND_DELAY_MAX, urgent).await;
     }
 
     /// Returns whether more output remains.

@@ -9,6 +9,7 @@ use crate::links::Session;
 use crate::options::COMMAND_BYTES_LIMIT;
 use consensus::{DirId, LinkLoss, NodeId};
 use journal::Event;
+use raft::Body;
 use runtime::peer_socket::{connect, is_refused};
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
@@ -148,7 +149,7 @@ impl Link {
             biased;
             never = self.announce(&session) => Ok(never),
             failed = write(writer, &session) => failed,
-            failed = self.read(reader, hello.metadata.dir_id()) => failed,
+            failed = self.read(reader, &session, hello.metadata.dir_id()) => failed,
         }
     }
 
@@ -165,7 +166,7 @@ impl Link {
         }
     }
 
-    async fn read(&self, mut reader: Reader, dir_id: Option<DirId>) -> io::Result<Infallible> {
+    async fn read(&self, mut reader: Reader, session: &Session, dir_id: Option<DirId>) -> io::Result<Infallible> {
         reader.silence_max = reader.silence_max.max(SILENCE_MIN);
         let mut fragments = Vec::new();
         let mut reassembled = None;
@@ -187,6 +188,9 @@ impl Link {
                     reassembled = is_last.then(|| std::mem::take(&mut fragments).into_boxed_slice().into());
                 }
                 Frame::Message(message) => {
+                    if matches!(message.body, Body::Propose { .. }) {
+                        session.on_peer_forwarded();
+                    }
                     let permit = self.transport.inbox.clone().acquire_many_owned(bytes).await.map_err(io::Error::other)?;
                     self.transport.report(PeerEvent::Received { from: self.peer, dir_id, message, _permit: permit });
                 }
@@ -211,7 +215,7 @@ async fn write(mut writer: Writer, session: &Session) -> io::Result<Infallible> 
             // The reader and the protocol share this thread.
             tokio::task::yield_now().await;
         } else {
-            session.has_output.notified().await;
+            session.wait_for_output().await;
         }
     }
 }

@@ -2,17 +2,23 @@
 //!
 //! A backlog of forwarded writes is sent in fragments, between which all other messages pass. Otherwise it would delay the
 //! acknowledgements until the leader steps down.
+//!
+//! A new commit index and its repeated acknowledgement would double the packets of a write. No caller waits for them unless the
+//! follower forwards writes, so they may wait briefly for the next frame.
 
 use super::message::{self, Frame};
 use crate::frame;
 use bytes::Bytes;
 use raft::{Body, Message};
 use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
 /// Maximum size of an outbox. It exceeds all admitted writes plus the appends in flight, so only a peer that has stopped
 /// reading loses messages.
 const BYTES_MAX: usize = 96 << 20;
 const FRAGMENT_BYTES_MAX: usize = 64 << 10;
+/// Time after a forwarded write in which its sender gets each commit index at once.
+const FORWARDING_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct Outbox {
@@ -20,6 +26,10 @@ pub(crate) struct Outbox {
     /// The unsent part of each payload.
     backlog: VecDeque<Bytes>,
     backlog_bytes: usize,
+    has_urgent_frame: bool,
+    /// The term and index of the last acknowledgement.
+    acknowledged: (u64, u64),
+    peer_forwarded_at: Option<Instant>,
 }
 
 impl Outbox {
@@ -29,6 +39,7 @@ impl Outbox {
             return;
         }
 
+        self.has_urgent_frame |= self.is_urgent(frame);
         let fits = |bytes: usize| self.backlog.is_empty() && start + bytes <= FRAGMENT_BYTES_MAX;
         if let Frame::Message(Message { body: Body::Propose { proposals }, .. }) = frame
             && !fits(proposals.iter().map(|(_, data)| data.len()).sum())
@@ -42,8 +53,17 @@ impl Outbox {
         }
     }
 
+    pub(crate) fn on_peer_forwarded(&mut self) {
+        self.peer_forwarded_at = Some(Instant::now());
+    }
+
+    pub(crate) fn may_wait(&self) -> bool {
+        !self.has_urgent_frame
+    }
+
     /// Moves the next bytes to send into an empty buffer. Returns whether more remain.
     pub(crate) fn take(&mut self, buffer: &mut Vec<u8>) -> bool {
+        self.has_urgent_frame = false;
         std::mem::swap(&mut self.frames, buffer);
         let limit = buffer.len() + FRAGMENT_BYTES_MAX;
         while buffer.len() < limit
@@ -59,6 +79,17 @@ impl Outbox {
         }
         !self.backlog.is_empty()
     }
+
+    fn is_urgent(&mut self, frame: &Frame) -> bool {
+        let Frame::Message(Message { term, body }) = frame else { return true };
+        match body {
+            Body::Append { entries, .. } if entries.is_empty() => {
+                self.peer_forwarded_at.is_some_and(|at| at.elapsed() < FORWARDING_PERIOD)
+            }
+            Body::Appended { upto } => std::mem::replace(&mut self.acknowledged, (*term, *upto)) != (*term, *upto),
+            _ => true,
+        }
+    }
 }
 
 fn put(buffer: &mut Vec<u8>, frame: &Frame) {
@@ -68,7 +99,23 @@ fn put(buffer: &mut Vec<u8>, frame: &Frame) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use consensus::EntryKind;
+    use consensus::{EntryKind, Position};
+
+    #[test]
+    fn only_frames_that_no_caller_awaits_may_wait() {
+        let may_wait = |outbox: &mut Outbox, body| {
+            outbox.take(&mut Vec::new());
+            outbox.push(&Frame::Message(Message { term: 1, body }));
+            outbox.may_wait()
+        };
+        let mut outbox = Outbox::default();
+        assert_eq!([1, 1, 2].map(|upto| may_wait(&mut outbox, Body::Appended { upto })), [false, true, false]);
+
+        let commit = || Body::Append { previous: Position::ZERO, entries: Vec::new(), commit: 1 };
+        assert!(may_wait(&mut outbox, commit()));
+        outbox.on_peer_forwarded();
+        assert!(!may_wait(&mut outbox, commit()));
+    }
 
     #[test]
     fn acknowledgement_passes_a_forwarded_write_that_is_partly_sent() {
