@@ -55,7 +55,7 @@ impl<S: StateMachine> Admin<S> {
             while shared.leader() != Some(id) {
                 // A transfer to a member that is not ready would only block writes.
                 self.obstacle = Cause::NotCaughtUp;
-                if self.wait_until_ready(&[id].into()).await.is_none() {
+                if self.wait_until_ready(&[id].into()).await.is_none_or(|successor| !successor.has_space) {
                     return Err(Cause::InvalidMember(format!(
                         "member {id} is unreachable or has a full disk; choose another voter"
                     )));
@@ -89,7 +89,7 @@ impl<S: StateMachine> Admin<S> {
             let successor = self.wait_until_ready(&next.voters).await.ok_or(Cause::WouldLoseQuorum)?;
             self.obstacle = Cause::TimedOut;
             if shared.leader().is_some_and(|leader| !next.voters.contains(&leader)) {
-                return self.request_transfer(successor).await.map(|()| false);
+                return self.request_transfer(successor.metadata.id).await.map(|()| false);
             }
         }
 
@@ -134,15 +134,21 @@ impl<S: StateMachine> Admin<S> {
     }
 
     /// Waits until a majority of `voters` has reached this member's current state, and returns the best leader among them.
-    async fn wait_until_ready(&self, voters: &BTreeSet<u64>) -> Option<u64> {
+    /// A voter that is low on space still votes, and must not block its own replacement.
+    async fn wait_until_ready(&self, voters: &BTreeSet<u64>) -> Option<Hello> {
         let index = self.transport.shared.applied.load(Ordering::Relaxed);
         let mut survey = self.transport.survey(voters);
         let mut applied = BTreeMap::new();
+        let mut responses = BTreeMap::new();
         loop {
             let (id, hello) = survey.next().await;
-            applied.insert(id, hello.filter(|hello| hello.has_space).map(|hello| hello.applied));
+            applied.insert(id, hello.as_ref().map(|hello| hello.applied));
+            responses.insert(id, hello);
             match Readiness::of(voters, index, &applied) {
-                Readiness::Ready { successor } => return Some(successor),
+                Readiness::Ready { .. } => {
+                    let ready = responses.into_values().flatten().filter(|hello| hello.applied >= index);
+                    return ready.max_by_key(|hello| (hello.has_space, hello.applied));
+                }
                 Readiness::Unavailable => return None,
                 Readiness::Pending => {}
             }

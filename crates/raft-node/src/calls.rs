@@ -13,7 +13,7 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// Maximum size of the pending calls. Further calls wait. It is below the limit at which the replica rejects them.
+/// Maximum size of the pending calls. Further calls wait.
 const PENDING_BYTES_MAX: usize = 32 << 20;
 /// The size that each call counts in addition to its command. At most 8,192 calls are pending.
 const CALL_BYTES: usize = 4096;
@@ -26,8 +26,6 @@ pub(crate) struct Calls<S: StateMachine> {
     shared: Arc<Shared>,
     pub(crate) ticks: Ticks,
     capacity: Arc<Semaphore>,
-    /// Number of successful calls, which distinguishes overload from an outage.
-    completed: AtomicU64,
     /// Random for each start, so that request ids are unique without a clock or a stored counter.
     id_prefix: u64,
     next_id: AtomicU64,
@@ -36,15 +34,7 @@ pub(crate) struct Calls<S: StateMachine> {
 impl<S: StateMachine> Calls<S> {
     pub(crate) fn new(replica: Sender<ReplicaInput<S>>, shared: Arc<Shared>, ticks: Ticks) -> Calls<S> {
         let capacity = Arc::new(Semaphore::new(PENDING_BYTES_MAX));
-        Calls {
-            replica,
-            shared,
-            ticks,
-            capacity,
-            completed: AtomicU64::new(0),
-            id_prefix: random_u64(),
-            next_id: AtomicU64::new(random_u64()),
-        }
+        Calls { replica, shared, ticks, capacity, id_prefix: random_u64(), next_id: AtomicU64::new(random_u64()) }
     }
 
     pub(crate) async fn write(&self, command: impl AsRef<[u8]>) -> Result<S::Response, Error> {
@@ -85,7 +75,7 @@ impl<S: StateMachine> Calls<S> {
             }
         }));
         self.replica.send(read).map_err(|_| STOPPED)?;
-        self.wait(response, Error::NotApplied).await
+        self.wait(response, Error::NotApplied).await?
     }
 
     /// Rejects all calls that are not admitted yet.
@@ -109,29 +99,30 @@ impl<S: StateMachine> Calls<S> {
         let (reply, response) = oneshot::channel();
         let pending = PendingWrite { reply, _permit: permit };
         self.replica.send(ReplicaInput::Write(encode(id), call.handle(), pending)).map_err(|_| STOPPED)?;
-        self.wait(response, Error::OutcomeUnknown).await
+        self.wait(response, Error::OutcomeUnknown).await?.receive()
     }
 
     /// Returns even if the state machine blocks the replica's thread.
-    async fn wait<T>(&self, response: oneshot::Receiver<Result<T, Error>>, error: fn(Cause) -> Error) -> Result<T, Error> {
-        let received = self.ticks.timeout(self.shared.options.request_timeout + RESPONSE_GRACE, Cause::TimedOut, response).await;
-        let response = received.map_err(error)?.unwrap_or_else(|_| Err(error(Cause::Stopped)))?;
-        self.completed.fetch_add(1, Ordering::Relaxed);
-        Ok(response)
+    async fn wait<T>(&self, response: oneshot::Receiver<T>, error: fn(Cause) -> Error) -> Result<T, Error> {
+        let received = self.unless_stalled(self.shared.options.request_timeout + RESPONSE_GRACE, response).await;
+        received.map_err(error)?.map_err(|_| error(Cause::Stopped))
     }
 
-    /// Waits for as long as other calls succeed.
     async fn admit(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Error> {
-        let mut permit = std::pin::pin!(self.capacity.clone().acquire_many_owned((bytes + CALL_BYTES) as u32));
-        loop {
-            let completed = self.completed.load(Ordering::Relaxed);
-            match self.ticks.timeout(self.shared.options.request_timeout, Cause::TimedOut, &mut permit).await {
-                Ok(Ok(permit)) => return Ok(permit),
-                Err(Cause::TimedOut) if self.completed.load(Ordering::Relaxed) != completed => {}
-                Err(Cause::TimedOut) => return Err(Error::NotApplied(self.shared.timeout_cause())),
-                _ => return Err(STOPPED),
-            }
+        let permits = (bytes + CALL_BYTES) as u32;
+        if let Ok(permit) = self.capacity.clone().try_acquire_many_owned(permits) {
+            return Ok(permit);
         }
+        match self.unless_stalled(self.shared.options.request_timeout, self.capacity.clone().acquire_many_owned(permits)).await {
+            Ok(Ok(permit)) => Ok(permit),
+            Err(Cause::TimedOut) => Err(Error::NotApplied(self.shared.timeout_cause())),
+            _ => Err(STOPPED),
+        }
+    }
+
+    /// Fails once the state machine has executed nothing for `duration`.
+    fn unless_stalled<F: Future>(&self, duration: Duration, future: F) -> impl Future<Output = Result<F::Output, Cause>> {
+        self.ticks.stall_timeout(duration, Cause::TimedOut, || self.shared.executed.load(Ordering::Relaxed), future)
     }
 
     /// Administration runs one call at a time, and does not queue behind the user's calls.

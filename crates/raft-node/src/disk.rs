@@ -6,7 +6,8 @@
 //!   snapshot           the latest snapshot, replaced atomically
 //!   journal            events for `quorate why`
 //!   quorate.reserve/   space that is held back for a full disk
-//!   data-lost.ID       keeps this member from starting again, as does removed.ID
+//!   data-lost.ID       rejects a start without data, or with the directory id in this file
+//!   removed.ID         rejects every start
 //!   lock               locked while the member runs
 //! ```
 

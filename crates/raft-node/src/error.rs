@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Display};
 use std::io::ErrorKind;
+use std::path::PathBuf;
 use storage::{DiskError, RecoveryError};
 
 const REPLACE: &str = "remove this member from the cluster, and add one with a new id and an empty directory";
@@ -52,7 +53,7 @@ pub enum Cause {
     #[error("the member has not caught up; check that it is running, and try again")]
     NotCaughtUp,
     /// After the change, the voters that are reachable and up to date would be no majority.
-    #[error("the healthy voters would be no majority; repair or remove the unreachable, lagging or full ones first")]
+    #[error("the healthy voters would be no majority; repair or remove the unreachable or lagging ones first")]
     WouldLoseQuorum,
     /// Another membership change is in progress.
     #[error("another membership change is in progress; try again")]
@@ -78,9 +79,13 @@ pub enum NodeError {
     /// A newer release wrote the data.
     #[error("{0}; upgrade raft-node")]
     Unsupported(String),
-    /// The cluster knows this id with another data directory, or with a newer state of this one.
-    #[error("this member's data directory was wiped, replaced or rolled back, so it lacks earlier votes and entries; {REPLACE}")]
-    DataLost,
+    /// The cluster knows this id with another data directory, or with a newer state of this one. The path is that of the marker
+    /// file that rejects further starts with the same data.
+    #[error(
+        "this member's data directory was wiped, replaced or rolled back, so it lacks earlier votes and entries; {REPLACE}; \
+         only if you have put its latest data back, delete {0} instead"
+    )]
+    DataLost(PathBuf),
     /// The member was removed.
     #[error("this member was removed from the cluster; to return, add it with a new id and an empty directory")]
     Removed,

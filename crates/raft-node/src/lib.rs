@@ -49,6 +49,7 @@ mod peer;
 mod protocol_loop;
 mod recorder;
 mod replica_loop;
+mod responses;
 mod shared;
 mod startup;
 mod state_machine;

@@ -20,7 +20,8 @@ pub struct Options {
     /// The data directory. It is created if necessary.
     pub dir: PathBuf,
     /// The `host:port` address of each member, including this one. The initial members of a cluster must all have the same list.
-    /// After the first start, the membership comes from the data directory, and only this member's entry is checked.
+    /// After the first start, the membership comes from the data directory, and only this member's entry is compared with it.
+    /// A list of this member alone also needs [`Options::join`], unless the cluster has no other member.
     pub peers: BTreeMap<u64, String>,
     /// Whether the first start joins a running cluster, after [`Node::add_learner`](crate::Node::add_learner). `peers` then needs
     /// at least one running member. Default: bootstrap a new cluster.
@@ -35,7 +36,7 @@ pub struct Options {
     /// the same on every member. Default: 1 s.
     pub election_timeout: Duration,
     /// Timeout for the cluster's response to a call, and for joining. Keep it above three election timeouts, or calls may fail
-    /// during an election. Default: 7 s.
+    /// during an election. It is extended while this member's state machine works through a backlog. Default: 7 s.
     pub request_timeout: Duration,
     /// Number of log entries between snapshots. Default: 100,000.
     pub snapshot_entries: u64,

@@ -186,7 +186,9 @@ impl Transport {
 
     /// Verifies a peer's metadata, and stores what is new.
     async fn learn(self: &Arc<Self>, peer: NodeId, theirs: Metadata) -> io::Result<()> {
-        self.stop_if_data_lost(&theirs);
+        if self.shared.metadata().has_lost_data(&theirs) {
+            self.shared.fail_for_lost_data();
+        }
         self.update_metadata(move |own| own.merge(&theirs, peer)).await
     }
 
@@ -200,12 +202,6 @@ impl Transport {
         let transport = self.clone();
         self.spawn(async move { drop(transport.learn(peer, theirs).await) });
         Ok(())
-    }
-
-    fn stop_if_data_lost(&self, theirs: &Metadata) {
-        if self.shared.metadata().has_lost_data(theirs) {
-            self.shared.fail(NodeError::DataLost);
-        }
     }
 
     async fn update_metadata(

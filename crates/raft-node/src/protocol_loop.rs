@@ -1,9 +1,9 @@
 //! The I/O of the protocol's [event loop](replica::event_loop). It never waits for a disk or for the state machine.
 
+use crate::Leadership;
 use crate::disk::{CapturedSnapshot, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotFile};
 use crate::peer::{Frame, PeerEvent, Transport};
 use crate::recorder::Recorder;
-use crate::{Leadership, NodeError};
 use consensus::{Input, LinkKind, NodeId, Position, Role, Snapshot};
 use journal::Event;
 use raft::{Body, Decision, Message, Raft};
@@ -129,7 +129,7 @@ impl ProtocolLoop {
 
     fn stop_for_lost_data(&mut self) {
         self.has_lost_data = true;
-        self.transport.shared.fail(NodeError::DataLost);
+        self.transport.shared.fail_for_lost_data();
     }
 
     /// Tells a follower how far its log must reach, before the protocol resets its progress.

@@ -3,23 +3,36 @@
 use crate::codec::Codec;
 use crate::machine::{Command, Machine};
 use crate::protocol_loop::{FromReplica, ToReplica};
+use crate::responses::{self, Reply};
 use crate::shared::Shared;
 use crate::{Cause, Error, NodeError, StateMachine};
-use consensus::{Instant, Snapshot, WallTime};
-use replica::{CallHandle, Effect, Effects, Event, ProtocolCommand, Rejection, Replica, RequestResult, RequestToken, SpaceLevel};
+use consensus::{Entry, Instant, Snapshot, WallTime};
+use replica::{
+    ApplyObserver, CallHandle, Effect, Effects, Event, ProtocolCommand, Rejection, Replica, RequestId, RequestResult,
+    RequestToken, SpaceLevel,
+};
 use runtime::replica_queue;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::mem::{replace, take};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Maximum number of inputs per iteration.
 const BATCH_MAX: usize = 1024;
+/// Maximum time that a batch of writes waits for the previous one: about one replication round under load.
+pub(crate) const BATCH_DELAY_MAX: Duration = Duration::from_millis(3);
+/// Number of writes that are worth a replication round of their own.
+const HELD_WRITES_MAX: usize = 256;
 /// Delay before the reads that the protocol dropped are submitted again.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(5);
+/// Maximum time for queries per iteration, so that they do not hold up the writes of the whole cluster.
+const QUERY_TIME_MAX: Duration = Duration::from_millis(10);
+/// Minimum number of busy iterations before a call times out. A call behind a backlog needs a few iterations, however long they take.
+/// A lost call still times out.
+const ITERATIONS_PER_TIMEOUT: u32 = 64;
 
 pub(crate) enum ReplicaInput<S: StateMachine> {
     Protocol(Vec<ToReplica>),
@@ -29,10 +42,11 @@ pub(crate) enum ReplicaInput<S: StateMachine> {
     Wake,
 }
 
+type WriteResult<S> = Result<Option<<S as StateMachine>::Response>, Error>;
 type Read<S> = Box<dyn FnOnce(Result<&Machine<S>, Error>) + Send>;
 
 pub(crate) struct PendingWrite<S: StateMachine> {
-    pub(crate) reply: oneshot::Sender<Result<Option<S::Response>, Error>>,
+    pub(crate) reply: Reply<WriteResult<S>>,
     pub(crate) _permit: OwnedSemaphorePermit,
 }
 
@@ -48,8 +62,14 @@ pub(crate) struct ReplicaLoop<S: StateMachine> {
     protocol: replica_queue::Sender<FromReplica>,
     effects: Effects<Machine<S>>,
     now: Instant,
+    /// The time in long iterations that does not count toward timeouts. This loop's clock lags the member's by as much.
+    overload: Duration,
+    responses: Vec<(Reply<WriteResult<S>>, WriteResult<S>)>,
+    confirmed_reads: VecDeque<Read<S>>,
     last_token: u64,
     writes: BTreeMap<RequestToken, PendingWrite<S>>,
+    unsubmitted_writes: Vec<(RequestToken, Command, CallHandle)>,
+    writes_submitted_at: Instant,
     /// The order of the tokens is also that of the deadlines.
     reads: BTreeMap<RequestToken, ReadBatch<S>>,
     /// The read batches to submit at `submit_reads_at`.
@@ -62,10 +82,11 @@ pub(crate) struct ReplicaLoop<S: StateMachine> {
 
 impl<S: StateMachine> ReplicaLoop<S> {
     pub(crate) fn new(
-        replica: Replica<Machine<S>, Codec<S>>,
+        mut replica: Replica<Machine<S>, Codec<S>>,
         shared: Arc<Shared>,
         protocol: replica_queue::Sender<FromReplica>,
     ) -> Self {
+        replica.set_apply_observer(Box::new(CommandCounter(shared.clone())));
         ReplicaLoop {
             saved: replica.snapshot_metadata(),
             space: SpaceLevel::Enough,
@@ -74,7 +95,12 @@ impl<S: StateMachine> ReplicaLoop<S> {
             shared,
             protocol,
             effects: Vec::new(),
+            overload: Duration::ZERO,
+            responses: Vec::new(),
+            confirmed_reads: VecDeque::new(),
             last_token: 0,
+            unsubmitted_writes: Vec::new(),
+            writes_submitted_at: Instant::ZERO,
             writes: BTreeMap::new(),
             reads: BTreeMap::new(),
             unsubmitted_reads: Vec::new(),
@@ -89,16 +115,23 @@ impl<S: StateMachine> ReplicaLoop<S> {
 
         while !self.shared.has_stopped.load(Ordering::Relaxed) {
             let read_deadline = self.reads.first_key_value().map_or(Instant::NEVER, |(_, batch)| batch.deadline);
-            let deadline = self.replica.deadline().min(read_deadline).min(self.submit_reads_at);
-            let first = inputs.recv_timeout(deadline.since(self.shared.clock.now())).ok();
+            let deadline = self.replica.deadline().min(read_deadline).min(self.submit_reads_at).min(self.submit_writes_at());
+            let timeout = if self.confirmed_reads.is_empty() { deadline.since(self.read_clock()) } else { Duration::ZERO };
+            let first = inputs.recv_timeout(timeout).ok();
+
+            self.now = self.read_clock();
             self.iterate(first.into_iter().chain(inputs.try_iter().take(BATCH_MAX)))?;
+            let elapsed = self.read_clock().since(self.now);
+            self.overload += elapsed.saturating_sub(self.shared.options.request_timeout / ITERATIONS_PER_TIMEOUT);
         }
         Ok(())
     }
 
+    fn read_clock(&self) -> Instant {
+        Instant::ZERO + self.shared.clock.now().since(Instant::ZERO + self.overload)
+    }
+
     fn iterate(&mut self, inputs: impl Iterator<Item = ReplicaInput<S>>) -> Result<(), NodeError> {
-        self.now = self.shared.clock.now();
-        let mut writes = Vec::new();
         let mut reads = Vec::new();
         let mut reports = Vec::new();
         for input in inputs {
@@ -107,7 +140,7 @@ impl<S: StateMachine> ReplicaLoop<S> {
                 ReplicaInput::Write(command, call, pending) => {
                     let token = self.next_token();
                     self.writes.insert(token, pending);
-                    writes.push((token, command, call));
+                    self.unsubmitted_writes.push((token, command, call));
                 }
                 ReplicaInput::Read(read) => reads.push(read),
                 ReplicaInput::Wake => {}
@@ -115,7 +148,9 @@ impl<S: StateMachine> ReplicaLoop<S> {
         }
 
         // New calls go first, so that they are replicated while earlier entries are applied.
-        if !writes.is_empty() {
+        if self.submit_writes_at() <= self.now {
+            self.writes_submitted_at = self.now;
+            let writes = take(&mut self.unsubmitted_writes);
             self.handle(Event::CancelableRequests(writes))?;
         }
         self.submit_reads(reads)?;
@@ -128,7 +163,30 @@ impl<S: StateMachine> ReplicaLoop<S> {
             let cause = self.shared.timeout_cause();
             batch.remove().reads.into_iter().for_each(|read| read(Err(Error::NotApplied(cause.clone()))));
         }
+        self.run_queries();
         Ok(())
+    }
+
+    /// A small batch waits for the responses to the previous one, so that those callers' next writes share its replication round.
+    /// The protocol's own batching starts a round before these responses, which keeps the callers split into two groups.
+    fn submit_writes_at(&self) -> Instant {
+        let in_flight = self.writes.len() - self.unsubmitted_writes.len();
+        match self.unsubmitted_writes.len() {
+            0 => Instant::NEVER,
+            count if count < HELD_WRITES_MAX && in_flight >= responses::BATCH_MIN => self.writes_submitted_at + BATCH_DELAY_MAX,
+            _ => Instant::ZERO,
+        }
+    }
+
+    fn run_queries(&mut self) {
+        let deadline = self.shared.clock.now() + QUERY_TIME_MAX;
+        while let Some(read) = self.confirmed_reads.pop_front() {
+            read(Ok(self.replica.machine()));
+            self.shared.executed.fetch_add(1, Ordering::Relaxed);
+            if self.shared.clock.now() >= deadline {
+                break;
+            }
+        }
     }
 
     fn submit_reads(&mut self, reads: Vec<Read<S>>) -> Result<(), NodeError> {
@@ -213,16 +271,17 @@ impl<S: StateMachine> ReplicaLoop<S> {
             }
         }
         self.effects = effects;
+        responses::deliver(take(&mut self.responses));
         Ok(())
     }
 
     fn respond(&mut self, token: RequestToken, result: RequestResult<Option<S::Response>>) {
         match (self.writes.remove(&token), result) {
-            (Some(write), RequestResult::Applied(_, response)) => drop(write.reply.send(Ok(response))),
-            (Some(write), RequestResult::Rejected(rejection)) => drop(write.reply.send(Err(write_error(rejection)))),
+            (Some(write), RequestResult::Applied(_, response)) => self.responses.push((write.reply, Ok(response))),
+            (Some(write), RequestResult::Rejected(rejection)) => self.responses.push((write.reply, Err(write_error(rejection)))),
             (None, RequestResult::Read(..)) => {
                 let reads = self.reads.remove(&token).into_iter().flat_map(|batch| batch.reads);
-                reads.for_each(|read| read(Ok(self.replica.machine())));
+                self.confirmed_reads.extend(reads);
             }
             (None, RequestResult::Rejected(_)) if self.reads.contains_key(&token) => {
                 self.unsubmitted_reads.push((token, ()));
@@ -243,10 +302,21 @@ impl<S: StateMachine> ReplicaLoop<S> {
     }
 }
 
+/// Publishes the progress within a batch of entries.
+struct CommandCounter(Arc<Shared>);
+
+impl<S: StateMachine> ApplyObserver<Machine<S>> for CommandCounter {
+    fn on_begin(&mut self, _: &Machine<S>, _: &Entry, _: Option<RequestId>, _: &Command) {}
+
+    fn on_end(&mut self, _: &Option<S::Response>) {
+        self.0.executed.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
 fn write_error(rejection: Rejection) -> Error {
     match rejection {
         Rejection::NeverSent => Error::NotApplied(Cause::NoLeader),
-        // Admission keeps commands below the replica's limit, so this is a membership change.
+        // The replica has no limit for commands, so this is a membership change.
         Rejection::TooManyRequests => Error::NotApplied(Cause::ChangeInProgress),
         Rejection::LeaderChanged => Error::OutcomeUnknown(Cause::LeaderChanged),
         Rejection::ConnectionLost | Rejection::TimedOut => Error::OutcomeUnknown(Cause::TimedOut),

@@ -1,6 +1,6 @@
 //! The state that a member's threads and handles share. It outlives the member, so it holds no file, socket or thread.
 
-use crate::disk::Metadata;
+use crate::disk::{Directory, Metadata};
 use crate::links::Links;
 use crate::{Cause, Leadership, NodeError, Options};
 use consensus::NodeId;
@@ -22,6 +22,8 @@ pub(crate) struct Shared {
     pub(crate) term: AtomicU64,
     pub(crate) applied: AtomicU64,
     pub(crate) snapshot: AtomicU64,
+    /// Number of commands and queries that the state machine has executed. It distinguishes overload from an outage.
+    pub(crate) executed: AtomicU64,
     /// Held during a membership change or a transfer.
     pub(crate) admin_lock: Mutex<()>,
     pub(crate) stop_requested: Notify,
@@ -47,6 +49,7 @@ impl Shared {
             term: AtomicU64::default(),
             applied: AtomicU64::default(),
             snapshot: AtomicU64::default(),
+            executed: AtomicU64::default(),
             admin_lock: Mutex::default(),
             stop_requested: Notify::new(),
             has_stopped: AtomicBool::default(),
@@ -89,6 +92,10 @@ impl Shared {
         self.failure.send_modify(|failure| {
             failure.get_or_insert(error);
         });
+    }
+
+    pub(crate) fn fail_for_lost_data(&self) {
+        self.fail(Directory::data_lost(&self.options.dir, self.options.id));
     }
 
     /// Returns the failure callback of a thread.

@@ -41,8 +41,8 @@ pub(crate) async fn open<S: StateMachine>(options: &Options, state: S) -> Result
         None if options.join => join(options, &security).await,
         None => bootstrap(options, &security).await,
     };
-    if metadata == Err(NodeError::DataLost) {
-        directory.mark(DATA_LOST, options.id);
+    if matches!(metadata, Err(NodeError::DataLost(_))) {
+        directory.mark(DATA_LOST, options.id, None);
     }
     let metadata = metadata?;
 
@@ -122,7 +122,7 @@ fn check_peer(options: &Options, own: &Metadata, id: u64, theirs: &Metadata) -> 
         return Err(NodeError::Removed);
     }
     if own.has_lost_data(theirs) {
-        return Err(NodeError::DataLost);
+        return Err(Directory::data_lost(&options.dir, options.id));
     }
     // A later member may have taken over the address.
     let merged = own.merge(theirs, NodeId(theirs.id));

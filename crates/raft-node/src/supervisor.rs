@@ -7,7 +7,7 @@ use crate::machine::Machine;
 use crate::peer::{self, Transport};
 use crate::protocol_loop::{LocalEvent, ProtocolLoop, ToReplica};
 use crate::recorder::Recorder;
-use crate::replica_loop::{ReplicaInput, ReplicaLoop};
+use crate::replica_loop::{BATCH_DELAY_MAX, ReplicaInput, ReplicaLoop};
 use crate::shared::Shared;
 use crate::startup::{self, Opened};
 use crate::ticks::{self, Ticks};
@@ -177,8 +177,8 @@ impl<S: StateMachine> Supervisor<S> {
     fn join(self) {
         self.shared.has_stopped.store(true, Ordering::Relaxed);
         self.shared.links.clear();
-        if self.shared.failure() == Some(NodeError::DataLost) {
-            self.directory.mark(DATA_LOST, self.shared.options.id);
+        if matches!(self.shared.failure(), Some(NodeError::DataLost(_))) {
+            self.directory.mark(DATA_LOST, self.shared.options.id, self.shared.metadata().dir_id());
         }
 
         if let Some(replica) = self.replica {
@@ -199,7 +199,7 @@ impl<S: StateMachine> Supervisor<S> {
     }
 }
 
-fn assemble<S: StateMachine>(
+pub(crate) fn assemble<S: StateMachine>(
     shared: &Shared,
     log: &Log,
     machine: Machine<S>,
@@ -218,8 +218,9 @@ fn assemble<S: StateMachine>(
         request_timeout,
         failure_detector: true,
         stall_timeout: election_timeout,
-        // About one replication round under load.
-        batch_delay_max: Duration::from_millis(3),
+        batch_delay_max: BATCH_DELAY_MAX,
+        // Each member limits its own calls. This limit would reject a leader's writes because of the forwarded ones.
+        waiting_bytes_max: usize::MAX,
         snapshot_entries,
         snapshot_bytes,
         entries_kept: shared.options.entries_kept(),
@@ -262,7 +263,7 @@ async fn wait_for_end<S: StateMachine>(transport: &Arc<Transport>, calls: &Calls
                 shut_down(transport, calls).await;
             }
             // A full disk must not delay the end.
-            () = removal => storage::without_reserve(|| directory.mark(REMOVED, shared.options.id)).0,
+            () = removal => storage::without_reserve(|| directory.mark(REMOVED, shared.options.id, None)).0,
         }
     };
     tokio::select! {

@@ -4,13 +4,15 @@
 #[expect(dead_code, reason = "the integration tests use the rest")]
 mod cluster;
 
-use crate::peer::{Connection, PeerEvent, Purpose, Request, Security};
+use crate::disk::Metadata;
+use crate::peer::{Connection, Hello, PeerEvent, Purpose, Request, Security};
 use crate::{Cause, Error};
 use cluster::{Cluster, block, soon, until};
 use consensus::{EntryKind, NodeId};
 use raft::{Body, Message};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
 use twox_hash::XxHash3_128;
 
@@ -50,7 +52,7 @@ async fn member_with_a_full_disk_compacts_stops_leading_and_holds_writes() {
     set_disk_full(&cluster, 1, true).await;
     let full = cluster.nodes[&1].clone();
     until(|| full.status().leader == Some(3) && full.status().snapshot > 0 && cluster.journal(1).contains("full disk")).await;
-    assert_eq!(full.remove(3).await, Err(Error::NotApplied(Cause::WouldLoseQuorum)));
+    assert!(matches!(full.transfer_leadership(2).await, Err(Error::NotApplied(Cause::InvalidMember(_)))));
 
     let held = tokio::spawn(async move { full.write("held").await });
     cluster.write(3, 3).await;
@@ -58,6 +60,66 @@ async fn member_with_a_full_disk_compacts_stops_leading_and_holds_writes() {
     set_disk_full(&cluster, 1, false).await;
     cluster.written.extend(held.await.unwrap().unwrap());
     cluster.verify().await;
+}
+
+#[tokio::test]
+async fn voters_with_full_disks_can_be_replaced() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    set_disk_full(&cluster, 1, true).await;
+    set_disk_full(&cluster, 2, true).await;
+    cluster.add_voter(3, 4).await;
+    cluster.nodes[&3].remove(1).await.unwrap();
+    cluster.write(4, 1).await;
+}
+
+#[tokio::test]
+async fn survey_repeats_an_inquiry_that_timed_out() {
+    let mut cluster = Cluster::plan(2, |_| {});
+    cluster.start(1).await;
+    let silent = tokio::net::TcpListener::bind(cluster.address(2)).await.unwrap();
+    let mut survey = cluster.nodes[&1].0.transport.upgrade().unwrap().survey(&[2].into());
+
+    // Without a call of `next`, the survey starts no second round.
+    let mut inquiries = 0;
+    soon(async {
+        while inquiries < 2 {
+            let mut request = Vec::new();
+            silent.accept().await.unwrap().0.read_to_end(&mut request).await.unwrap();
+            inquiries += usize::from(String::from_utf8_lossy(&request).contains("inquire"));
+        }
+    })
+    .await;
+    assert!(survey.next().await.1.is_none());
+
+    // The inquiries hold the transport, and end only while this runtime runs.
+    drop(survey);
+    cluster.stop(1).await;
+}
+
+#[tokio::test]
+async fn unverified_caller_cannot_declare_the_data_lost() {
+    let mut cluster = Cluster::plan(2, cluster::stable_leader);
+    cluster.start(1).await;
+    let clone = |id| Metadata::new(id, cluster.options[&1].peers.clone());
+    let metadata = clone(2).merge(&clone(1), NodeId(1)).unwrap();
+    let request =
+        Request { to: 1, purpose: Purpose::Invite, caller: Some(Hello { process: 1, applied: 0, has_space: true, metadata }) };
+    let _connection =
+        Connection::dial(&Security::Plaintext, &cluster.options[&1], &cluster.address(1), None, &request).await.unwrap();
+
+    until(|| cluster.journal(1).contains("data directory")).await;
+    cluster.stop(1).await;
+}
+
+#[tokio::test]
+async fn replica_has_room_for_local_writes_behind_any_forwarded_ones() {
+    let cluster = Cluster::running(1, |_| {}).await;
+    let shared = &cluster.nodes[&1].0.shared;
+    let other = Cluster::plan(1, |_| {});
+    let opened = crate::startup::open(&other.options[&1], ()).await.unwrap();
+    let (_, replica) = crate::supervisor::assemble(shared, &opened.log, opened.machine);
+    // Forwarded writes may take a multiple of any lower limit.
+    assert_eq!(replica.write_capacity(), Some(usize::MAX));
 }
 
 #[tokio::test]

@@ -19,9 +19,30 @@ pub(crate) async fn count(ticks: watch::Sender<u64>) {
 impl Ticks {
     /// Fails with `cause` after at least `duration`, or with [`Cause::Stopped`].
     pub(crate) async fn timeout<T>(&self, duration: Duration, cause: Cause, future: impl Future<Output = T>) -> Result<T, Cause> {
+        self.stall_timeout(duration, cause, || 0, future).await
+    }
+
+    /// Like [`Ticks::timeout`], but starts again whenever `progress` has changed.
+    pub(crate) async fn stall_timeout<T>(
+        &self,
+        duration: Duration,
+        cause: Cause,
+        progress: impl Fn() -> u64,
+        future: impl Future<Output = T>,
+    ) -> Result<T, Cause> {
         let expiry = async {
-            let deadline = *self.0.borrow() + duration.as_millis().div_ceil(INTERVAL.as_millis()) as u64;
-            self.0.clone().wait_for(|&count| count > deadline).await.map_or(Cause::Stopped, |_| cause)
+            let mut ticks = self.0.clone();
+            let mut start = *ticks.borrow_and_update();
+            let mut last_progress = progress();
+            while ticks.changed().await.is_ok() {
+                let now = *ticks.borrow();
+                if std::mem::replace(&mut last_progress, progress()) != last_progress {
+                    start = now;
+                } else if u128::from(now - start) > duration.as_millis().div_ceil(INTERVAL.as_millis()) {
+                    return cause;
+                }
+            }
+            Cause::Stopped
         };
         tokio::select! {
             biased;

@@ -1,6 +1,6 @@
 //! Writes, reads and the leadership.
 
-use crate::cluster::{Cluster, block, read, soon, until};
+use crate::cluster::{Cluster, block, read, soon, stable_leader, until};
 use journal::Event;
 use raft_node::{Cause, Error, NodeError};
 use std::sync::Arc;
@@ -70,6 +70,22 @@ async fn overload_makes_calls_wait() {
 }
 
 #[tokio::test]
+async fn backlog_that_outlasts_the_request_timeout_fails_no_call() {
+    let run = async |is_write| {
+        let cluster = Cluster::running(1, |options| options.request_timeout = Duration::from_secs(10)).await;
+        let mut calls = JoinSet::new();
+        for node in vec![cluster.nodes[&1].clone(); 150] {
+            let query = Box::new(|| std::thread::sleep(Duration::from_millis(100)));
+            calls.spawn(async move { if is_write { node.write("slow").await } else { node.read(query).await } });
+        }
+        while let Some(result) = calls.join_next().await {
+            result.unwrap().unwrap();
+        }
+    };
+    tokio::join!(run(true), run(false));
+}
+
+#[tokio::test]
 async fn oversized_command_is_not_applied() {
     let mut cluster = Cluster::running(1, |options| options.command_bytes_max = 10).await;
     let result = cluster.nodes[&1].write("x".repeat(11)).await;
@@ -98,9 +114,16 @@ async fn write_that_times_out_or_is_dropped_without_a_leader_is_never_applied() 
 #[tokio::test]
 async fn leader_without_a_quorum_withdraws_its_token_and_cannot_know_an_outcome() {
     let mut cluster = Cluster::running(2, |options| options.election_timeout = Duration::from_secs(2)).await;
-    let (leader, _) = cluster.leader().await;
-    let node = cluster.nodes[&leader].clone();
-    cluster.stop(3 - leader).await;
+    let (leader, node) = loop {
+        let (leader, token) = cluster.leader().await;
+        let node = cluster.nodes[&leader].clone();
+        cluster.stop(3 - leader).await;
+        if node.leadership().next().await.unwrap().token == Some(token) {
+            break (leader, node);
+        }
+        // The stop has outlasted Check Quorum.
+        cluster.start(3 - leader).await;
+    };
 
     let (result, ()) = tokio::join!(node.write("in doubt"), async {
         let mut watch = node.leadership();
@@ -112,7 +135,7 @@ async fn leader_without_a_quorum_withdraws_its_token_and_cannot_know_an_outcome(
 
 #[tokio::test]
 async fn tokens_increase_and_end_with_the_member() {
-    let mut cluster = Cluster::running(3, |_| {}).await;
+    let mut cluster = Cluster::running(3, stable_leader).await;
     for is_graceful in [true, false] {
         let (leader, token) = cluster.leader().await;
         let mut watch = cluster.nodes[&leader].leadership();
@@ -139,7 +162,7 @@ async fn tokens_increase_and_end_with_the_member() {
 
 #[tokio::test]
 async fn stopping_leader_transfers_to_a_running_voter() {
-    let mut cluster = Cluster::running(3, |_| {}).await;
+    let mut cluster = Cluster::running(3, stable_leader).await;
     cluster.nodes[&3].transfer_leadership(3).await.unwrap();
     cluster.verify().await;
     cluster.stop(1).await;
@@ -152,11 +175,12 @@ async fn stopping_leader_transfers_to_a_running_voter() {
 
 #[tokio::test]
 async fn blocked_state_machine_delays_no_acknowledgement_and_gets_no_token() {
-    let mut cluster = Cluster::running(2, |options| options.election_timeout = Duration::from_secs(3)).await;
+    let mut cluster = Cluster::running(2, stable_leader).await;
     cluster.nodes[&1].transfer_leadership(1).await.unwrap();
     let release = block(&cluster.nodes[&2]).await;
     cluster.write(1, 5).await;
     drop(release);
+    cluster.verify().await;
 
     let release = block(&cluster.nodes[&2]).await;
     cluster.nodes[&1].transfer_leadership(2).await.unwrap();

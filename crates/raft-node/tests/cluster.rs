@@ -20,6 +20,9 @@ impl StateMachine for Lines {
 
     fn apply(&mut self, command: &[u8]) -> Vec<String> {
         let line = String::from_utf8(command.to_vec()).unwrap();
+        if line == "slow" {
+            std::thread::sleep(Duration::from_millis(100));
+        }
         self.0.push(line.clone());
         vec![line]
     }
@@ -106,6 +109,15 @@ impl Cluster {
         Node::start(options, Lines::default()).await
     }
 
+    /// Returns the error of a start that a peer's response rejects. The timeout for that response follows the election timeout.
+    pub(crate) async fn rejected_start(&self, id: u64, join: bool) -> NodeError {
+        let configure = |options: &mut Options| {
+            options.join = join;
+            options.election_timeout = TIMEOUT;
+        };
+        soon(self.try_start(id, configure)).await.unwrap_err()
+    }
+
     pub(crate) async fn stop(&mut self, id: u64) {
         soon(self.nodes.remove(&id).unwrap().stop()).await.unwrap();
     }
@@ -150,6 +162,17 @@ impl Cluster {
         self.written.push(line);
     }
 
+    /// Writes until the running members have dropped their current entries. One snapshot covers them, the next exceeds the
+    /// retained tail, and the third starts only after the compaction.
+    pub(crate) async fn compact(&mut self) {
+        for _ in 0..3 {
+            let applied = self.nodes.values().map(|node| node.status().applied).max().unwrap();
+            while self.nodes.values().any(|node| node.status().snapshot <= applied) {
+                self.write(self.leader().await.0, 1).await;
+            }
+        }
+    }
+
     pub(crate) async fn verify(&self) {
         for (id, node) in &self.nodes {
             assert!(read(node).await.unwrap() == self.written, "member {id} has other commands");
@@ -179,6 +202,11 @@ impl Drop for Cluster {
         };
         std::thread::spawn(stop).join().unwrap();
     }
+}
+
+/// Keeps a starved test from causing an election.
+pub(crate) fn stable_leader(options: &mut Options) {
+    options.election_timeout = Duration::from_secs(10);
 }
 
 pub(crate) async fn read(node: &Node<Lines>) -> Result<Vec<String>, Error> {

@@ -135,12 +135,7 @@ async fn invalid_options_create_nothing() {
 async fn snapshot_bytes_also_limits_the_retained_entries() {
     let mut cluster = Cluster::running(3, |options| options.snapshot_bytes = 1).await;
     cluster.stop(3).await;
-    for _ in 0..4 {
-        let applied = cluster.nodes[&1].status().applied;
-        while cluster.nodes.values().any(|node| node.status().snapshot <= applied) {
-            cluster.write(cluster.leader().await.0, 1).await;
-        }
-    }
+    cluster.compact().await;
     cluster.start(3).await;
     cluster.verify().await;
     until(|| [1, 2].iter().any(|&id| cluster.journal(id).contains("sending_snapshot"))).await;

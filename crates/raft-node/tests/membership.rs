@@ -59,7 +59,7 @@ async fn member_that_was_removed_while_down_stops() {
     let result = cluster.nodes[&3].add_learner(2, cluster.address(2)).await;
     assert!(matches!(result, Err(Error::NotApplied(Cause::InvalidMember(_)))));
     std::fs::remove_dir_all(cluster.dir(2)).unwrap();
-    assert_eq!(cluster.try_start(2, |_| {}).await.unwrap_err(), NodeError::Removed);
+    assert_eq!(cluster.rejected_start(2, false).await, NodeError::Removed);
 }
 
 #[tokio::test]
@@ -119,7 +119,7 @@ async fn invalid_changes_and_joins_are_rejected() {
     let not_added = cluster.try_start(2, |options| options.request_timeout = Duration::from_millis(1)).await;
     assert!(matches!(not_added, Err(NodeError::CannotJoin(_))));
     node.add_learner(2, cluster.address(2)).await.unwrap();
-    assert!(matches!(cluster.try_start(2, |options| options.join = false).await, Err(NodeError::CannotJoin(_))));
+    assert!(matches!(cluster.rejected_start(2, false).await, NodeError::CannotJoin(_)));
     cluster.try_start(2, |_| {}).await.unwrap().stop().await.unwrap();
 }
 

@@ -5,6 +5,7 @@ use raft_node::{Cause, Error, NodeError, Tls};
 use std::fs;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpSocket;
 
 fn reports(cluster: &Cluster, id: u64, text: &str) -> bool {
     cluster.nodes[&id].status().members.iter().any(|member| member.error.as_ref().is_some_and(|error| error.contains(text)))
@@ -44,20 +45,36 @@ async fn cluster_next_door_with_the_same_ids_is_rejected() {
 async fn wiped_member_does_not_return_under_its_id() {
     let mut cluster = Cluster::running(3, |_| {}).await;
     cluster.stop(3).await;
-    fs::remove_dir_all(cluster.dir(3)).unwrap();
     for join in [false, true] {
-        assert_eq!(cluster.try_start(3, |options| options.join = join).await.unwrap_err(), NodeError::DataLost);
+        fs::remove_dir_all(cluster.dir(3)).unwrap();
+        assert!(matches!(cluster.rejected_start(3, join).await, NodeError::DataLost(_)));
     }
 
     cluster.stop(1).await;
     cluster.stop(2).await;
-    assert_eq!(cluster.try_start(3, |_| {}).await.unwrap_err(), NodeError::DataLost);
+    assert!(matches!(cluster.try_start(3, |_| {}).await.unwrap_err(), NodeError::DataLost(_)));
     fs::remove_dir_all(cluster.dir(3)).unwrap();
     let wiped = cluster.try_start(3, |_| {}).await.unwrap();
     cluster.start(1).await;
-    assert_eq!(soon(wiped.stopped()).await, Err(NodeError::DataLost));
-    assert_eq!(cluster.try_start(3, |_| {}).await.unwrap_err(), NodeError::DataLost);
+    assert!(matches!(soon(wiped.stopped()).await, Err(NodeError::DataLost(_))));
+    assert!(matches!(cluster.try_start(3, |_| {}).await.unwrap_err(), NodeError::DataLost(_)));
     cluster.start(2).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn intact_data_starts_in_a_directory_that_was_rejected_as_empty() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.stop(3).await;
+    fs::rename(cluster.dir(3), cluster.dir(6)).unwrap();
+    let error = cluster.rejected_start(3, false).await;
+    let marker = cluster.dir(3).join("data-lost.3");
+    assert!(marker.exists() && error.to_string().contains(marker.to_str().unwrap()), "{error}");
+
+    assert!(
+        std::process::Command::new("cp").arg("-R").args([cluster.dir(6).join("."), cluster.dir(3)]).status().unwrap().success()
+    );
+    cluster.start(3).await;
     cluster.verify().await;
 }
 
@@ -92,7 +109,7 @@ async fn wiped_later_voter_stops_although_a_lagging_member_accepted_it() {
     let wiped = cluster.try_start(4, |_| {}).await.unwrap();
     until(|| wiped.status().members[2].error.is_none()).await;
     cluster.start(1).await;
-    assert_eq!(soon(wiped.stopped()).await, Err(NodeError::DataLost));
+    assert!(matches!(soon(wiped.stopped()).await, Err(NodeError::DataLost(_))));
     cluster.start(2).await;
     cluster.verify().await;
 }
@@ -112,8 +129,8 @@ async fn rolled_back_member_stops() {
     cluster.stop(2).await;
 
     let start_copy = || cluster.try_start(2, |options| options.dir = cluster.dir(6));
-    assert_eq!(soon(start_copy().await.unwrap().stopped()).await, Err(NodeError::DataLost));
-    assert_eq!(start_copy().await.unwrap_err(), NodeError::DataLost);
+    assert!(matches!(soon(start_copy().await.unwrap().stopped()).await, Err(NodeError::DataLost(_))));
+    assert!(matches!(start_copy().await.unwrap_err(), NodeError::DataLost(_)));
     cluster.start(2).await;
     cluster.verify().await;
 }
@@ -177,14 +194,21 @@ async fn copy_of_a_directory_is_not_the_member() {
     assert_eq!(cluster.nodes[&6].status().leader, None);
 
     cluster.stop(6).await;
-    assert!(matches!(cluster.try_start(6, |_| {}).await, Err(NodeError::AlreadyRunning(_))));
+    assert!(matches!(cluster.rejected_start(6, false).await, NodeError::AlreadyRunning(_)));
     cluster.verify().await;
 }
 
 #[tokio::test]
 async fn address_can_be_a_host_name() {
     let mut cluster = Cluster::growable().await;
-    let port = std::net::TcpListener::bind("localhost:0").unwrap().local_addr().unwrap().port();
+    // A bound socket that does not listen reserves the port, and Linux lets the member bind it too.
+    let address = std::net::TcpListener::bind("localhost:0").unwrap().local_addr().unwrap();
+    let reservation = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.unwrap();
+    reservation.set_reuseaddr(true).unwrap();
+    reservation.bind((address.ip(), 0).into()).unwrap();
+    let port = reservation.local_addr().unwrap().port();
+    let _reservation = cfg!(target_os = "linux").then_some(reservation);
+
     cluster.options.get_mut(&2).unwrap().peers.insert(2, format!("localhost:{port}"));
     cluster.add_voter(1, 2).await;
     cluster.verify().await;
@@ -207,7 +231,8 @@ async fn tls_carries_messages_and_snapshots_and_requires_the_ca() {
     cluster.start(2).await;
     cluster.start(3).await;
     cluster.write_line(2, "x".repeat(1 << 20)).await;
-    cluster.write(3, 30).await;
+    cluster.write(3, 1).await;
+    cluster.compact().await;
 
     for tls in [None, Some(untrusted)] {
         until(|| reports(&cluster, 2, "refused")).await;

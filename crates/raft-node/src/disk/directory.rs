@@ -2,7 +2,7 @@
 
 use super::{Metadata, SnapshotFile};
 use crate::NodeError;
-use consensus::{HardState, NodeId, Persist, Position, Ticket};
+use consensus::{DirId, HardState, NodeId, Persist, Position, Ticket};
 use runtime::space::SpaceMonitor;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -33,6 +33,10 @@ impl Directory {
         path.join(METADATA).try_exists().unwrap_or(true)
     }
 
+    pub(crate) fn data_lost(path: &Path, id: u64) -> NodeError {
+        NodeError::DataLost(path.join(marker_name(DATA_LOST, id)))
+    }
+
     /// Locks the directory. Returns no metadata if the member is new.
     pub(crate) fn open(path: &Path, id: u64) -> Result<(Directory, Option<Metadata>), NodeError> {
         let space = SpaceMonitor::new(path, None);
@@ -46,20 +50,25 @@ impl Directory {
 
         let names = list_dir(&directory.disk, "").map_err(NodeError::disk)?.unwrap_or_default();
         let exists = |name: &str| names.iter().any(|existing| existing == name);
-        for (marker, error) in [(DATA_LOST, NodeError::DataLost), (REMOVED, NodeError::Removed)] {
-            if exists(&format!("{marker}.{id}")) {
-                return Err(error);
+        if exists(&marker_name(REMOVED, id)) {
+            return Err(NodeError::Removed);
+        }
+
+        let metadata = exists(METADATA).then(|| directory.read_metadata()).transpose()?;
+        if exists(&marker_name(DATA_LOST, id)) {
+            let rejected = directory.read(&marker_name(DATA_LOST, id))?;
+            if metadata.as_ref().and_then(Metadata::dir_id).is_none_or(|dir_id| dir_id.to_string().as_bytes() == rejected) {
+                return Err(Directory::data_lost(path, id));
             }
         }
-        if !exists(METADATA) {
+        let Some(metadata) = metadata else {
             let used = ["log", storage::LOG_SUMMARY, SNAPSHOT].into_iter().find(|name| exists(name) && !exists(METADATA_INITIAL));
             return match used {
                 Some(name) => Err(NodeError::Corrupt(format!("{} contains {name}, but no file {METADATA}", path.display()))),
                 None => Ok((directory, None)),
             };
-        }
+        };
 
-        let metadata = directory.read_metadata()?;
         if exists(SNAPSHOT) {
             *directory.lock_snapshot() = Some(SnapshotFile::open(&directory.disk, SNAPSHOT, metadata.cluster())?);
         }
@@ -91,9 +100,10 @@ impl Directory {
         replace_file(&self.disk, METADATA_TEMP, METADATA, metadata.encode().as_bytes())
     }
 
-    /// Makes every later start of member `id` fail, even if no peer is reachable then.
-    pub(crate) fn mark(&self, marker: &str, id: u64) {
-        if let Err(error) = replace_file(&self.disk, MARKER_TEMP, &format!("{marker}.{id}"), &[]) {
+    /// Makes later starts of member `id` fail, even if no peer is reachable then.
+    pub(crate) fn mark(&self, marker: &str, id: u64, dir_id: Option<DirId>) {
+        let content = dir_id.map(|dir_id| dir_id.to_string()).unwrap_or_default();
+        if let Err(error) = replace_file(&self.disk, MARKER_TEMP, &marker_name(marker, id), content.as_bytes()) {
             tracing::error!(member = id, %error, "cannot mark the directory; do not start this member again");
         }
     }
@@ -145,12 +155,15 @@ impl Directory {
     }
 
     fn read_metadata(&self) -> Result<Metadata, NodeError> {
-        let bytes = self.disk.open(METADATA).and_then(|file| {
+        Metadata::decode(&self.read(METADATA)?, &self.disk.describe(METADATA))
+    }
+
+    fn read(&self, name: &str) -> Result<Vec<u8>, NodeError> {
+        let bytes = self.disk.open(name).and_then(|file| {
             let mut bytes = vec![0; file.len()?.min(16 << 20) as usize];
             file.read_at(0, &mut bytes).map(|_| bytes)
         });
-        let bytes = bytes.map_err(disk_error(&self.disk, DiskOperation::Read, METADATA)).map_err(NodeError::disk)?;
-        Metadata::decode(&bytes, &self.disk.describe(METADATA))
+        bytes.map_err(disk_error(&self.disk, DiskOperation::Read, name)).map_err(NodeError::disk)
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), DiskError> {
@@ -165,6 +178,10 @@ impl Directory {
     fn lock_snapshot(&self) -> MutexGuard<'_, Option<SnapshotFile>> {
         self.snapshot.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn marker_name(marker: &str, id: u64) -> String {
+    format!("{marker}.{id}")
 }
 
 fn identity(metadata: &Metadata) -> Identity {

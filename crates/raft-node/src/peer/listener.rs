@@ -105,8 +105,11 @@ async fn handshake(
 
     let id = caller.metadata.id;
     let peer = NodeId(id);
-    transport.stop_if_data_lost(&caller.metadata);
     let own = shared.metadata();
+    // The caller may belong to a clone of this cluster. If it is right, the links learn that at the members' own addresses.
+    if own.has_lost_data(&caller.metadata) {
+        return Err(invalid(format!("it claims to be member {id}, and knows this member with another data directory")));
+    }
     let merged = own.merge(&caller.metadata, peer).map_err(invalid)?;
     if to != own.id || id == own.id {
         return Err(invalid(format!("member {id} expects member {to} at this address")));

@@ -3,6 +3,7 @@
 use super::{Hello, Purpose, Transport};
 use consensus::NodeId;
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -38,7 +39,14 @@ impl Survey {
             if id == transport.shared.options.id {
                 return (id, Some(transport.hello()));
             }
-            (id, transport.dial(NodeId(id), Purpose::Inquire).await.ok().map(|(_, hello)| hello))
+
+            let dial = || transport.dial(NodeId(id), Purpose::Inquire);
+            let dialed = match dial().await {
+                // One timeout may be a pause of either process.
+                Err(error) if error.kind() == ErrorKind::TimedOut => dial().await,
+                dialed => dialed,
+            };
+            (id, dialed.ok().map(|(_, hello)| hello))
         });
     }
 }
