@@ -1,7 +1,8 @@
 //! Benchmarks `raft-node` beside openraft, with three processes each on loopback.
 //!
 //! [`service`] has the state machine and the settings of both. The clients are tasks in the leader's process, so no client protocol
-//! is measured. openraft's best tuning depends on the machine and the load: it runs in four, and each row reports its best.
+//! is measured. The best tuning depends on the machine and the load: both libraries run with both Tokio runtimes, openraft also with
+//! two replication settings, and each row reports the best of each.
 
 mod cluster;
 mod member;

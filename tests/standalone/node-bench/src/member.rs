@@ -16,17 +16,21 @@ use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-pub const VARIANTS: [Variant; 5] = [
-    Variant::RaftNode,
+pub const VARIANTS: [Variant; 6] = [
+    Variant::RaftNode { is_parallel: false },
     Variant::Openraft { is_parallel: false, is_eager: false },
     Variant::Openraft { is_parallel: false, is_eager: true },
     Variant::Openraft { is_parallel: true, is_eager: false },
     Variant::Openraft { is_parallel: true, is_eager: true },
+    Variant::RaftNode { is_parallel: true },
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Variant {
-    RaftNode,
+    RaftNode {
+        /// Whether the clients' Tokio has a worker per core instead of one thread.
+        is_parallel: bool,
+    },
     Openraft {
         /// Whether Tokio has a worker per core instead of one thread.
         is_parallel: bool,
@@ -37,12 +41,12 @@ pub enum Variant {
 
 pub fn run(variant: Variant, id: u64, dir: &Path, peers: Peers) -> Result<()> {
     let mut runtime = match variant {
-        Variant::Openraft { is_parallel: true, .. } => Builder::new_multi_thread(),
+        Variant::RaftNode { is_parallel: true } | Variant::Openraft { is_parallel: true, .. } => Builder::new_multi_thread(),
         _ => Builder::new_current_thread(),
     };
     runtime.enable_all().build()?.block_on(async {
         match variant {
-            Variant::RaftNode => serve(on_raft_node::start(id, dir, peers).await?).await,
+            Variant::RaftNode { .. } => serve(on_raft_node::start(id, dir, peers).await?).await,
             Variant::Openraft { is_eager, .. } => serve(on_openraft::start(id, dir, peers, is_eager).await?).await,
         }
     })
@@ -101,8 +105,11 @@ async fn write_until(service: impl Service, client: usize, deadline: Instant) ->
 
 impl fmt::Display for Variant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Variant::Openraft { is_parallel, is_eager } = *self else { return f.write_str("raft-node") };
+        let (library, is_parallel, is_eager) = match *self {
+            Variant::RaftNode { is_parallel } => ("raft-node", is_parallel, false),
+            Variant::Openraft { is_parallel, is_eager } => ("openraft", is_parallel, is_eager),
+        };
         let runtime = if is_parallel { "multi-thread" } else { "current-thread" };
-        write!(f, "openraft, {runtime}{}", if is_eager { ", eager" } else { "" })
+        write!(f, "{library}, {runtime}{}", if is_eager { ", eager" } else { "" })
     }
 }

@@ -29,17 +29,21 @@ impl Table {
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| | raft-node | openraft 0.10.2 | Ratio (above 1: raft-node leads) | Compared with |")?;
+        writeln!(f, "| | raft-node | openraft 0.10.2 | Ratio (above 1: raft-node leads) | Best tunings |")?;
         write!(f, "|---|--:|--:|--:|---|")?;
         for (metric, results) in &self.0 {
-            let own = &results[&Variant::RaftNode];
-            let ratio = |other: &Samples| match metric {
-                Metric::Throughput { .. } => own.median() / other.median(),
-                _ => other.median() / own.median(),
+            let score = |samples: &Samples| match metric {
+                Metric::Throughput { .. } => samples.median(),
+                _ => samples.median().recip(),
             };
-            let others = results.iter().filter(|(variant, _)| **variant != Variant::RaftNode);
-            let (variant, best) = others.min_by(|a, b| ratio(a.1).total_cmp(&ratio(b.1))).expect("openraft was measured");
-            write!(f, "\n| {metric} | {own} | {best} | {:.2} | {variant} |", ratio(best))?;
+            let best = |is_own: bool| {
+                let tunings = results.iter().filter(|(variant, _)| matches!(variant, Variant::RaftNode { .. }) == is_own);
+                tunings.max_by(|a, b| score(a.1).total_cmp(&score(b.1))).expect("both libraries were measured")
+            };
+
+            let (own_variant, own) = best(true);
+            let (other_variant, other) = best(false);
+            write!(f, "\n| {metric} | {own} | {other} | {:.2} | {own_variant}; {other_variant} |", score(own) / score(other))?;
         }
         Ok(())
     }
