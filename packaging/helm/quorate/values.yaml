@@ -34,8 +34,8 @@ persistence:
 volumePermissions:
   enabled: false
 
-# A member needs 30 MB when idle, and 276 MB with a million etcd keys or 196 MB with 320,000 znodes. A tenth of a core
-# serves about 200 sequential writes per second. There are no limits, because a throttled or killed member causes elections.
+# Memory grows with the data: see docs/bench-etcd.md and docs/bench-zookeeper.md. Raise the CPU request for a busy cluster.
+# There are no limits, because a throttled or killed member causes elections.
 resources:
   requests:
     cpu: 100m
