@@ -235,9 +235,12 @@ impl Raft {
         } else {
             self.explain(Decision::AdoptedTerm { term, from });
         }
-        // Keep a follower's timer running: only leader contact or a granted vote resets it (§5.2). Otherwise a candidate that
-        // cannot win but times out first could keep the others from ever campaigning.
-        let running = self.role.following().map(|following| (following.last_contact, following.election_at));
+        // Keep the timer of a follower or candidate running: only leader contact or a granted vote resets it (§5.2). Otherwise
+        // a candidate that cannot win but times out first could keep the others from ever campaigning.
+        let running = match &self.role {
+            Role::Candidate(candidacy) if self.is_promotable() => Some((self.now, candidacy.election_at)),
+            role => role.following().map(|following| (following.last_contact, following.election_at)),
+        };
         self.become_follower(None);
         if let (Some((last_contact, election_at)), Some(following)) = (running, self.role.following_mut()) {
             (following.last_contact, following.election_at) = (last_contact, election_at);

@@ -34,6 +34,20 @@ fn a_pre_vote_changes_neither_term_nor_vote() {
 }
 
 #[test]
+fn outdated_rival_does_not_reset_the_timer_of_a_candidate() {
+    let mut candidate = member_with(|config| config.pre_vote = false, &[1, 1]);
+    candidate.time_out();
+    candidate.sync();
+    let deadline = candidate.raft.deadline();
+
+    candidate.now = candidate.now + millis(1_200);
+    candidate.receive(2, 3, Body::RequestVote { last: at(1, 1), transfer: false });
+    candidate.sync();
+    assert_eq!((candidate.raft.role(), candidate.raft.vote()), (Role::Follower { leader: None }, None));
+    assert_eq!(candidate.raft.deadline(), deadline);
+}
+
+#[test]
 fn pre_vote_requires_up_to_date_log() {
     for (last, granted) in [(at(1, 2), true), (at(1, 3), true), (at(2, 1), true), (at(1, 1), false), (at(0, 0), false)] {
         let mut voter = SingleMember::of_three(&[1, 1]);
