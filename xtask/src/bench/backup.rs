@@ -4,7 +4,7 @@
 
 mod cluster;
 
-use super::median;
+use super::{ROUNDS, median};
 use crate::shell::read;
 use cluster::{Cluster, Product, Site};
 use std::error::Error;
@@ -29,6 +29,8 @@ struct Options {
     /// The number of runs with and without a backup, and the approximate duration of each.
     pairs: u64,
     seconds: u64,
+    /// The number of archives to fill and restore.
+    restores: usize,
     /// The size of the values in the base snapshot, and the number of writes after it.
     megabytes: u64,
     writes: u64,
@@ -47,7 +49,7 @@ pub(super) fn measure(arguments: &[String]) -> Result<(), String> {
 
     let labels = [
         format!("Write throughput, relative to no backup: median and range of {} pairs", options.pairs),
-        format!("Time to restore {} MB and {} later writes", options.megabytes, options.writes),
+        format!("Time to restore {} MB and {} later writes: median of {}", options.megabytes, options.writes, options.restores),
         "Peak memory of that restore".to_owned(),
         "Size of that archive, relative to the values written".to_owned(),
     ];
@@ -60,9 +62,9 @@ pub(super) fn measure(arguments: &[String]) -> Result<(), String> {
 
 fn parse(arguments: &[String]) -> Result<Options, String> {
     let mut options = if arguments.iter().any(|argument| argument == "--quick") {
-        Options { binary: None, pairs: 1, seconds: 2, megabytes: 20, writes: 10_000 }
+        Options { binary: None, pairs: 1, seconds: 2, restores: 1, megabytes: 20, writes: 10_000 }
     } else {
-        Options { binary: None, pairs: 3, seconds: 10, megabytes: 1_000, writes: 500_000 }
+        Options { binary: None, pairs: 3, seconds: 10, restores: ROUNDS, megabytes: 1_000, writes: 500_000 }
     };
 
     let mut arguments = arguments.iter().map(String::as_str).filter(|argument| *argument != "--quick");
@@ -89,18 +91,31 @@ fn measure_product(site: &Site<'_>, options: &Options) -> Result<[String; 4]> {
     let mut ratios = throughput_ratios(site, options)?;
     ratios.sort_by(f64::total_cmp);
 
-    let written_bytes = fill_archive(site, options)?;
-    let usage = read(Command::new("du").args(["--summarize", "--bytes"]).arg(site.archive()))?;
-    let archive_bytes = first_number(&usage).ok_or("du printed no size")?;
-    let (duration, memory_bytes) = restore(site)?;
-    fs::remove_dir_all(&site.dir)?;
+    let restores = (0..options.restores).map(|_| measure_restore(site, options)).collect::<Result<Vec<_>>>()?;
 
     Ok([
         format!("{:.2} ({:.2} to {:.2})", median(&ratios, |ratio| *ratio), ratios[0], ratios[ratios.len() - 1]),
-        format!("{:.1} s", duration.as_secs_f64()),
-        format!("{:.2} GB", memory_bytes as f64 / 1e9),
-        format!("{:.2}", archive_bytes as f64 / written_bytes as f64),
+        format!("{:.1} s", median(&restores, |cost| cost.duration.as_secs_f64())),
+        format!("{:.2} GB", median(&restores, |cost| cost.memory_bytes as f64 / 1e9)),
+        format!("{:.2}", median(&restores, |cost| cost.archive_ratio)),
     ])
+}
+
+struct RestoreCost {
+    duration: Duration,
+    memory_bytes: u64,
+    /// The size of the archive, relative to the values written.
+    archive_ratio: f64,
+}
+
+fn measure_restore(site: &Site<'_>, options: &Options) -> Result<RestoreCost> {
+    let written_bytes = fill_archive(site, options)?;
+    let usage = read(Command::new("du").args(["--summarize", "--bytes"]).arg(site.archive()))?;
+    let archive_bytes = first_number(&usage).ok_or("du printed no size")?;
+
+    let (duration, memory_bytes) = restore(site)?;
+    fs::remove_dir_all(&site.dir)?;
+    Ok(RestoreCost { duration, memory_bytes, archive_ratio: archive_bytes as f64 / written_bytes as f64 })
 }
 
 fn throughput_ratios(site: &Site<'_>, options: &Options) -> Result<Vec<f64>> {
