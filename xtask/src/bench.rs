@@ -1,6 +1,6 @@
 //! Benchmarks Quorate against etcd and ZooKeeper on one machine, and writes tables and charts to `docs/`.
 //!
-//! Each workload runs against the original and then against Quorate, never concurrently. Headline workloads run for several
+//! Each workload runs against the original and then against Quorate, never concurrently. This repeats for three
 //! rounds, because machine speed varies over time. All results come from `quorate bench`, which can also be run directly. Quorate
 //! is built as for a release, unless a binary is given.
 
@@ -11,6 +11,7 @@ mod etcd;
 mod floor;
 mod page;
 mod saved;
+mod space;
 mod zookeeper;
 
 use crate::shell::{format_command, read, root};
@@ -28,12 +29,10 @@ struct Workload {
     title: &'static str,
     arguments: &'static str,
     metrics: &'static [Metric],
-    /// Number of runs against each implementation.
-    rounds: usize,
 }
 
-const fn workload(title: &'static str, arguments: &'static str, metrics: &'static [Metric], rounds: usize) -> Workload {
-    Workload { title, arguments, metrics, rounds }
+const fn workload(title: &'static str, arguments: &'static str, metrics: &'static [Metric]) -> Workload {
+    Workload { title, arguments, metrics }
 }
 
 /// A metric to compare, and its location in the benchmark's JSON output.
@@ -50,13 +49,27 @@ enum Better {
     Lower,
 }
 
+/// The original that Quorate is compared with.
+struct Baseline {
+    /// Display name, with the version.
+    name: String,
+    /// The arguments that select the original in `quorate bench`.
+    args: Vec<String>,
+}
+
+impl Baseline {
+    fn args(&self) -> Vec<&str> {
+        self.args.iter().map(String::as_str).collect()
+    }
+}
+
 /// Page footers for a release build and a source build.
 const RELEASE_FOOTER: &str = "Quorate was built with profile-guided optimization (`cargo xtask dist`).\n\
     The profile covers most of these workloads, so others may benefit less. `cargo build --release` does not use a profile.\n";
 const SOURCE_BUILD_FOOTER: &str =
     "Quorate was built without the profile-guided optimization of a release (`cargo xtask dist`).\n";
 
-/// Number of rounds of a headline workload. The others run once.
+/// Number of rounds of every workload.
 const ROUNDS: usize = 3;
 /// Timeout for one run of `quorate bench`.
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -76,6 +89,11 @@ struct Round {
 }
 
 impl Comparison {
+    /// Whether all rounds succeeded. Only then are the results published.
+    fn is_complete(&self) -> bool {
+        self.rounds.len() == ROUNDS
+    }
+
     fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
         median(&self.rounds, metric)
     }
@@ -116,25 +134,32 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
         [] => vec![&etcd::PAGE, &zookeeper::PAGE],
         [name] if name == "etcd" => vec![&etcd::PAGE],
         [name] if name == "zookeeper" => vec![&zookeeper::PAGE],
-        [name] if name == "cores" => Vec::new(),
+        [name] if name == "cores" || name == "space" => Vec::new(),
         _ => {
-            let expected = "[etcd | zookeeper | cores | backup] [--binary FILE], or node [ROUNDS]";
+            let expected = "[etcd | zookeeper | cores | space | backup] [--binary FILE], or node [ROUNDS]";
             return Err(format!("unknown benchmark {:?}; expected {expected}", selected.join(" ")));
         }
     };
+
     // A missing original must not be reported only after the release build.
-    pages.iter().try_for_each(|page| (page.original_args)().map(drop))?;
     crate::peers::fetch()?;
-    let program = binary.map_or_else(crate::dist::binary, Ok)?;
+    let baselines = pages.iter().map(|page| (page.baseline)()).collect::<Result<Vec<_>, _>>()?;
+    let program = || binary.map_or_else(crate::dist::binary, Ok);
+    if selected == ["space"] {
+        return space::measure(&etcd::baseline()?, &program()?);
+    }
+
+    let program = program()?;
     let binary = fs::read(&program).map_err(|error| format!("cannot read {}: {error}", program.display()))?;
     let open = |page| SavedRuns::open(&root().join("target/bench-runs"), page, &binary);
     let (mut all_saved, mut errors) = (Vec::new(), Vec::new());
-    for page in pages {
+    for (page, baseline) in pages.into_iter().zip(&baselines) {
         let saved = open(page.name)?;
-        let (compared, floor) = compare(&program, page, &saved, &mut errors)?;
+        let (compared, floor) = compare(&program, page, baseline, &saved, &mut errors)?;
+        let text = page.text(&baseline.name, &compared, &floor) + build_footer(&program)?;
         let docs = root().join("docs");
-        write(docs.join(format!("bench-{}.md", page.name)), &(page.text(&compared, &floor) + build_footer(&program)?))?;
-        write(docs.join(format!("bench-{}.svg", page.name)), &page.chart(&compared))?;
+        write(docs.join(format!("bench-{}.md", page.name)), &text)?;
+        write(docs.join(format!("bench-{}.svg", page.name)), &page.chart(&baseline.name, &compared))?;
         all_saved.push(saved);
     }
     if selected == ["cores"] {
@@ -155,25 +180,29 @@ fn build_footer(program: &Path) -> Result<&'static str, String> {
 }
 
 /// Runs a page's workloads. A round that fails is left out, and adds to `errors`.
-fn compare(program: &Path, page: &Page, saved: &SavedRuns, errors: &mut Vec<String>) -> Result<(Vec<Comparison>, Floor), String> {
+fn compare(
+    program: &Path,
+    page: &Page,
+    baseline: &Baseline,
+    saved: &SavedRuns,
+    errors: &mut Vec<String>,
+) -> Result<(Vec<Comparison>, Floor), String> {
     let mut compared: Vec<Comparison> =
         page.workloads.iter().map(|workload| Comparison { workload, rounds: Vec::new() }).collect();
     let mut floors = Vec::new();
-    let original_args = (page.original_args)()?;
-    let original_args: Vec<&str> = original_args.iter().map(String::as_str).collect();
     for round in 1..=ROUNDS {
         floors.push(saved.get_or_measure(("floor", round), || {
             let medians: std::io::Result<_> = [floor::fsync_ms(), floor::round_trip_ms()].into_iter().collect();
             medians.map_err(|error| format!("cannot measure the latency floor: {error}"))
         })?);
-        for Comparison { workload, rounds } in compared.iter_mut().filter(|compared| round <= compared.workload.rounds) {
-            eprintln!("xtask: round {round} of {}: {}: {}, then Quorate", workload.rounds, workload.title, page.original);
+        for Comparison { workload, rounds } in &mut compared {
+            eprintln!("xtask: round {round} of {ROUNDS}: {}: {}, then Quorate", workload.title, baseline.name);
             let pointers: Vec<&str> = workload.metrics.iter().map(|metric| metric.pointer).collect();
             let run = |server_args: &[&str]| {
-                let key = (workload.arguments, server_args, &pointers, round);
-                saved.get_or_measure(key, || measure(program, page, workload, server_args))
+                let key = (&baseline.name, workload.arguments, server_args, &pointers, round);
+                saved.get_or_measure(key, || measure(program, page, workload.arguments, workload.metrics, server_args))
             };
-            match run(&original_args).and_then(|theirs| Ok(Round { theirs, ours: run(&QUORATE_ARGS)? })) {
+            match run(&baseline.args()).and_then(|theirs| Ok(Round { theirs, ours: run(&QUORATE_ARGS)? })) {
                 Ok(round) => rounds.push(round),
                 Err(error) => errors.push(error),
             }
@@ -182,9 +211,9 @@ fn compare(program: &Path, page: &Page, saved: &SavedRuns, errors: &mut Vec<Stri
     Ok((compared, Floor { fsync: median(&floors, |floor| floor[0]), round_trip: median(&floors, |floor| floor[1]) }))
 }
 
-fn measure(program: &Path, page: &Page, workload: &Workload, server_args: &[&str]) -> Result<Vec<f64>, String> {
+fn measure(program: &Path, page: &Page, arguments: &str, metrics: &[Metric], server_args: &[&str]) -> Result<Vec<f64>, String> {
     let mut command = Command::new(program);
-    command.args(["bench", page.name]).args(workload.arguments.split(' ')).args(server_args).arg("--json").args(page.extra_args);
+    command.args(["bench", page.name]).args(arguments.split(' ')).args(server_args).arg("--json").args(page.extra_args);
     let output = read_with_timeout(command.current_dir(root()));
     let output = output.map_err(|error| format!("`{}` failed: {error}", format_command(&command)))?;
     let object: Value =
@@ -192,8 +221,8 @@ fn measure(program: &Path, page: &Page, workload: &Workload, server_args: &[&str
     if let failed @ 1.. = count_failures(&object) {
         eprintln!("xtask: warning: the results of `{}` exclude {failed} failed requests or events", format_command(&command));
     }
-    let metrics = workload.metrics.iter();
     metrics
+        .iter()
         .map(|metric| {
             metric_value(&object, metric.pointer).ok_or_else(|| format!("the benchmark output lacks the metric {}", metric.label))
         })

@@ -1,11 +1,11 @@
 //! Workloads and metrics for the comparison with Go etcd.
 
-use super::page::{CPU, Page};
-use super::{Better, Metric, ROUNDS, Workload, workload};
+use super::page::Page;
+use super::{Baseline, Better, Metric, Workload, workload};
+use crate::peers::peer_dir;
 use crate::shell::read;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-
-const GO_VERSION: &str = "3.7.1";
 
 const METRICS: [Metric; 6] = [
     Metric { label: "requests per second", pointer: "/requests_per_second", better: Better::Higher },
@@ -15,20 +15,6 @@ const METRICS: [Metric; 6] = [
     Metric { label: "max server memory, MB", pointer: "/server_memory", better: Better::Lower },
     // The load generator competes with the servers for CPU, which limits throughput.
     Metric { label: "load generator CPU per request, µs", pointer: "/client_cpu_us_per_request", better: Better::Lower },
-];
-
-const EVENTS: [Metric; 5] = [
-    Metric { label: "events per second", pointer: "/events/requests_per_second", better: Better::Higher },
-    Metric { label: "p50 from put to watcher, ms", pointer: "/events/latency_ms/p50", better: Better::Lower },
-    Metric { label: "p99 from put to watcher, ms", pointer: "/events/latency_ms/p99", better: Better::Lower },
-    Metric { label: "server CPU per event, µs", pointer: "/events/server_cpu_us_per_request", better: Better::Lower },
-    Metric { label: "puts per second", pointer: "/puts/requests_per_second", better: Better::Higher },
-];
-
-const UNREAD: [Metric; 3] = [
-    Metric { label: "p99 put latency, baseline, ms", pointer: "/without/latency_ms/p99", better: Better::Lower },
-    Metric { label: "p99 put latency, contended, ms", pointer: "/beside/latency_ms/p99", better: Better::Lower },
-    Metric { label: "max server memory, MB", pointer: "/beside/server_memory", better: Better::Lower },
 ];
 
 const LISTS: [Metric; 7] = [
@@ -41,28 +27,6 @@ const LISTS: [Metric; 7] = [
     Metric { label: "max server memory, MB", pointer: "/beside/server_memory", better: Better::Lower },
 ];
 
-const LEASES: [Metric; 6] = [
-    Metric { label: "keep-alives per second", pointer: "/keep_alives/requests_per_second", better: Better::Higher },
-    Metric { label: "p50, ms", pointer: "/keep_alives/latency_ms/p50", better: Better::Lower },
-    Metric { label: "p99, ms", pointer: "/keep_alives/latency_ms/p99", better: Better::Lower },
-    Metric { label: "server CPU per keep-alive, µs", pointer: "/keep_alives/server_cpu_us_per_request", better: Better::Lower },
-    Metric { label: "grants per second", pointer: "/grants/requests_per_second", better: Better::Higher },
-    Metric { label: "server CPU per grant, µs", pointer: "/grants/server_cpu_us_per_request", better: Better::Lower },
-];
-
-const STALLS: [Metric; 3] = [
-    Metric { label: "p50, ms", pointer: "/latency_ms/p50", better: Better::Lower },
-    Metric { label: "p99.9, ms", pointer: "/latency_ms/p99.9", better: Better::Lower },
-    Metric { label: "maximum latency, ms", pointer: "/latency_ms/max", better: Better::Lower },
-];
-
-const IDLE: [Metric; 4] = [
-    Metric { label: "max server memory, MB", pointer: "/server_memory", better: Better::Lower },
-    Metric { label: "total CPU, ms per second", pointer: "/server_cpu_ms_per_second", better: Better::Lower },
-    Metric { label: "with 10,000 watchers: max server memory, MB", pointer: "/server_memory_watched", better: Better::Lower },
-    Metric { label: "cluster memory per watcher, bytes", pointer: "/bytes_per_watcher", better: Better::Lower },
-];
-
 const START: [Metric; 3] = [
     Metric { label: "startup after a kill, s", pointer: "/starts/0/serves_s", better: Better::Lower },
     Metric { label: "startup after a clean shutdown, s", pointer: "/starts/1/serves_s", better: Better::Lower },
@@ -72,101 +36,72 @@ const START: [Metric; 3] = [
 const REPLACEMENT: [Metric; 1] =
     [Metric { label: "until the new member serves, s", pointer: "/serves_s", better: Better::Lower }];
 
-/// Each client has one request in flight. The totals keep this page to about ten minutes on two cores.
-const WORKLOADS: [Workload; 23] = [
-    workload("put, one client", "put --clients 1 --total 3000", &METRICS, ROUNDS),
-    workload("lease keep-alive, 100 clients on all members", "lease --leases 8000 --total 50000", &LEASES, ROUNDS),
+/// The totals keep this page to about seven minutes on two cores.
+const WORKLOADS: [Workload; 8] = [
+    workload("put, one client", "put --clients 1 --total 2000", &METRICS),
+    workload("put, 1000 clients", "put --clients 1000 --total 60000", &METRICS),
+    workload("put, 100 clients, TLS", "put --clients 100 --total 15000 --tls", &METRICS),
+    workload("linearizable range, 100 clients", "range --clients 100 --total 40000 --keys 10000", &METRICS),
+    workload("Kubernetes workload, three apiservers", "kubernetes --total 8000 --compact-every 3000", &METRICS),
+    workload("put, 10 clients, with four concurrent 100 MB lists", "lists --clients 10 --total 1000", &LISTS),
+    workload("startup of one member with 500,000 keys", "startup --keys 500000", &START),
     workload(
-        "1000 watchers of one key, up to 500 puts per second",
-        "watch --watchers 1000 --streams 10 --keys 1 --clients 1 --value-size 32 --rate 500 --total 1500",
-        &EVENTS,
-        ROUNDS,
-    ),
-    workload("linearizable range, 100 clients", "range --clients 100 --total 60000 --keys 10000", &METRICS, ROUNDS),
-    workload("put, 100 clients, 50,000 keys", "put --clients 100 --total 50000", &METRICS, ROUNDS),
-    workload("put, 1000 clients", "put --clients 1000 --total 60000", &METRICS, ROUNDS),
-    workload("put, one client, immediately after writing 500,000 keys", "put --clients 1 --fill 500000 --total 6000", &STALLS, 1),
-    workload("idle", "idle --seconds 5 --watchers 10000 --streams 100", &IDLE, 1),
-    workload("linearizable range, one client", "range --clients 1 --total 5000 --keys 10000", &METRICS, 1),
-    workload("linearizable range, 1000 clients", "range --clients 1000 --total 80000 --keys 10000", &METRICS, 1),
-    workload("compare-and-set transaction, 100 clients", "txn --clients 100 --total 30000", &METRICS, 1),
-    workload("Kubernetes workload, three apiservers", "kubernetes --total 12000 --compact-every 3000", &METRICS, 1),
-    workload(
-        "1000 watchers on 10 streams, ten per key",
-        "watch --watchers 1000 --streams 10 --clients 10 --total 10000",
-        &EVENTS,
-        1,
-    ),
-    workload(
-        "put, 100 clients, with watchers that never read",
-        "watch --never-read --clients 100 --total 40000 --keys 10000",
-        &UNREAD,
-        1,
-    ),
-    workload(
-        "200 puts per second, with one concurrent 100 MB list",
-        "lists --clients 10 --lists 1 --total 400 --rate 200",
-        &LISTS,
-        1,
-    ),
-    workload("200 puts per second, with four concurrent 100 MB lists", "lists --clients 10 --total 400 --rate 200", &LISTS, 1),
-    workload("put, 10 clients, with four concurrent 100 MB lists", "lists --clients 10 --total 2000", &LISTS, 1),
-    workload("startup of one member with 1,000,000 keys", "startup --keys 1000000", &START, 1),
-    workload(
-        "replacement of a member with 1 GB",
-        "replace --keys 130000 --value-size 512 --value-size-max 32768 --batch 20",
+        "replacement of a member with 250 MB",
+        "replace --keys 32500 --value-size 512 --value-size-max 32768 --batch 5",
         &REPLACEMENT,
-        1,
-    ),
-    workload("put, 100 clients, 50,000 keys, TLS", "put --clients 100 --total 50000 --tls", &METRICS, 1),
-    workload("linearizable range, 100 clients, TLS", "range --clients 100 --total 60000 --keys 10000 --tls", &METRICS, 1),
-    workload("Kubernetes workload, three apiservers, TLS", "kubernetes --total 12000 --compact-every 3000 --tls", &METRICS, 1),
-    workload(
-        "200 puts per second, with four concurrent 100 MB lists, TLS",
-        "lists --clients 10 --total 400 --rate 200 --tls",
-        &LISTS,
-        1,
     ),
 ];
 
 /// Index into `METRICS`.
-const MEMORY: usize = 4;
+const CPU: usize = 3;
+/// Index into `START`.
+const MEMORY: usize = 2;
 
 pub(super) const PAGE: Page = Page {
     name: "etcd",
-    original_args: go_args,
-    original: "Go 3.7.1",
+    baseline,
     extra_args: &[],
     workloads: &WORKLOADS,
     intro: "# etcd benchmarks\n\n\
-        Go etcd 3.7.1 and Quorate run alternately, each with three members on loopback and the load generator on the same machine.\n\
+        Go etcd and Quorate run alternately, each with three members on loopback and the load generator on the same machine.\n\
         Quorate runs with `--threads 4`.\n\n\
         Values are 256 bytes by default. Each client has one request in flight, sent in a single write as Go's client does. Clients\n\
-        have their own connections, except that 1000 clients share 100. A single client connects to the leader. Keep-alives use one\n\
-        stream per client, whereas etcd's `benchmark` tool opens a stream for each keep-alive.\n\n\
-        `QUORATE_GO_ETCD=FILE cargo xtask bench etcd` regenerates this page. To run one workload, pass the arguments below its heading to\n\
-        `quorate bench etcd`, with `--threads 4`, `--peer go --binary FILE`, or the `--endpoints` of an existing cluster.\n\n\
+        have their own connections, except that 1000 clients share 100. A single client connects to the leader.\n\
+        A new Go member can wait for a 7 s timeout to publish its client URLs, so the replacement does not compare transfer rates.\n\n\
+        `cargo xtask bench etcd` regenerates this page, with the Go etcd of `cargo xtask peers` or the binary that `QUORATE_GO_ETCD`\n\
+        names. To run one workload, pass the arguments below its heading to `quorate bench etcd`, with `--threads 4`, `--peer go`,\n\
+        or the `--endpoints` of an existing cluster.\n\n\
         ![CPU time and memory of Go etcd and Quorate](bench-etcd.svg)\n",
-    bars: &[
-        (0, CPU, "µs of CPU per put"),
-        (4, CPU, "µs of CPU per put"),
-        (3, CPU, "µs of CPU per range"),
-        (2, CPU, "µs of CPU per event"),
-        (7, 0, "MB of memory"),
-        (4, MEMORY, "MB of memory afterwards"),
-    ],
+    bars: &[(0, CPU), (1, CPU), (3, CPU), (4, CPU), (6, MEMORY)],
 };
 
-/// Selects the baseline. No distribution packages it, so `cargo xtask peers` cannot install it.
-fn go_args() -> Result<Vec<String>, String> {
-    let advice = format!("set QUORATE_GO_ETCD to the `etcd` binary of Go etcd's release v{GO_VERSION}");
-    let binary = std::env::var("QUORATE_GO_ETCD").map_err(|_| format!("the etcd benchmarks need their baseline: {advice}"))?;
-    let binary = std::fs::canonicalize(&binary).map_err(|error| format!("cannot use {binary}: {error}; {advice}"))?;
-    let version = read(Command::new(&binary).arg("--version"))?;
-    match version.lines().next().unwrap_or_default() {
-        line if line.strip_prefix("etcd Version: ") == Some(GO_VERSION) => {
-            Ok(["--peer", "go", "--binary", &binary.display().to_string()].map(str::to_owned).into())
-        }
-        line => Err(format!("{} reports {line:?}; {advice}", binary.display())),
+/// Returns the Go etcd that `QUORATE_GO_ETCD` names, or else the packaged one.
+pub(super) fn baseline() -> Result<Baseline, String> {
+    let binary = std::env::var_os("QUORATE_GO_ETCD").map_or_else(|| peer_dir("etcd-3.5.16").join("etcd"), PathBuf::from);
+    identify(&binary).map_err(|error| {
+        format!("cannot use {} as the baseline: {error}; set QUORATE_GO_ETCD to a Go etcd binary", binary.display())
+    })
+}
+
+fn identify(binary: &Path) -> Result<Baseline, String> {
+    let binary = std::fs::canonicalize(binary).map_err(|error| error.to_string())?;
+    let output = read(Command::new(&binary).arg("--version"))?;
+    let name = display_name(&output).ok_or("its --version reports no etcd version")?;
+    Ok(Baseline { name, args: ["--peer", "go", "--binary", &binary.display().to_string()].map(str::to_owned).into() })
+}
+
+fn display_name(version_output: &str) -> Option<String> {
+    let version = version_output.lines().next()?.strip_prefix("etcd Version: ")?;
+    Some(format!("Go {version}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn baseline_is_named_after_the_reported_version() {
+        assert_eq!(display_name("etcd Version: 3.6.4\nGo Version: go1.23.11\n").as_deref(), Some("Go 3.6.4"));
+        assert_eq!(display_name("etcdctl version: 3.6.4\n"), None);
     }
 }
