@@ -33,7 +33,7 @@ use call_metrics::CallMetricsGuard;
 use cluster::ClusterService;
 use election::ElectionService;
 use etcd_wire::grpc::OutgoingMessage;
-use etcd_wire::grpc::server::{CallHandler, decode_request};
+use etcd_wire::grpc::server::CallHandler;
 use etcd_wire::pb::NOT_IMPLEMENTED;
 use etcd_wire::pb::etcdserverpb::{auth_server, cluster_server, kv_server, lease_server, maintenance_server};
 use etcd_wire::pb::health::health_server;
@@ -115,7 +115,7 @@ impl Services {
         let _reservation = admitted?;
         let origin = observer.origin();
         let reply =
-            observer.track(pin!(self.dispatch_with_retries(ctx, method, request, origin.as_ref(), is_kv, streams))).await?;
+            observer.track(pin!(self.dispatch_with_retries(ctx, method, &request, origin.as_ref(), is_kv, streams))).await?;
         observer.record(None);
         Ok(reply)
     }
@@ -125,7 +125,7 @@ impl Services {
         &self,
         ctx: &Arc<ClientServiceContext>,
         method: &Method,
-        request: Request<Bytes>,
+        request: &Request<Bytes>,
         origin: Option<&Arc<Origin>>,
         is_kv: bool,
         streams: &StreamBudget,
@@ -133,9 +133,7 @@ impl Services {
         let mut reservation = method.may_hash_password().then(|| streams.reserve_for_session()).transpose()?;
         let mut backoff = Backoff::default();
         loop {
-            let attempt =
-                Request::from_parts(request.metadata().clone(), request.extensions().clone(), request.get_ref().clone());
-            match self.dispatch_unary(ctx, method, attempt, origin, is_kv).await {
+            match self.dispatch_unary(ctx, method, request, origin, is_kv).await {
                 Err(status) if is_overloaded(&status) => {}
                 result => return result,
             }
@@ -150,20 +148,22 @@ impl Services {
         &self,
         ctx: &Arc<ClientServiceContext>,
         method: &Method,
-        mut request: Request<Bytes>,
+        request: &Request<Bytes>,
         origin: Option<&Arc<Origin>>,
         is_kv: bool,
     ) -> Result<Reply, Status> {
         // Each branch is boxed, so that a call keeps only the memory of its own handler.
         match method.name.grpc_method {
-            "Range" if is_kv => Box::pin(kv::range(ctx, decode_request(request)?)).await,
-            "Put" if is_kv => Box::pin(kv::put(ctx, decode_request(request)?, origin)).await,
-            "Txn" if is_kv => Box::pin(kv::txn(ctx, decode_request(request)?, origin)).await,
-            "DeleteRange" if is_kv => Box::pin(kv::delete_range(ctx, decode_request(request)?, origin)).await,
+            "Range" if is_kv => Box::pin(kv::range(ctx, request)).await,
+            "Put" if is_kv => Box::pin(kv::put(ctx, request, origin)).await,
+            "Txn" if is_kv => Box::pin(kv::txn(ctx, request, origin)).await,
+            "DeleteRange" if is_kv => Box::pin(kv::delete_range(ctx, request, origin)).await,
             _ => {
                 let CallHandler::Unary(handler) = self.handler(method)? else {
                     unreachable!("{} is listed as unary", method.path)
                 };
+                let mut request =
+                    Request::from_parts(request.metadata().clone(), request.extensions().clone(), request.get_ref().clone());
                 if let Some(origin) = origin {
                     request.extensions_mut().insert(origin.clone());
                 }

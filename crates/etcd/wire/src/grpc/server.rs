@@ -89,7 +89,11 @@ async fn first_request(requests: Request<BoxStream<Bytes>>) -> Result<Request<By
 }
 
 /// Decodes the message of a request.
-pub fn decode_request<T: Message>(request: Request<Bytes>) -> Result<Request<T>, Status> {
+pub fn decode_message<T: Message>(request: &Request<Bytes>) -> Result<T, Status> {
+    read(request.get_ref().clone())
+}
+
+fn decode_request<T: Message>(request: Request<Bytes>) -> Result<Request<T>, Status> {
     let (metadata, extensions, bytes) = request.into_parts();
     Ok(Request::from_parts(metadata, extensions, read(bytes)?))
 }

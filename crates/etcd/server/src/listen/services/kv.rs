@@ -14,8 +14,10 @@ use crate::metrics::RequestType;
 use crate::request_log::audit::Origin;
 use crate::request_log::progress;
 use crate::shared::quota;
+use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Message as _;
+use etcd_wire::grpc::server::decode_message;
 use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::kv_server::Kv;
@@ -36,11 +38,12 @@ use tonic::{Request, Response, Status};
 pub(super) struct KvService(pub(super) Arc<ClientServiceContext>);
 
 /// `KV.Range`.
-pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: Request<pb::RangeRequest>) -> Result<Reply, Status> {
-    let ctx = &CallerContext::new(ctx, &request, None);
-    let serializable = request.get_ref().serializable;
+pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: &Request<Bytes>) -> Result<Reply, Status> {
+    let message: pb::RangeRequest = decode_message(request)?;
+    let ctx = &CallerContext::new(ctx, request, None);
+    let serializable = message.serializable;
     ctx.admit(request.metadata(), if serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter })?;
-    let request = validated_range(request.into_inner())?;
+    let request = validated_range(message)?;
     ctx.metrics.range();
     let timer = ctx.metrics.time_request(RequestType::Range);
     if !serializable {
@@ -88,13 +91,14 @@ async fn read_local(ctx: &CallerContext, query: Query, large: bool) -> Result<(S
 /// `KV.Put`.
 pub(super) async fn put(
     ctx: &Arc<ClientServiceContext>,
-    request: Request<pb::PutRequest>,
+    request: &Request<Bytes>,
     origin: Option<&Arc<Origin>>,
 ) -> Result<Reply, Status> {
-    let ctx = &CallerContext::new(ctx, &request, origin);
+    let message: pb::PutRequest = decode_message(request)?;
+    let ctx = &CallerContext::new(ctx, request, origin);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
-    let size = request.get_ref().encoded_len();
-    let request = PutRequest::from(request.into_inner());
+    let size = message.encoded_len();
+    let request = PutRequest::from(message);
     ctx.check_quota(quota::put_cost(&request)).await?;
     check_put(&request).map_err(keyspace_error_status)?;
     check_size(ctx, size)?;
@@ -107,13 +111,14 @@ pub(super) async fn put(
 /// `KV.DeleteRange`.
 pub(super) async fn delete_range(
     ctx: &Arc<ClientServiceContext>,
-    request: Request<pb::DeleteRangeRequest>,
+    request: &Request<Bytes>,
     origin: Option<&Arc<Origin>>,
 ) -> Result<Reply, Status> {
-    let ctx = &CallerContext::new(ctx, &request, origin);
+    let message: pb::DeleteRangeRequest = decode_message(request)?;
+    let ctx = &CallerContext::new(ctx, request, origin);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
-    let size = request.get_ref().encoded_len();
-    let request = DeleteRangeRequest::from(request.into_inner());
+    let size = message.encoded_len();
+    let request = DeleteRangeRequest::from(message);
     check_delete_range(&request).map_err(keyspace_error_status)?;
     check_size(ctx, size)?;
     let response = deferred::write(ctx, Command::DeleteRange(request), Some(FIRST_BYTES)).await?;
@@ -123,14 +128,15 @@ pub(super) async fn delete_range(
 /// `KV.Txn`.
 pub(super) async fn txn(
     ctx: &Arc<ClientServiceContext>,
-    request: Request<pb::TxnRequest>,
+    request: &Request<Bytes>,
     origin: Option<&Arc<Origin>>,
 ) -> Result<Reply, Status> {
-    let ctx = &CallerContext::new(ctx, &request, origin);
+    let message: pb::TxnRequest = decode_message(request)?;
+    let ctx = &CallerContext::new(ctx, request, origin);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
-    let size = request.get_ref().encoded_len();
-    let sort_options = check_txn_sort_options(request.get_ref());
-    let request = TxnRequest::from(request.into_inner());
+    let size = message.encoded_len();
+    let sort_options = check_txn_sort_options(&message);
+    let request = TxnRequest::from(message);
     ctx.check_quota(quota::txn_cost(&request)).await?;
     check_txn(&request, ctx.config.max_txn_ops).map_err(keyspace_error_status)?;
     sort_options.map_err(known_error)?;
