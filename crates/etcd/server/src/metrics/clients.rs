@@ -7,6 +7,9 @@ use prometheus_client::registry::Registry;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+/// The kinds of request.
+const KINDS: [&str; 2] = ["unary", "stream"];
+
 /// Commonly reported API versions. clientv3 sends its version; other clients send none.
 const COMMON_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
 
@@ -15,8 +18,8 @@ const OTHER_COUNTERS_MAX: usize = 64;
 
 pub(super) struct ClientRequestCounters {
     requests: Family<ClientRequestLabels, ShardedCounter>,
-    /// Cached counters for unary requests with a common version, to avoid a label lookup.
-    common: [OnceLock<ShardedCounter>; COMMON_VERSIONS.len()],
+    /// Cached counters by kind and common version, to avoid a label lookup.
+    common: [[OnceLock<ShardedCounter>; COMMON_VERSIONS.len()]; KINDS.len()],
     /// Number of counters allocated for other versions.
     other_counters: AtomicUsize,
 }
@@ -25,9 +28,15 @@ impl ClientRequestCounters {
     pub(super) fn new(r: &mut Registry) -> ClientRequestCounters {
         ClientRequestCounters {
             requests: metric(r, "etcd_server_client_requests", "Client requests by kind and client version"),
-            common: std::array::from_fn(|_| OnceLock::new()),
+            common: Default::default(),
             other_counters: AtomicUsize::new(0),
         }
+    }
+
+    fn cache_slot(&self, kind: &str, version: &str) -> Option<&OnceLock<ShardedCounter>> {
+        let kind = KINDS.iter().position(|&known| known == kind)?;
+        let version = COMMON_VERSIONS.iter().position(|&common| common == version)?;
+        Some(&self.common[kind][version])
     }
 
     /// Returns whether the version has a counter or may get one. The value is client-controlled, and each counter permanently
@@ -42,8 +51,8 @@ impl ClientRequestCounters {
 
 impl Metrics {
     pub(crate) fn client_request(&self, kind: &'static str, client_api_version: &str) {
-        let common = COMMON_VERSIONS.iter().position(|&common| kind == "unary" && common == client_api_version);
-        if let Some(counter) = common.and_then(|index| self.clients.common[index].get()) {
+        let slot = self.clients.cache_slot(kind, client_api_version);
+        if let Some(counter) = slot.and_then(OnceLock::get) {
             counter.inc();
             return;
         }
@@ -53,9 +62,9 @@ impl Metrics {
         }
         let counter = self.clients.requests.get_or_create(&labels).clone();
         counter.inc();
-        if let Some(index) = common {
+        if let Some(slot) = slot {
             // If another thread set it first, it set the same counter.
-            let _ = self.clients.common[index].set(counter);
+            let _ = slot.set(counter);
         }
     }
 }
@@ -69,6 +78,19 @@ struct ClientRequestLabels {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cached_counters_keep_kinds_apart() {
+        let metrics = Metrics::new(consensus::NodeId(1));
+        for kind in ["unary", "stream", "stream", "unary", "stream"] {
+            metrics.client_request(kind, "3.6");
+        }
+        let count = |kind: &'static str| {
+            let labels = ClientRequestLabels { r#type: kind, client_api_version: "3.6".to_owned() };
+            metrics.clients.requests.get(&labels).map(|counter| counter.get())
+        };
+        assert_eq!(KINDS.map(count), [Some(2), Some(3)]);
+    }
 
     #[test]
     fn version_label_cardinality_is_bounded() {
