@@ -75,8 +75,8 @@ pub(crate) struct SampleWindow(VecDeque<Second>);
 
 struct Second {
     number: u64,
-    /// Highest priority first.
-    samples: Vec<Arc<Sample>>,
+    /// Highest priority first. The priority is stored inline, so that a search follows no pointers.
+    samples: Vec<(f64, Arc<Sample>)>,
     /// The highest priority of a dropped sample.
     threshold: f64,
 }
@@ -131,11 +131,12 @@ impl SampleWindow {
             index
         });
         let Second { samples, threshold, .. } = &mut self.0[index];
-        samples.insert(samples.partition_point(|other| other.sampled.priority > sample.sampled.priority), sample);
+        let priority = sample.sampled.priority;
+        samples.insert(samples.partition_point(|(other, _)| *other > priority), (priority, sample));
         if samples.len() > SAMPLES_PER_SECOND
-            && let Some(dropped) = samples.pop()
+            && let Some((dropped_priority, _)) = samples.pop()
         {
-            *threshold = threshold.max(dropped.sampled.priority);
+            *threshold = threshold.max(dropped_priority);
         }
     }
 
@@ -143,7 +144,7 @@ impl SampleWindow {
     pub(crate) fn recent(&self, now: Instant, seconds: u64) -> (Vec<WeightedSample>, f64) {
         let first = (now.as_nanos() / NANOS_PER_SECOND).saturating_sub(seconds);
         let samples = self.0.iter().filter(|second| second.number >= first).flat_map(|second| {
-            second.samples.iter().map(|sample| {
+            second.samples.iter().map(|(_, sample)| {
                 let Sampled { bytes, threshold, .. } = sample.sampled;
                 (sample.clone(), (threshold.max(second.threshold) / (REQUEST_COST_BYTES + bytes) as f64).max(1.0))
             })
