@@ -119,7 +119,11 @@ impl CallerContext {
 
     /// Resolves the caller's identity. Returns `None` if auth is disabled.
     pub(super) async fn identify(&self) -> Result<Option<CallerIdentity>, Status> {
-        if let Err(TokenLookup::Unknown { issued_index: after }) = self.identify_locally()
+        let lookup = match self.identify_locally() {
+            Ok(identity) => return Ok(identity),
+            Err(lookup) => lookup,
+        };
+        if let TokenLookup::Unknown { issued_index: after } = lookup
             && after >= self.status.status().applied.index
         {
             // The token may have been issued by a member that is further ahead. Catch up first.
