@@ -8,6 +8,9 @@ use std::time::Duration;
 /// Disabled in runs with lease reads, which rely on clocks.
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
+/// A replication window that carries no more than the clients write.
+pub(super) const SMALL_WINDOW_BYTES: usize = 8 << 10;
+
 pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> raft::Config {
     let lease_reads = options.is_enabled(SwitchableMechanism::LeaseReads) && rng.one_in(1, 4);
     let mut config = raft::Config::new(NodeId(1));
@@ -20,7 +23,7 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> raft::Config {
     config.early_election = options.is_enabled(SwitchableMechanism::EarlyElection);
     config.lease_reads = lease_reads;
     config.inflight_messages_max = [512, 16, 2][rng.below(3) as usize];
-    config.inflight_bytes_max = [8 << 20, 8 << 10][rng.below(2) as usize];
+    config.inflight_bytes_max = [8 << 20, SMALL_WINDOW_BYTES][rng.below(2) as usize];
     config.cache_bytes_max = [32 << 20, 16 << 10, 1 << 10][rng.below(3) as usize];
     // Short, so that a run needs many snapshots.
     config.catching_up = Duration::from_secs(1);

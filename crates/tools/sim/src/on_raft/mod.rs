@@ -223,9 +223,10 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         config.pre_vote
     }
 
-    /// Each round trip and each log read transfers one window.
+    /// Each round trip and each log read transfers one window, which is limited both in bytes and in messages.
     fn outruns_writers(config: &raft::Config) -> bool {
-        config.inflight_bytes_max >= 1 << 20
+        let window_bytes = config.inflight_bytes_max.min(config.inflight_messages_max * config.message_bytes_max);
+        window_bytes > config::SMALL_WINDOW_BYTES
     }
 
     fn election_timeout(config: &raft::Config) -> Duration {
