@@ -7,6 +7,7 @@ mod zookeeper;
 use crate::harness::{Cluster, Fault, Product, Spec, for_both_products};
 use crate::support::wait;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 /// `None` is the binary under test.
@@ -17,6 +18,8 @@ for_both_products! {
     from_the_other_build,
     #[ignore = "run by `cargo xtask prove upgrades`"]
     to_the_other_build,
+    #[ignore = "run by `cargo xtask prove upgrades`"]
+    documented_rollback_undoes_an_upgrade,
 }
 
 fn from_the_other_build(product: Product) {
@@ -25,7 +28,6 @@ fn from_the_other_build(product: Product) {
 
 fn to_the_other_build(product: Product) {
     keeps_all_state(product, &None, &other_build());
-    documented_rollback_undoes_an_upgrade(&mut prepare(product), &other_build());
 }
 
 fn other_build() -> Build {
@@ -90,14 +92,16 @@ fn a_late_member_installs_a_snapshot(cluster: &mut Cluster, from: &Build, to: &B
 }
 
 /// Follows the manual's "Roll back". The second upgrade finds files that the old build has not kept up to date.
-fn documented_rollback_undoes_an_upgrade(cluster: &mut Cluster, old: &Build) {
+fn documented_rollback_undoes_an_upgrade(product: Product) {
+    let cluster = &mut prepare(product);
+    let old = &other_build();
     start(cluster, &[0, 1, 2], old);
     for (round, build) in [&None, old, &None].into_iter().enumerate() {
         write(cluster, round, round);
         let written = dump(cluster, round);
         for member in 0..3 {
             if build.is_some() {
-                stop_and_delete_reserve(cluster, member);
+                stop_and_prepare_rollback(cluster, member);
             } else {
                 cluster.stop(&[member]);
             }
@@ -107,11 +111,18 @@ fn documented_rollback_undoes_an_upgrade(cluster: &mut Cluster, old: &Build) {
     }
 }
 
-fn stop_and_delete_reserve(cluster: &mut Cluster, member: usize) {
+fn stop_and_prepare_rollback(cluster: &mut Cluster, member: usize) {
     let reserve = cluster.members.dir(member).join(cluster.product.select("member/quorate.reserve", "quorate.reserve"));
     wait("the member to create its reserve", || reserve.is_dir());
     cluster.stop(&[member]);
     std::fs::remove_dir_all(reserve).expect("delete the reserve");
+
+    if cluster.product == Product::Etcd && std::env::var_os("QUORATE_OTHER_HAS_OLD_FORMAT").is_some() {
+        let manual = include_str!("../../docs/upgrades.md");
+        let conversion = manual.lines().find(|line| line.contains("mv member/wal log")).expect("the documented conversion");
+        let status = Command::new("sh").args(["-c", conversion]).current_dir(cluster.members.dir(member)).status();
+        assert!(status.expect("run sh").success(), "{conversion}");
+    }
 }
 
 fn start(cluster: &mut Cluster, members: &[usize], build: &Build) {

@@ -43,11 +43,13 @@ pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result
 fn test_with(own: &Path, other: &Path, opens_our_data: bool) -> Result<TestResults, String> {
     peers::fetch()?;
     let mut filter = vec!["--ignored", "--test-threads=2", "scenarios::other_builds::"];
+    let [own, other] = [own, other].map(Path::to_string_lossy);
+    let mut variables = vec![(dist::BINARY_ENV, &*own), ("QUORATE_OTHER_BINARY", &*other)];
     if !opens_our_data {
         filter.extend(["--skip", "::to_the_other_build::"]);
+        variables.push(("QUORATE_OTHER_HAS_OLD_FORMAT", "true"));
     }
-    let [own, other] = [own, other].map(Path::to_string_lossy);
-    cargo_test(&crate::test::PROCESSES, &filter, &[(dist::BINARY_ENV, &own), ("QUORATE_OTHER_BINARY", &other)])
+    cargo_test(&crate::test::PROCESSES, &filter, &variables)
 }
 
 /// Returns an unoptimized binary of `commit`, and builds it if necessary.
