@@ -67,6 +67,8 @@ usage: cargo xtask <command>
            pages); uses a release build of HEAD unless `--binary` is given
   bench backup [--binary FILE] [--quick] [--pairs 3] [--seconds 10] [--megabytes 1000] [--writes 500000]
            print the cost of the continuous backup: write throughput, a restore, and the archive's size
+  bench space [--binary FILE]
+           print the disk space of Quorate and Go etcd for several value sizes
   bench node [ROUNDS]
            print the throughput, latency and failover time of raft-node and openraft; 3 rounds by default
   fix      format, apply Clippy's automatic fixes, and regenerate docs/reference/ and the protobuf code
