@@ -72,6 +72,10 @@ impl Raft {
                         let silent_at = last_contact + self.quorum_timeout(leading) + tick;
                         deadline = deadline.min(silent_at.max(self.pause_grace_until()));
                     }
+                    // The quorum timeout then shrinks, and may already have passed.
+                    if self.now < leading.lossy_until {
+                        deadline = deadline.min(leading.lossy_until);
+                    }
                     // A write that has just become the oldest may already be overdue.
                     deadline = deadline.min((self.disk_deadline() + tick).max(self.now + tick));
                 }
