@@ -1,7 +1,7 @@
 //! A leader stays only while a quorum responds to both appends and heartbeats, but a slow quorum is not a lost one.
 
 use crate::support::{Cluster, id, millis};
-use consensus::{Input, NodeId, Position, Role, Snapshot};
+use consensus::{Consensus as _, Input, NodeId, Position, Role, Snapshot};
 use raft::{Body, Decision};
 
 /// A cluster that member 1 leads in term 1.
@@ -152,4 +152,27 @@ fn quorum_timeout_is_longer_for_a_minute_after_a_stall() {
         cluster.run(millis(healthy_ms));
         assert_eq!(steps_down_in_outage(&mut cluster, outage_ms), steps_down, "{outage_ms} ms after {healthy_ms} ms");
     }
+}
+
+/// A driver proposes without firing the timer first if the deadline has not passed, and relies on `next()`.
+#[test]
+fn deadline_announces_a_step_down_when_the_longer_quorum_timeout_ends() {
+    let mut cluster = led_by_first(3);
+    cluster.drops = |from, _| from != id(1);
+    cluster.run(millis(450));
+    // The stall ends between two heartbeats.
+    cluster.drops = |_, _| false;
+    cluster.propose(1, "x");
+    cluster.settle();
+    cluster.run(millis(58_700));
+
+    cluster.drops = |from, _| from != id(1);
+    cluster.run(millis(1_290));
+    assert!(first_still_leads(&cluster));
+
+    let deadline = cluster.raft(1).deadline();
+    cluster.now = cluster.now + millis(20);
+    cluster.step(1, Input::Timeout);
+    assert!(!first_still_leads(&cluster));
+    assert!(deadline <= cluster.now, "the leader stepped down before its deadline");
 }
