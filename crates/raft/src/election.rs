@@ -242,7 +242,11 @@ impl Raft {
         // Keep the timer of a follower or candidate running: only leader contact or a granted vote resets it (§5.2). Otherwise
         // a candidate that cannot win but times out first could keep the others from ever campaigning.
         let running = match &self.role {
-            Role::Candidate(candidacy) if self.is_promotable() => Some((self.now, candidacy.election_at)),
+            Role::Candidate(candidacy) if self.is_promotable() => {
+                // The rival may win without this member's vote, so leave time for its first append.
+                let earliest = self.now + self.config.heartbeat_interval + self.write_latency() * 2;
+                Some((self.now, candidacy.election_at.max(earliest)))
+            }
             role => role.following().map(|following| (following.last_contact, following.election_at)),
         };
         self.become_follower(None);

@@ -35,16 +35,17 @@ fn a_pre_vote_changes_neither_term_nor_vote() {
 
 #[test]
 fn outdated_rival_does_not_reset_the_timer_of_a_candidate() {
-    let mut candidate = member_with(|config| config.pre_vote = false, &[1, 1]);
-    candidate.time_out();
-    candidate.sync();
-    let deadline = candidate.raft.deadline();
+    for (left_ms, expected_ms) in [(300, 300), (1, 100)] {
+        let mut candidate = member_with(|config| config.pre_vote = false, &[1, 1]);
+        candidate.time_out();
+        candidate.sync();
 
-    candidate.now = candidate.now + millis(1_200);
-    candidate.receive(2, 3, Body::RequestVote { last: at(1, 1), transfer: false });
-    candidate.sync();
-    assert_eq!((candidate.raft.role(), candidate.raft.vote()), (Role::Follower { leader: None }, None));
-    assert_eq!(candidate.raft.deadline(), deadline);
+        candidate.now = candidate.now + (candidate.raft.deadline().since(candidate.now) - millis(left_ms));
+        candidate.receive(2, 3, Body::RequestVote { last: at(1, 1), transfer: false });
+        candidate.sync();
+        assert_eq!((candidate.raft.role(), candidate.raft.vote()), (Role::Follower { leader: None }, None));
+        assert_eq!(candidate.raft.deadline(), candidate.now + millis(expected_ms));
+    }
 }
 
 #[test]
