@@ -137,17 +137,9 @@ impl Leader<'_> {
     /// Steps down if a voter is LOOKING and no quorum is connected. The voter cannot rejoin a leader without a quorum, so each
     /// would wait for the other (ZOOKEEPER-3109; Java's timeout for this is off by default).
     pub(crate) fn check_looking_voters(&mut self) -> Result<(), StepDownReason> {
-        let Some(&voter) = self.leading.looking.first().filter(|_| self.leading.successor.is_none()) else { return Ok(()) };
-        if !self.leading.is_established() && !connect_timeout_expired(self.leading, &self.ensemble.config, self.now) {
-            return Ok(());
-        }
-        let connected = |id: NodeId, me: bool| me || self.leading.learners.contains_key(&id);
-        let me = self.ensemble.id();
-        if !self.ensemble.lists.is_quorum(|id| connected(id, id == me)) {
-            let connected = self.ensemble.count_voters(connected);
-            return Err(StepDownReason::VoterLooksElsewhere { voter, connected, of: self.ensemble.voter_count() });
-        }
-        Ok(())
+        let Some(voter) = blocked_voter(self.leading, self.ensemble, self.now) else { return Ok(()) };
+        let connected = self.ensemble.count_voters(|id, me| me || self.leading.learners.contains_key(&id));
+        Err(StepDownReason::VoterLooksElsewhere { voter, connected, of: self.ensemble.voter_count() })
     }
 
     /// Forces an election and a new epoch when the 32-bit zxid counter is exhausted (ZOOKEEPER-1277,
@@ -206,4 +198,12 @@ pub(crate) fn on_voter_decided(leading: &mut Leading, ballot: &Ballot, voter: No
 
 fn connect_timeout_expired(leading: &Leading, config: &Config, now: Instant) -> bool {
     now.since(leading.since) >= config.connect_timeout()
+}
+
+/// A LOOKING voter that cannot rejoin this leader, because no quorum is connected.
+pub(crate) fn blocked_voter(leading: &Leading, ensemble: &Ensemble, now: Instant) -> Option<NodeId> {
+    let &voter = leading.looking.first().filter(|_| leading.successor.is_none())?;
+    let expects_quorum = leading.is_established() || connect_timeout_expired(leading, &ensemble.config, now);
+    let is_connected = |id: NodeId| id == ensemble.id() || leading.learners.contains_key(&id);
+    (expects_quorum && !ensemble.lists.is_quorum(is_connected)).then_some(voter)
 }

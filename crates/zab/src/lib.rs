@@ -430,6 +430,8 @@ impl Consensus for Zab {
             RoleState::Looking(looking) => {
                 election::looking_deadline(looking, config, log, now).min(self.read_only.deadline(now))
             }
+            // A peer's server lists can change between steps.
+            RoleState::Leading(leading) if leader_timers::blocked_voter(leading, &self.ensemble, now).is_some() => now,
             RoleState::Leading(leading) => {
                 leader_timers::leading_deadline(leading, config, log, now).min(leading.transfer_deadline())
             }

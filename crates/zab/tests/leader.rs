@@ -225,6 +225,20 @@ fn clone_cannot_override_follower_lists() {
     }));
 }
 
+/// A driver proposes without firing the timer first if the deadline has not passed, and relies on `next()`.
+#[test]
+fn deadline_announces_a_step_down_after_a_change_of_follower_lists() {
+    let mut server = established();
+    server.notify(1, State::Looking, Vote { leader: 1, ..server.zab.vote() }, server.zab.round() + 1);
+    assert!(server.zab.next().is_some() && server.zab.deadline() > server.now);
+
+    server.zab.record_peer_configurations(id(2), &[Configuration::of([1, 2, 3, 4, 5].map(NodeId))]);
+    let deadline = server.zab.deadline();
+    server.step(Input::Timeout);
+    assert_eq!(server.zab.state(), State::Looking);
+    assert_eq!(deadline, server.now);
+}
+
 /// Java followers up to 3.8.4 do this.
 #[test]
 fn follower_may_ack_entries_received_during_sync() {
