@@ -468,8 +468,11 @@ impl Raft {
         if term > self.term {
             self.adopt_term(term, from);
         } else if term < self.term {
-            if matches!(body, Body::Append { .. } | Body::Heartbeat { .. }) {
-                self.on_stale_leader(from, term);
+            match body {
+                Body::Append { .. } | Body::Heartbeat { .. } => self.on_stale_leader(from, term),
+                // A pre-vote does not raise the term of a voter, which may have the best log and not know of its promotion.
+                Body::PreVote { granted: false } => self.share_commit(from),
+                _ => {}
             }
             return;
         }

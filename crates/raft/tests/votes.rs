@@ -49,6 +49,21 @@ fn outdated_rival_does_not_reset_the_timer_of_a_candidate() {
 }
 
 #[test]
+fn stuck_pre_candidate_shares_its_commit_with_a_voter_of_any_term() {
+    for voter_term in [2, 3, 4] {
+        let mut candidate = SingleMember::of_three(&[1, 1]);
+        candidate.receive(3, 3, Body::Heartbeat { commit: 2, context: Bytes::new() });
+        candidate.sync();
+        for _ in 0..5 {
+            candidate.time_out();
+        }
+
+        candidate.receive(2, voter_term, Body::PreVote { granted: false });
+        assert_eq!(candidate.sent(), [(2, 0, Body::Refused { previous: 0, hint: at(1, 2) })], "term {voter_term}");
+    }
+}
+
+#[test]
 fn pre_vote_requires_up_to_date_log() {
     for (last, granted) in [(at(1, 2), true), (at(1, 3), true), (at(2, 1), true), (at(1, 1), false), (at(0, 0), false)] {
         let mut voter = SingleMember::of_three(&[1, 1]);
