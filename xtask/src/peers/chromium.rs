@@ -2,7 +2,8 @@
 
 use super::peer_dir;
 use crate::shell::{exists, is_ci, is_root, run};
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Environment variable that selects a Chromium-based browser.
@@ -26,12 +27,20 @@ pub(super) fn fetch() -> Result<(), String> {
         println!("{missing}");
         return Ok(());
     };
-    let link = peer_dir("chromium");
+
     super::create_dir(&peer_dir(""))?;
-    let _ = std::fs::remove_file(&link);
-    std::os::unix::fs::symlink(&program, &link).map_err(|error| format!("cannot link {}: {error}", link.display()))?;
+    update_link(&program, &peer_dir("chromium"))?;
     println!("peers: Chromium is ready at {}", program.display());
     Ok(())
+}
+
+/// Leaves a correct link in place, because a concurrent run may be using it.
+fn update_link(program: &Path, link: &Path) -> Result<(), String> {
+    if fs::read_link(link).is_ok_and(|target| target == program) {
+        return Ok(());
+    }
+    let _ = fs::remove_file(link);
+    std::os::unix::fs::symlink(program, link).map_err(|error| format!("cannot link {}: {error}", link.display()))
 }
 
 fn find_browser() -> Option<PathBuf> {
@@ -40,4 +49,26 @@ fn find_browser() -> Option<PathBuf> {
     configured.or_else(|| {
         std::env::split_paths(&path).flat_map(|dir| NAMES.map(|name| dir.join(name))).find(|program| program.is_file())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::MetadataExt;
+
+    #[test]
+    fn only_a_wrong_link_is_replaced() {
+        let dir = std::env::temp_dir().join(format!("quorate-browser-{}", std::process::id()));
+        let link = dir.join("link");
+        fs::create_dir_all(&dir).unwrap();
+        update_link(Path::new("old"), &link).unwrap();
+        fs::hard_link(&link, dir.join("same")).unwrap();
+
+        update_link(Path::new("old"), &link).unwrap();
+        assert_eq!(link.symlink_metadata().unwrap().nlink(), 2);
+
+        update_link(Path::new("new"), &link).unwrap();
+        assert_eq!(fs::read_link(&link).unwrap(), Path::new("new"));
+        fs::remove_dir_all(dir).unwrap();
+    }
 }
