@@ -116,12 +116,7 @@ async fn accept(route: Route, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU3
                 if !is_running {
                     return;
                 }
-                // Linux ignores new connection attempts once backlog + 1 connections are queued.
-                rustix::net::listen(&listener, 0).expect("shrink backlog");
-                let backlog_filler = TcpStream::connect(("127.0.0.1", proxy_port)).await;
-                let _ = changes.wait_for(|flows| !is_lost(flows)).await.is_ok();
-                rustix::net::listen(&listener, 1024).expect("restore backlog");
-                drop(backlog_filler);
+                ignore_connections(&listener, async { drop(changes.wait_for(|flows| !is_lost(flows)).await) }).await;
                 continue;
             }
         };
@@ -131,6 +126,23 @@ async fn accept(route: Route, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU3
         let Some(dialer) = dialer else { continue };
         tokio::spawn(forward(downstream, dialer, route.member, route.port, flows.clone()));
     }
+}
+
+/// Makes connection attempts hang until `repair` completes.
+async fn ignore_connections(listener: &TcpListener, repair: impl Future<Output = ()>) {
+    // Linux ignores new connection attempts once backlog + 1 connections are queued.
+    rustix::net::listen(listener, 0).expect("shrink backlog");
+    let fill_backlog = async {
+        // This attempt also hangs if another connection is queued first.
+        let _filler = TcpStream::connect(listener.local_addr().expect("get local address")).await;
+        std::future::pending().await
+    };
+
+    tokio::select! {
+        () = fill_backlog => {}
+        () = repair => {}
+    }
+    rustix::net::listen(listener, 1024).expect("restore backlog");
 }
 
 /// Forwards both directions until either end closes the connection or the link is closed.
@@ -178,4 +190,15 @@ async fn pump(
             break;
         }
     }
+}
+
+#[tokio::test]
+async fn partition_ends_although_a_connection_was_queued() {
+    let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let _queued = TcpStream::connect(address).await.unwrap();
+
+    let partition = ignore_connections(&listener, tokio::time::sleep(Duration::from_millis(50)));
+    tokio::time::timeout(Duration::from_secs(30), partition).await.expect("the partition ends");
+    TcpStream::connect(address).await.expect("the listener accepts connections again");
 }
