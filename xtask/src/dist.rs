@@ -25,7 +25,7 @@ mod tools;
 mod training;
 
 use crate::release::{Architecture, Release};
-use crate::shell::{exists, is_root, root, run, run_quiet};
+use crate::shell::{built, exists, is_root, root, run, run_quiet};
 use crate::{image, peers};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,9 +34,9 @@ use std::process::Command;
 /// Selects the binary that the process tests and the stages of `prove` run.
 pub(crate) const BINARY_ENV: &str = "QUORATE_TEST_BINARY";
 
-const USAGE: &str = "usage: cargo xtask dist [--native] [--profdata FILE], or dist --check, or dist --quick";
+const USAGE: &str = "usage: cargo xtask dist [--native] [--profdata FILE], or dist --check, or dist --quick [--binary FILE]";
 
-/// Builds a release. `--check` tests its files for the host's architecture; `--quick` runs only [`check_package`].
+/// Builds a release. `--check` tests its files for the host's architecture; `--quick` tests only a package.
 pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
@@ -45,7 +45,8 @@ pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
         ["--profdata", file] => build_release(true, Some(Path::new(file))),
         ["--native", "--profdata", file] | ["--profdata", file, "--native"] => build_release(false, Some(Path::new(file))),
         ["--check"] => check_release(&Release::from_head()?),
-        ["--quick"] => build_and_check_package(),
+        ["--quick"] => build_and_check_package(None),
+        ["--quick", "--binary", file] => build_and_check_package(Some(file)),
         _ => Err(USAGE.to_owned()),
     }
 }
@@ -53,7 +54,7 @@ pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
 /// Packages the existing test binary and tests replacing etcd and ZooKeeper with it. The caller must have fetched the
 /// peers and built the tests.
 pub(crate) fn check_package() -> Result<(), String> {
-    install_test::check_test_package(&Release::from_head()?)
+    install_test::check_test_package(&Release::from_head()?, &built("quorate")?)
 }
 
 /// Returns the binary that [`BINARY_ENV`] selects, or else the release binary of HEAD.
@@ -80,13 +81,18 @@ pub(crate) fn verify_checksums() -> Result<(), String> {
     run(Command::new("sha256sum").args(["--check", "--strict", "--quiet", "SHA256SUMS"]).current_dir(dist_dir()))
 }
 
-fn build_and_check_package() -> Result<(), String> {
+/// Tests a package of `file`, or else of the test binary.
+fn build_and_check_package(file: Option<&str>) -> Result<(), String> {
     if !is_root() {
         return Err("the package installation test requires root".to_owned());
     }
+    let binary = match file {
+        Some(file) => fs::canonicalize(file).map_err(|error| format!("cannot use --binary {file}: {error}"))?,
+        None => crate::test::build().and_then(|()| built("quorate"))?,
+    };
+
     peers::fetch()?;
-    crate::test::build()?;
-    check_package()
+    install_test::check_test_package(&Release::from_head()?, &binary)
 }
 
 /// Tests the release in `target/dist`. If there is none, builds one for the host's architecture.

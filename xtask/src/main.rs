@@ -79,9 +79,9 @@ usage: cargo xtask <command>
   dist [--native] [--profdata FILE]
            build the release artifacts for amd64 and arm64 in target/dist; `--native` omits the other architecture;
            `--profdata` rebuilds a release from its commit and its profile
-  dist --check | --quick
+  dist --check | --quick [--binary FILE]
            test the image, and replacing etcd and ZooKeeper on fresh Debian systems; `--quick` tests only a package
-           of the test binary, on an overlay of this host
+           of the test binary or of FILE, on an overlay of this host
   publish TAG (--check | --registry HOST/PATH)
            check that TAG, the chart and the changelog agree on the version; or also publish the output of `dist`
   image [BINARY]

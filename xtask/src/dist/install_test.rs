@@ -7,7 +7,7 @@
 use super::{Release, archive, copy, dist_dir, empty_dir, package};
 use crate::peers;
 use crate::release::Architecture;
-use crate::shell::{built, is_ci, is_root, root, run};
+use crate::shell::{is_ci, is_root, root, run};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -44,13 +44,13 @@ exec chroot . sh /trial/trial.sh "$@"
 /// The Debian releases to test on.
 const SUITES: [&str; 2] = ["bookworm", "trixie"];
 
-/// Tests a package built from the test binary, on an overlay of the host.
-pub(super) fn check_test_package(release: &Release) -> Result<(), String> {
+/// Tests a package built from `binary`, on an overlay of the host.
+pub(super) fn check_test_package(release: &Release, binary: &Path) -> Result<(), String> {
     if !is_root() && !is_ci() {
         eprintln!("xtask: skipped the package installation test: it requires root");
         return Ok(());
     }
-    let content = archive::stage(release, &built("quorate")?)?;
+    let content = archive::stage(release, binary)?;
     let package = package::pack(release, &content, "none", &empty_dir("test-package")?)?;
     let test_dir = prepare(&package)?;
     run_in_sandbox(Path::new("/"), &test_dir, "dpkg")
