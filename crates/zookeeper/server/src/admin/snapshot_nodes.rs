@@ -75,7 +75,7 @@ impl SnapshotNodes {
                 command.name()
             )),
             _ if !is_authorized => Err("not authorized: connect as a superuser, or as a user with all permissions in the ACL \
-                                        of /. If anyone has those, you need access to every node"
+                                        of /. If world:anyone has all permissions there, you need access to every node"
                 .to_owned()),
             _ if request.is_read_only => Err("the server has no quorum".to_owned()),
             enabled => enabled.map_err(|(_, reason)| reason),
