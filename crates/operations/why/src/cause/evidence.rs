@@ -129,6 +129,18 @@ impl<'a> LeadershipEndEvidence<'a> {
         restarted.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
+    /// Whether `member` fell silent with the incident, before any of `restarted` returned, and then started after the next election.
+    pub(super) fn returned_late(&self, member: &str, restarted: &[&str]) -> bool {
+        let last_start = |other: &&str| {
+            let mut entries = self.journals.between(self.ended.at, self.until);
+            entries.rfind(|entry| entry.is_first && entry.member == *other).map(|entry| entry.at)
+        };
+        let down_since = restarted.iter().filter_map(last_start).fold(self.onset + FAULT_SPREAD_MAX, Timestamp::min);
+
+        let next_entry = self.journals.between(down_since, Timestamp::MAX).find(|entry| entry.member == member);
+        next_entry.is_some_and(|entry| entry.is_first && entry.at > self.until)
+    }
+
     /// Peers that kept running through the leadership loss.
     pub(super) fn running_peers(&self) -> BTreeSet<&'a str> {
         let mut seen = BTreeSet::new();

@@ -29,9 +29,13 @@ impl LeadershipEndEvidence<'_> {
 
     pub(super) fn all_were_down(&self) -> Option<LeadershipLossCause> {
         let leader_restart = self.restarted_at().filter(|restart| *restart <= self.until);
-        let restarted_peers = self.restarted_peers();
+        let mut restarted = self.restarted_peers();
+        restarted.extend(leader_restart.map(|_| self.leader_name()));
+
+        // A majority elects a leader without waiting for the other members to start.
         let all = self.journals.members().count();
-        (self.next.is_some() && all > 1 && leader_restart.is_some() && restarted_peers.len() == all - 1).then(|| {
+        let was_down = |member: &str| restarted.contains(&member) || self.returned_late(member, &restarted);
+        (self.next.is_some() && all > 1 && restarted.len() > all / 2 && self.journals.members().all(was_down)).then(|| {
             let description = "all members stopped and were restarted".to_owned();
             LeadershipLossCause { outage_start: None, ..self.cause(description, None) }
         })

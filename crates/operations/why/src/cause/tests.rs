@@ -216,6 +216,23 @@ fn quorum_loss_is_distinguished_from_leader_failure() {
 }
 
 #[test]
+fn member_that_starts_after_the_election_was_down_too() {
+    let early = [(0, ""), (18, "stood for pre-vote of term 3: no leader for 1.0 s")];
+    let late = [(0, ""), (40, "adopted term 3 from m2")];
+    let winner = [early[0], early[1], WON_TERM_3];
+    let all_stopped = |m1: &[(u32, &str)], m3: &[(u32, &str)]| {
+        cause(&[("m1", m1), ("m2", &winner), ("m3", m3)]).description.starts_with("all members stopped")
+    };
+
+    assert!(all_stopped(&[WON_TERM_2, early[0], early[1]], &late));
+    assert!(all_stopped(&[WON_TERM_2, late[0], late[1]], &early));
+
+    // m3 ran through the election, or never shows a restart.
+    assert!(!all_stopped(&[WON_TERM_2, early[0], early[1]], &[(19, "would vote for m2 in term 3"), late[0], late[1]]));
+    assert!(!all_stopped(&[WON_TERM_2, early[0], early[1]], &[late[1]]));
+}
+
+#[test]
 fn peer_that_rejoined_earlier_is_not_blamed() {
     let leads = (1, "leads epoch 1: 2 of 3 have its history up to 0x0");
     let next = (20, "leads epoch 2: 2 of 3 have its history up to 0x0");
