@@ -5,6 +5,7 @@
 //! ```text
 //!   P in the committed prefix of H      DIFF, then H after P
 //!   else, with Q the last committed position before P:
+//!     a later epoch has committed       SNAP: a Java learner cannot truncate its own snapshots
 //!     Q is a transaction in P's epoch   TRUNC(Q), then H after Q
 //!     Q is the end of H                 TRUNC(Q): P's epoch started with all of H, or it would have no proposals
 //!     otherwise                         SNAP: the learner may not have Q
@@ -71,6 +72,9 @@ impl Host<'_> {
             // Also truncate and resend uncommitted entries that both logs have: a Java learner would treat their COMMIT as out of
             // order.
             match floor.map(|floor| floor.min(upto)) {
+                // A Java learner that was elected meanwhile has a snapshot at `last`, which TRUNC does not undo. Java's leader also
+                // sends SNAP here (`LearnerHandler.queueCommittedProposals`).
+                _ if upto.epoch > last.epoch => return self.begin_snapshot(to, Some(last)),
                 // The truncation point must be a transaction; a Java learner would otherwise keep the first one.
                 Some(keep) if keep.epoch == last.epoch && keep.index > 0 => SyncMode::Truncate { to: keep },
                 // Avoid a snapshot that is behind the learner's log: Java would replay the rest of the log at its next start.

@@ -170,10 +170,20 @@ fn learner_with_log_prefix_gets_diff() {
 fn learner_with_extra_entries_gets_trunc() {
     let newleader = [Packet::NewLeader { epoch: 5 }];
     let trunc = |to| [Packet::Truncate { to }];
-    let (c, d) = (pair(4, 1, "c"), pair(4, 2, "d"));
     for tail in [0, 1, 9] {
-        assert_eq!(sync_packets(Some(at(2, 7)), tail), packets(&[&trunc(at(2, 2)), &c, &d, &newleader]));
         assert_eq!(sync_packets(Some(at(4, 9)), tail), packets(&[&trunc(at(4, 2)), &newleader]));
+    }
+}
+
+/// A Java learner can have a snapshot of its extra entries, and would keep them after TRUNC.
+#[test]
+fn learner_with_extra_entries_before_a_committed_epoch_gets_snap() {
+    for tail in [0, 1, 9] {
+        let mut server = TestServer::new(3, 3, 0, &disk(), tail);
+        server.lead_with(2, 2, Some(at(2, 7)));
+        complete_fetches(&mut server, &disk());
+        assert!(server.out.iter().any(|out| matches!(out, Output::SendSnapshot { .. })));
+        assert_eq!(server.packets(2), []);
     }
 }
 

@@ -73,7 +73,8 @@ fn observer_receives_only_committed_entries() {
     let rest =
         [Packet::Proposal { entry: entry(5, 1, "x") }, Packet::Commit { position: at(5, 1) }, Packet::NewLeader { epoch: 5 }];
     assert_eq!(connect_observer(&mut server, 4, at(4, 1)), [&[Packet::Diff { upto: at(5, 1) }], &rest[..]].concat());
-    assert_eq!(connect_observer(&mut server, 5, at(4, 2)), [&[Packet::Truncate { to: at(4, 1) }], &rest[..]].concat());
+    assert_eq!(connect_observer(&mut server, 5, at(4, 2)), []);
+    assert!(server.out.iter().any(|out| matches!(out, consensus::Output::SendSnapshot { .. })));
     server.receive(LEADER, Packet::Commit { position: at(5, 2) });
     assert_eq!(server.packets(4), [Packet::Inform { entry: entry(5, 2, "x") }]);
 }

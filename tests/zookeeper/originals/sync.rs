@@ -118,8 +118,8 @@ fn snapshot(leaders: [Kind; 2], learner: Kind) {
     assert_equal_trees(&fixture.ensemble);
 }
 
-/// The learner is a former leader with proposals that no other server logged.
-fn truncation(leaders: [Kind; 2], learner: Kind) {
+/// The learner is a stopped former leader with proposals that no other server logged.
+fn start_with_stray_proposals(leaders: [Kind; 2], learner: Kind) -> Fixture {
     let mut fixture = Fixture::start_with_learner_leading(leaders, learner);
     fixture.write(0, "/before", 5);
     let mut stray = python("stray.py", &[&fixture.ensemble.servers[LEARNER].address(), "/stray", "5"]);
@@ -143,11 +143,31 @@ fn truncation(leaders: [Kind; 2], learner: Kind) {
     for follower in 0..2 {
         fixture.ensemble.servers[follower].spawn();
     }
-    // Do not write in the new epoch yet: across an epoch boundary, Java sends a snapshot instead.
     fixture.ensemble.wait_serving();
+    fixture
+}
+
+fn truncation(leaders: [Kind; 2], learner: Kind) {
+    let mut fixture = start_with_stray_proposals(leaders, learner);
     assert_sync_logged(&fixture.rejoin_learner(), leaders[0], learner, "TRUNC");
     fixture.write(LEARNER, "/after", 5);
     assert_equal_trees(&fixture.ensemble);
+}
+
+/// A Java learner can have a snapshot of the stray proposals, which TRUNC would not remove.
+fn snapshot_after_later_epoch(leaders: [Kind; 2], learner: Kind) {
+    let mut fixture = start_with_stray_proposals(leaders, learner);
+    fixture.write(0, "/meanwhile", 1);
+    assert_sync_logged(&fixture.rejoin_learner(), leaders[0], learner, "SNAP");
+
+    // The stray proposals must not return from the learner's log.
+    fixture.stop_learner();
+    fixture.rejoin_learner();
+}
+
+#[test]
+fn snapshot_after_later_epoch_in_both_directions() {
+    in_both_directions(snapshot_after_later_epoch, Kind::Java393);
 }
 
 #[test]
