@@ -2,11 +2,13 @@
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
 use crate::support::zookeeper::{self, Ensemble};
-use crate::support::{Cluster, Kind, free_ports, quorate_binary, stderr_text, wait};
+use crate::support::{Cluster, Kind, free_ports, quorate_binary, signal, stderr_text, wait};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};
+use std::time::Duration;
 
 const PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 
@@ -77,6 +79,33 @@ fn etcd_client_takes_options_from_any_position_and_from_variables() {
     let follower = &cluster.members[1 - cluster.leader()];
     stdout(&format!("move-leader {}", follower.name), &variables);
     wait("the transfer", || follower.status().is_some_and(|status| status.leader == status.id));
+}
+
+#[test]
+fn status_waits_as_long_as_the_given_timeout() {
+    let cluster = Cluster::start(&[Kind::Quorate]);
+    let ensemble = Ensemble::start(&[zookeeper::Kind::Quorate]);
+    let pids = [cluster.members[0].pid(), ensemble.servers[0].pid()];
+    let lines = [
+        format!("status --timeout 60 --endpoints {}", cluster.members[0].client),
+        format!("zk status --timeout 60 --servers {}", ensemble.hosts()),
+    ];
+
+    for pid in pids {
+        signal(pid, Signal::STOP);
+    }
+    let outputs = std::thread::scope(|scope| {
+        let commands = lines.each_ref().map(|line| scope.spawn(move || quorate(line, &[])));
+        std::thread::sleep(Duration::from_secs(4));
+        for pid in pids {
+            signal(pid, Signal::CONT);
+        }
+        commands.map(|command| command.join().unwrap())
+    });
+
+    for (line, output) in lines.iter().zip(outputs) {
+        assert!(output.status.success(), "{line}: {}", stderr_text(&output));
+    }
 }
 
 #[test]

@@ -112,11 +112,17 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
     let result = match action {
         // A watch has no timeout.
         ZkSubcommand::Config(options) if options.watch => actions::perform(&mut connection, connection_args, action).await,
-        other => match tokio::time::timeout(connection_args.timeout, actions::perform(&mut connection, connection_args, other))
-            .await
+        other => match tokio::time::timeout(
+            connection_args.request_timeout(),
+            actions::perform(&mut connection, connection_args, other),
+        )
+        .await
         {
             Ok(result) => result,
-            Err(_) => Err(actions::Failure::Message(format!("no response within {} s", connection_args.timeout.as_secs_f64()))),
+            Err(_) => Err(actions::Failure::Message(format!(
+                "no response within {} s",
+                connection_args.request_timeout().as_secs_f64()
+            ))),
         },
     };
     let outcome = result.map_err(|failure| failure.message());
@@ -144,7 +150,7 @@ async fn connect_after(
     last_zxid: i64,
 ) -> Result<Connection, ConnectError> {
     let servers = servers(connection_args);
-    let deadline = Instant::now() + connection_args.timeout;
+    let deadline = Instant::now() + connection_args.request_timeout();
     let culprits =
         if matches!(connection_args.security.sasl, Some(sasl::Sasl::Kerberos(_))) { " from the server or the KDC" } else { "" };
     let mut last_error = String::new();
@@ -167,7 +173,7 @@ async fn connect_after(
             return Err(ConnectError::AuthFailed(reason));
         }
         if Instant::now() + RETRY_DELAY >= deadline {
-            let timeout_secs = connection_args.timeout.as_secs_f64();
+            let timeout_secs = connection_args.request_timeout().as_secs_f64();
             return Err(ConnectError::Unavailable(format!(
                 "no server available within {timeout_secs} s; last error: {last_error}"
             )));

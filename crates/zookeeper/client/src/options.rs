@@ -33,9 +33,9 @@ pub struct ConnectionArgs {
     /// Print JSON
     #[arg(long, global = true)]
     pub json: bool,
-    /// Timeout in seconds
-    #[arg(long, alias = "command-timeout", value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds, global = true)]
-    pub timeout: Duration,
+    /// Timeout in seconds [default: 8; for status, 2 per query]
+    #[arg(long, alias = "command-timeout", value_name = "SECONDS", value_parser = cli::units::seconds, global = true)]
+    pub timeout: Option<Duration>,
     #[command(flatten)]
     pub encryption: ZkTlsArgs,
     #[command(flatten)]
@@ -46,8 +46,14 @@ pub struct ConnectionArgs {
 }
 
 const WRITE_OUT: &str = "write-out";
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl ConnectionArgs {
+    /// The timeout for connecting, and for a request.
+    pub(crate) fn request_timeout(&self) -> Duration {
+        self.timeout.unwrap_or(DEFAULT_TIMEOUT)
+    }
+
     /// Adds the etcd client's `-w` to `quorate zk` and its subcommands. It cannot be global, because `config -w` watches.
     pub fn add_output_option(command: Command) -> Command {
         let is_taken = command.get_arguments().any(|arg| arg.get_short() == Some('w'));

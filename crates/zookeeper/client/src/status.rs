@@ -35,7 +35,7 @@ pub struct SrvrOutput {
 pub fn status_if_zookeeper(
     endpoints: &[String],
     tls_files: [Option<String>; 3],
-    timeout: Duration,
+    timeout: Option<Duration>,
     json: bool,
     check: bool,
 ) -> Option<ExitCode> {

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use usage::{ClusterReport, KeySyntax, NOT_AUTHORIZED, Query, TopArgs, VIRTUAL_NODE};
 use znodes::ErrorCode;
 
-/// Timeout for opening or closing a session, and for a name in the verdict.
+/// Default timeout for opening or closing a session, and for a name in the verdict.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<(), String> {
@@ -26,7 +26,7 @@ pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<(),
     for address in addresses {
         match open(&address, args).await {
             Ok(mut connection) => {
-                report.add(address, args.timeout, async |query: &Query| send(&mut connection, query).await).await;
+                report.add(address, args.request_timeout(), async |query: &Query| send(&mut connection, query).await).await;
                 let _ = timeout(STEP_TIMEOUT, connection.close()).await;
             }
             Err(reason) => report.add_failure(address, reason),
@@ -37,7 +37,7 @@ pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<(),
 
 /// Adds the names that the caller may see. On any failure, the facts stay anonymous.
 pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
-    let (limit, mut needs_prefix) = (args.timeout.min(STEP_TIMEOUT), true);
+    let (limit, mut needs_prefix) = (args.timeout.unwrap_or(STEP_TIMEOUT), true);
     for member in &mut survey.cluster.members {
         if let Some(facts) =
             member.facts.as_mut().filter(|facts| facts.leader.is_some() && usage::needs_names(facts, needs_prefix))
@@ -52,7 +52,7 @@ pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
 }
 
 async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection, String> {
-    let limit = args.timeout.min(STEP_TIMEOUT);
+    let limit = args.timeout.unwrap_or(STEP_TIMEOUT);
     let opened = timeout(limit, crate::open(address, args, SESSION_TIMEOUT, &Session::default(), 0)).await;
     let reason = |error: ConnectError| error.message().trim_start_matches(&format!("{address}: ")).to_owned();
     opened.map_err(|_| format!("no session within {} ms", limit.as_millis()))?.map_err(reason)

@@ -63,7 +63,7 @@ impl TreeClient {
             connection_count: 0,
         };
         tree.connection().await?;
-        tree.connection_args.timeout = tree.connection_args.timeout.max(RECONNECT_TIMEOUT);
+        tree.connection_args.timeout = Some(tree.connection_args.request_timeout().max(RECONNECT_TIMEOUT));
         Ok(tree)
     }
 

@@ -102,7 +102,7 @@ pub(crate) struct QuorateOptions {
     /// Same as -w json
     #[arg(long, conflicts_with = "write_out")]
     pub(crate) json: bool,
-    /// Request timeout, including retries [default: ETCDCTL_COMMAND_TIMEOUT, else 8]
+    /// Request timeout, including retries [default: ETCDCTL_COMMAND_TIMEOUT, else 8; for status, 2 per query]
     #[arg(long, alias = "command-timeout", value_name = "SECONDS", value_parser = cli::units::seconds)]
     pub(crate) timeout: Option<Duration>,
     /// Timeout for each connection attempt; with several endpoints, at most a quarter of --timeout [default: ETCDCTL_DIAL_TIMEOUT, else 1]

@@ -17,11 +17,11 @@ use probe::Probe;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// Timeout for each step on a given endpoint.
+/// Default timeout for each step on a given endpoint.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for each step on a client URL from the member list, which may be unreachable by design.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for the facts of the cluster. The member may wait a second for its peers, twice.
+/// Default timeout for the facts of the cluster. The member may wait a second for its peers, twice.
 const FACTS_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Maximum time between two reports whose progress is compared.
 const SKEW_MAX: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub struct StatusOptions {
     pub endpoints: Vec<String>,
     /// The CA bundle, the client certificate and its key.
     pub tls_files: [Option<String>; 3],
-    pub timeout: Duration,
+    pub timeout: Option<Duration>,
     pub json: bool,
     pub check: bool,
 }
@@ -49,7 +49,7 @@ pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Resul
     if code.is_none() {
         let (endpoints, tls) = (ctx.connection.endpoints.clone(), ctx.connection.tls.clone());
         let (tls_files, json) = ([tls.cacert, tls.cert, tls.key], matches!(ctx.printer.format, Format::Json));
-        if let Some(code) = fallback(StatusOptions { endpoints, tls_files, timeout: ctx.policy.timeout, json, check }) {
+        if let Some(code) = fallback(StatusOptions { endpoints, tls_files, timeout: ctx.policy.query_timeout, json, check }) {
             return Ok(code);
         }
     }
@@ -63,10 +63,10 @@ pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Resul
 /// Prints the report. Returns the exit code for `--check` if an endpoint is an etcd member, and the failures of the endpoints.
 async fn report(ctx: &Context, check: bool) -> Result<(Option<u8>, Result)> {
     let client = ctx.client()?;
-    let (timeout, started) = (ctx.policy.timeout.min(PROBE_TIMEOUT), Instant::now());
+    let (timeout, started) = (ctx.policy.query_timeout.unwrap_or(PROBE_TIMEOUT), Instant::now());
     let needs_verdict = check || matches!(ctx.printer.format, Format::Columns | Format::Json);
     let view = async |endpoint: &Endpoint| {
-        let json = endpoint.get_json("/quorate/facts", ctx.policy.timeout.min(FACTS_TIMEOUT)).await?;
+        let json = endpoint.get_json("/quorate/facts", ctx.policy.query_timeout.unwrap_or(FACTS_TIMEOUT)).await?;
         serde_json::from_value::<ClusterFacts>(json).ok().filter(|cluster| !cluster.members.is_empty())
     };
     let (probes, views) = tokio::join!(

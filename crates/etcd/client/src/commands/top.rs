@@ -11,7 +11,7 @@ use health::ClusterFacts;
 use std::time::Duration;
 use usage::{ClusterReport, KeySyntax, Query, TopArgs};
 
-/// Timeout for each step of connecting to a member, and for a name in the verdict.
+/// Default timeout for each step of connecting to a member, and for a name in the verdict.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A given endpoint that has responded.
@@ -23,7 +23,7 @@ pub(crate) async fn run(ctx: &Context, args: &TopArgs) -> Result {
         return Err(format.unsupported());
     }
     let mut report = ClusterReport::new(args, KeySyntax::Bytes).map_err(Error::usage)?;
-    let (client, timeout) = (ctx.client()?, ctx.policy.timeout.min(STEP_TIMEOUT));
+    let (client, timeout) = (ctx.client()?, ctx.policy.query_timeout.unwrap_or(STEP_TIMEOUT));
     let probes = join_all(client.endpoints.iter().map(|endpoint| client.probe(endpoint, timeout))).await;
     let seeds = client.endpoints.iter().zip(&probes);
     let seeds: Vec<_> =
@@ -57,7 +57,7 @@ pub(super) async fn name_dominants(ctx: &Context, seeds: &[Seed<'_>], cluster: &
     if !cluster.members.iter().filter_map(|member| member.facts.as_ref()).any(|facts| usage::needs_names(facts, true)) {
         return;
     }
-    let (timeout, mut needs_prefix) = (ctx.policy.timeout.min(STEP_TIMEOUT), true);
+    let (timeout, mut needs_prefix) = (ctx.policy.query_timeout.unwrap_or(STEP_TIMEOUT), true);
     for listed in members(seeds, timeout).await {
         let member = cluster.members.iter_mut().find(|member| member.id == format!("{:x}", listed.id));
         if let Some(facts) =

@@ -43,6 +43,8 @@ pub(crate) struct Policy {
     pub(crate) dialect: Dialect,
     /// Timeout for a request, including all retries.
     pub(crate) timeout: Duration,
+    /// Replaces the short timeouts for the queries of `status` and `top`.
+    pub(crate) query_timeout: Option<Duration>,
     pub(crate) connect_timeout: Duration,
     pub(crate) auth_timeout: Duration,
     /// Delay between two passes over the endpoints.
@@ -72,6 +74,7 @@ impl Policy {
     pub(crate) const QUORATE: Policy = Policy {
         dialect: Dialect::Quorate,
         timeout: Duration::from_secs(8),
+        query_timeout: None,
         connect_timeout: Duration::from_secs(1),
         // Password hashing is slow by design.
         auth_timeout: Duration::from_secs(3),

@@ -57,7 +57,7 @@ impl QuorateOptions {
             // A hung member must leave time to try the others again.
             Some(dial_timeout) => dial_timeout.min(Policy::QUORATE.connect_timeout.max(timeout / 4)),
         };
-        Policy { timeout, connect_timeout, ..Policy::QUORATE }
+        Policy { timeout, query_timeout: self.timeout, connect_timeout, ..Policy::QUORATE }
     }
 }
 

@@ -35,7 +35,7 @@ impl Client {
         let servers = connect_string.servers.clone();
         Client {
             connect_string,
-            connection_args: ConnectionArgs { servers, security, timeout: CONNECT_TIMEOUT, ..ConnectionArgs::default() },
+            connection_args: ConnectionArgs { servers, security, timeout: Some(CONNECT_TIMEOUT), ..ConnectionArgs::default() },
             connection: None,
             session: Session::default(),
             last_zxid: 0,

@@ -12,8 +12,8 @@ use zookeeper_health::{EnsembleReport, members};
 use zookeeper_wire::config::Ensemble;
 use zookeeper_wire::words::FACTS_REQUEST;
 
-/// Maximum timeout for one query.
-const TIMEOUT_MAX: Duration = Duration::from_secs(2);
+/// Default timeout for one query.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 /// The response to `srvr` from a server without a leader, and from a leader with `leaderServes=no`.
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
@@ -118,7 +118,7 @@ pub(super) fn has_report(member: &Member) -> bool {
 }
 
 pub(super) fn time_limit(args: &ConnectionArgs) -> Duration {
-    args.timeout.min(TIMEOUT_MAX)
+    args.timeout.unwrap_or(QUERY_TIMEOUT)
 }
 
 fn is_closed(error: &io::Error) -> bool {
