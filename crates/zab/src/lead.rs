@@ -17,6 +17,7 @@ use crate::learner::{Host, Learner, Stage};
 use crate::links::LearnerLinks;
 use crate::log::Log;
 use crate::outputs::Outputs;
+use crate::poll::Polls;
 use crate::read::PendingSync;
 use crate::transfer::Transfer;
 use crate::unleased::UnleasedServers;
@@ -77,6 +78,8 @@ pub(crate) struct Leading {
     pub(crate) sync_sequence: u64,
     /// Time of the next probe that pacing has delayed.
     pub(crate) probe_at: Instant,
+    /// The earliest time of the next request for a write without effect; see `empty_epoch`.
+    pub(crate) empty_write_at: Instant,
     /// Bytes committed since the last ping.
     pub(crate) bytes_since_ping: usize,
 }
@@ -88,6 +91,7 @@ pub(crate) struct Leader<'a> {
     pub(crate) log: &'a mut Log,
     pub(crate) links: &'a mut LearnerLinks,
     pub(crate) unleased: &'a mut UnleasedServers,
+    pub(crate) polls: &'a Polls,
     pub(crate) out: &'a mut Outputs,
     pub(crate) now: Instant,
     pub(crate) applied: Position,
@@ -126,6 +130,7 @@ impl Leading {
             revalidations: Revalidations::default(),
             sync_sequence: 0,
             probe_at: Instant::NEVER,
+            empty_write_at: Instant::ZERO,
             bytes_since_ping: 0,
         }
     }
@@ -294,6 +299,9 @@ impl Leader<'_> {
             return Ok(());
         }
         learner.stage = Stage::Elected { last };
+        if self.awaits_first_commit(from) {
+            return Ok(());
+        }
         if self.leading.phase != Some(EpochPhase::AckEpoch) {
             self.host().begin_sync(from);
             return Ok(());

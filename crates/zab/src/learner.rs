@@ -51,7 +51,7 @@ pub(crate) enum Stage {
     Epoch,
     /// LEADERINFO was sent; waiting for ACKEPOCH.
     AckEpoch,
-    /// Accepted the epoch; waiting for a quorum to accept it.
+    /// Accepted the epoch; waiting for a quorum to accept it, or for its first commit (see `empty_epoch`).
     Elected {
         /// The learner's last transaction.
         last: Option<Position>,

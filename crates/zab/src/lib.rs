@@ -143,6 +143,7 @@ mod decision;
 mod disk;
 mod dispatch;
 mod election;
+mod empty_epoch;
 mod ensemble;
 mod follow;
 mod former_names;
@@ -328,6 +329,16 @@ impl Zab {
     #[must_use]
     pub fn with_client_drain(mut self) -> Zab {
         self.handover.driver_drains = true;
+        self
+    }
+
+    /// Sets a forwarded request that becomes a transaction without effect. Call before the first step.
+    ///
+    /// A leader outputs it as if a learner had sent it, when a [Java server](Zab::set_peer_is_java) with uncommitted transactions
+    /// joins an epoch that has none yet. Without this call, that server gets TRUNC, and may keep those transactions in its tree.
+    #[must_use]
+    pub fn with_empty_write(mut self, request: bytes::Bytes) -> Zab {
+        self.links.empty_write = Some(request);
         self
     }
 

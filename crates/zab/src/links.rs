@@ -4,6 +4,7 @@ use crate::outputs::Outputs;
 use crate::sync::SyncTransfers;
 use crate::{Config, Decision, DropLearnerReason, Packet};
 use alloc::vec::Vec;
+use bytes::Bytes;
 use consensus::{Instant, NodeId, SmallMap};
 
 /// The state of incoming quorum links that survives a role change.
@@ -14,6 +15,8 @@ pub(crate) struct LearnerLinks {
     /// Counter for connection ids, which keep a stale response from reaching a new connection.
     connections: u64,
     pub(crate) transfers: SyncTransfers,
+    /// The request that gives an epoch its first transaction; see `empty_epoch`.
+    pub(crate) empty_write: Option<Bytes>,
 }
 
 #[derive(Clone, Debug)]

@@ -69,9 +69,9 @@ impl Zab {
     /// Runs `work` if this server leads.
     pub(crate) fn lead<T>(&mut self, work: impl FnOnce(&mut Leader<'_>) -> T) -> Option<T> {
         let (now, applied, has_detector) = (self.now, self.applier.applied(), self.has_detector);
-        let Zab { role: RoleState::Leading(leading), ensemble, log, links, unleased, out, .. } = self else { return None };
+        let Zab { role: RoleState::Leading(leading), ensemble, log, links, unleased, polls, out, .. } = self else { return None };
         let was_established = leading.is_established();
-        let result = work(&mut Leader { leading, ensemble, log, links, unleased, out, now, applied, has_detector });
+        let result = work(&mut Leader { leading, ensemble, log, links, unleased, polls, out, now, applied, has_detector });
         if !was_established && let Some(epoch) = self.role.established() {
             self.polls.reset(Instant::NEVER);
             self.ballot.on_established(epoch);

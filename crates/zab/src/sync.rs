@@ -64,6 +64,8 @@ impl Host<'_> {
     /// from disk, `after` is the first transaction past `last`.
     fn choose_sync_mode(&mut self, to: NodeId, last: Position, floor: Option<Position>, after: Option<Position>) {
         let upto = self.committed_end;
+        // The commit position is (epoch, 0) while the epoch's first proposal awaits its quorum.
+        let last_committed = self.log.history().floor(upto).unwrap_or(upto);
         let in_log = floor == Some(last);
         let precedes_log = floor.is_none() && after.is_some_and(|after| after.epoch == last.epoch && last.precedes_zxid(after));
         let sync = if precedes_log || last.index == 0 && floor.is_some() || in_log && last <= upto {
@@ -74,7 +76,7 @@ impl Host<'_> {
             match floor.map(|floor| floor.min(upto)) {
                 // A Java learner that was elected meanwhile has a snapshot at `last`, which TRUNC does not undo. Java's leader also
                 // sends SNAP here (`LearnerHandler.queueCommittedProposals`).
-                _ if upto.epoch > last.epoch => return self.begin_snapshot(to, Some(last)),
+                _ if last_committed.epoch > last.epoch => return self.begin_snapshot(to, Some(last)),
                 // The truncation point must be a transaction; a Java learner would otherwise keep the first one.
                 Some(keep) if keep.epoch == last.epoch && keep.index > 0 => SyncMode::Truncate { to: keep },
                 // Avoid a snapshot that is behind the learner's log: Java would replay the rest of the log at its next start.

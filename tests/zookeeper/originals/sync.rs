@@ -1,6 +1,7 @@
 //! Synchronization of a rejoining server by DIFF, TRUNC and SNAP, between Java and Quorate in both directions.
 
 use crate::support::wait;
+use crate::support::zookeeper::client::{Client, get};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, assert_equal_trees, peers, python, run_python};
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
@@ -149,9 +150,54 @@ fn start_with_stray_proposals(leaders: [Kind; 2], learner: Kind) -> Fixture {
 
 fn truncation(leaders: [Kind; 2], learner: Kind) {
     let mut fixture = start_with_stray_proposals(leaders, learner);
+    if !leaders[0].is_java() {
+        // Quorate sends TRUNC to Java only while it establishes its epoch.
+        fixture.ensemble.kill_all();
+        fixture.ensemble.servers[0].spawn();
+    }
     assert_sync_logged(&fixture.rejoin_learner(), leaders[0], learner, "TRUNC");
     fixture.write(LEARNER, "/after", 5);
     assert_equal_trees(&fixture.ensemble);
+}
+
+/// Makes a stopped Java server save a snapshot of its whole log. A standalone start runs the same code as a won election.
+fn snapshot_whole_log(server: &mut Server) {
+    server.set_membership(&["standaloneEnabled=true".to_owned(), format!("clientPort={}", server.client)]);
+    server.spawn();
+    server.wait_serving();
+    server.kill();
+    server.regenerate_config();
+}
+
+#[test]
+fn java_snapshot_of_stray_proposals_is_replaced_in_an_empty_epoch() {
+    if !peers() {
+        return;
+    }
+    for learner in [Kind::Java393, Kind::Java380] {
+        let mut fixture = start_with_stray_proposals([Kind::Quorate; 2], learner);
+        snapshot_whole_log(&mut fixture.ensemble.servers[LEARNER]);
+        assert_sync_logged(&fixture.rejoin_learner(), Kind::Quorate, learner, "SNAP");
+
+        // The stray proposals must not return from the learner's snapshot.
+        fixture.stop_learner();
+        fixture.rejoin_learner();
+    }
+}
+
+#[test]
+#[ignore = "shows a fault of Java, not of Quorate"]
+fn java_keeps_its_snapshot_of_stray_proposals_under_a_java_leader() {
+    if !peers() {
+        return;
+    }
+    let mut fixture = start_with_stray_proposals([Kind::Java393; 2], Kind::Java393);
+    snapshot_whole_log(&mut fixture.ensemble.servers[LEARNER]);
+    fixture.ensemble.servers[LEARNER].spawn();
+    fixture.ensemble.wait_serving();
+
+    let has_stray = |server: usize| Client::new(&fixture.ensemble.servers[server]).request(get(1, "/stray-0")).unwrap().is_ok();
+    assert_eq!([0, LEARNER].map(has_stray), [false, true]);
 }
 
 /// A Java learner can have a snapshot of the stray proposals, which TRUNC would not remove.

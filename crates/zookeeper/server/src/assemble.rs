@@ -152,6 +152,7 @@ pub(crate) fn member(
     let protocol = protocol
         .with_observing(observer_config)
         .with_client_drain()
+        .with_empty_write(zookeeper_wire::request::empty_write())
         .with_sessions(config.has_session_leases(), config.max_session_timeout)
         .with_read_only_after(config.read_only_mode.then(|| config.tick.max(READ_ONLY_DELAY_MIN)));
     let protocol = ProtocolRunner::new(config.me(), protocol, options.clone());

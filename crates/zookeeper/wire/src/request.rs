@@ -62,6 +62,13 @@ pub fn decode(packet: &Bytes, limit: usize) -> Result<ClientWriteRequest, Malfor
     Ok(ClientWriteRequest { session, cxid, ids, op })
 }
 
+/// Encodes a write that changes nothing: a check outside a multi always becomes an error transaction. Its session and cxid are those
+/// of a Java leader's container deletions.
+pub fn empty_write() -> Bytes {
+    let op = WriteOp::Check { path: "/".to_owned(), version: -1 };
+    encode(&ClientWriteRequest { session: 0, cxid: 0, ids: Vec::new(), op })
+}
+
 /// Returns the opcode in a REQUEST's data.
 pub(crate) fn operation_of(data: &[u8]) -> Option<i32> {
     data.get(12..)?.first_chunk().map(|int| i32::from_be_bytes(*int))

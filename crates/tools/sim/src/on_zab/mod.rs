@@ -65,6 +65,7 @@ use std::time::Duration;
 use store::ZabStore;
 use zab::{Membership, Message};
 use zookeeper_storage::SyncedTemporarySnapshot;
+use zookeeper_wire::request::empty_write;
 
 /// Zab with the state machine of a stack.
 pub(crate) struct Zab<S>(PhantomData<S>);
@@ -350,7 +351,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             Some(bound) => zab::Zab::repairing(config, recovered.promise, bound, seed, now),
             None => zab::Zab::new(config, recovered, seed, now),
         };
-        let core = core.with_observing(world.plan.config.observer_config);
+        let core = core.with_observing(world.plan.config.observer_config).with_empty_write(empty_write());
         let core = core.with_read_only_after(world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick));
         if world.plan.config.java_server == Some(member) {
             world.plan.hosts.remove_detector(member);
