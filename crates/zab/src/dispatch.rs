@@ -361,6 +361,7 @@ impl Zab {
         }
         // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
         self.try_lead(|leader| leader.check_looking_voters());
+        self.try_lead(|leader| leader.advance_waiting_learners());
         for _ in 0..TIMER_PASSES_MAX {
             if self.deadline() > self.now {
                 break;
@@ -371,10 +372,7 @@ impl Zab {
         let is_early = self.role.is_serving(self.applier.applied()) && self.applier.may_apply_early(&self.ensemble, &self.log);
         let upto = if is_early { self.log.committed() } else { self.read_only.apply_limit(&self.role, &self.log, self.now) };
         self.applier.advance(&self.ensemble.config, &self.log, &mut self.out, upto);
-        self.lead(|leader| {
-            leader.advance_waiting_learners();
-            leader.send_up_to_date();
-        });
+        self.lead(|leader| leader.send_up_to_date());
         self.log.measure_staleness(self.now, !is_early && self.role.is_serving(self.applier.applied()));
         if self.role.is_serving(self.applier.applied()) {
             self.ballot.reachability = Reachability::default();

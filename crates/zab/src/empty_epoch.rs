@@ -9,41 +9,62 @@
 //! The leader therefore commits a write without effect first. The server then gets SNAP, and saves it under a zxid of the new
 //! epoch. Java's leader sends TRUNC instead. So does this one until the epoch is established, because its quorum may need that server.
 
+use crate::StepDownReason;
 use crate::lead::Leader;
 use crate::learner::Stage;
 use alloc::vec::Vec;
-use consensus::{EntryKind, NodeId, Output, SideMessage};
+use consensus::{EntryKind, NodeId, Output, Position, SideMessage};
 
 impl Leader<'_> {
-    /// Whether a learner's synchronization must wait for the first commit of the epoch.
-    pub(crate) fn awaits_first_commit(&self, id: NodeId) -> bool {
-        let Some(Stage::Elected { last: Some(last) }) = self.leading.learners.get(&id).map(|learner| learner.stage) else {
-            return false;
-        };
-
-        let epoch_start = self.leading.epoch_start();
-        let is_empty_epoch = self.leading.is_established() && self.log.committed() <= epoch_start;
-        let has_extra_entries = last.index > 0 && self.leading.initial < last && last < epoch_start;
-        is_empty_epoch && has_extra_entries && self.polls.is_connected_java(id) && self.links.empty_write.is_some()
+    /// The stage of a learner that has accepted the epoch, and whose log ends at `last`.
+    pub(crate) fn stage_after_ack_epoch(&self, id: NodeId, last: Option<Position>) -> Stage {
+        let may_wait = self.is_empty_epoch() && self.polls.is_connected_java(id) && self.links.empty_write.is_some();
+        let has_extra_entries =
+            |last: Position| last.index > 0 && self.leading.initial < last && last < self.leading.epoch_start();
+        match last {
+            Some(last) if may_wait && has_extra_entries(last) => Stage::AwaitingCommit { last },
+            _ => Stage::Elected { last },
+        }
     }
 
-    /// Synchronizes the learners whose wait has ended, and requests a write for the others.
-    pub(crate) fn advance_waiting_learners(&mut self) {
-        if !self.leading.is_established() {
-            return;
-        }
+    /// Requests a write for the waiting learners, or synchronizes them after its commit.
+    pub(crate) fn advance_waiting_learners(&mut self) -> Result<(), StepDownReason> {
+        let waiting = self.leading.learners.iter().filter_map(|(&id, learner)| match learner.stage {
+            Stage::AwaitingCommit { last } => Some((id, last)),
+            _ => None,
+        });
 
-        let waiting = self.leading.learners.iter().filter(|(_, learner)| matches!(learner.stage, Stage::Elected { .. }));
-        for id in waiting.map(|(&id, _)| id).collect::<Vec<_>>() {
-            if self.awaits_first_commit(id) {
+        for (id, last) in waiting.collect::<Vec<_>>() {
+            if self.is_empty_epoch() {
+                self.check_first_proposal(id)?;
                 self.request_empty_write(id);
             } else {
-                self.host().begin_sync(id);
+                let mut host = self.host();
+                host.set_stage(id, Stage::Elected { last: Some(last) });
+                host.begin_sync(id);
             }
         }
+        Ok(())
     }
 
-    /// Repeats the request at each half tick until there is a proposal, because the driver may drop it.
+    fn is_empty_epoch(&self) -> bool {
+        self.leading.is_established() && self.log.committed() <= self.leading.epoch_start()
+    }
+
+    /// Steps down if the first proposal has had no quorum for half a tick, because the waiting voter may be needed for one. The
+    /// proposal is then part of the next epoch's initial history, so that voter gets SNAP at once.
+    fn check_first_proposal(&self, waiting: NodeId) -> Result<(), StepDownReason> {
+        let Some(&(position, proposed_at)) = self.leading.proposed.front() else { return Ok(()) };
+        let lasted = self.now.since(proposed_at);
+        if lasted < self.ensemble.config.tick / 2 || self.ensemble.lists.weight(waiting) == 0 {
+            return Ok(());
+        }
+
+        let heard = self.ensemble.count_voters(|id, me| me || self.leading.acked(id) >= position);
+        Err(StepDownReason::QuorumLost { heard, of: self.ensemble.voter_count(), lasted })
+    }
+
+    /// Repeats the request after half a tick until there is a proposal, because the driver may drop it.
     fn request_empty_write(&mut self, from: NodeId) {
         let has_proposal = self.log.last() > self.leading.epoch_start();
         if has_proposal || self.now < self.leading.empty_write_at || !self.leading.is_serving(self.applied) {
@@ -51,7 +72,7 @@ impl Leader<'_> {
         }
         let Some(request) = self.links.empty_write.clone() else { return };
 
-        self.leading.empty_write_at = self.leading.half_tick_at;
+        self.leading.empty_write_at = self.now + self.ensemble.config.tick / 2;
         self.out.push(Output::Told { from, note: SideMessage::Request(Vec::from([(EntryKind::Command, request)])) });
     }
 }

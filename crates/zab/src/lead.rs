@@ -286,6 +286,7 @@ impl Leader<'_> {
     fn on_ack_epoch(&mut self, from: NodeId, current: Option<u64>, last: Option<Position>) -> Result<(), StepDownReason> {
         let voter = self.ensemble.lists.weight(from) > 0;
         let mine = self.leading.summary;
+        let stage = self.stage_after_ack_epoch(from, last);
         let Some(epoch) = self.leading.epoch else { return Ok(()) };
         let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
             self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACKEPOCH" });
@@ -298,10 +299,7 @@ impl Leader<'_> {
             );
             return Ok(());
         }
-        learner.stage = Stage::Elected { last };
-        if self.awaits_first_commit(from) {
-            return Ok(());
-        }
+        learner.stage = stage;
         if self.leading.phase != Some(EpochPhase::AckEpoch) {
             self.host().begin_sync(from);
             return Ok(());

@@ -51,10 +51,15 @@ pub(crate) enum Stage {
     Epoch,
     /// LEADERINFO was sent; waiting for ACKEPOCH.
     AckEpoch,
-    /// Accepted the epoch; waiting for a quorum to accept it, or for its first commit (see `empty_epoch`).
+    /// Accepted the epoch; waiting for a quorum to accept it.
     Elected {
         /// The learner's last transaction.
         last: Option<Position>,
+    },
+    /// Waiting for the first commit of the epoch; see `empty_epoch`.
+    AwaitingCommit {
+        /// The learner's last transaction.
+        last: Position,
     },
     /// Looking up the learner's last transaction on disk, to choose the sync mode.
     ChoosingMode {

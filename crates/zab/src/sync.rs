@@ -126,7 +126,7 @@ impl Host<'_> {
         }
     }
 
-    fn set_stage(&mut self, to: NodeId, stage: Stage) {
+    pub(crate) fn set_stage(&mut self, to: NodeId, stage: Stage) {
         if let Some(learner) = self.learners.get_mut(&to) {
             learner.stage = stage;
             learner.last_contact = self.now;

@@ -227,13 +227,26 @@ fn java_learner_with_extra_entries_gets_snap_after_the_first_commit() {
     server.wait(server.zab.config().tick / 2);
     assert_eq!(take_requests(&mut server), 1);
 
+    // The wait outlasts the election link.
+    server.zab.set_peer_is_java(id(1), false);
     propose_one(&mut server);
-    server.wait(server.zab.config().tick / 2);
     assert_eq!((take_requests(&mut server), sends_snapshot(&server)), (0, false));
 
     server.receive(2, Packet::Ack { position: at(5, 1) });
     assert!(sends_snapshot(&server));
     assert_eq!(server.packets(1), []);
+}
+
+/// Server 2 hangs, so only the waiting server could complete a quorum.
+#[test]
+fn leader_steps_down_if_a_voter_waits_for_a_proposal_without_a_quorum() {
+    let mut server = join_empty_epoch(true, at(4, 9));
+    propose_one(&mut server);
+    server.wait(server.zab.config().tick / 4);
+    assert_eq!(server.zab.state(), State::Leading);
+
+    server.wait(server.zab.config().tick / 4);
+    assert_eq!(server.zab.state(), State::Looking);
 }
 
 #[test]
