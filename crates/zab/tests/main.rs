@@ -4,6 +4,7 @@ mod blocked_port;
 mod chaos;
 mod detection;
 mod election;
+mod empty_epoch;
 mod former_names;
 mod fuzz;
 mod leader;
