@@ -300,6 +300,7 @@ impl Leader<'_> {
             return Ok(());
         }
         learner.stage = stage;
+        learner.may_be_java = self.polls.may_be_java(from);
         if self.leading.phase != Some(EpochPhase::AckEpoch) {
             self.host().begin_sync(from);
             return Ok(());

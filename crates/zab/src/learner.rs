@@ -21,6 +21,8 @@ pub(crate) struct Learner {
     /// Whether the learner registered as a follower. If so, it receives proposals, and its ACKs count in every server list that
     /// includes it.
     pub(crate) is_participant: bool,
+    /// False only if the leader knew at ACKEPOCH that the learner is not a Java server.
+    pub(crate) may_be_java: bool,
     /// The connection id.
     pub(crate) connection: u64,
     pub(crate) stage: Stage,
@@ -117,6 +119,7 @@ impl Learner {
     pub(crate) fn new(now: Instant, connection: u64, is_participant: bool) -> Learner {
         Learner {
             is_participant,
+            may_be_java: true,
             connection,
             stage: Stage::Epoch,
             last_contact: now,

@@ -354,6 +354,8 @@ impl Zab {
 
     /// Records whether a peer is a Java server, which opens its quorum port only after it has won an election. Its voters then retry
     /// refused connections for an additional [`Config::finalize_wait`]. Applies until the election link to the peer changes.
+    ///
+    /// A learner with uncommitted transactions of an earlier epoch gets SNAP instead of TRUNC, unless it is known not to be Java.
     pub fn set_peer_is_java(&mut self, server: NodeId, is_java: bool) {
         self.polls.set_java(server, is_java);
     }

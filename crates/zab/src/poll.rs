@@ -47,8 +47,8 @@ struct PolledPeer {
     is_exempt: bool,
     /// Whether the peer has sent a poll over the current link.
     sends_polls: bool,
-    /// Whether the process on the current link is known to be a Java server.
-    is_java: bool,
+    /// Whether the process on the current link is a Java server, if the driver has said so.
+    is_java: Option<bool>,
     /// Whether the link has closed since the peer's last notification.
     has_closed: bool,
 }
@@ -136,11 +136,15 @@ impl Polls {
     }
 
     pub(crate) fn set_java(&mut self, id: NodeId, is_java: bool) {
-        self.peers.get_or_default(id).is_java = is_java;
+        self.peers.get_or_default(id).is_java = Some(is_java);
     }
 
     pub(crate) fn is_connected_java(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.is_java)
+        self.peers.get(&id).is_some_and(|peer| peer.is_java == Some(true))
+    }
+
+    pub(crate) fn may_be_java(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_none_or(|peer| peer.is_java != Some(false))
     }
 
     pub(crate) fn has_closed(&self, id: NodeId) -> bool {

@@ -5,7 +5,7 @@
 //! ```text
 //!   P in the committed prefix of H      DIFF, then H after P
 //!   else, with Q the last committed position before P:
-//!     a later epoch has committed       SNAP: a Java learner cannot truncate its own snapshots
+//!     a later epoch has committed       SNAP if the learner may be Java, which cannot truncate its own snapshots
 //!     Q is a transaction in P's epoch   TRUNC(Q), then H after Q
 //!     Q is the end of H                 TRUNC(Q): P's epoch started with all of H, or it would have no proposals
 //!     otherwise                         SNAP: the learner may not have Q
@@ -66,6 +66,7 @@ impl Host<'_> {
         let upto = self.committed_end;
         // The commit position is (epoch, 0) while the epoch's first proposal awaits its quorum.
         let last_committed = self.log.history().floor(upto).unwrap_or(upto);
+        let may_be_java = self.learners.get(&to).is_none_or(|learner| learner.may_be_java);
         let in_log = floor == Some(last);
         let precedes_log = floor.is_none() && after.is_some_and(|after| after.epoch == last.epoch && last.precedes_zxid(after));
         let sync = if precedes_log || last.index == 0 && floor.is_some() || in_log && last <= upto {
@@ -75,8 +76,8 @@ impl Host<'_> {
             // order.
             match floor.map(|floor| floor.min(upto)) {
                 // A Java learner that was elected meanwhile has a snapshot at `last`, which TRUNC does not undo. Java's leader also
-                // sends SNAP here (`LearnerHandler.queueCommittedProposals`).
-                _ if last_committed.epoch > last.epoch => return self.begin_snapshot(to, Some(last)),
+                // sends SNAP here (`LearnerHandler.queueCommittedProposals`). A snapshot would disconnect another learner's clients.
+                _ if may_be_java && last_committed.epoch > last.epoch => return self.begin_snapshot(to, Some(last)),
                 // The truncation point must be a transaction; a Java learner would otherwise keep the first one.
                 Some(keep) if keep.epoch == last.epoch && keep.index > 0 => SyncMode::Truncate { to: keep },
                 // Avoid a snapshot that is behind the learner's log: Java would replay the rest of the log at its next start.

@@ -4,7 +4,7 @@ use crate::leader::established;
 use crate::support::single::TestServer;
 use crate::support::{at, entry, id, millis};
 use bytes::Bytes;
-use consensus::{Input, Output, Position, SideMessage};
+use consensus::{Input, LinkKind, Output, Position, SideMessage};
 use zab::{Packet, State};
 
 /// Server 1 joins the established, empty epoch 5 with its log ending at `last`.
@@ -48,7 +48,7 @@ fn java_learner_with_extra_entries_gets_snap_after_the_first_commit() {
     assert_eq!(take_requests(&mut server), 1);
 
     // The wait outlasts the election link.
-    server.zab.set_peer_is_java(id(1), false);
+    server.step(Input::Connected { peer: id(1), link: LinkKind::Election, incarnation: 0 });
     propose_one(&mut server);
     assert_eq!((take_requests(&mut server), sends_snapshot(&server)), (0, false));
 

@@ -187,6 +187,19 @@ fn learner_with_extra_entries_before_a_committed_epoch_gets_snap() {
     }
 }
 
+/// A snapshot would disconnect the clients that a former leader holds through the election.
+#[test]
+fn quorate_learner_with_extra_entries_before_a_committed_epoch_gets_trunc() {
+    for tail in [0, 1, 9] {
+        let mut server = TestServer::new(3, 3, 0, &disk(), tail);
+        server.zab.set_peer_is_java(id(2), false);
+        server.lead_with(2, 2, Some(at(2, 7)));
+        complete_fetches(&mut server, &disk());
+        let (trunc, newleader) = ([Packet::Truncate { to: at(2, 2) }], [Packet::NewLeader { epoch: 5 }]);
+        assert_eq!(server.packets(2), packets(&[&trunc, &pair(4, 1, "c"), &pair(4, 2, "d"), &newleader]));
+    }
+}
+
 /// Server 1 rejoins with (5, 1), which no other server received, after 2 and 3 have started epoch 6.
 #[test]
 fn learner_past_end_of_log_gets_trunc_across_epochs() {

@@ -211,6 +211,17 @@ fn snapshot_after_later_epoch(leaders: [Kind; 2], learner: Kind) {
     fixture.rejoin_learner();
 }
 
+/// A snapshot would disconnect the learner's clients.
+#[test]
+fn quorate_learner_gets_trunc_after_a_later_epoch() {
+    if !peers() {
+        return;
+    }
+    let mut fixture = start_with_stray_proposals([Kind::Quorate; 2], Kind::Quorate);
+    fixture.write(0, "/meanwhile", 1);
+    assert_sync_logged(&fixture.rejoin_learner(), Kind::Quorate, Kind::Quorate, "TRUNC");
+}
+
 #[test]
 fn snapshot_after_later_epoch_in_both_directions() {
     in_both_directions(snapshot_after_later_epoch, Kind::Java393);

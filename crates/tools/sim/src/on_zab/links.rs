@@ -302,11 +302,11 @@ fn deliver<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member:
             if message.link() == LinkKind::Election {
                 rollout::deliver_peer_memberships(&mut world.members, member, peer);
             }
-            let is_java_notification = message.link() == LinkKind::Election && world.plan.config.java_server == Some(peer);
+            let is_java = world.plan.config.java_server == Some(peer);
             if let Some(process) = &mut world.members[member].process {
                 let core = process.protocol.consensus_mut().core_mut();
-                if is_java_notification {
-                    core.set_peer_is_java(id(peer), true);
+                if message.link() == LinkKind::Election {
+                    core.set_peer_is_java(id(peer), is_java);
                 }
                 core.receive_reconfig_info(reconfig_info);
             }
