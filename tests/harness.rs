@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   Spec ─▶ Cluster    etcd or ZooKeeper; Quorate, originals or both; network, disks, memory limit, TLS, backup
-//!   Workload           writers that are pinned, impatient or behind a balancer; etcdctl; kazoo and Curator
+//!   Workload           writers that are pinned, impatient or behind a balancer; etcdctl; kazoo and Curator;
+//!                      etcd's transactions, watchers and leases, and its locks and elections, which check their own histories
 //!   Fault              of processes, disks, clocks, links, certificates and the archive
 //!   Checker            acknowledged writes, hashes, files, the backup, certificates
 //! ```
@@ -26,7 +27,7 @@ pub mod report;
 mod scenario;
 pub mod workload;
 
-pub use client::Client;
+pub use client::{Channels, Client, ROOT_PASSWORD};
 pub use cluster::{ArchiveKind, Cluster, Disk, FileSystem, Network, NodeDisk, Nodes, Product, SAMPLE_TIMEOUTS, Spec};
 pub use fault::{Cut, Fault, Injected};
 pub use scenario::{Round, Scenario, Surge, Target};

@@ -11,6 +11,7 @@ pub mod elections;
 pub mod faults;
 pub mod full_disks;
 pub mod incidents;
+pub mod late_lock_calls;
 pub mod node;
 pub mod other_builds;
 pub mod sites;

@@ -3,6 +3,7 @@
 pub mod admin_tls;
 pub mod audit;
 pub mod auth_schemes;
+pub mod charsets;
 pub mod command;
 pub mod consistency;
 pub mod diagnosis;
@@ -11,6 +12,8 @@ pub mod elections;
 pub mod failover;
 pub mod identity;
 pub mod membership;
+pub mod metrics;
+pub mod missing_acls;
 pub mod originals;
 pub mod priority;
 pub mod quotas;

@@ -46,15 +46,12 @@ jobs:
             target/debug/build
             target/debug/deps
           key: cargo-${{ runner.arch }}-${{ env.RUSTC_RELEASE }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml') }}
-      # No restore-keys: xtask takes some directories as current, whichever version they hold.
-      - name: Cache the original servers, their clients and cargo-deny
+      # The original servers are not cached, because the README's test command must pass without them.
+      - name: Cache cargo-deny
         uses: actions/cache@v4
         with:
-          path: |
-            target/peers/*
-            !target/peers/.apt
-            target/tools/cargo-deny
-          key: peers-${{ runner.arch }}-${{ hashFiles('xtask/src/peers.rs', 'xtask/src/peers/**', 'xtask/src/deny.rs', 'xtask/src/script_lint.rs', 'tests/**/package*.json', '.ci/**/package*.json', 'tests/standalone/Cargo.lock') }}
+          path: target/tools/cargo-deny
+          key: tools-${{ runner.arch }}-${{ hashFiles('xtask/src/deny.rs') }}
       - run: .ci/run
       # A new checkout rebuilds them anyway.
       - name: Keep the workspace's crates out of the cache

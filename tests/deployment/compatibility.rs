@@ -137,7 +137,7 @@ fn zookeeper_metrics_and_commands_match_reference() {
     let text = leader.four_letter_word("mntr").expect("mntr response");
     let exported: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
     let leader_rows = documented.iter().filter(|row| {
-        !row[2].starts_with("observer only") && !row[2].starts_with("with TLS") && !row[2].starts_with("with quotas")
+        !["observer only", "with TLS", "with quotas", "by top-level node"].iter().any(|condition| row[2].starts_with(condition))
     });
     let expected = leader_rows.map(|row| if row[1] == "summary" { format!("avg_{}", row[0]) } else { row[0].clone() });
     let missing: Vec<String> = expected.filter(|name| !exported.contains(name.as_str())).collect();

@@ -1,7 +1,7 @@
 //! Runs the commands in README.md and docs/commands.md, and checks that every command mentioned in the docs exists.
 
 use crate::support::pages::{Shell, commands, page, pages};
-use crate::support::{free_base_port, network, quorate_binary, stderr_text, wait};
+use crate::support::{free_base_port, network, peer, quorate_binary, stderr_text, wait, zookeeper};
 use regex::Regex;
 use std::process::Command;
 
@@ -68,7 +68,7 @@ fn command_reference_examples_work() {
     let mut shell = Shell::open(&text);
     let ports = free_base_port(&[0, 1, 100, 101, 200, 201, 707, 807, 907, 1707, 1807, 1907]);
     let mut ran = 0;
-    for line in commands(&text).into_iter().filter(|line| !needs_root(line)) {
+    for line in commands(&text).into_iter().filter(|line| !needs_root(line) && !needs_an_original(line)) {
         ran += 1;
         if line.contains(" watch ") {
             let (dev, create, change) = if line.contains("zk") {
@@ -92,12 +92,22 @@ fn command_reference_examples_work() {
 
 #[test]
 fn command_reference_examples_for_root_work() {
-    if !network::is_supported() {
-        return;
+    if network::is_supported() {
+        run_examples(needs_root);
     }
+}
+
+#[test]
+fn command_reference_examples_with_the_originals_work() {
+    if peer("etcd-3.5.16/etcd").is_some() && zookeeper::peers() {
+        run_examples(needs_an_original);
+    }
+}
+
+fn run_examples(is_selected: fn(&str) -> bool) {
     let text = page("commands.md");
     let mut lines = commands(&text);
-    lines.retain(|line| needs_root(line));
+    lines.retain(|line| is_selected(line));
     assert!(!lines.is_empty(), "found no commands; has the page's format changed?");
 
     let mut shell = Shell::open(&text);
@@ -109,6 +119,11 @@ fn command_reference_examples_for_root_work() {
 /// Whether the command creates network namespaces.
 fn needs_root(line: &str) -> bool {
     line.contains(" --hosts")
+}
+
+fn needs_an_original(line: &str) -> bool {
+    let peers = line.split_whitespace().skip_while(|word| *word != "--peer").nth(1);
+    peers.is_some_and(|peers| peers.split(',').any(|peer| !peer.starts_with("quorate")))
 }
 
 /// Checks the subcommands and flags of every inline `quorate …` code span.

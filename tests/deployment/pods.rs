@@ -47,7 +47,7 @@ fn membership_follows_the_pods(product: Product, is_secure: bool) {
     set.lose_volume(0);
     set.lose_volume(1);
     set.start(0);
-    set.wait_for_status("pod-2  not ready: waiting for a leader; no response from pod-1.");
+    set.wait_for_status("pod-2  not ready: waiting for a leader; no response from pod-1");
     assert!(stderr_text(&set.command(2, &["recover", "--yes"])).contains("pod-1 does not report its data"));
     let plan = set.command(2, &["recover", "--lost", "pod-1"]);
     assert!(plan.status.success(), "{}", stderr_text(&plan));
@@ -137,6 +137,10 @@ fn new_cluster_restores_a_backup(product: Product) {
     set.start(0);
     set.wait_ready(2);
     set.assert_has(&["saved", "later"]);
+    if product == Product::ZooKeeper {
+        let epoch = fs::read_to_string(set.path("1/data/version-2/currentEpoch")).unwrap();
+        assert!(epoch.parse::<u64>().unwrap() > 1000, "epoch {epoch} may have been used");
+    }
 }
 
 #[test]
@@ -177,6 +181,12 @@ fn pod_restores_the_given_point_and_timeline() {
         set.wait_ready(1);
         let keys = String::from_utf8(set.client(0, true, &["get", "--prefix", "/"]).stdout).unwrap();
         assert!(keys.contains("revision-3") && !keys.contains("revision-4"), "{keys}");
+
+        // The bump counts from the archive's highest revision.
+        let header = String::from_utf8(set.client(0, true, &["get", "/", "--json"]).stdout).unwrap();
+        assert!(header.contains("1000000004"), "{header}");
+        let log = fs::read_to_string(set.path("0.log")).unwrap();
+        assert!(log.lines().any(|line| line.contains("restored revision 3 at") && line.contains("on timeline 1")), "{log}");
     });
 }
 

@@ -26,9 +26,8 @@ fn milliseconds(report: &Value, metric: &str, statistic: &str) -> u64 {
 
 #[test]
 fn killed_leader_is_replaced_before_election_timeout() {
-    // With a 20 s election timeout, any wait for it shows in the results. Concurrent candidates avoid a split vote only if their
-    // requests arrive within one heartbeat interval, so scale that too.
-    let report = measure(count("QUORATE_KILLS", 5), &["--election-timeout=20000", "--heartbeat-interval=1000"]);
+    // With a 20 s election timeout, any wait for it shows in the results.
+    let report = measure(count("QUORATE_KILLS", 5), &["--election-timeout=20000"]);
     assert!(milliseconds(&report, "first_ack_ms", "max") < 20_000, "{report}");
     assert!(milliseconds(&report, "longest_wait_ms", "max") < 20_000, "{report}");
 }

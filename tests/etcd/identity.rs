@@ -22,13 +22,23 @@ fn majority_that_returns_after_a_recovery_stops_and_keeps_its_data() {
     assert!(output.status.success(), "{}", stderr_text(&output));
     cluster.members[0].spawn();
     client(&cluster.members[0], "put key recovered");
+    // RKE2 manages m2. It acts on the tombstone, and Bitnami's start script on the text.
+    let reason = "the cluster was recovered on m1";
+    let rke2_dir = cluster.members[1].data_dir();
+    for name in ["config", "name"] {
+        fs::write(rke2_dir.join(name), "m2").unwrap();
+    }
     cluster.members[1..].iter_mut().for_each(Member::spawn);
-    assert_superseded(&mut cluster.members[1..], "the cluster was recovered on m1");
+    assert_superseded(&mut cluster.members[1..], reason);
+    assert!(cluster.members[2].log_contains(&["the member has been permanently removed from the cluster"]));
+    assert!(!cluster.members[2].data_dir().join("tombstone").exists());
+    fs::remove_file(rke2_dir.join("tombstone")).expect("a tombstone");
     assert_eq!(client(&cluster.members[0], "get key"), "key\nrecovered\n");
 
     cluster.members[0].kill();
     cluster.members[1..].iter_mut().for_each(Member::spawn);
-    assert_superseded(&mut cluster.members[1..], "an earlier start found");
+    assert_superseded(&mut cluster.members[1..], &format!("an earlier start found that {reason}"));
+    fs::remove_file(rke2_dir.join("tombstone")).expect("a tombstone after each start");
 
     for member in &mut cluster.members[1..] {
         fs::remove_file(member.data_dir().join("member/superseded")).expect("remove the marker");
@@ -69,8 +79,8 @@ fn old_copy_of_a_sole_member_stops_when_later_members_connect() {
 }
 
 #[test]
-fn copy_outside_kubernetes_is_rejected_while_the_host_name_does_not_resolve() {
-    network::run(&HOSTS, || start_copy_of_evicted_pod(None, "its host name does not resolve"));
+fn copy_of_a_pod_outside_kubernetes_is_rejected_while_the_host_name_does_not_resolve() {
+    network::run(&HOSTS, || start_copy_of_evicted_pod(None, "it does not run in the pod that the member's address names"));
 }
 
 #[test]
@@ -99,11 +109,11 @@ fn start_copy_of_evicted_pod(namespace: Option<&str>, reason: &str) {
     let mut cluster = Cluster::assemble(&[Kind::Quorate; 3], &addresses[..3], &[], &[]);
     fs::write("/etc/hosts", records(3)).unwrap();
     cluster.respawn_all();
+    cluster.members[2].kill();
     for (member, pod) in cluster.members[..2].iter_mut().zip(HOSTS) {
         restart(member, pod, Some("prod"), 3);
         member.wait_healthy();
     }
-    cluster.members[2].kill();
 
     let mut copies = Cluster::assemble(&[Kind::Quorate; 3], &addresses[..3], &[], &[]);
     let copy = &mut copies.members[2];

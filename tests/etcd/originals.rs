@@ -3,6 +3,8 @@
 pub mod clients;
 pub mod etcdctl;
 pub mod gateway;
+pub mod gateway_framing;
+pub mod go_quirks;
 pub mod installers;
 pub mod large_responses;
 pub mod leases;

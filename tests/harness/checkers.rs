@@ -31,11 +31,13 @@ pub fn hashes(cluster: &mut Cluster) -> Result<(), Finding> {
     let hash = |member: usize| match cluster.product {
         Product::Etcd => {
             let output = cluster.run(member, &format!("endpoint hashkv -w json --rev={}", cluster.ledger.last_version()));
-            serde_json::from_str::<Value>(&output).expect("valid JSON")[0]["HashKV"]["hash"].as_u64().expect("a hash").to_string()
+            let response = &serde_json::from_str::<Value>(&output).expect("valid JSON")[0]["HashKV"];
+            format!("{} after a compaction at {}", response["hash"].as_u64().expect("a hash"), response["compact_revision"])
         }
         Product::ZooKeeper => cluster.members.zookeeper().servers[member].metric("zk_digest_mismatches_count").expect("a count"),
     };
-    let found: Vec<String> = cluster.all_but(&cluster.originals).into_iter().map(hash).collect();
+    let members = cluster.product.select(cluster.all(), cluster.all_but(&cluster.originals));
+    let found: Vec<String> = members.into_iter().map(hash).collect();
     if found.iter().all(|hash| hash == cluster.product.select(found[0].as_str(), "0")) {
         return Ok(());
     }

@@ -1,5 +1,6 @@
 //! A blocking client for either product. After a failure or a timeout, it reconnects to its next address.
 
+mod channels;
 mod etcd;
 mod line;
 mod zookeeper;
@@ -8,6 +9,7 @@ use super::{Cluster, Product};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub use channels::{Channels, MemberChannel};
 pub use line::LineClient;
 
 pub const ROOT_PASSWORD: &str = "secret";

@@ -3,6 +3,7 @@
 mod archive;
 mod certificates;
 mod cgroup;
+mod compactions;
 mod members;
 mod nodes;
 mod shim;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use volume::Volume;
 
 pub use archive::ArchiveKind;
+pub use compactions::Compactions;
 pub use nodes::{NodeDisk, Nodes};
 pub use spec::{Disk, Network, Product, SAMPLE_TIMEOUTS, Spec};
 pub use volume::FileSystem;
@@ -50,6 +52,7 @@ pub struct Cluster {
     pub(super) certificates: Option<Certificates>,
     pub archive: Option<Archive>,
     pub ledger: Arc<Ledger>,
+    pub(super) compactions: Arc<Compactions>,
     /// The members that a fault found already dead. A test that expects some must clear this.
     pub exits: Vec<usize>,
     /// What [`Fault::Corruption`](super::Fault::Corruption) has done.
@@ -60,12 +63,17 @@ impl Cluster {
     pub fn start(spec: Spec<'_>) -> Cluster {
         let mut cluster = Cluster::prepare(spec);
         cluster.start_all();
-        if spec.is_secure && spec.product == Product::Etcd {
+        cluster.finish_setup();
+        cluster
+    }
+
+    /// Enables authentication in a secure etcd cluster. The first member must be serving.
+    pub fn finish_setup(&self) {
+        if self.certificates.is_some() && self.product == Product::Etcd {
             for command in [&format!("user add root:{ROOT_PASSWORD}"), "user grant-role root root", "auth enable"] {
-                cluster.run(0, command);
+                self.run(0, command);
             }
         }
-        cluster
     }
 
     /// Configures the members without starting them.
@@ -89,6 +97,7 @@ impl Cluster {
             certificates,
             archive: None,
             ledger: Arc::default(),
+            compactions: Arc::new(Compactions::new()),
             exits: Vec::new(),
             damage: Vec::new(),
         };
@@ -230,8 +239,9 @@ impl Cluster {
             wait("a compaction", || {
                 let response: Value =
                     serde_json::from_slice(&self.try_run(&[member], "get none -w json").stdout).unwrap_or_default();
-                let output =
-                    self.try_run(&[member], &format!("compact --physical --timeout=60 {}", response["header"]["revision"]));
+                let Some(revision) = response["header"]["revision"].as_i64() else { return false };
+                let revision = self.compactions.begin(revision);
+                let output = self.try_run(&[member], &format!("compact --physical --timeout=60 {revision}"));
                 output.status.success() || stderr_text(&output).contains("compacted")
             });
         }

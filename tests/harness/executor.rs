@@ -1,6 +1,7 @@
 //! A Tokio runtime on a dedicated thread.
 
 use std::thread::JoinHandle;
+use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
@@ -25,6 +26,16 @@ impl Executor {
 
     pub fn handle(&self) -> &Handle {
         &self.handle
+    }
+
+    /// Waits for the tasks, and returns whether they ended within the timeout.
+    pub fn join(&self, tasks: Vec<tokio::task::JoinHandle<()>>, timeout: Duration) -> bool {
+        let all = async {
+            for task in tasks {
+                task.await.expect("join a task");
+            }
+        };
+        self.handle.block_on(async { tokio::time::timeout(timeout, all).await.is_ok() })
     }
 }
 

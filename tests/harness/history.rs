@@ -1,8 +1,9 @@
 //! The record of one round's clients, and the checks of the guarantees. Times are microseconds of one monotonic clock.
 
+pub mod keyspace;
 pub mod register;
 
-use super::report::{Outcome, Report};
+use super::report::{Finding, Outcome, Report};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
@@ -15,8 +16,8 @@ pub struct History {
     pub created: Vec<String>,
     /// Such keys of all rounds on each member, after the repair.
     pub stored: Vec<BTreeSet<String>>,
-    /// Order violations that a client detected itself.
-    pub misordered: Vec<String>,
+    /// Broken guarantees that a workload detected itself.
+    pub violations: Vec<Finding>,
     pub harms: Vec<Harm>,
     /// The error output of the clients that exited.
     pub client_log: String,
@@ -54,6 +55,10 @@ impl History {
         self.harms.push(Harm { outcome, client: client.to_owned(), member });
     }
 
+    pub fn violation(&mut self, outcome: Outcome, evidence: String) {
+        self.violations.push(Finding { outcome, subject: evidence });
+    }
+
     /// Checks the guarantees. `acknowledged` has the keys of earlier rounds; it gains the new ones and loses the lost ones.
     pub fn check(&self, acknowledged: &mut BTreeSet<String>, report: &mut Report) {
         let writes = || self.operations.iter().filter(|operation| operation.is_write);
@@ -67,17 +72,8 @@ impl History {
                 acknowledged.remove(&key);
             }
         }
-        let mut by_version: Vec<&Operation> = self.operations.iter().collect();
-        // A write precedes the reads of its version. Of two writes with one version, the earlier must be met first below.
-        by_version.sort_by_key(|it| (it.version, !it.is_write, if it.is_write { u64::MAX - it.end } else { it.end }));
-        let mut first_to_end: Option<&Operation> = None;
-        for operation in by_version.into_iter().rev() {
-            if let Some(earlier) = first_to_end.filter(|it| it.end < operation.start) {
-                report.add(Outcome::OrderViolation, format!("{operation:?} after {earlier:?}"));
-            }
-            first_to_end = first_to_end.filter(|it| it.end < operation.end).or(Some(operation));
-        }
-        self.misordered.iter().for_each(|evidence| report.add(Outcome::OrderViolation, evidence.clone()));
+        order_violations(&self.operations).into_iter().for_each(|evidence| report.add(Outcome::OrderViolation, evidence));
+        self.violations.iter().for_each(|finding| report.add(finding.outcome, finding.subject.clone()));
         for (index, hold) in self.holds.iter().enumerate() {
             if let Some(other) =
                 self.holds[..index].iter().find(|it| it.lock == hold.lock && it.start < hold.end && hold.start < it.end)
@@ -89,6 +85,24 @@ impl History {
         let stalls = writes().filter_map(|write| Some(write.end - previous.insert(write.client, write.end)?));
         report.stall_ms = report.stall_ms.max(stalls.max().filter(|_| !self.is_impatient).unwrap_or(0) / 1_000);
     }
+}
+
+/// An operation that starts after another has ended must not precede it in the order of versions.
+fn order_violations(operations: &[Operation]) -> Vec<String> {
+    let mut by_version: Vec<&Operation> = operations.iter().collect();
+    // A write precedes the reads of its version. Of two writes with one version, the earlier must be met first below.
+    by_version.sort_by_key(|it| (it.version, !it.is_write, if it.is_write { u64::MAX - it.end } else { it.end }));
+
+    let mut violations = Vec::new();
+    let mut first_to_end: Option<&Operation> = None;
+    for operation in by_version.into_iter().rev() {
+        if let Some(earlier) = first_to_end.filter(|it| it.end < operation.start) {
+            let kind = if operation.is_write { "write" } else { "read" };
+            violations.push(format!("stale {kind}: {operation:?} after {earlier:?}"));
+        }
+        first_to_end = first_to_end.filter(|it| it.end < operation.end).or(Some(operation));
+    }
+    violations
 }
 
 mod tests {

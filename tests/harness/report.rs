@@ -16,6 +16,8 @@ pub enum Outcome {
     /// A data directory does not verify, or a backup does not restore.
     CorruptFile,
     OrderViolation,
+    /// A lease ended before its TTL, or never.
+    WrongExpiry,
     TwoLockHolders,
     /// A session or a lease expired.
     Expiry,
@@ -30,11 +32,12 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    pub const ALL: [(Outcome, &str); 11] = [
+    pub const ALL: [(Outcome, &str); 12] = [
         (Outcome::LostWrite, "lost writes"),
         (Outcome::WrongValue, "wrong values"),
         (Outcome::CorruptFile, "corrupt files"),
         (Outcome::OrderViolation, "order violations"),
+        (Outcome::WrongExpiry, "leases that ended early or never"),
         (Outcome::TwoLockHolders, "two lock holders"),
         (Outcome::Expiry, "expired sessions and leases"),
         (Outcome::EndedWatch, "ended watches"),

@@ -4,11 +4,13 @@
 //! | module | subject |
 //! |---|---|
 //! | `timelines` | recoveries, replacements and copies of the cluster |
+//! | `points` | repeated restores, and what a restore prints |
 //! | `maintenance` | damage, purges and the operator's checks |
 //! | `faults` | every fault of the harness |
 
 mod faults;
 mod maintenance;
+mod points;
 mod timelines;
 
 use crate::harness::checkers::backup;

@@ -1,5 +1,9 @@
 //! `quorate backup recover` writes a deleted prefix or subtree into a running cluster.
 
+pub mod namespace;
+mod plans;
+mod queues;
+
 use crate::harness::checkers::backup;
 use crate::harness::{ArchiveKind, Cluster, Product, Spec, for_both_products};
 use crate::support::zookeeper::client::{Client, PERSISTENT, acl, create, get};
@@ -60,21 +64,24 @@ fn recovers_through(cluster: &Cluster, member: usize) -> String {
     let read = |key: &str| value(cluster, member, key);
 
     let plan = &recover(cluster, member, &format!("/app {point}"))["plan"];
-    assert_eq!(plan["create"], json!({"count": 2, "sample": ["/app/deleted", "/app/large"]}));
+    assert_eq!(plan["create"], group(&["/app/deleted", "/app/large"]));
     assert_eq!(plan["identical"]["sample"], json!(["/app"]));
     assert_eq!(plan["different"]["sample"], json!(["/app/newer"]));
     assert_eq!(plan[cluster.product.select("leased", "ephemeral")]["sample"], json!(["/app/lock"]));
     assert_eq!(plan[cluster.product.select("leased_now", "ephemeral_now")]["sample"], json!(["/app/taken"]));
     assert_eq!(read("/app/deleted"), "");
 
-    assert_eq!(recover(cluster, member, &format!("/app {point} --yes"))["result"], json!({"created": plan["create"]}));
+    assert_eq!(recover_partly(cluster, member, &format!("/app {point} --yes"))["result"], json!({"created": plan["create"]}));
     assert_eq!(["/app/deleted", "/app/newer", "/app/lock", "/outside"].map(read), ["old", "new", "", ""]);
     assert_eq!(read("/app/large").len(), 900_000);
 
     let overwrite = format!("/app {point} --yes --overwrite");
-    assert_eq!(recover(cluster, member, &overwrite)["result"], json!({"overwritten": {"count": 1, "sample": ["/app/newer"]}}));
+    assert_eq!(recover_partly(cluster, member, &overwrite)["result"], json!({"overwritten": group(&["/app/newer"])}));
     assert_eq!(["/app/newer", "/app/added", "/app/taken"].map(read), ["old", "new", "\x07"]);
-    assert_eq!(recover(cluster, member, &overwrite)["result"], json!({}));
+    assert_eq!(recover_partly(cluster, member, &overwrite)["result"], json!({}));
+
+    // The archived lock is missing, but belongs to its holder.
+    assert_eq!(recover(cluster, member, &format!("/app --exclude /app/taken {point} --yes"))["complete"], true);
     point
 }
 
@@ -99,7 +106,9 @@ fn survives_a_leader_kill_and_keeps_concurrent_writes(product: Product) {
         let has_written = keys[598..].iter().all(|key| client.put(key, b"concurrent".to_vec()));
         cluster.kill(&[leader]);
         signal(child.id(), Signal::CONT);
-        let output = succeeded("the recovery", &child.wait_with_output().unwrap());
+        let output = child.wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(3), "{output:?}");
+        let output = String::from_utf8_lossy(&output.stdout);
         assert!(has_plan && has_written && output.contains("598 created") && output.contains("2 kept: changed"), "{output}");
 
         let mut contents = None;
@@ -147,7 +156,8 @@ fn zookeeper_resumes_under_a_read_only_acl_and_continues_the_sequence() {
         assert_ne!(cluster.run(0, "acl get /top/app/queue"), archived_acl);
 
         cluster.run(0, "quota delete /top");
-        recover(&cluster, 0, &arguments);
+        let plan = &recover_partly(&cluster, 0, &arguments)["plan"];
+        assert_eq!(plan["unconfirmed"], group(&["/top/app/queue/item-0000000002"]));
         assert_eq!(value(&cluster, 0, "/top/app"), "parent");
         assert_eq!(cluster.run(0, "acl get /top/app/queue"), archived_acl);
         assert_eq!(cluster.run(0, "ls /top/app/queue"), "item-0000000002\nitem-0000000003\n");
@@ -192,7 +202,8 @@ fn zookeeper_raises_a_counter_only_for_a_sequential_child() {
         cluster.run(0, "rm -r /app");
 
         let plan = &recover(&cluster, 0, &arguments)["plan"];
-        assert_eq!(plan["raise_counter"], json!({"count": 2, "sample": ["/app/locks", "/app/queue"], "writes": 6}));
+        assert_eq!(plan["raise_counter"]["names"], json!(["/app/locks", "/app/queue"]));
+        assert_eq!(plan["raise_counter"]["writes"], 6);
         let output = succeeded("the recovery", &command(&cluster, &[0], &arguments).arg("--yes").output().unwrap());
         assert!(output.contains("by 6 writes in total"), "{output}");
 
@@ -262,6 +273,20 @@ fn run_all(cluster: &Cluster, lines: &[&str]) {
 fn recover(cluster: &Cluster, member: usize, arguments: &str) -> Value {
     let output = command(cluster, &[member], arguments).arg("--json").output().unwrap();
     serde_json::from_str(&succeeded(arguments, &output)).unwrap()
+}
+
+/// Executes a plan after which not everything is back.
+fn recover_partly(cluster: &Cluster, member: usize, arguments: &str) -> Value {
+    let output = command(cluster, &[member], arguments).arg("--json").output().unwrap();
+    assert!(output.status.code() == Some(3) && stderr_text(&output).contains("not everything is back"), "{output:?}");
+    let json: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(json["complete"], false);
+    json
+}
+
+/// The JSON of a category with at most ten names.
+fn group(names: &[&str]) -> Value {
+    json!({"count": names.len(), "sample": names, "names": names})
 }
 
 fn failure(cluster: &Cluster, arguments: &str) -> String {

@@ -101,7 +101,9 @@ fn random_pairs_of_faults(product: Product) {
 }
 
 fn start(spec: Spec<'_>) -> Scenario {
-    Scenario::new(Cluster::start(spec), vec![Load::IMPATIENT.workload(), Load::BALANCED.workload()], CHECKERS)
+    let mut workloads = vec![Load::IMPATIENT.workload(), Load::BALANCED.workload()];
+    workloads.extend(workload::guarantees(spec.product));
+    Scenario::new(Cluster::start(spec), workloads, CHECKERS)
 }
 
 fn run(scenario: &mut Scenario, backup: &mut BackupChecker, round: Round) -> Report {

@@ -5,7 +5,9 @@
 
 use crate::harness::checkers::{self, Checker};
 use crate::harness::report::Outcome;
-use crate::harness::{Cluster, Disk, Fault, FileSystem, Keys, Load, Product, Scenario, Spec, Writer, Writers, for_both_products};
+use crate::harness::{
+    Cluster, Disk, Fault, FileSystem, Keys, Load, Product, Scenario, Spec, Writer, Writers, for_both_products, workload,
+};
 use crate::support::count;
 use consensus::Rng;
 use rustix::process::Signal;
@@ -93,6 +95,7 @@ fn writes_survive_power_cuts_on_real_file_systems(product: Product) {
             let large = Load { keys: Keys::One, value_bytes: 100_000, ..Load::LIGHT };
             let cluster = Cluster::start(on_volumes(product, file_systems));
             let mut scenario = Scenario::new(cluster, vec![small.workload(), large.workload()], CHECKERS);
+            scenario.workloads.extend(workload::guarantees(product));
             for moment in MOMENTS {
                 let report = scenario.run_script(|cluster| cut_power(cluster, moment, &mut rng));
                 println!("{file_systems:?}, {moment:?}: {report}");

@@ -72,6 +72,8 @@ fn leader_disk_stalled(product: Product) {
         let is_written = cluster.client((leader + 1) % 3, Duration::from_secs(5)).put("/key", Vec::new());
         assert!(is_written || product == Product::ZooKeeper);
         sleep(vary(product.select(12, 5)));
+        // On a starved machine, each pause of the leader restarts that period.
+        wait("another leader", || product == Product::ZooKeeper || cluster.leader() != leader);
         fault.repair(cluster);
     });
 }

@@ -8,6 +8,7 @@
 //!
 //! The tests print their measurements, and assert only behavior. The originals have no priorities, and run for comparison.
 
+mod far_apart;
 mod layout;
 mod sample;
 

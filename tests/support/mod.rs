@@ -248,6 +248,7 @@ pub struct MemberStatus {
     pub id: u64,
     pub leader: u64,
     pub revision: i64,
+    pub applied_index: u64,
 }
 
 impl Member {
@@ -329,6 +330,7 @@ impl Member {
             id: status["header"]["member_id"].as_u64()?,
             leader: status["leader"].as_u64().unwrap_or(0),
             revision: status["header"]["revision"].as_i64().unwrap_or(0),
+            applied_index: status["raftAppliedIndex"].as_u64().unwrap_or(0),
         })
     }
 }

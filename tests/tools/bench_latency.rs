@@ -1,4 +1,4 @@
-//! The delay between members in `quorate bench`. The tests assert only lower bounds, which a slow machine cannot break.
+//! The latency benchmarks of `quorate bench`. The tests assert only lower bounds, which a slow machine cannot break.
 
 use crate::support::{quorate_binary, stderr_text};
 use serde_json::Value;
@@ -25,10 +25,26 @@ fn round_trip_delays_the_other_workloads() {
 }
 
 #[test]
+fn fairness_reports_both_products_beside_each_misbehavior() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let mut command = bench("fairness --peer=quorate,quorate-zookeeper --members=2 --seconds=0.01 --json --dir");
+    let output = command.arg(dir.path()).output().expect("run quorate");
+    assert!(output.status.success(), "{}", stderr_text(&output));
+
+    let report: Value = serde_json::from_slice(&output.stdout).expect("valid JSON");
+    let results = report["results"].as_array().expect("a list of results");
+    assert_eq!(results.len(), 2 * 7, "{report}");
+    for result in results {
+        assert!(result["read_p99_ms"].as_f64() > Some(0.0) && result["write_ratio"].as_f64() > Some(0.0), "{result}");
+    }
+}
+
+#[test]
 fn invalid_options_are_rejected() {
     for (arguments, expected) in [
         ("latency --round-trip=2,0", "--round-trip"),
         ("latency --seconds=0", "invalid --seconds"),
+        ("fairness --seconds=0", "invalid --seconds"),
         ("latency --members=1", "--members"),
         ("latency --peer=go --binary=missing", "--binary applies only to Quorate"),
         ("latency --peer=quorate --go-binary=missing", "--go-binary applies only to Go etcd"),

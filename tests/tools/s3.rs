@@ -1,6 +1,8 @@
 //! The backup's S3 client against mocks: TLS, credentials, proxies, retries, Object Lock and conditional writes.
 
+mod buckets;
 mod mock;
+mod variables;
 
 use crate::harness::process::Process;
 use crate::support::certificates::{ECDSA, Pki};
@@ -9,6 +11,7 @@ use mock::{Mock, Request, error, response};
 use openssl::hash::{MessageDigest, hash};
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 const URL: &str = "s3://bucket/prod";
@@ -131,16 +134,9 @@ fn member_writes_to_a_bucket_with_object_lock_and_without_conditions_or_etags() 
     let mut objects = BTreeMap::new();
     let s3 = Mock::start(None, move |request| serve_locked_bucket(&mut objects, request));
     let dir = tempfile::tempdir().unwrap();
-    let urls: Vec<String> = free_ports(2).iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
-    let mut command = quorate(&s3);
-    command.envs(KEYS).args(["etcd", "--backup-url", URL, "--backup-interval", "1s", "--data-dir"]).arg(dir.path().join("data"));
-    command.args(["--listen-client-urls", &urls[0], "--advertise-client-urls", &urls[0], "--listen-peer-urls", &urls[1]]);
-    let member = Process::spawn(&mut command);
+    let member = Process::spawn(&mut member(&s3, dir.path()));
 
-    wait("a restorable archive", || {
-        let output = list(&s3).envs(KEYS).args(["-w", "json"]).output().expect("run quorate");
-        serde_json::from_slice::<serde_json::Value>(&output.stdout).is_ok_and(|listing| listing["ranges"][0].is_object())
-    });
+    wait_for_archive(&s3);
     wait("the warning", || member.stderr().contains("conditional writes are emulated"));
     assert_eq!(s3.take_requests().into_iter().filter(is_conditional).count(), 1);
 }
@@ -151,6 +147,21 @@ fn quorate(s3: &Mock) -> Command {
     command.env_clear().envs(["AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"].map(|name| (name, "/dev/null")));
     command.envs(["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS", "AWS_METADATA_ENDPOINT"].map(|name| (name, &s3.url)));
     command
+}
+
+fn member(s3: &Mock, dir: &Path) -> Command {
+    let urls: Vec<String> = free_ports(2).iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+    let mut command = quorate(s3);
+    command.envs(KEYS).args(["etcd", "--backup-url", URL, "--backup-interval", "1s", "--data-dir"]).arg(dir.join("data"));
+    command.args(["--listen-client-urls", &urls[0], "--advertise-client-urls", &urls[0], "--listen-peer-urls", &urls[1]]);
+    command
+}
+
+fn wait_for_archive(s3: &Mock) {
+    wait("a restorable archive", || {
+        let output = list(s3).envs(KEYS).args(["-w", "json"]).output().expect("run quorate");
+        serde_json::from_slice::<serde_json::Value>(&output.stdout).is_ok_and(|listing| listing["ranges"][0].is_object())
+    });
 }
 
 fn list(s3: &Mock) -> Command {
@@ -168,11 +179,12 @@ fn assert_uses_temporary_credentials(command: &mut Command, s3: &Mock) {
 }
 
 #[track_caller]
-fn assert_fails_with(command: &mut Command, expected: &str) {
+fn assert_fails_with(command: &mut Command, expected: &str) -> String {
     let output = command.output().expect("run quorate");
     let stderr = stderr_text(&output);
     assert!(!output.status.success() && stderr.contains(expected), "{stderr}");
     assert!(!stderr.contains("secr") && !stderr.contains("Credential="), "{stderr}");
+    stderr
 }
 
 /// Quotes the request's credentials.

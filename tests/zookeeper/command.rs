@@ -207,7 +207,8 @@ fn ttl_nodes_require_extended_types_at_startup() {
     assert_eq!(server.wait().expect("wait for server").code(), Some(2), "{log}");
     assert!(log.contains("found the TTL node /year, but extendedTypesEnabled is not true"), "{log}");
 
-    let (server, _) = serve(&file, flag);
+    // Many Compose files set both flags.
+    let (server, _) = serve(&file, &format!("{flag} -Dzookeeper.emulate353TTLNodes=true"));
     zk(&["get", "/year"]);
     stop(server);
 }

@@ -2,8 +2,8 @@
 
 use super::membership::{assert_single_ensemble, server_lines, zk};
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
+use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
-use crate::support::{copy_dir, wait};
 use std::fs;
 
 const KINDS: [Kind; 3] = [Kind::Quorate; 3];
@@ -68,31 +68,23 @@ fn reuse_address(extra_settings: &[&str]) {
 }
 
 #[test]
-fn copy_at_new_addresses_is_a_separate_ensemble() {
-    let mut original = Ensemble::start(&KINDS);
-    assert_serves(&original, "/common", &ALL);
-    original.kill_all();
-
-    let mut copy = Ensemble::prepare(&KINDS, &Setup::default());
-    for (from, to) in original.servers.iter().zip(&copy.servers) {
-        copy_dir(&from.dir, &to.dir);
+fn ensemble_keeps_its_identity_when_all_hosts_are_renamed() {
+    let mut ensemble = Ensemble::start(&KINDS);
+    assert_serves(&ensemble, "/before", &ALL);
+    for server in &mut ensemble.servers {
+        server.line = server.line.replace("=127.0.0.1:", "=localhost:");
+        assert!(server.line.contains("localhost"), "{}", server.line);
     }
-    copy.respawn_all();
-    assert_serves(&copy, "/copy", &ALL);
-    assert_data(&copy, &ALL, "/common", "/original");
-    copy.kill_all();
+    configure(&ensemble, &ALL);
+    ensemble.servers[0].restart_as(Kind::Quorate);
+    assert_serves(&ensemble, "/canary", &ALL);
 
-    // These two servers would be a quorum, and the copy has the later data.
-    copy.servers[0].line.clone_from(&original.servers[0].line);
-    configure(&copy, &[1]);
-    copy.servers[0].spawn();
-    original.servers[2].spawn();
-    wait_for_rejection(&original.servers[2]);
-
-    original.servers[1].spawn();
-    assert_serves(&original, "/original", &[2, 3]);
-    assert_data(&original, &[2, 3], "/common", "/copy");
-    assert_eq!(copy.servers[0].mode(), None);
+    // The others are a quorum without the server that was renamed first.
+    ensemble.kill_all();
+    ensemble.servers[1..].iter_mut().for_each(Server::spawn);
+    assert_serves(&ensemble, "/during", &[2, 3]);
+    ensemble.servers[0].spawn();
+    assert_serves(&ensemble, "/after", &ALL);
 }
 
 #[test]

@@ -11,6 +11,7 @@ pub mod durability;
 pub mod elections;
 pub mod kerberos;
 pub mod membership;
+pub mod metrics;
 pub mod mixed;
 pub mod observers;
 pub mod operators;

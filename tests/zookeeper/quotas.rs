@@ -45,7 +45,8 @@ fn unenforced_quota_is_counted_under_an_escaped_label() {
 
     client.write(WriteOp::Delete { path: limits_of("/a\"b"), version: -1 });
     let metrics = http_get(&format!("http://127.0.0.1:{port}"), "/metrics").expect("GET /metrics");
-    assert!(!metrics.contains("_per_namespace{"), "a deleted quota kept its label: {metrics}");
+    let is_quota_sample = |line: &str| line.contains("quota_") && line.contains("_per_namespace{");
+    assert!(!metrics.lines().any(is_quota_sample), "a deleted quota kept its label: {metrics}");
 }
 
 /// Creates a top-level node with a soft limit of two nodes and a hard limit of ten bytes.

@@ -58,13 +58,13 @@ fn read_after_a_reconnect_follows_the_pending_write() {
 fn writes_behind_unread_replies_run_after_their_client_has_exited() {
     for threads in ["threads=1", "threads=4"] {
         let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[threads], ..Setup::default() });
-        let mut witness = Client::new(&ensemble.servers[0]);
-        witness.write(create("/large", 500_000, PERSISTENT));
+        let mut other_client = Client::new(&ensemble.servers[0]);
+        other_client.write(create("/large", 500_000, PERSISTENT));
 
         let mut requests: Vec<_> = (1..100).map(|xid| get(xid, "/large")).collect();
         requests.push(RequestWithHeader::write(100, create("/last", 0, PERSISTENT)));
         Client::new(&ensemble.servers[0]).send(&requests);
-        wait("the last write", || exists(&mut witness, "/last"));
+        wait("the last write", || exists(&mut other_client, "/last"));
     }
 }
 
@@ -74,8 +74,8 @@ fn pings_behind_unread_replies_keep_a_session_alive() {
     for threads in ["threads=1", "threads=4"] {
         let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[threads], ..Setup::default() });
         let server = &ensemble.servers[0];
-        let mut witness = Client::new(server);
-        witness.write(create("/large", 200_000, PERSISTENT));
+        let mut other_client = Client::new(server);
+        other_client.write(create("/large", 200_000, PERSISTENT));
         let reads: Vec<_> = (1..=100).map(|xid| get(xid, "/large")).collect();
         let [mut pinging, _silent] = ["/pinging", "/silent"].map(|path| {
             let mut client = Client::connect(server.client, None, Duration::from_secs(4));
@@ -85,9 +85,9 @@ fn pings_behind_unread_replies_keep_a_session_alive() {
         });
         wait("the silent session to expire", || {
             pinging.send(&[RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping }]);
-            !exists(&mut witness, "/silent")
+            !exists(&mut other_client, "/silent")
         });
-        assert!(exists(&mut witness, "/pinging"));
+        assert!(exists(&mut other_client, "/pinging"));
         assert!(reads.iter().all(|read| matches!(pinging.read_reply(read), Some(Ok(_)))));
     }
 }

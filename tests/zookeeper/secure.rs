@@ -1,4 +1,6 @@
-//! `quorate zk` against a `secureClientPort`.
+//! Clients on a `secureClientPort`.
+
+mod records;
 
 use crate::support::certificates::secure_client_port;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};

@@ -1,6 +1,7 @@
 //! Servers whose disk takes long to sync.
 
 use crate::harness::{Cluster, Fault, Product, Spec};
+use crate::support::wait;
 use crate::support::zookeeper::client::{Client, PERSISTENT, create};
 use zookeeper_wire::client::RequestWithHeader;
 
@@ -26,4 +27,19 @@ fn leader_with_a_stalled_disk_responds_once_its_followers_have_synced() {
     let mut client = Client::new(&cluster.members.zookeeper().servers[leader]);
     let _fault = Fault::HungDisk.inject(&mut cluster, &[leader]);
     client.write(create("/a", 0, PERSISTENT));
+}
+
+/// Java keeps running, so a liveness probe must not restart the server.
+#[test]
+fn follower_with_a_stalled_disk_keeps_its_client_port() {
+    let mut cluster = Cluster::start(Spec { has_shim: true, ..Spec::new(Product::ZooKeeper) });
+    let leader = cluster.leader();
+    let follower = (leader + 1) % 3;
+    let _fault = Fault::HungDisk.inject(&mut cluster, &[follower]);
+    let servers = &cluster.members.zookeeper().servers;
+    Client::new(&servers[leader]).write(create("/a", 0, PERSISTENT));
+
+    wait("the follower to leave its leader", || servers[follower].mode().is_none());
+    wait("the verdict", || cluster.status(&[leader]).contains("stalled disk"));
+    assert_eq!(servers[follower].four_letter_word("ruok").as_deref(), Some("imok"));
 }

@@ -8,6 +8,7 @@ mod chart;
 mod compiler;
 mod deny;
 mod dist;
+mod explore;
 mod fuzz;
 mod image;
 mod incidents;
@@ -16,6 +17,7 @@ mod messages;
 mod mutants;
 mod node_project;
 mod other_builds;
+mod package;
 mod peers;
 mod prove;
 mod publish;
@@ -40,9 +42,11 @@ usage: cargo xtask <command>
 
   test [NAME]…
            run the tests that need only Rust and a C compiler, or those whose names contain NAME
+  test --remaining
+           after `test`, run the other pre-merge checks: lints, the tests that it has skipped, those against upstream
+           servers and clients, two minutes of simulation, and `explore`
   test --all
-           run all pre-merge checks: lints, all tests (including those against upstream servers and clients),
-           and two minutes of simulation
+           run `test` and `test --remaining`
   prove [--resume] [--binary FILE] [--seed N]
            run the release gate, as root: a short form of every stage, on a release build of HEAD or on FILE, from a
            random seed; `--resume` omits the stages that have passed on this commit and binary
@@ -56,6 +60,9 @@ usage: cargo xtask <command>
              chart              [--jobs 6] [--list] [GROUP | SCENARIO | GROUP/SCENARIO]…; name this stage last
   soak STAGE… --for DURATION [--binary FILE] [--seed N]
            run each stage for a time such as 30m or 2h, from a random seed
+  explore [raft | zab  exhaustive | guided | nearby | replay  [OPTION]…]
+           search the protocols and the replica for faults; without arguments, run CI's searches; `explore help` lists
+           the options
   mutants check | apply | save
            check that the patches apply; apply them to a copy in target/mutants/edit; regenerate them from that copy
   incidents [SEED]
@@ -74,7 +81,7 @@ usage: cargo xtask <command>
   fix      format, apply Clippy's automatic fixes, and regenerate docs/reference/ and the protobuf code
   tidy     check crate dependencies, file conventions and links
   lint-scripts
-           lint JavaScript and Python files with ESLint, Ruff and mypy
+           lint JavaScript, Python and Go files with ESLint, Ruff, mypy, gofmt and go vet
   deny     check the dependencies' licenses, sources, duplicates and advisories with cargo-deny
   dist [--native] [--profdata FILE]
            build the release artifacts for amd64 and arm64 in target/dist; `--native` omits the other architecture;
@@ -82,6 +89,7 @@ usage: cargo xtask <command>
   dist --check | --quick [--binary FILE]
            test the image, and replacing etcd and ZooKeeper on fresh Debian systems; `--quick` tests only a package
            of the test binary or of FILE, on an overlay of this host
+  package  package the libraries under their `quorate-*` names in target/crates; publishes nothing
   publish TAG (--check | --registry HOST/PATH)
            check that TAG, the chart and the changelog agree on the version; or also publish the output of `dist`
   image [BINARY]
@@ -103,6 +111,7 @@ fn main() -> ExitCode {
         Some("test") => test::test(&arguments[1..]),
         Some("prove") => prove::prove(&arguments[1..]),
         Some("soak") => prove::soak(&arguments[1..]),
+        Some("explore") => explore::command(&arguments[1..]),
         Some("mutants") => mutants::mutants(&arguments[1..]),
         Some("incidents") => all_incidents(arguments.get(1).map(String::as_str)),
         Some("bench") => bench::bench(&arguments[1..]),
@@ -112,6 +121,7 @@ fn main() -> ExitCode {
         Some("tidy") => tidy::tidy(),
         Some("deny") => deny::check(true),
         Some("dist") => dist::dist(&arguments[1..]),
+        Some("package") => package::package().map(drop),
         Some("publish") => publish::publish(&arguments[1..]),
         Some("image") => image::image(&arguments[1..]),
         Some("peers") => peers::fetch(),

@@ -1,7 +1,8 @@
-//! Mutation tests. A mutant is a deliberate bug that the simulator must find.
+//! Mutation tests. A mutant is a deliberate bug, or a past fault, that a test or the explorer must find.
 //!
 //! The mutants and their tests are not part of the source. `mutants/` has one patch per crate, which is applied only to a copy.
 
+use crate::explore;
 use crate::shell::{metadata, read, root, run, run_quiet};
 use crate::stages::TestResults;
 use crate::test_run::TestRun;
@@ -55,7 +56,7 @@ pub(crate) fn check() -> Result<(), String> {
     })
 }
 
-/// Builds a patched copy once, and runs its mutation tests: all, or a sample that the seed selects.
+/// Builds a patched copy once, and runs a sample of its mutation tests that the seed selects, or else all and the explorer.
 pub(crate) fn prove(sample_seed: Option<u32>) -> Result<TestResults, String> {
     check()?;
     let copy = root().join(TESTED_COPY);
@@ -66,6 +67,9 @@ pub(crate) fn prove(sample_seed: Option<u32>) -> Result<TestResults, String> {
     run_quiet(git(&copy, &["apply"]).args(patches()?))?;
     let manifest = format!("{TESTED_COPY}/Cargo.toml");
     let mut selection = vec!["--manifest-path", &manifest, "--target-dir", BUILD_DIR];
+    if sample_seed.is_none() {
+        explore::find_mutants(&selection)?;
+    }
     selection.extend(TESTED_PACKAGES.iter().flat_map(|package| ["--package", package, "--test", package]));
 
     let filters = sample_seed.map_or_else(|| Ok(vec![TEST_FILTER.to_owned()]), sample)?;

@@ -1,6 +1,7 @@
-//! Builds the service of `docs/raft-node.md` as a reader would: outside the repository, with one Git dependency on HEAD.
+//! Builds the service of `docs/raft-node.md` as a reader would: outside the repository, from a Git URL and from the packages.
 
-use crate::shell::{cargo, read, root, run};
+use crate::package::{self, PREFIX};
+use crate::shell::{cargo, read, root, run, run_quiet};
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -8,44 +9,69 @@ use std::process::Command;
 
 const MANUAL: &str = "docs/raft-node.md";
 
-/// Name prefixes of the OpenSSL and gRPC crates.
-const FORBIDDEN_CRATES: [&str; 5] = ["openssl", "tonic", "prost", "grpc", "h2"];
+/// Name prefixes of the crates that only the servers, the commands or the feature `tls` need.
+const FORBIDDEN_CRATES: [&str; 8] = ["openssl", "tonic", "prost", "grpc", "h2", "zab", "reconciler", "indicatif"];
 
-/// Returns the release binary.
-pub(crate) fn build() -> Result<PathBuf, String> {
+/// Checks that `raft-node` compiles without the features that the rest of the workspace enables.
+pub(crate) fn check_alone() -> Result<(), String> {
+    check_dependencies()?;
+    package::check_dependencies()?;
+    run_quiet(cargo("check").args(["--package", "raft-node", "--target-dir", "target/node-project"]))
+}
+
+/// Builds the service with one Git dependency on HEAD. Returns the release binary.
+pub(crate) fn build_from_git() -> Result<PathBuf, String> {
+    let commit = read(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root()))?;
+    build(|_| Ok(format!("raft-node = {{ git = \"file://{}\", rev = \"{}\" }}\n", root().display(), commit.trim())))
+}
+
+/// Builds the service with the unpacked packages in place of a registry. Returns the release binary.
+pub(crate) fn build_from_packages() -> Result<PathBuf, String> {
+    let packages = package::package()?;
+    build(|dir| {
+        let mut dependencies = format!("{PREFIX}raft-node = \"{}\"\n\n[patch.crates-io]\n", env!("CARGO_PKG_VERSION"));
+        for package in &packages {
+            run_quiet(Command::new("tar").args(["--extract", "--touch", "--file"]).arg(package).current_dir(dir))?;
+            let unpacked = package.file_stem().unwrap_or_default().to_string_lossy();
+            let name = unpacked.trim_end_matches(concat!("-", env!("CARGO_PKG_VERSION")));
+            dependencies += &format!("{name} = {{ path = \"{unpacked}\" }}\n");
+        }
+        Ok(dependencies)
+    })
+}
+
+/// `dependencies` returns the end of the manifest of the project in the given directory.
+fn build(dependencies: impl Fn(&Path) -> Result<String, String>) -> Result<PathBuf, String> {
     let dir = std::env::temp_dir().join(format!("quorate-node-{:x}", RandomState::new().hash_one(())));
-    let binary = create(&dir).and_then(|()| compile(&dir));
+    let binary = create(&dir, dependencies).and_then(|()| compile(&dir));
     let _ = fs::remove_dir_all(&dir);
     binary
 }
 
-fn create(dir: &Path) -> Result<(), String> {
-    let git = |arguments: [&str; 2]| read(Command::new("git").args(arguments).current_dir(root()));
-    let commit = git(["rev-parse", "HEAD"])?.trim().to_owned();
-    let manual = git(["show", &format!("{commit}:{MANUAL}")])?;
-    let code = service_code(&manual)?;
-    let manifest = format!(
-        "[package]\nname = \"service\"\nedition = \"2024\"\n\n\
-         [dependencies]\nraft-node = {{ git = \"file://{}\", rev = \"{commit}\" }}\n",
-        root().display()
-    );
+fn create(dir: &Path, dependencies: impl Fn(&Path) -> Result<String, String>) -> Result<(), String> {
+    let failed = |error| format!("cannot create a project in {}: {error}", dir.display());
+    fs::create_dir_all(dir.join("src")).map_err(failed)?;
 
-    fs::create_dir_all(dir.join("src"))
-        .and_then(|()| fs::write(dir.join("Cargo.toml"), manifest))
-        .and_then(|()| fs::write(dir.join("src/main.rs"), code))
-        .map_err(|error| format!("cannot create a project in {}: {error}", dir.display()))
+    let manifest = format!("[package]\nname = \"service\"\nedition = \"2024\"\n\n[dependencies]\n{}", dependencies(dir)?);
+    fs::write(dir.join("Cargo.toml"), manifest).map_err(failed)?;
+
+    let manual = read(Command::new("git").args(["show", &format!("HEAD:{MANUAL}")]).current_dir(root()))?;
+    fs::write(dir.join("src/main.rs"), service_code(&manual)?).map_err(failed)
 }
 
 fn compile(dir: &Path) -> Result<PathBuf, String> {
-    let tree = read(cargo("tree").args(["--prefix", "none"]).current_dir(dir))?;
-    if let Some(found) = tree.lines().find(|line| FORBIDDEN_CRATES.iter().any(|name| line.starts_with(name))) {
-        return Err(format!("raft-node depends on {found}; without the feature `tls`, it must build no OpenSSL and no gRPC"));
-    }
-
     // Later runs reuse the dependencies from crates.io.
     let target = root().join("target/node-project");
     run(cargo("build").args(["--release", "--target-dir"]).arg(&target).current_dir(dir))?;
     Ok(target.join("release/service"))
+}
+
+fn check_dependencies() -> Result<(), String> {
+    let tree = read(cargo("tree").args(["--package", "raft-node", "--edges", "no-dev", "--prefix", "none"]))?;
+    match tree.lines().find(|line| FORBIDDEN_CRATES.iter().any(|name| line.starts_with(name))) {
+        Some(found) => Err(format!("raft-node depends on {found}, which it does not need: put the dependency behind a feature")),
+        None => Ok(()),
+    }
 }
 
 /// Returns the code block that has a state machine and a `main`.

@@ -12,11 +12,12 @@
 //!   target/peers/patroni/                  target/peers/postgresql-15/              target/peers/node-typescript/
 //!   target/peers/node-playwright/          target/peers/chromium (a link to the browser of this machine)
 //!   target/peers/docker-compose/           target/peers/kubernetes-validate/     target/peers/kerberos/
+//!   target/peers/zookeeper-c-3.9.3/        target/peers/go-1.24/
 //! ```
 //!
-//! Each Java program's directory has a `classpath` file with one relative jar path per line. Small drivers for client libraries
-//! are also built here: for Curator and, for `prove`, the Rust crates etcd-client and zookeeper-client. Only `prove` fetches
-//! [`clickhouse`], [`containerd`], [`flink`], and the programs of [`conda`] other than Helm.
+//! Each Java program's directory has a `classpath` file with one relative jar path per line. Small [`drivers`] for client libraries
+//! are also built here, and those for the Rust crates etcd-client and zookeeper-client only for `prove`. Only `prove` fetches
+//! [`clickhouse`], [`containerd`], [`flink`], [`suites`], and the programs of [`conda`] other than Helm.
 
 mod apt;
 mod archive;
@@ -25,18 +26,21 @@ pub(crate) mod clickhouse;
 pub(crate) mod client;
 pub(crate) mod conda;
 pub(crate) mod containerd;
+mod drivers;
 mod etcd;
 pub(crate) mod flink;
+pub(crate) mod go;
 mod java;
 mod kerberos;
-
 pub(crate) mod node;
 mod patroni;
 mod prometheus;
 pub(crate) mod python;
 pub(crate) mod qemu;
 mod sources;
+pub(crate) mod suites;
 mod zookeeper;
+pub(crate) mod zookeeper_c;
 
 use crate::release::Architecture;
 use crate::shell::root;
@@ -48,13 +52,15 @@ pub(crate) type Fetcher = fn() -> Result<(), String>;
 
 /// Fetches all missing dependencies, continuing after failures.
 pub(crate) fn fetch() -> Result<(), String> {
-    let fetchers: [Fetcher; 12] = [
+    let fetchers: [Fetcher; 14] = [
         etcd::fetch,
         prometheus::fetch,
         zookeeper::fetch,
         java::fetch,
-        java::build,
         archive::write,
+        zookeeper_c::fetch,
+        go::fetch,
+        drivers::build,
         kerberos::fetch,
         python::fetch,
         node::fetch,

@@ -1,8 +1,9 @@
-//! Lints JavaScript and Python files with ESLint and Ruff, and type-checks Python source with mypy.
+//! Lints JavaScript and Python files with ESLint and Ruff, and Go files with gofmt and `go vet`. Type-checks Python
+//! source with mypy.
 //!
 //! The page tests type-check the JavaScript source with `tsc`.
 
-use crate::peers::{node, peer_dir, python::Library};
+use crate::peers::{go, node, peer_dir, python::Library};
 use crate::shell::{read, root, run};
 use std::process::Command;
 
@@ -29,7 +30,8 @@ pub(crate) fn check() -> Result<(), String> {
     let files: Vec<&str> = files.split('\0').filter(|file| root().join(file).is_file()).collect();
     let python = select(&files, &[".py"], EXEMPT);
     let source: Vec<&str> = python.iter().copied().filter(|file| !file.split('/').any(|part| part == "tests")).collect();
-    eslint(&select(&files, &[".js", ".cjs", ".mjs"], EXEMPT)).and(ruff(&python)).and(mypy(&source))
+    let go = select(&files, &[".go"], EXEMPT);
+    eslint(&select(&files, &[".js", ".cjs", ".mjs"], EXEMPT)).and(ruff(&python)).and(mypy(&source)).and(lint_go(&go))
 }
 
 fn select<'a>(files: &[&'a str], extensions: &[&str], exempt: &str) -> Vec<&'a str> {
@@ -61,6 +63,19 @@ fn mypy(files: &[&str]) -> Result<(), String> {
     let mut mypy = Command::new(peer_dir(MYPY.name).join("bin/mypy"));
     mypy.env("PYTHONPATH", peer_dir(MYPY.name));
     run(mypy.args(["--strict", "--cache-dir", "target/mypy"]).args(files).current_dir(root()))
+}
+
+/// Each file is a program of its own.
+fn lint_go(files: &[&str]) -> Result<(), String> {
+    for file in files {
+        go::fetch()?;
+        let difference = read(go::gofmt().args(["-d", file]).current_dir(root()))?;
+        if !difference.is_empty() {
+            return Err(format!("{file} is not formatted as gofmt does:\n{difference}"));
+        }
+        run(go::command().args(["vet", file]).current_dir(root()))?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -4,8 +4,11 @@ use crate::search::search;
 use crate::shell::{built, cargo, exists, is_ci, is_root, run};
 use crate::stages::Stages;
 use crate::test_run::{REQUIRED, TestRun};
-use crate::{compiler, deny, dist, lint, messages, mutants, peers, release_config, script_lint, standalone, tidy};
-use std::path::Path;
+use crate::{
+    compiler, deny, dist, explore, lint, messages, mutants, node_project, peers, release_config, script_lint, standalone, tidy,
+};
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -19,6 +22,7 @@ const ORIGINALS: &str = "originals::";
 pub(crate) const UNDER_LOAD: &str = "under_load::";
 
 const ALL_FLAG: &str = "--all";
+const REMAINING_FLAG: &str = "--remaining";
 
 pub(crate) const PROCESSES: [&str; 3] = ["--workspace", "--test", "processes"];
 
@@ -56,20 +60,34 @@ pub(crate) const DISK_TOOLS: &[(&str, &str)] =
 /// The duration of CI's simulation, which always starts at seed 1.
 const SEARCH_DURATION: Duration = Duration::from_secs(120);
 
-/// Runs the tests that need only Rust and a C compiler, optionally filtered by `names`. With `--all`, runs all pre-merge checks.
-pub(crate) fn test(names: &[String]) -> Result<(), String> {
+/// Runs the README's tests, or those whose names contain one of `arguments`, or the pre-merge checks that a flag selects.
+pub(crate) fn test(arguments: &[String]) -> Result<(), String> {
     install_compiler()?;
-    if names == [ALL_FLAG] {
-        if may_install() {
-            install_tools(ROOT_TOOLS)?;
+    match arguments {
+        [] => {
+            // CI lints in the same build, and runs the tests as a new user would.
+            let compiler = if is_ci() { lint::clippy_env()? } else { compiler::rustc_env()? };
+            let result = basic_tests(compiler, is_ci() && is_root()).report();
+            println!(
+                "Not run: tests against Go etcd and Java ZooKeeper, lints, generated code checks and longer simulations. Run \
+                 `cargo xtask test {REMAINING_FLAG}` to add them."
+            );
+            result
         }
-        return checks(true).report();
+        [flag] if flag == ALL_FLAG => checks(true).report(),
+        [flag] if flag == REMAINING_FLAG => remaining_checks(true).report(),
+        names => named_tests(names),
     }
+}
+
+fn named_tests(names: &[String]) -> Result<(), String> {
     if let Some(flag) = names.iter().find(|name| name.starts_with('-')) {
         return Err(format!(
-            "unexpected option {flag}: expected either {ALL_FLAG} alone or test name filters; use `cargo test` for other options"
+            "unexpected option {flag}: expected {ALL_FLAG} or {REMAINING_FLAG} alone, or test name filters; use `cargo test` for \
+             other options"
         ));
     }
+
     let mut stages = Stages::default();
     let mut filter: Vec<&str> = names.iter().map(String::as_str).collect();
     if names.iter().any(|name| name.contains("originals")) {
@@ -77,16 +95,10 @@ pub(crate) fn test(names: &[String]) -> Result<(), String> {
     } else {
         filter.extend(["--skip", ORIGINALS]);
     }
-    let user = TestRun { compiler: compiler::rustc_env()?, variables: default_effort(), drops_privileges: false };
-    stages.run("tests", || user.run(&ALL_TESTS, &filter));
-    let result = stages.report();
-    if names.is_empty() {
-        println!(
-            "Not run: tests against Go etcd and Java ZooKeeper, lints, generated code checks and longer simulations. Run \
-             `cargo xtask test {ALL_FLAG}` to include them."
-        );
-    }
-    result
+
+    let run = TestRun { compiler: compiler::rustc_env()?, variables: default_effort(), drops_privileges: false };
+    stages.run("tests", || run.run(&ALL_TESTS, &filter));
+    stages.report()
 }
 
 /// Builds the binary and all tests through Clippy, so that the build also lints.
@@ -94,10 +106,52 @@ pub(crate) fn build() -> Result<(), String> {
     run(cargo("test").args(["--workspace", "--all-targets", "--no-run"]).envs(lint::clippy_env()?))
 }
 
-/// Runs all pre-merge checks, continuing after failed stages. Modifies no tracked files. Unless `is_complete`, omits the search
-/// and the process tests that need root or the originals, which the release gate runs on its own binary.
+/// Runs all pre-merge checks, continuing after failed stages. Modifies no tracked files.
 pub(crate) fn checks(is_complete: bool) -> Stages {
+    let mut stages = basic_tests(lint::clippy_env().unwrap_or_default(), is_root());
+    stages.append(remaining_checks(is_complete));
+    stages
+}
+
+/// Runs the tests that need only Rust and a C compiler, and records the skipped ones for [`remaining_checks`]. Fetches nothing.
+fn basic_tests(compiler: compiler::Environment, drops_privileges: bool) -> Stages {
+    let run = TestRun { compiler, variables: default_effort(), drops_privileges };
     let mut stages = Stages::default();
+    let mut skipped = String::new();
+
+    // The tests under load wait for each other, and would otherwise occupy the threads of the other tests.
+    let passes: [(_, &[&str], &[&str]); 2] = [
+        ("tests", &ALL_TESTS, &["--skip", ORIGINALS, "--skip", UNDER_LOAD]),
+        ("tests under load", &PROCESSES, &["--test-threads=1", UNDER_LOAD]),
+    ];
+    for (name, selection, filter) in passes {
+        stages.run(name, || {
+            let results = run.run(selection, filter)?;
+            skipped.extend(results.skipped.keys().map(|name| format!("{name}\n")));
+            let path = skipped_tests_path()?;
+            fs::write(&path, &skipped).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            Ok(results)
+        });
+    }
+    stages
+}
+
+/// Runs the pre-merge checks other than [`basic_tests`], and the tests that those have skipped. Unless `is_complete`, omits the
+/// search and the process tests, which the release gate runs on its own binary.
+fn remaining_checks(is_complete: bool) -> Stages {
+    let skipped = match read_skipped_tests() {
+        Ok(skipped) => skipped,
+        Err(error) => return Stages::failed("remaining tests", error),
+    };
+    let mut filter: Vec<&str> = skipped.lines().chain([ORIGINALS]).collect();
+    if !is_complete {
+        filter.extend(PROCESS_MODULES.iter().flat_map(|module| ["--skip", module]));
+    }
+
+    let mut stages = Stages::default();
+    if may_install() {
+        stages.run("install programs", || install_tools(ROOT_TOOLS));
+    }
     stages.run("format", lint::format);
     stages.run("tidy", tidy::tidy);
     stages.run("mutant patches", mutants::check);
@@ -109,44 +163,45 @@ pub(crate) fn checks(is_complete: bool) -> Stages {
         stages.run("fetch test dependencies", || originals.join().unwrap_or_else(|_| Err("thread panicked".to_owned())));
     });
 
-    let mut own =
+    let mut run =
         TestRun { compiler: lint::clippy_env().unwrap_or_default(), variables: default_effort(), drops_privileges: false };
-    let user = TestRun { drops_privileges: is_root(), ..own.clone() };
-    own.variables.extend(is_ci().then_some(REQUIRED));
+    run.variables.extend(is_ci().then_some(REQUIRED));
     std::thread::scope(|scope| {
-        let background = scope.spawn(|| {
-            let mut background = Stages::default();
-            // Run these separately, or they would occupy test threads while waiting for each other.
-            let serial = TestRun { variables: own.variables.clone(), ..user.clone() };
-            background.run("tests under load", || serial.run(&PROCESSES, &["--test-threads=1", UNDER_LOAD]));
-            background.run("release configuration", release_config::check);
-            background.run("dependencies", || deny::check(false));
-            background.run("JavaScript and Python lints", script_lint::check);
-            background.run("standalone lock file", standalone::check_lock_file);
-            background.run("messages", messages::check);
-            background.run("package installation", dist::check_package);
-            // The protocol crates' examples are the starting point for embedders. All other crates set `doctest = false`.
-            background.run("doctests", || own.run(&["--workspace", "--doc"], &[]));
-            if is_complete {
-                background.run("search", || search(&built("quorate")?, 1, SEARCH_DURATION));
-            }
-            background
-        });
-
-        let mut remaining = vec![ORIGINALS.to_owned()];
-        stages.run("tests without root", || {
-            let mut results = user.run(&ALL_TESTS, &["--skip", ORIGINALS, "--skip", UNDER_LOAD])?;
-            remaining.extend(std::mem::take(&mut results.skipped).into_keys());
-            Ok(results)
-        });
-        let mut filter: Vec<&str> = remaining.iter().map(String::as_str).collect();
-        if !is_complete {
-            filter.extend(PROCESS_MODULES.iter().flat_map(|module| ["--skip", module]));
-        }
-        stages.run("remaining tests", || own.run(&ALL_TESTS, &filter));
+        let background = scope.spawn(|| background_checks(&run, is_complete));
+        stages.run("remaining tests", || run.run(&ALL_TESTS, &filter));
         stages.append(background.join().unwrap_or_else(|_| Stages::failed("background stages", "thread panicked".to_owned())));
     });
+
+    // Last, because its optimized build would starve the tests' clusters.
+    stages.run("explore", explore::fixed_search);
     stages
+}
+
+fn background_checks(run: &TestRun, is_complete: bool) -> Stages {
+    let mut stages = Stages::default();
+    stages.run("release configuration", release_config::check);
+    stages.run("dependencies", || deny::check(false));
+    stages.run("script lints", script_lint::check);
+    stages.run("standalone lock file", standalone::check_lock_file);
+    stages.run("raft-node alone", node_project::check_alone);
+    stages.run("messages", messages::check);
+    stages.run("package installation", dist::check_package);
+    // The protocol crates' examples are the starting point for embedders. All other crates set `doctest = false`.
+    stages.run("doctests", || run.run(&["--workspace", "--doc"], &[]));
+    if is_complete {
+        stages.run("search", || search(&built("quorate")?, 1, SEARCH_DURATION));
+    }
+    stages
+}
+
+fn read_skipped_tests() -> Result<String, String> {
+    let path = skipped_tests_path()?;
+    fs::read_to_string(&path).map_err(|error| format!("cannot read {}: {error}; run `cargo xtask test` first", path.display()))
+}
+
+/// The file with the names of the tests that [`basic_tests`] has skipped, one per line.
+fn skipped_tests_path() -> Result<PathBuf, String> {
+    Ok(built("xtask")?.with_file_name("skipped-tests"))
 }
 
 /// The counts that the environment does not set.

@@ -106,6 +106,7 @@ fn command(command: Command) -> ExitCode {
         Command::Bench { action: BenchCommand::Zookeeper(options) } => bench::zookeeper(&options),
         Command::Bench { action: BenchCommand::Etcd { load } } => bench::etcd(&load),
         Command::Bench { action: BenchCommand::Latency(options) } => bench::latency(&options),
+        Command::Bench { action: BenchCommand::Fairness(options) } => bench::fairness(&options),
         Command::Version => version::print_verbose(),
         Command::FlagTable => {
             print!("{}", etcd_server::command::flag_table());

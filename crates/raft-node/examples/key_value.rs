@@ -7,9 +7,10 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 
-const USAGE: &str = "usage: key_value ID DIR CLIENT_ADDRESS ID=HOST:PORT,... [--join] [--listen=IP:PORT] [--snapshot-entries=N]";
+const USAGE: &str = "usage: key_value ID DIR CLIENT_ADDRESS ID=HOST:PORT,... [--join] [--force-bootstrap] [--listen=IP:PORT] \
+                     [--snapshot-entries=N] [--restore=FILE | --recover | --change-address]";
 const REQUESTS: &str =
-    "get KEY, put KEY VALUE, cas KEY OLD NEW, leader, status, add ID ADDRESS, promote ID, remove ID, transfer ID";
+    "get KEY, put KEY VALUE, cas KEY OLD NEW, leader, status, backup, add ID ADDRESS, promote ID, remove ID, transfer ID";
 
 #[derive(Default)]
 struct Store(BTreeMap<String, String>);
@@ -50,8 +51,13 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     for flag in flags {
         match flag.split_once('=') {
             None if flag == "--join" => options.join = true,
+            None if flag == "--force-bootstrap" => options.force_bootstrap = true,
             Some(("--listen", address)) => options.listen = Some(address.parse()?),
             Some(("--snapshot-entries", count)) => options.snapshot_entries = count.parse()?,
+            // These change the directory of a stopped member, and exit.
+            Some(("--restore", file)) => return Ok(raft_node::restore(&options, file).await?),
+            None if flag == "--recover" => return Ok(raft_node::recover(&options).await?),
+            None if flag == "--change-address" => return Ok(raft_node::change_address(&options).await?),
             _ => return Err(USAGE.into()),
         }
     }
@@ -94,6 +100,7 @@ async fn respond(node: &Node<Store>, line: &str) -> Result<String, Error> {
         (["put", _, _] | ["cas", _, _, _], _) => return node.write(line).await,
         (["leader"], _) => return Ok(node.status().leader.map_or("none".into(), |id| format!("leader {id}"))),
         (["status"], _) => return Ok(format!("{:?}", node.status())),
+        (["backup"], _) => drop(node.backup(format!("backup.{}", node.status().id)).await?),
         (["add", _, address], Some(id)) => node.add_learner(id, *address).await?,
         (["promote", _], Some(id)) => node.promote(id).await?,
         (["remove", _], Some(id)) => node.remove(id).await?,

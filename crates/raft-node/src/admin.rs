@@ -10,7 +10,7 @@ use crate::protocol_loop::LocalEvent;
 use crate::{Cause, Error, StateMachine};
 use consensus::NodeId;
 use journal::Event;
-use replica::{CatchUp, Readiness, Roster, RosterChange};
+use replica::{CatchUp, Readiness, Roster, RosterChange, RosterError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -71,9 +71,35 @@ impl<S: StateMachine> Admin<S> {
     }
 
     /// Returns whether the change is made and stored.
-    async fn attempt(&mut self, mut change: RosterChange) -> Result<bool, Cause> {
-        let shared = self.transport.shared.clone();
+    async fn attempt(&mut self, change: RosterChange) -> Result<bool, Cause> {
         let roster = self.roster().await?;
+        match self.prerequisite(&roster, &change)? {
+            Some(prerequisite) => self.propose(roster, prerequisite).await.map(|_| false),
+            None => self.propose(roster, change).await,
+        }
+    }
+
+    /// The roster still has the address that a member has left. It must record the move before a new member can take that address.
+    fn prerequisite(&self, roster: &Roster, change: &RosterChange) -> Result<Option<RosterChange>, Cause> {
+        let RosterChange::AddLearner { id, address } = change else { return Ok(None) };
+        let metadata = self.transport.shared.metadata();
+        for (&member, registered) in roster.addresses.iter().filter(|&(member, _)| member != id) {
+            match metadata.moves.address(member) {
+                Some(moved) if moved == address => {
+                    return Err(Cause::InvalidMember(RosterError::AddressInUse(member).to_string()));
+                }
+                Some(moved) if registered == address => {
+                    return Ok(Some(RosterChange::Move { id: member, address: moved.into() }));
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether the change is made and stored.
+    async fn propose(&mut self, roster: Roster, mut change: RosterChange) -> Result<bool, Cause> {
+        let shared = self.transport.shared.clone();
         let next = roster.after(&change).map_err(|error| Cause::InvalidMember(error.to_string()))?;
         if next == roster {
             return Ok(true);

@@ -1,5 +1,6 @@
 //! Admits reads and writes, and passes them to the replica's thread.
 
+use crate::disk::CapturedSnapshot;
 use crate::machine::{Command, Machine};
 use crate::replica_loop::{PendingWrite, ReplicaInput};
 use crate::shared::Shared;
@@ -60,6 +61,11 @@ impl<S: StateMachine> Calls<S> {
 
     pub(crate) async fn roster(&self) -> Result<Roster, Error> {
         self.read(self.admit_admin()?, |machine| machine.roster.clone()).await
+    }
+
+    /// Captures a snapshot that includes every write that completed before this call.
+    pub(crate) async fn capture(&self) -> Result<CapturedSnapshot, Error> {
+        self.read(self.admit(0).await?, Machine::capture).await
     }
 
     async fn read<T: Send + 'static>(

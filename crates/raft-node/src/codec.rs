@@ -31,7 +31,7 @@ fn encode(tag: u8, id: RequestId, payload: &[u8]) -> Bytes {
     [&[tag][..], &id.0.to_be_bytes(), payload].concat().into()
 }
 
-fn decode(encoded: &Bytes) -> Result<Command, Undecodable> {
+pub(crate) fn decode(encoded: &Bytes) -> Result<Command, Undecodable> {
     let unknown = || Undecodable("unknown format".to_owned());
     let (mut header, payload) = encoded.split_at_checked(HEADER_BYTES).ok_or_else(unknown)?;
     let change = match header.get_u8() {

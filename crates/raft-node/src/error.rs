@@ -61,6 +61,9 @@ pub enum Cause {
     /// This member's disk stayed almost full for the request timeout.
     #[error("this member's disk is full; free some space, or use another member")]
     DiskFull,
+    /// The backup file could not be written. An earlier file at its path is unchanged, and the member continues.
+    #[error("cannot write the backup: {0}")]
+    BackupFailed(String),
 }
 
 /// The reason why a member cannot start, or has stopped. `Debug` prints the message too, so `main` can return this error.
@@ -89,6 +92,19 @@ pub enum NodeError {
     /// The member was removed.
     #[error("this member was removed from the cluster; to return, add it with a new id and an empty directory")]
     Removed,
+    /// The cluster was [recovered](crate::recover) without this member, or the member has [moved](crate::change_address) and left
+    /// this copy of its directory behind. The path is that of the marker file that rejects further starts.
+    #[error(
+        "this data directory is superseded: the cluster was recovered without it, or the member has moved to another address; to \
+         return, add a member with a new id and an empty directory; only if you have stopped its successor permanently, delete {0}"
+    )]
+    Superseded(PathBuf),
+    /// A recovery would split a working cluster, or this member cannot continue it. Nothing was changed.
+    #[error("cannot recover: {0}")]
+    CannotRecover(String),
+    /// The file is not a backup, or is corrupt or incomplete.
+    #[error("invalid backup: {0}; use another file that Node::backup has written")]
+    InvalidBackup(String),
     /// A new member's peers belong to another cluster, do not know it, or are unreachable.
     #[error("cannot join the cluster: {0}")]
     CannotJoin(String),
@@ -119,6 +135,11 @@ impl NodeError {
         } else {
             NodeError::System(error.to_string())
         }
+    }
+
+    /// Converts an error from reading a backup, for which the advice about a data directory would be wrong.
+    pub(crate) fn backup(error: NodeError) -> NodeError {
+        if let NodeError::Corrupt(problem) = error { NodeError::InvalidBackup(problem) } else { error }
     }
 
     pub(crate) fn recovery(error: RecoveryError) -> NodeError {

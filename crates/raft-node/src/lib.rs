@@ -26,7 +26,8 @@
 //!     └─▶ admin ─┘       machine              └──▶ disk: WAL, snapshots, metadata
 //! ```
 //!
-//! `startup` opens or creates the data directory, and `supervisor` starts and stops the threads.
+//! `startup` opens or creates the data directory, and `supervisor` starts and stops the threads. `offline` and `recovery`
+//! change the directory of a stopped member.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -44,10 +45,12 @@ mod frame;
 mod links;
 mod machine;
 mod node;
+mod offline;
 mod options;
 mod peer;
 mod protocol_loop;
 mod recorder;
+mod recovery;
 mod replica_loop;
 mod responses;
 mod shared;
@@ -61,11 +64,12 @@ mod ticks;
 
 pub use error::{Cause, Error, NodeError};
 pub use node::Node;
+pub use offline::{change_address, recover, restore};
 #[cfg(feature = "tls")]
 pub use options::Tls;
 pub use options::{Options, parse_peers};
 pub use state_machine::{Snapshot, StateMachine};
-pub use status::{Leadership, LeadershipWatch, Member, Status};
+pub use status::{Leadership, LeadershipWatch, Member, Progress, Status};
 /// Tokio 1, with the features `rt`, `macros`, `net`, `io-util`, `signal`, `sync` and `time`.
 pub use tokio;
 

@@ -42,6 +42,11 @@ impl<S: StateMachine> Machine<S> {
         self.state.as_ref().expect("the machine is in use")
     }
 
+    pub(crate) fn capture(&self) -> CapturedSnapshot {
+        let header = SnapshotHeader { term: self.applied.epoch, index: self.applied.index, roster: self.roster.clone() };
+        CapturedSnapshot { header, data: self.state().snapshot() }
+    }
+
     pub(crate) fn take_state(&mut self) -> S {
         self.state.take().expect("the machine is in use")
     }
@@ -90,8 +95,7 @@ impl<S: StateMachine> consensus::StateMachine for Machine<S> {
     }
 
     fn begin_snapshot(&mut self) {
-        let header = SnapshotHeader { term: self.applied.epoch, index: self.applied.index, roster: self.roster.clone() };
-        self.captured = Some(CapturedSnapshot { header, data: self.state().snapshot() });
+        self.captured = Some(self.capture());
     }
 
     fn snapshot_chunk(&self, (): &mut (), _: usize) -> Option<Bytes> {

@@ -2,6 +2,7 @@
 
 use crate::admin::Admin;
 use crate::calls::Calls;
+use crate::disk::write_backup;
 use crate::error::SOLE_FOUNDER;
 use crate::shared::Shared;
 use crate::supervisor::{self, Running};
@@ -9,8 +10,11 @@ use crate::{Cause, Error, LeadershipWatch, Member, NodeError, Options, StateMach
 use consensus::NodeId;
 use replica::RosterChange;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::thread;
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 /// A running member. Every method works at any member, leader or not.
@@ -71,6 +75,22 @@ impl<S: StateMachine> Node<S> {
         self.administer(|admin| admin.transfer(id)).await
     }
 
+    /// Writes the state to a file for [`restore`](crate::restore), and returns the index of the last log entry in it.
+    ///
+    /// The backup includes every write that completed before this call. Commands continue while it is written. The file is
+    /// checksummed, and replaces an earlier one only once it is complete and synced. Its directory must exist.
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, Error> {
+        let path = path.into();
+        let captured = self.calls().capture().await?;
+        let index = captured.header.index;
+
+        let failed = |error: NodeError| Error::NotApplied(Cause::BackupFailed(error.to_string()));
+        let (reply, written) = oneshot::channel();
+        let thread = thread::Builder::new().name(format!("raft-{}-backup", self.shared().options.id));
+        thread.spawn(move || drop(reply.send(write_backup(&path, captured)))).map_err(NodeError::thread).map_err(failed)?;
+        written.await.unwrap_or_else(|_| Err(NodeError::machine_panicked())).map(|()| index).map_err(failed)
+    }
+
     /// Watches the leader and this member's fencing token.
     pub fn leadership(&self) -> LeadershipWatch {
         let mut receiver = self.shared().leadership.clone();
@@ -82,17 +102,24 @@ impl<S: StateMachine> Node<S> {
     pub fn status(&self) -> Status {
         let shared = self.shared();
         let metadata = shared.metadata();
-        let members = metadata.roster.addresses.iter().map(|(&id, address)| Member {
+        let leader = shared.leader();
+        let applied = shared.applied.load(Ordering::Relaxed);
+        let log = shared.log.get();
+
+        let members = metadata.addresses().map(|(id, address)| Member {
             id,
-            address: address.clone(),
+            address: address.to_owned(),
             is_voter: metadata.roster.voters.contains(&id),
             error: shared.links.process(NodeId(id)).err().filter(|_| id != shared.options.id),
+            progress: log.progress(id, shared.clock.now()).filter(|_| leader == Some(shared.options.id)),
         });
         Status {
             id: shared.options.id,
-            leader: shared.leader(),
+            leader,
             term: shared.term.load(Ordering::Relaxed),
-            applied: shared.applied.load(Ordering::Relaxed),
+            last_entry: (log.last.epoch, log.last.index),
+            committed: log.committed.max(applied),
+            applied,
             snapshot: shared.snapshot.load(Ordering::Relaxed),
             members: members.collect(),
         }

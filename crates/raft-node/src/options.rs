@@ -21,6 +21,7 @@ pub struct Options {
     pub dir: PathBuf,
     /// The `host:port` address of each member, including this one. The initial members of a cluster must all have the same list.
     /// After the first start, the membership comes from the data directory, and only this member's entry is compared with it.
+    /// [`change_address`](crate::change_address) updates the directory.
     /// A list of this member alone also needs [`Options::join`], unless the cluster has no other member.
     pub peers: BTreeMap<u64, String>,
     /// Whether the first start joins a running cluster, after [`Node::add_learner`](crate::Node::add_learner). `peers` then needs
@@ -28,6 +29,9 @@ pub struct Options {
     ///
     /// A member that has bootstrapped alone must be restarted with this option before it can add members.
     pub join: bool,
+    /// Whether to bootstrap although the address of another initial member is silent. **If that member is only paused or
+    /// partitioned and has data, this starts a second, empty cluster with lower fencing tokens.** Default: wait for that member.
+    pub force_bootstrap: bool,
     /// The address to listen on. Default: this member's address in `peers`.
     pub listen: Option<SocketAddr>,
     /// Interval between the leader's heartbeats. Default: 100 ms.
@@ -78,6 +82,7 @@ impl Options {
             dir: dir.into(),
             peers: peers.into_iter().collect(),
             join: false,
+            force_bootstrap: false,
             listen: None,
             heartbeat_interval: Duration::from_millis(100),
             election_timeout: Duration::from_secs(1),
@@ -132,6 +137,10 @@ impl Options {
     /// Timeout for a membership change or a transfer, which take several round trips and possibly an election.
     pub(crate) fn admin_timeout(&self) -> Duration {
         self.request_timeout.max(self.election_timeout * 3)
+    }
+
+    pub(crate) fn other_peers(&self) -> impl Iterator<Item = (u64, &str)> {
+        self.peers.iter().filter(|&(&id, _)| id != self.id).map(|(&id, address)| (id, address.as_str()))
     }
 
     /// This member's address. The options must be valid.

@@ -11,7 +11,9 @@
 //! Both ends of every connection send their [`Metadata`] and verify the other's. A member stores what it learns before it reads a
 //! message. A process on a copy of a data directory passes that check, but is not at the member's address.
 
+mod bootstrap;
 mod connection;
+mod inquiry;
 mod link;
 mod listener;
 mod message;
@@ -21,6 +23,7 @@ mod snapshot;
 mod survey;
 
 pub(crate) use connection::{Connection, Hello, Purpose, Request};
+pub(crate) use inquiry::inquire;
 pub(crate) use link::REDIAL_DELAY_MAX;
 pub(crate) use listener::serve;
 pub(crate) use message::Frame;
@@ -28,7 +31,7 @@ pub(crate) use outbox::Outbox;
 pub(crate) use security::Security;
 
 use crate::NodeError;
-use crate::disk::{Directory, Metadata, RECEIVED_SNAPSHOT, ReceivedSnapshot};
+use crate::disk::{Directory, Metadata, RECEIVED_SNAPSHOT, ReceivedSnapshot, SUPERSEDED};
 use crate::frame::invalid;
 use crate::protocol_loop::LocalEvent;
 use crate::recorder::Recorder;
@@ -161,8 +164,8 @@ impl Transport {
 
     /// Connects to a member's address, and verifies the process there.
     pub(crate) async fn dial(self: &Arc<Self>, peer: NodeId, purpose: Purpose) -> io::Result<(Connection, Hello)> {
-        let address = self.shared.metadata().roster.addresses.get(&peer.0).cloned();
-        self.dial_at(&address.ok_or_else(|| invalid("it is not a member"))?, peer, purpose).await
+        let metadata = self.shared.metadata();
+        self.dial_at(metadata.address(peer.0).ok_or_else(|| invalid("it is not a member"))?, peer, purpose).await
     }
 
     async fn dial_at(self: &Arc<Self>, address: &str, peer: NodeId, purpose: Purpose) -> io::Result<(Connection, Hello)> {
@@ -186,10 +189,28 @@ impl Transport {
 
     /// Verifies a peer's metadata, and stores what is new.
     async fn learn(self: &Arc<Self>, peer: NodeId, theirs: Metadata) -> io::Result<()> {
-        if self.shared.metadata().has_lost_data(&theirs) {
+        bootstrap::check(self, &theirs).await?;
+        self.accept(peer, theirs).await
+    }
+
+    /// Like `learn`, without the check of a bootstrap. Stops this member if the peer proves that its directory is outdated.
+    async fn accept(self: &Arc<Self>, peer: NodeId, theirs: Metadata) -> io::Result<()> {
+        let own = self.shared.metadata();
+        if own.has_lost_data(&theirs) {
             self.shared.fail_for_lost_data();
+        } else if own.is_superseded(&theirs) {
+            return self.on_disk(Transport::stop_as_superseded).await;
         }
         self.update_metadata(move |own| own.merge(&theirs, peer)).await
+    }
+
+    /// The marker keeps the superseded members from forming a quorum while their successor is down.
+    fn stop_as_superseded(&self) -> Result<(), NodeError> {
+        let options = &self.shared.options;
+        // Several links may get here at once, and a full disk must not delay the end.
+        let _lock = self.metadata_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        storage::without_reserve(|| self.directory.mark(SUPERSEDED, options.id, None));
+        Err(Directory::superseded(&options.dir, options.id))
     }
 
     /// Like `learn`, for a connected peer. Its messages wait only for the founders' directory ids, which identify the bootstrap.

@@ -242,6 +242,7 @@ impl ProtocolIo for ProtocolLoop {
     fn before_effects(&mut self) -> Result<(), Infallible> {
         let raft = self.protocol.consensus();
         self.transport.shared.term.store(raft.term(), Ordering::Relaxed);
+        self.transport.shared.log.publish(raft);
 
         let token = fencing_token(raft.role(), raft.term(), raft.term_at(raft.applied()), self.is_stopping);
         self.publish(Leadership { leader: raft.leader().map(|leader| leader.0), token });

@@ -2,6 +2,7 @@
 
 use crate::disk::{Directory, Metadata};
 use crate::links::Links;
+use crate::status::PublishedLog;
 use crate::{Cause, Leadership, NodeError, Options};
 use consensus::NodeId;
 use replica::SpaceLevel;
@@ -19,6 +20,7 @@ pub(crate) struct Shared {
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) links: Links,
     pub(crate) space: SpaceMonitor,
+    pub(crate) log: PublishedLog,
     pub(crate) term: AtomicU64,
     pub(crate) applied: AtomicU64,
     pub(crate) snapshot: AtomicU64,
@@ -46,6 +48,7 @@ impl Shared {
             leadership,
             links: Links::default(),
             space,
+            log: PublishedLog::default(),
             term: AtomicU64::default(),
             applied: AtomicU64::default(),
             snapshot: AtomicU64::default(),

@@ -3,16 +3,14 @@
 use crate::disk::{DATA_LOST, Directory, Metadata};
 use crate::error::SOLE_FOUNDER;
 use crate::machine::Machine;
-use crate::peer::{Connection, Hello, Purpose, REDIAL_DELAY_MAX, Request, Security};
+use crate::peer::{REDIAL_DELAY_MAX, Security, inquire};
 use crate::{NodeError, Options, StateMachine};
 use consensus::NodeId;
 use replica::Roster;
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use storage::Log;
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 pub(crate) struct Opened<S> {
@@ -60,12 +58,10 @@ pub(crate) async fn open<S: StateMachine>(options: &Options, state: S) -> Result
 
 fn check_stored(options: &Options, stored: Metadata) -> Result<Metadata, NodeError> {
     let dir = options.dir.display();
-    if stored.id != options.id {
-        return Err(NodeError::InvalidOptions(format!("id is {}, but {dir} belongs to member {}", options.id, stored.id)));
-    }
-    match stored.roster.addresses.get(&stored.id) {
+    check_id(options, &stored)?;
+    match stored.address(stored.id) {
         Some(address) if address != options.address() => Err(NodeError::InvalidOptions(format!(
-            "this member's address is {}, but {dir} belongs to the member at {address}; to move a member, replace it",
+            "this member's address is {}, but {dir} belongs to the member at {address}; to move it, call change_address",
             options.address()
         ))),
         Some(_) if stored.roster.addresses.len() > 1 && !options.first_start().may_have_peers() => {
@@ -76,11 +72,18 @@ fn check_stored(options: &Options, stored: Metadata) -> Result<Metadata, NodeErr
     }
 }
 
+pub(crate) fn check_id(options: &Options, stored: &Metadata) -> Result<(), NodeError> {
+    if stored.id == options.id {
+        return Ok(());
+    }
+    Err(NodeError::InvalidOptions(format!("id is {}, but {} belongs to member {}", options.id, options.dir.display(), stored.id)))
+}
+
 /// The initial members start in any order, so an unreachable one is no error.
 async fn bootstrap(options: &Options, security: &Security) -> Result<Metadata, NodeError> {
     let own = Metadata::new(options.id, options.peers.clone());
     let mut foreign_peers = 0;
-    for (id, response) in inquire(options, security, |id| id != options.id).await {
+    for (id, response) in inquire(options, security, options.other_peers()).await {
         let Ok(hello) = response else { continue };
         match check_peer(options, &own, id, &hello.metadata) {
             Err(NodeError::CannotJoin(_)) if options.first_start().tolerates(foreign_peers + 1) => foreign_peers += 1,
@@ -95,12 +98,12 @@ async fn join(options: &Options, security: &Security) -> Result<Metadata, NodeEr
     loop {
         let mut joined = None;
         let mut problems = Vec::new();
-        for (id, response) in inquire(options, security, |id| id != options.id).await {
+        for (id, response) in inquire(options, security, options.other_peers()).await {
             let peer = format!("member {id} at {}", options.peers[&id]);
             match response.map(|hello| hello.metadata) {
                 Ok(theirs) if theirs.roster.removed.contains(&options.id) => return Err(NodeError::Removed),
-                Ok(theirs) if theirs.roster.addresses.get(&options.id).is_some_and(|address| address == options.address()) => {
-                    let own = joined.unwrap_or_else(|| Metadata::new(options.id, theirs.founders.clone()));
+                Ok(theirs) if theirs.address(options.id) == Some(options.address()) => {
+                    let own = joined.unwrap_or_else(|| Metadata::joining(options.id, &theirs));
                     check_peer(options, &own, id, &theirs)?;
                     joined = Some(own.with_roster(&theirs.roster));
                 }
@@ -132,7 +135,7 @@ fn check_peer(options: &Options, own: &Metadata, id: u64, theirs: &Metadata) -> 
 async fn listen(options: &Options, security: &Security) -> Result<TcpListener, NodeError> {
     // Without a separate listen address, a second process fails to bind.
     if options.listen.is_some()
-        && let [(_, Ok(hello))] = &inquire(options, security, |id| id == options.id).await[..]
+        && let Some((_, Ok(hello))) = inquire(options, security, [(options.id, options.address())]).await.pop_first()
     {
         return Err(NodeError::AlreadyRunning(format!(
             "member {} is already running at {}",
@@ -144,17 +147,4 @@ async fn listen(options: &Options, security: &Security) -> Result<TcpListener, N
     TcpListener::bind(&address).await.map_err(|error| {
         NodeError::System(format!("cannot listen on {address}: {error}; use a free port of this host, or set the listen option"))
     })
-}
-
-async fn inquire(options: &Options, security: &Security, is_selected: impl Fn(u64) -> bool) -> Vec<(u64, io::Result<Hello>)> {
-    let mut inquiries = JoinSet::new();
-    for id in options.peers.keys().copied().filter(|&id| is_selected(id)) {
-        let options = options.clone();
-        let security = security.clone();
-        inquiries.spawn(async move {
-            let request = Request { to: id, purpose: Purpose::Inquire, caller: None };
-            (id, Connection::dial(&security, &options, &options.peers[&id], None, &request).await.map(|(_, hello)| hello))
-        });
-    }
-    inquiries.join_all().await
 }

@@ -18,7 +18,6 @@ use raft::Raft;
 use replica::{ProtocolRunner, Replica, Shutdown, ShutdownPlan, ShutdownStep};
 use runtime::clock::random_u64;
 use runtime::disk_thread::DiskThread;
-use runtime::integrity::Integrity;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::replica_queue;
 use std::collections::BTreeSet;
@@ -130,7 +129,7 @@ impl<S: StateMachine> Supervisor<S> {
         let recorder = self.start_journal(&directory)?;
         let space_recorder = recorder.clone();
         let record_space = move |event, text: String| space_recorder.warn(event, &text);
-        let _space_monitor = directory.space.start(Integrity::default(), record_space).map_err(NodeError::thread)?;
+        let _space_monitor = directory.space.start(|_| (), record_space).map_err(NodeError::thread)?;
 
         let (peer_events, peers) = unbounded_channel();
         let (local_events, disk) = unbounded_channel();
@@ -231,6 +230,7 @@ pub(crate) fn assemble<S: StateMachine>(
     if let Some(bound) = lost {
         raft.recover_lost_entries(bound);
     }
+    shared.log.publish(&raft);
     let runner = ProtocolRunner::new(shared.id(), raft, options.clone());
     let replica = Replica::new(shared.id(), runner.state(), machine, Codec(PhantomData), configuration, options);
     (runner, replica)
@@ -317,7 +317,15 @@ async fn shut_down<S: StateMachine>(transport: &Transport, calls: &Calls<S>) {
     let status = || {
         let leader = shared.leader().map(NodeId);
         let role = if leader == Some(shared.id()) { Role::Leader } else { Role::Follower { leader } };
-        replica::Status { epoch: 0, role, leader, committed: Position::ZERO, applied: Position::ZERO, pending: 0 }
+        replica::Status {
+            epoch: 0,
+            role,
+            leader,
+            committed: Position::ZERO,
+            applied: Position::ZERO,
+            pending: 0,
+            write_timed_out_at: None,
+        }
     };
     let execute = |step| async move {
         if step == ShutdownStep::TransferLeadership {

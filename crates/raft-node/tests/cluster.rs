@@ -187,6 +187,15 @@ impl Cluster {
         self.options[&id].dir.clone()
     }
 
+    pub(crate) fn copy_dir(&self, from: u64, to: u64) {
+        assert!(std::process::Command::new("cp").arg("-R").args([self.dir(from), self.dir(to)]).status().unwrap().success());
+    }
+
+    /// Whether member `id` reports `text` as the error of one of its links.
+    pub(crate) fn reports(&self, id: u64, text: &str) -> bool {
+        self.nodes[&id].status().members.iter().any(|member| member.error.as_ref().is_some_and(|error| error.contains(text)))
+    }
+
     pub(crate) fn journal(&self, id: u64) -> String {
         std::fs::read_to_string(self.dir(id).join("journal")).unwrap()
     }

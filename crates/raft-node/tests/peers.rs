@@ -7,10 +7,6 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
 
-fn reports(cluster: &Cluster, id: u64, text: &str) -> bool {
-    cluster.nodes[&id].status().members.iter().any(|member| member.error.as_ref().is_some_and(|error| error.contains(text)))
-}
-
 #[tokio::test]
 async fn other_protocols_on_the_peer_port_are_rejected() {
     let mut cluster = Cluster::running(1, |_| {}).await;
@@ -34,7 +30,7 @@ async fn cluster_next_door_with_the_same_ids_is_rejected() {
     let mut cluster = Cluster::running(2, |_| {}).await;
     let mut neighbor = Cluster::growable().await;
     neighbor.nodes[&1].add_learner(2, cluster.address(2)).await.unwrap();
-    until(|| reports(&neighbor, 1, "another cluster") && cluster.journal(2).contains("another cluster")).await;
+    until(|| neighbor.reports(1, "another cluster") && cluster.journal(2).contains("another cluster")).await;
 
     neighbor.write(1, 5).await;
     cluster.write(2, 1).await;
@@ -121,7 +117,7 @@ async fn rolled_back_member_stops() {
     cluster.nodes[&1].add_learner(2, cluster.address(2)).await.unwrap();
     cluster.start(2).await;
     cluster.stop(2).await;
-    assert!(std::process::Command::new("cp").arg("-R").args([cluster.dir(2), cluster.dir(6)]).status().unwrap().success());
+    cluster.copy_dir(2, 6);
     cluster.start(2).await;
     // A member syncs and acknowledges a membership change before it applies it.
     cluster.nodes[&2].add_learner(3, cluster.address(3)).await.unwrap();
@@ -171,7 +167,7 @@ async fn survivor_stays_apart_from_a_second_bootstrap() {
     cluster.write(2, 1).await;
 
     cluster.start(1).await;
-    until(|| [1, 2].iter().all(|&id| reports(&cluster, id, "another data directory"))).await;
+    until(|| [1, 2].iter().all(|&id| cluster.reports(id, "another data directory"))).await;
     cluster.write(2, 1).await;
     assert_eq!(cluster.nodes[&1].status().leader, None);
 }
@@ -180,7 +176,7 @@ async fn survivor_stays_apart_from_a_second_bootstrap() {
 async fn copy_of_a_directory_is_not_the_member() {
     let mut cluster = Cluster::running(3, |_| {}).await;
     cluster.stop(1).await;
-    assert!(std::process::Command::new("cp").arg("-R").args([cluster.dir(1), cluster.dir(6)]).status().unwrap().success());
+    cluster.copy_dir(1, 6);
     let mut options = cluster.options[&1].clone();
     options.dir = cluster.dir(6);
     options.listen = Some(cluster.address(6).parse().unwrap());
@@ -235,9 +231,9 @@ async fn tls_carries_messages_and_snapshots_and_requires_the_ca() {
     cluster.compact().await;
 
     for tls in [None, Some(untrusted)] {
-        until(|| reports(&cluster, 2, "refused")).await;
+        until(|| cluster.reports(2, "refused")).await;
         let rejected = cluster.try_start(1, |options| options.tls = tls).await.unwrap();
-        until(|| reports(&cluster, 2, "TLS failed")).await;
+        until(|| cluster.reports(2, "TLS failed")).await;
         assert_eq!(rejected.status().applied, 0);
         rejected.stop().await.unwrap();
     }

@@ -15,7 +15,7 @@
 //!
 //! The leader, in turn, resets the member's [`crate::Progress`] when the link reports a new incarnation.
 
-use crate::read::READ_INDEX_RETRY_HEARTBEATS;
+use crate::read::{READ_INDEX_RETRY_HEARTBEATS, retry_context};
 use crate::{Body, Decision, Raft};
 use bytes::Bytes;
 use consensus::{Instant, NodeId, Ticket};
@@ -69,10 +69,10 @@ impl Raft {
             }
             AbstentionStage::Requested { leader: target, since, context } if leader == Some(*target) => {
                 if self.now.since(*since) >= retry_interval {
-                    // Reuse the context, so that a late response still counts.
-                    let (leader, context) = (*target, context.clone());
+                    let leader = *target;
+                    let retry = Body::ReadIndex { context: retry_context(context, self.now) };
                     self.set_stage(AbstentionStage::Requested { leader, context: context.clone(), since: self.now });
-                    self.send_without_term(leader, Body::ReadIndex { context });
+                    self.send_without_term(leader, retry);
                 }
             }
             AbstentionStage::NoLeader | AbstentionStage::Requested { .. } | AbstentionStage::Confirmed { .. } => {
@@ -87,7 +87,7 @@ impl Raft {
     /// Records a confirmed read index if it matches the abstention's request.
     pub(crate) fn on_commit_confirmed(&mut self, confirmed: &Bytes, index: u64) {
         let Some(Abstention { stage: AbstentionStage::Requested { leader, context, .. }, .. }) = &self.abstention else { return };
-        if context == confirmed {
+        if confirmed.starts_with(context) {
             let stage = AbstentionStage::Confirmed { leader: *leader, term: self.term, index };
             self.set_stage(stage);
         }

@@ -20,6 +20,9 @@
 //! intermediate configuration, which intersects every quorum of the candidate's. The member in the intersection rejects the vote
 //! (§5.4.1).
 //!
+//! A member also persists its commit index as soon as that covers a change. A removed member stops for good, so a voter that
+//! forgot the commit in a restart could wait for its vote forever.
+//!
 //! The crate also supports joint consensus, for embedders.
 
 use crate::log::is_change;
@@ -86,6 +89,13 @@ impl Raft {
     /// Whether a committed change may still be unapplied, which prevents campaigning (rule 3).
     pub(crate) fn has_unapplied_change(&self) -> bool {
         self.log.may_have_change_in(self.applied, self.log.committed())
+    }
+
+    /// Makes this step write the commit index if `committed` is the first to cover a change.
+    pub(crate) fn persist_commit_of_change(&mut self, committed: u64) {
+        if self.log.may_have_change_in(self.disk.written_commit().max(self.applied), committed) {
+            self.disk.require_commit_write();
+        }
     }
 
     /// Defers a campaign until the pending change is applied. The campaign is dropped if a leader emerges first.
@@ -185,9 +195,7 @@ impl Raft {
         }
         self.finish_step();
         core::mem::swap(&mut self.out, out);
-        if cfg!(debug_assertions) {
-            self.check();
-        }
+        self.check_after_step();
     }
 
     /// Switches to the membership that results from an applied change.
@@ -293,18 +301,15 @@ impl Raft {
     /// targets, because some may not know yet that its vote is no longer needed, and can only learn that from it.
     pub(crate) fn resign_if_not_voter(&mut self) {
         let id = self.id();
-        let Some(leading) = self.role.leading().filter(|leading| leading.transfer.is_none() && !self.members.is_voter(id)) else {
+        if self.role.leading().is_none_or(|leading| leading.transfer.is_some()) || self.members.is_voter(id) {
             return;
-        };
-        let Some(to) = self.best_successor_avoiding(leading.last_transfer_target) else {
+        }
+        let Some(to) = self.best_successor() else {
             self.explain(Decision::SteppedDown { term: self.term, because: StepDownReason::NotAVoter });
             return self.become_follower(None);
         };
-        if leading.last_transfer_target.is_none() {
+        if self.role.leading_mut().is_some_and(|leading| !core::mem::replace(&mut leading.is_resigning, true)) {
             self.explain(Decision::HandsOver { because: StepDownReason::NotAVoter });
-        }
-        if let Some(leading) = self.role.leading_mut() {
-            leading.last_transfer_target = Some(to);
         }
         self.transfer(Some(to), false);
     }

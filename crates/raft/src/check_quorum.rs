@@ -67,17 +67,26 @@ impl Raft {
         let is_responsive = |progress: &Progress| {
             waited(progress) <= timeout + Duration::from_millis(progress.append_bytes_max() as u64 / BYTES_PER_MILLISECOND_MIN)
         };
-        // Responses could not be received during this member's own pause. If all disks are stalled, no election can succeed.
-        let is_excused = self.now < self.pause_grace_until() || self.disk.oldest_write_age(self.now) > timeout;
-        if is_excused
-            || !self.config.check_quorum
-            || self.members.is_quorum(|id| leading.replication.follower(id).is_none_or(is_responsive))
-        {
+
+        // If a quorum's disks are stalled, no election can succeed. But during a membership change, the responsive followers may be
+        // a quorum of a configuration that this leader has not applied.
+        let write_age = self.disk.oldest_write_age(self.now);
+        let is_stalled = write_age > timeout;
+        let is_changing = self.log.may_have_change_in(self.applied, self.log.last().index);
+        // Responses could not be received during this member's own pause.
+        let is_excused = self.now < self.pause_grace_until() || is_stalled && (!is_changing || self.is_sole_voter());
+        let can_replicate = |id| leading.replication.follower(id).map_or(!is_stalled, is_responsive);
+        if is_excused || !self.config.check_quorum || self.members.is_quorum(can_replicate) {
             return;
         }
+
         let followers = leading.replication.followers().map(|(_, progress)| progress);
         let lasted = followers.filter(|progress| !is_responsive(progress)).map(waited).min().unwrap_or(timeout);
-        let because = self.quorum_lost(leading, lasted, is_responsive);
+        let because = if is_stalled {
+            StepDownReason::DiskStuck { lasted: write_age }
+        } else {
+            self.quorum_lost(leading, lasted, is_responsive)
+        };
         self.explain(Decision::HandsOver { because });
         // The followers hold a lease, which only a transfer bypasses. The target cannot be brought up to date first (thesis §3.10),
         // so it may lose the election.

@@ -49,7 +49,7 @@ pub struct Config {
     /// `inflight_bytes_max`, so a follower that keeps up is served from memory. Entries that all followers have are trimmed to 1
     /// MiB after each write. (etcd keeps at least 5000 entries, of any size.)
     pub cache_bytes_max: usize,
-    /// Time to retain the log after delivering a snapshot, so that the receiver can catch up. etcd: 30 s.
+    /// Time to retain the log after a follower has installed a snapshot, so that it can catch up. etcd: 30 s from the delivery.
     #[doc(alias = "catch_up_timeout")]
     pub catching_up: Duration,
     /// Maximum bytes of uncommitted proposals. At this limit `next()` is `None`.

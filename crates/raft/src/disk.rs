@@ -60,7 +60,6 @@ struct PendingWrite {
     bytes: usize,
     since: Instant,
     quorum_acked_at: Option<Instant>,
-    timer_restarted: bool,
     /// Last index that the write makes durable, excluding entries truncated since.
     upto: Option<u64>,
 }
@@ -125,11 +124,12 @@ impl PersistTracker {
         }
     }
 
-    /// Restarts the timers of pending writes after a pause, during which completions could not be observed. Each is restarted at
-    /// most once.
-    pub(crate) fn restart_write_timers(&mut self, now: Instant) {
-        for pending in self.pending.iter_mut().filter(|pending| !pending.timer_restarted) {
-            (pending.since, pending.timer_restarted) = (now, true);
+    /// Excludes a pause, during which completions could not be observed, from the age of the pending writes.
+    pub(crate) fn shift_write_timers(&mut self, paused: Duration, now: Instant) {
+        let shift = |time: Instant| (time + paused).min(now);
+        for pending in &mut self.pending {
+            pending.since = shift(pending.since);
+            pending.quorum_acked_at = pending.quorum_acked_at.map(shift);
         }
     }
 
@@ -212,13 +212,23 @@ impl PersistTracker {
         committed.min(self.truncates_after.unwrap_or(u64::MAX))
     }
 
+    /// The commit index that was last written.
+    pub(crate) fn written_commit(&self) -> u64 {
+        self.committed
+    }
+
+    /// Makes this step write its commit index. No message waits for that write.
+    pub(crate) fn require_commit_write(&mut self) {
+        self.hard_state_changed = true;
+    }
+
     /// Drops the messages withheld for a removed member.
     pub(crate) fn remove_peer(&mut self, peer: NodeId) {
         self.withheld.retain(|withheld| withheld.to != peer);
     }
 
-    /// Combines this step's changes into one write. The commit index is only a hint, so it is piggybacked and never causes an
-    /// fsync.
+    /// Combines this step's changes into one write. The commit index is only a hint, so it is piggybacked unless
+    /// [required](Self::require_commit_write).
     pub(crate) fn flush(&mut self, now: Instant, hard_state: HardState) -> Option<Persist> {
         if !self.hard_state_changed && self.append.is_none() {
             return None;
@@ -233,7 +243,7 @@ impl PersistTracker {
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position).index);
         let bytes = append.iter().flat_map(|append| &append.entries).map(entry_size).sum();
         self.pending_bytes += bytes;
-        self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, timer_restarted: false, upto, bytes });
+        self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, upto, bytes });
         Some(Persist { ticket, promise: changed.then_some(hard_state), append })
     }
 

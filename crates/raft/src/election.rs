@@ -1,4 +1,4 @@
-//! Leader election (Raft §5.2; Pre-Vote: thesis §9.6).
+//! Leader election (Raft §5.2; Pre-Vote: thesis §9.6). For concurrent campaigns, see [`crate::rivals`].
 //!
 //! ```text
 //!           timeout, connection refused        quorum of pre-votes          quorum of votes
@@ -19,7 +19,7 @@ use alloc::collections::BTreeMap;
 use consensus::{Consensus, DropReason, EntryKind, Instant, LinkLoss, MonitoredLeader, NodeId, SmallMap, VoteResult};
 
 /// Number of terms without an entry after which the election timers spread further.
-const SPLIT_TERMS_MIN: u64 = 3;
+pub(crate) const SPLIT_TERMS_MIN: u64 = 3;
 
 impl Raft {
     /// Handles expired timers. Runs at the start of every step, so that a paused process does not act on an outdated role.
@@ -130,9 +130,11 @@ impl Raft {
         let best = candidates.max_by_key(|&(candidate, deferred)| (deferred.last, candidate));
         if let Some((candidate, deferred)) = best {
             // Another member noticed first and is waiting for our pre-vote.
-            self.withdraw_for(candidate, deferred.last, true, Some(reason));
-            self.on_vote_request(VoteRequest { candidate, term: deferred.term, last: deferred.last, kind: VoteKind::Pre });
-        } else if self.is_promotable() {
+            let request = VoteRequest { candidate, term: deferred.term, last: deferred.last, kind: VoteKind::Pre };
+            self.explain_withdrawal(request, true);
+            self.on_vote_request(request);
+        }
+        if self.is_promotable() {
             self.campaign(reason);
         }
     }
@@ -149,27 +151,6 @@ impl Raft {
         // Go members ignore the request during their lease, so this attempt must not postpone the regular one.
         if let Role::PreCandidate(candidacy) = &mut self.role {
             candidacy.election_at = election_at;
-        }
-    }
-
-    /// Withdraws in favor of a higher-ranked concurrent pre-candidate, to avoid a split vote.
-    pub(crate) fn yield_to_higher_ranked(&mut self, request: VoteRequest) {
-        let VoteRequest { candidate, term, last, .. } = request;
-        let better = (last, candidate) > (self.log.last(), self.id()) && self.members.is_voter(candidate);
-        if term > self.term && self.started_pre_vote_recently() && better {
-            self.become_follower(None);
-            self.withdraw_for(candidate, last, false, None);
-        }
-    }
-
-    /// Whether this member started a pre-vote within the last heartbeat interval, and early elections make concurrent campaigns
-    /// likely.
-    pub(crate) fn started_pre_vote_recently(&self) -> bool {
-        match &self.role {
-            Role::PreCandidate(candidacy) => {
-                self.config.uses_early_election() && self.now.since(candidacy.since) < self.config.heartbeat_interval
-            }
-            _ => false,
         }
     }
 
@@ -192,9 +173,7 @@ impl Raft {
     }
 
     pub(crate) fn on_vote_response(&mut self, from: NodeId, kind: VoteKind, granted: bool) {
-        if !granted {
-            self.share_commit(from);
-        }
+        self.record_participant(from);
         let id = self.id();
         let responses = match (&mut self.role, kind) {
             (Role::PreCandidate(candidacy), VoteKind::Pre) => &mut candidacy.responses,
@@ -259,6 +238,11 @@ impl Raft {
     /// Records contact with the leader of the current term.
     pub(crate) fn follow(&mut self, leader: NodeId) {
         let now = self.now;
+        if self.committed().epoch == self.term {
+            self.leader_seen_at = now;
+        }
+        self.silent_leader = Some(leader);
+        self.withdrawn_until = Instant::ZERO;
         self.vote_lease_until = now + self.config.election_timeout;
         let election_at = self.random_election_deadline();
         match self.role.following_mut() {
@@ -299,11 +283,10 @@ impl Raft {
         }
     }
 
-    /// Makes this member campaign on its next step.
-    pub(crate) fn expire_election_timer(&mut self) {
-        let now = self.now;
+    /// Makes this follower campaign at `election_at`.
+    pub(crate) fn schedule_campaign(&mut self, election_at: Instant, reason: Option<CampaignReason>) {
         if let Some(following) = self.role.following_mut() {
-            following.election_at = now;
+            (following.election_at, following.campaign_reason) = (election_at, reason);
         }
     }
 
@@ -349,6 +332,9 @@ impl Raft {
             // A read lease also rules out this member's vote for itself (thesis §6.4.1). Even a sole voter may have granted
             // one, to a leader that has not applied its own removal yet.
             following.election_at = self.vote_lease_until;
+        } else if self.now < self.withdrawn_until {
+            self.become_follower(None);
+            self.schedule_campaign(self.withdrawn_until, Some(reason));
         } else if self.has_unapplied_change() {
             self.defer_campaign(reason, false);
         } else if self.config.pre_vote {
@@ -379,7 +365,8 @@ impl Raft {
         self.become_follower(None);
         self.enter_term(self.term + 1, Some(self.id()));
         let own_vote = self.disk.hard_state_ticket();
-        self.role = Role::Candidate(Candidacy { responses: BTreeMap::new(), own_vote, transfer, election_at });
+        self.role =
+            Role::Candidate(Candidacy { responses: BTreeMap::new(), own_vote, transfer, is_outranked: false, election_at });
         self.explain(Decision::Stood { ballot: VoteKind::Real, term: self.term, why: reason });
         for peer in self.other_voters() {
             self.request_vote(peer);
@@ -410,7 +397,7 @@ impl Raft {
             |granted: bool| responses.iter().filter(|&(&id, &vote)| vote == granted && self.members.is_voter(id)).count();
         let (votes, against) = (count_votes(true), count_votes(false));
         match (self.members.tally(responses), kind) {
-            (VoteResult::Open, _) => {}
+            (VoteResult::Open, _) => self.retry_if_split(),
             // A snapshot may have advanced the commit index during the pre-vote.
             (VoteResult::Won, VoteKind::Pre) if self.has_unapplied_change() => {
                 self.defer_campaign(CampaignReason::Undecided, false)
@@ -435,6 +422,7 @@ impl Raft {
         let followers = self.configuration().members().filter(|&member| member != id);
         let replication = Replication::new(followers, last, self.now + self.config.heartbeat_interval);
         self.reads.cancel_requests();
+        self.silent_leader = None;
         self.role = Role::Leader(alloc::boxed::Box::new(LeaderState {
             since: self.now,
             replication,
@@ -445,25 +433,10 @@ impl Raft {
             stalled_write_index: None,
             pending_conf_index: last + 1,
             reported_conf_index: 0,
-            last_transfer_target: None,
+            is_resigning: false,
+            transfer_attempts: SmallMap::new(),
         }));
         self.append_as_leader(EntryKind::Command, alloc::vec![bytes::Bytes::new()]);
-    }
-
-    /// Delays this member's campaign by a heartbeat interval in favor of `candidate`.
-    fn withdraw_for(
-        &mut self,
-        candidate: NodeId,
-        candidate_last: consensus::Position,
-        asked_first: bool,
-        reason: Option<CampaignReason>,
-    ) {
-        self.explain(Decision::StoodBack { before: candidate, theirs: candidate_last, mine: self.log.last(), asked_first });
-        let election_at = if self.is_promotable() { self.now + self.config.heartbeat_interval } else { Instant::NEVER };
-        if let Some(following) = self.role.following_mut() {
-            following.election_at = election_at;
-            following.campaign_reason = reason;
-        }
     }
 
     fn enter_term(&mut self, term: u64, vote: Option<NodeId>) {
@@ -472,7 +445,7 @@ impl Raft {
         self.disk.on_hard_state_changed(term);
     }
 
-    fn other_voters(&self) -> alloc::vec::Vec<NodeId> {
+    pub(crate) fn other_voters(&self) -> alloc::vec::Vec<NodeId> {
         let id = self.id();
         self.members.voters().into_iter().filter(|&voter| voter != id).collect()
     }

@@ -1,4 +1,4 @@
-//! The invariants of one member. Checked after every step wherever debug assertions are on.
+//! The invariants of one member. Every step checks those on safety, and with debug assertions all of them.
 
 use crate::Raft;
 use crate::role::Role;
@@ -7,18 +7,12 @@ use consensus::Consensus as _;
 impl Raft {
     /// Panics if an invariant is violated, which indicates a bug in this crate. With debug assertions, every step calls it.
     pub fn check(&self) {
+        self.check_safety();
         let last = self.log.last().index;
-        let base = self.log.base().index;
-        let committed = self.log.committed();
-        // applied ≤ committed ≤ last, and by default only locally synced entries are applied (VERIFICATION: 3, 8).
-        assert!(base <= self.applied, "log compacted beyond the applied index");
-        assert!(self.applied <= committed, "applied index {} exceeds commit index {}", self.applied, committed);
-        assert!(committed <= last, "commit index {committed} exceeds last index {last}");
-        assert!(self.disk.synced() <= last, "synced index {} exceeds last index {last}", self.disk.synced());
+        // By default, only locally synced entries are applied (VERIFICATION: 8).
         assert!(
-            self.applying
-                .is_none_or(|upto| upto <= committed && (upto <= self.disk.synced() || self.early_apply_bytes_max.is_some())),
-            "applying uncommitted or unsynced entries"
+            self.applying.is_none_or(|upto| upto <= self.disk.synced() || self.early_apply_bytes_max.is_some()),
+            "applying unsynced entries"
         );
         self.log.check_cache(self.disk.synced());
         // Every withheld message is eventually released.
@@ -45,5 +39,21 @@ impl Raft {
             Role::Candidate(_) => assert!(self.vote == Some(self.id()), "candidate did not vote for itself"),
             Role::Follower(_) | Role::Learner(_) | Role::PreCandidate(_) => {}
         }
+    }
+
+    pub(crate) fn check_after_step(&self) {
+        if cfg!(debug_assertions) { self.check() } else { self.check_safety() }
+    }
+
+    /// Stops a production member before its driver executes the outputs of a corrupt state. So an assertion belongs here only if it
+    /// takes constant time, protects data, and holds for every input from a peer.
+    fn check_safety(&self) {
+        let (last, committed, synced) = (self.log.last().index, self.log.committed(), self.disk.synced());
+        // applied ≤ committed ≤ last (VERIFICATION: 3, 8).
+        assert!(self.log.base().index <= self.applied, "log compacted beyond the applied index");
+        assert!(self.applied <= committed, "applied index {} exceeds commit index {committed}", self.applied);
+        assert!(self.applying.is_none_or(|upto| upto <= committed), "applying uncommitted entries");
+        assert!(committed <= last, "commit index {committed} exceeds last index {last}");
+        assert!(synced <= last, "synced index {synced} exceeds last index {last}");
     }
 }

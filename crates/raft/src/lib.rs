@@ -144,6 +144,7 @@ mod read;
 mod repair;
 mod replicate;
 mod retention;
+mod rivals;
 mod role;
 mod slow_disk;
 mod snapshot;
@@ -203,8 +204,14 @@ pub struct Raft {
     role: Role,
     /// Membership as of the last applied change.
     members: Members,
-    /// Last time at which a leader was known.
+    /// Last time at which this member led, or had contact with a leader whose term has a committed entry.
     leader_seen_at: Instant,
+    /// Last time at which this member sent its commit position to all voters.
+    commit_shared_at: Instant,
+    /// The last leader that this member followed, unless it has since taken part in an election.
+    silent_leader: Option<NodeId>,
+    /// This member has granted a pre-vote, and starts none before this time.
+    withdrawn_until: Instant,
     /// With lease reads, this member grants no vote before this time.
     vote_lease_until: Instant,
     abstention: Option<Abstention>,
@@ -282,6 +289,9 @@ impl Raft {
             snapshot: Snapshot { position: applied, configuration: configuration.clone() },
             members: Members::Simple(configuration),
             leader_seen_at: now,
+            commit_shared_at: now,
+            silent_leader: None,
+            withdrawn_until: Instant::ZERO,
             abstention: config.abstains.then(|| Abstention::new(now)),
             lost: None,
             unfit: SmallSet::new(),
@@ -302,7 +312,7 @@ impl Raft {
         raft.become_follower(None);
         if raft.is_sole_voter() {
             // A sole voter has no leader to wait for.
-            raft.expire_election_timer();
+            raft.schedule_campaign(now, None);
         }
         raft.reported_role = (raft.term, raft.role.public());
         raft
@@ -348,7 +358,7 @@ impl Consensus for Raft {
         let transfer = self.forwarded_transfer.map_or(Instant::NEVER, |(_, until)| until);
         let due = self.role_deadline().min(transfer).min(self.read_deadline());
         // A member can start as a non-voter, without a timer, while the entries that make it a voter are still unapplied.
-        if due == Instant::NEVER && self.is_apply_ready() { self.now } else { due }
+        if due == Instant::NEVER && self.is_apply_ready() { self.now } else { due.min(self.commit_sharing_deadline()) }
     }
 
     fn next(&self) -> Option<Position> {
@@ -393,9 +403,7 @@ impl Raft {
         handler(self);
         self.finish_step();
         mem::swap(&mut self.out, out);
-        if cfg!(debug_assertions) {
-            self.check();
-        }
+        self.check_after_step();
     }
 
     fn on_input(&mut self, input: Input<Message>) {
@@ -405,6 +413,7 @@ impl Raft {
             Input::Connected { peer, incarnation, .. } => {
                 self.on_follower_connected(peer, incarnation);
                 self.resend_vote_request(peer);
+                self.share_commit_if_witness(peer);
             }
             Input::Disconnected { peer, how, .. } => {
                 self.on_follower_disconnected(peer);
@@ -468,11 +477,8 @@ impl Raft {
         if term > self.term {
             self.adopt_term(term, from);
         } else if term < self.term {
-            match body {
-                Body::Append { .. } | Body::Heartbeat { .. } => self.on_stale_leader(from, term),
-                // A pre-vote does not raise the term of a voter, which may have the best log and not know of its promotion.
-                Body::PreVote { granted: false } => self.share_commit(from),
-                _ => {}
+            if matches!(body, Body::Append { .. } | Body::Heartbeat { .. }) {
+                self.on_stale_leader(from, term);
             }
             return;
         }
@@ -525,9 +531,15 @@ impl Raft {
             if request.kind == VoteKind::Real {
                 self.adopt_term(request.term, request.candidate);
             }
+        } else if let Some(because @ VoteRejection::PromisedBefore { .. }) = self.lease()
+            && self.vote.is_none()
+            && !bypasses_lease
+        {
+            // A read lease outlasts its term, which a late rejection or a WAL repair may have ended (thesis §6.4.1).
+            return self.on_vote_request_in_lease(request, because);
         }
-        if request.kind == VoteKind::Pre {
-            self.yield_to_higher_ranked(request);
+        if request.kind == VoteKind::Real {
+            self.on_rival_candidate(request);
         }
         self.on_vote_request(request);
     }
@@ -581,9 +593,10 @@ impl Raft {
 
     /// Emits the step's outputs in their documented order.
     fn finish_step(&mut self) {
-        if self.leader().is_some() {
+        if self.role.leading().is_some() {
             self.leader_seen_at = self.now;
         }
+        self.share_commit_if_due();
         self.leave_joint();
         self.advance_reads();
         self.advance_abstention();
@@ -594,6 +607,7 @@ impl Raft {
             self.out.push(Output::ChangeRole { epoch: current.0, role: current.1 });
         }
         let committed = self.disk.persistable_commit(self.log.committed());
+        self.persist_commit_of_change(committed);
         let hard_state = HardState { epoch: self.term, current: 0, vote: self.vote, committed };
         if let Some(persist) = self.disk.flush(self.now, hard_state) {
             self.out.push(Output::Persist(persist));

@@ -39,7 +39,9 @@ impl Raft {
             return;
         }
         self.resumed_at = self.now;
-        self.disk.restart_write_timers(self.now);
+        // A follower's timer is long, so its pause may have begun well before the timer was due.
+        let paused = if self.role.leading().is_some() { lasted } else { self.now.since(last_contact) };
+        self.disk.shift_write_timers(paused, self.now);
         self.explain(Decision::WasAway { lasted });
         let delay = self.rng.between(self.latency_max(), self.latency_max() + heartbeat);
         if let Some(following) = self.role.following_mut() {
@@ -55,9 +57,8 @@ impl Raft {
         self.resumed_at + self.latency_max() + self.config.heartbeat_interval
     }
 
-    /// Maximum one-way latency or, for a leader, round-trip time. A cluster tolerates round trips of up to half an election
-    /// timeout.
+    /// Maximum one-way latency or, for a leader, round-trip time.
     fn latency_max(&self) -> Duration {
-        self.config.election_timeout / if self.role.leading().is_some() { 2 } else { 4 }
+        self.round_trip_max() / if self.role.leading().is_some() { 1 } else { 2 }
     }
 }

@@ -37,7 +37,7 @@ mod requests;
 mod rounds;
 
 pub(crate) use local::LocalReads;
-pub(crate) use requests::READ_INDEX_RETRY_HEARTBEATS;
+pub(crate) use requests::{READ_INDEX_RETRY_HEARTBEATS, retry_context};
 pub(crate) use rounds::ReadIndexRounds;
 
 use crate::{Body, Decision, Raft};

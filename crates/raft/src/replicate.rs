@@ -137,7 +137,7 @@ impl Raft {
         self.record_response(from, RequestKind::Append);
         if previous == 0 {
             // Every log contains position 0, so this is only a receipt.
-            return;
+            return self.on_receipt(from);
         }
         // Our entries with a term above the hint's cannot match, so each probe skips a whole term on both sides (end of §5.3). A
         // hint without a term only gives the end of the follower's log.

@@ -5,14 +5,28 @@
 //!
 //! - A follower that is receiving, or has just received, a snapshot. The driver always reports the end of the transfer. Retention
 //!   ends immediately on failure, and after `catching_up` on success (etcd's inflightSnapshots and releaseDelayAfterSnapshot).
+//!   That time starts again with each receipt that the follower sends during the installation, unless this member's disk is low.
 //! - A follower whose lag shrinks from one compaction to the next. The log is then bounded by its size when the follower started
 //!   to catch up, plus the writes between two compactions.
 //!
 //! A follower that is down, paused or too slow does not delay compaction, and gets a snapshot instead.
 
 use crate::Raft;
+use consensus::NodeId;
 
 impl Raft {
+    /// Declares whether this member's disk is low on space. If it is not, a leader retains its log for as long as a connected
+    /// follower takes to install a snapshot. Otherwise it does so only for [`Config::catching_up`](crate::Config::catching_up).
+    pub fn set_disk_low(&mut self, is_low: bool) {
+        self.peers.is_disk_low = is_low;
+    }
+
+    /// Handles a receipt, with which a follower reports that it is busy.
+    pub(crate) fn on_receipt(&mut self, from: NodeId) {
+        let Some(leading) = self.role.leading() else { return };
+        self.peers.extend_pin(from, leading.replication.matched(from), self.now, self.now + self.config.catching_up);
+    }
+
     /// The index after which followers still need the log.
     pub(crate) fn retain_after(&self) -> u64 {
         let (last, timeout) = (self.log.last().index, self.config.election_timeout);

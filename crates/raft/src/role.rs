@@ -76,6 +76,8 @@ pub(crate) struct Candidacy {
     pub(crate) own_vote: Ticket,
     /// Whether the campaign is part of a leadership transfer.
     pub(crate) transfer: bool,
+    /// Whether a higher-ranked member is a candidate in the same term.
+    pub(crate) is_outranked: bool,
     /// Deadline for restarting the campaign.
     pub(crate) election_at: Instant,
 }
@@ -97,8 +99,10 @@ pub(crate) struct LeaderState {
     pub(crate) pending_conf_index: u64,
     /// The index last reported in `Decision::ChangeWaits`.
     pub(crate) reported_conf_index: u64,
-    /// The last transfer target tried since this leader stopped being a voter.
-    pub(crate) last_transfer_target: Option<NodeId>,
+    /// Whether this leader has reported that it resigns because it is no longer a voter.
+    pub(crate) is_resigning: bool,
+    /// The start of the last transfer to each target. This member still leads, so none of them has succeeded.
+    pub(crate) transfer_attempts: SmallMap<NodeId, Instant>,
 }
 
 impl Role {

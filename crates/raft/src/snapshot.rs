@@ -69,10 +69,8 @@ impl Raft {
             }
             return;
         }
-        // With a configuration that excludes it, this member could never campaign again unless later entries add it. That is
-        // expected only for a joining member, whose addition may come after the snapshot.
-        let is_joining = !self.configuration().contains(self.id());
-        if snapshot.configuration.voters.is_empty() || !is_joining && !snapshot.configuration.contains(self.id()) {
+        // The configuration may omit this member: a later entry adds it, for the first time or again.
+        if snapshot.configuration.voters.is_empty() {
             self.reject_snapshot(from, position.index, DropReason::BadTarget);
             return;
         }

@@ -76,6 +76,7 @@ impl Raft {
             .filter(|&(id, progress)| {
                 self.joint().is_none()
                     && self.members.is_voter(id)
+                    && !self.unfit.contains(&id)
                     && (progress.mode() == ReplicationMode::Replicate || progress.matched() == self.last().index)
             })
             .filter_map(|(id, progress)| Some((id, progress.matched(), progress.last_contact()?)))

@@ -5,6 +5,10 @@
 
 use crate::{Body, Decision, Raft};
 use consensus::{DropReason, Dropped, Instant, NodeId};
+use core::cmp::Reverse;
+
+/// Time, in election timeouts, for which the target of a failed transfer ranks behind the other voters.
+const FAILED_TARGET_TIMEOUTS: u32 = 10;
 
 /// A transfer in progress.
 #[derive(Clone, Copy, Debug)]
@@ -134,6 +138,7 @@ impl Raft {
         let matched = leading.replication.matched(to);
         leading.transfer =
             Some(LeaderTransfer { to, deadline: now + self.config.election_timeout, timeout_now_sent: false, local });
+        leading.transfer_attempts.insert(to, now);
         self.explain(Decision::Transfers { to, matched, last });
         self.advance_transfer();
         if self.role.leading().and_then(|leading| leading.transfer).is_some_and(|transfer| !transfer.timeout_now_sent) {
@@ -145,19 +150,20 @@ impl Raft {
         }
     }
 
-    /// The recently active voter with the highest match index. Ties go to the lowest id.
+    /// The recently active voter with the highest match index. Ties go to the lowest id. A voter may be unable to campaign although
+    /// it responds, so repeated transfers try the voters in turn.
     pub(crate) fn best_successor(&self) -> Option<NodeId> {
-        self.best_successor_avoiding(None)
-    }
-
-    /// Like `best_successor`, but returns `avoid` only if there is no alternative.
-    pub(crate) fn best_successor_avoiding(&self, avoid: Option<NodeId>) -> Option<NodeId> {
         let leading = self.role.leading()?;
         let voters = leading.replication.followers().filter(|&(id, _)| self.members.is_voter(id) && !self.unfit.contains(&id));
         let active = voters.filter(|(_, progress)| {
             progress.last_contact().is_some_and(|active| self.now.since(active) <= self.config.election_timeout)
         });
-        active.rev().max_by_key(|&(id, progress)| (Some(id) != avoid, progress.matched())).map(|(id, _)| id)
+
+        // The target of the transfer in progress has not failed yet.
+        let is_pending = |id| leading.transfer.is_some_and(|transfer| transfer.to == id);
+        let is_recent = |at: &Instant| self.now.since(*at) <= self.config.election_timeout * FAILED_TARGET_TIMEOUTS;
+        let failed_at = |id| leading.transfer_attempts.get(&id).copied().filter(|at| is_recent(at) && !is_pending(id));
+        active.rev().max_by_key(|&(id, progress)| (Reverse(failed_at(id)), progress.matched())).map(|(id, _)| id)
     }
 
     fn drop_transfer(&mut self, reason: DropReason) {

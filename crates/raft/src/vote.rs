@@ -39,6 +39,7 @@ impl Raft {
     /// know yet that they were promoted.
     pub(crate) fn on_vote_request(&mut self, request: VoteRequest) {
         let VoteRequest { candidate, term, kind, .. } = request;
+        self.record_participant(candidate);
         self.share_commit(candidate);
         if let Some(because) = self.rejection_reason(request) {
             self.explain(Decision::RefusedVote { candidate, ballot: kind, term, because });
@@ -48,6 +49,9 @@ impl Raft {
                 self.on_outdated_pre_candidate();
             }
             return;
+        }
+        if kind == VoteKind::Pre {
+            self.withdraw_for(request);
         }
         self.explain(Decision::Voted { candidate, ballot: kind, term });
         match kind {
@@ -136,7 +140,7 @@ impl Raft {
         }
         // Concurrent pre-candidates that granted each other's requests would split the vote, so only the higher-ranked one
         // proceeds.
-        if kind == VoteKind::Pre && self.started_pre_vote_recently() && (last, candidate) < (self.log.last(), self.id()) {
+        if kind == VoteKind::Pre && self.outranks_pre_candidate(request) {
             return Some(VoteRejection::ALSO_CAMPAIGNING);
         }
         None

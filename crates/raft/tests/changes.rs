@@ -121,6 +121,7 @@ fn unapplied_change_defers_campaign() {
     let disk = Disk::with_terms(&[1, 1]);
     let mut member = SingleMember::new(Config::new(id(1)), disk.recovered(Configuration::of([id(1), id(2), id(3)])));
     member.receive(2, 1, Body::Heartbeat { commit: 2, context: Bytes::new() });
+    member.sync();
     member.time_out();
     assert_eq!(member.raft.role(), Role::Follower { leader: None }, "recovered entries may be membership changes");
     assert_eq!(member.sent(), []);
@@ -225,9 +226,10 @@ fn change_is_persisted_with_commit_of_previous_change() {
     follower.receive(2, 2, Body::Append { previous: at(1, 1), entries: changes(2, 2), commit: 2 });
     assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 2), 1), "the second change is not accepted");
     follower.sync();
+    assert_eq!(committed_on_disk(&follower), 2, "the commit of the first change follows in its own write");
     assert!(follower.sent().contains(&(2, 2, Body::Appended { upto: 2 })));
     follower.receive(2, 2, Body::Append { previous: at(2, 2), entries: changes(3, 1), commit: 2 });
-    assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 3), 2));
+    assert_eq!(follower.raft.last(), at(2, 3));
 }
 
 #[test]

@@ -410,13 +410,13 @@ fn term_only_response_does_not_restart_probing() {
 }
 
 #[test]
-fn snapshot_excluding_this_member_is_rejected() {
-    for configuration in [Configuration::default(), Configuration::of([id(2), id(3)])] {
+fn snapshot_needs_a_voter_but_not_this_member() {
+    for (configuration, is_rejected) in [(Configuration::default(), true), (Configuration::of([id(2), id(3)]), false)] {
         let mut follower = SingleMember::of_three(&[1]);
         let message =
             Message { term: 3, body: Body::InstallSnapshot { snapshot: Snapshot { position: at(2, 9), configuration } } };
         follower.step(Input::SnapshotArrived { from: id(2), message });
         let rejected = Output::Drop { what: consensus::Dropped::Snapshot, reason: consensus::DropReason::BadTarget };
-        assert!(follower.out.contains(&rejected), "{:?}", follower.out);
+        assert_eq!(follower.out.contains(&rejected), is_rejected, "{:?}", follower.out);
     }
 }

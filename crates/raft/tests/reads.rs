@@ -133,7 +133,8 @@ fn follower_retries_read_index() {
     // Without a response, the follower retries the newest request, which covers both reads.
     let sent_at = follower.now;
     follower.time_out();
-    assert_eq!((contexts(&follower), follower.now), (second, sent_at + millis(500)));
+    assert_eq!(follower.now, sent_at + millis(500));
+    assert!(matches!(&contexts(&follower)[..], [(2, retry)] if retry.starts_with(&second[0].1)));
 
     // A new leader gets a new request that covers all waiting reads.
     follower.receive(3, 2, heartbeat());
@@ -151,7 +152,7 @@ fn response_after_retry_is_accepted() {
     read(&mut follower, 1);
     let requests = contexts(&follower);
     follower.time_out();
-    assert_eq!(contexts(&follower), requests);
+    assert_eq!(contexts(&follower).len(), 1, "the request is retried");
     read(&mut follower, 2);
     let next = contexts(&follower);
     assert!(next.len() == 1 && next[0].1 != requests[0].1);
@@ -160,6 +161,36 @@ fn response_after_retry_is_accepted() {
     assert_eq!(ready(follower.receive(2, 1, late.clone())), [1], "read 2 arrived after the request was sent");
     assert_eq!(ready(follower.receive(2, 1, late)), [], "the response to the retry does not confirm read 2");
     assert_eq!(ready(follower.receive(2, 1, Body::ReadIndexReady { context: next[0].1.clone(), index: 0 })), [2]);
+}
+
+/// A Go leader would confirm a repeated context with the heartbeat responses of the first attempt.
+#[test]
+fn every_retry_has_a_new_context_whose_response_is_accepted() {
+    for answered in 0..3 {
+        let mut follower = bound_follower(3, |_| {});
+        read(&mut follower, 1);
+        let mut attempts = contexts(&follower);
+        for _ in 0..2 {
+            follower.receive(2, 1, Body::Heartbeat { commit: 1, context: Bytes::new() });
+            follower.time_out();
+            let retry = contexts(&follower).remove(0);
+            assert!(!attempts.contains(&retry), "{retry:?} was sent before");
+            attempts.push(retry);
+        }
+
+        let context = attempts.remove(answered).1;
+        assert_eq!(ready(follower.receive(2, 1, Body::ReadIndexReady { context, index: 1 })), [1]);
+    }
+}
+
+#[test]
+fn response_to_a_retried_poll_needs_a_quorum() {
+    let mut follower = bound_follower(5, |_| {});
+    read(&mut follower, 1);
+    follower.time_out();
+    let retry = contexts(&follower).remove(0).1;
+    assert_eq!(ready(follower.receive(2, 1, poll_response(&retry, 1))), []);
+    assert_eq!(ready(follower.receive(3, 1, poll_response(&retry, 0))), [1]);
 }
 
 #[test]

@@ -1,8 +1,12 @@
-//! Elections on a network whose latency is close to the spread of the election timers.
+//! Elections whose messages and syncs are slow enough for campaigns to overlap.
 
 use crate::support::{Cluster, id, millis};
-use consensus::{Consensus as _, Input};
-use std::collections::VecDeque;
+use consensus::{Consensus as _, Input, Instant, LinkKind, LinkLoss, Rng};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+/// Inputs with their arrival times. `None` is a completed sync.
+type Link = VecDeque<(Instant, Option<Input<raft::Message>>)>;
 
 #[test]
 fn repeated_split_votes_end() {
@@ -37,4 +41,67 @@ fn first_term_with_leader(seed: u64) -> u64 {
         }
     }
     panic!("seed {seed}: no leader was elected");
+}
+
+#[test]
+fn starved_failover_needs_no_timeout_and_at_most_one_retry() {
+    for (members, terms_max) in [(3, 1), (5, 2)] {
+        for (delay_max, sync_max) in [(2, 2), (100, 300), (150, 5)] {
+            for seed in 0..300 {
+                let (terms, timed_out) = fail_over(members, seed, millis(delay_max), millis(sync_max));
+                assert!(terms <= terms_max && !timed_out, "{members} members, {delay_max} ms, seed {seed}: {terms} terms");
+            }
+        }
+    }
+}
+
+/// Kills the leader, with random delays for each message and sync. Returns the number of terms until the next leader, and
+/// whether a candidate's timer expired.
+fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -> (u64, bool) {
+    let mut rng = Rng::new(seed);
+    let mut cluster = Cluster::new(members);
+    let leader = cluster.elect();
+    let old_term = cluster.raft(leader).term();
+    let survivors: Vec<u64> = (1..=members).filter(|&number| number != leader).collect();
+    cluster.down.insert(id(leader));
+    cluster.slow_disks.extend(survivors.iter().copied().map(id));
+
+    // A link from a member to itself stands for its disk.
+    let mut links: BTreeMap<(u64, u64), Link> = BTreeMap::new();
+    for &number in &survivors {
+        let refused = Input::Disconnected { peer: id(leader), link: LinkKind::Peer, how: LinkLoss::Refused };
+        links.insert((leader, number), [(cluster.now + rng.between(Duration::ZERO, delay_max), Some(refused))].into());
+    }
+
+    let mut timed_out = false;
+    loop {
+        if let Some(successor) = cluster.leader() {
+            return (cluster.raft(successor).term() - old_term, timed_out);
+        }
+
+        let now = cluster.now;
+        for (from, to, message) in cluster.wire.drain(..) {
+            let arrival = now + rng.between(Duration::ZERO, delay_max);
+            links.entry((from.0, to.0)).or_default().push_back((arrival, Some(Input::Receive { from, message })));
+        }
+        for &number in &survivors {
+            let disk = links.entry((number, number)).or_default();
+            if disk.is_empty() && !cluster.member(number).pending_writes.is_empty() {
+                disk.push_back((now + rng.between(Duration::ZERO, sync_max), None));
+            }
+        }
+
+        let (deadline, number) = survivors.iter().map(|&number| (cluster.raft(number).deadline(), number)).min().unwrap();
+        let next = links.iter().filter_map(|(&link, queue)| Some((queue.front()?.0, link))).min();
+        let Some((arrival, link)) = next.filter(|&(arrival, _)| arrival <= deadline) else {
+            timed_out |= cluster.raft(number).role() == consensus::Role::Candidate;
+            cluster.time_out(number);
+            continue;
+        };
+        cluster.now = now.max(arrival);
+        match links.get_mut(&link).and_then(VecDeque::pop_front).and_then(|(_, input)| input) {
+            Some(input) => cluster.step(link.1, input),
+            None => cluster.sync(link.1),
+        }
+    }
 }

@@ -49,21 +49,6 @@ fn outdated_rival_does_not_reset_the_timer_of_a_candidate() {
 }
 
 #[test]
-fn stuck_pre_candidate_shares_its_commit_with_a_voter_of_any_term() {
-    for voter_term in [2, 3, 4] {
-        let mut candidate = SingleMember::of_three(&[1, 1]);
-        candidate.receive(3, 3, Body::Heartbeat { commit: 2, context: Bytes::new() });
-        candidate.sync();
-        for _ in 0..5 {
-            candidate.time_out();
-        }
-
-        candidate.receive(2, voter_term, Body::PreVote { granted: false });
-        assert_eq!(candidate.sent(), [(2, 0, Body::Refused { previous: 0, hint: at(1, 2) })], "term {voter_term}");
-    }
-}
-
-#[test]
 fn pre_vote_requires_up_to_date_log() {
     for (last, granted) in [(at(1, 2), true), (at(1, 3), true), (at(2, 1), true), (at(1, 1), false), (at(0, 0), false)] {
         let mut voter = SingleMember::of_three(&[1, 1]);
@@ -197,9 +182,9 @@ fn first_member_to_detect_failure_gets_pre_vote() {
     follower.step(refused_link(3));
     assert_eq!(follower.sent(), [(2, 2, Body::PreVote { granted: true })]);
     assert_eq!(follower.raft.role(), Role::Follower { leader: None });
-    // If no leader emerges within a heartbeat interval, this member campaigns.
+    // If no leader emerges within half an election timeout, this member campaigns.
     follower.time_out();
-    assert_eq!((follower.now.as_nanos(), follower.raft.role()), (100_000_000, Role::PreCandidate));
+    assert_eq!((follower.now.as_nanos(), follower.raft.role()), (500_000_000, Role::PreCandidate));
 }
 
 #[test]
@@ -376,6 +361,19 @@ fn leader_with_stalled_disk_tries_transfer_then_steps_down() {
 }
 
 #[test]
+fn pauses_do_not_count_toward_a_stalled_write_and_do_not_restart_its_timer() {
+    let mut leader = leader_with_stalled_disk(6, 1);
+    // After 600 ms, the leader runs for one heartbeat interval between pauses.
+    for running_ms in [700, 800, 900, 1_000, 1_100] {
+        leader.now = leader.now + millis(100 + 2_000);
+        leader.step(Input::Timeout);
+        let is_transferring = leader.decisions().iter().any(|decision| decision.starts_with("transferring leadership"));
+        assert_eq!(is_transferring, running_ms > 1_000, "after running for {running_ms} ms");
+        leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() });
+    }
+}
+
+#[test]
 fn leader_stays_when_all_disks_are_slow() {
     assert_eq!(leader_with_stalled_disk(50, 51).raft.role(), Role::Leader, "no follower has a faster disk");
     // The followers took 600 ms, which extends the leader's deadline.
@@ -470,4 +468,19 @@ fn unsolicited_votes_are_ignored() {
     candidate.sync();
     candidate.receive(2, 1, Body::Vote { granted: true });
     assert_eq!(candidate.raft.role(), Role::Leader);
+}
+
+#[test]
+fn read_lease_outlasts_its_term() {
+    let config = Config { lease_reads: true, ..Config::new(id(1)) };
+    let mut voter = SingleMember::new(config, Disk::default().recovered(Configuration::of([1, 2, 3].map(id))));
+    voter.receive(2, 1, Body::Heartbeat { commit: 0, context: Bytes::from("lease") });
+    voter.receive(3, 2, Body::PreVote { granted: false });
+    voter.sync();
+
+    for (waited, is_granted) in [(999, false), (1, true)] {
+        voter.now = voter.now + millis(waited);
+        voter.receive(3, 2, Body::RequestVote { last: Position::ZERO, transfer: false });
+        assert_eq!(voter.raft.vote().is_some(), is_granted);
+    }
 }

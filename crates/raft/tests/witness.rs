@@ -2,7 +2,7 @@
 
 use crate::support::{Cluster, Disk, SingleMember, at, entry, id};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Input, Instant, Output, Position};
+use consensus::{Configuration, Input, Output, Position, Role};
 use raft::{Body, Config, Recovered};
 
 /// Returns a witness whose log has the entries 3 and 4 of term 1.
@@ -26,7 +26,8 @@ fn witness_acknowledges_but_neither_applies_nor_campaigns() {
     assert_eq!(member.sent(), [(2, 1, Body::Appended { upto: 5 })]);
     assert!(!outputs.iter().any(|output| matches!(output, Output::Apply { .. } | Output::Fetch(_))));
     member.receive(2, 1, Body::TimeoutNow);
-    assert_eq!((member.raft.term(), member.raft.deadline()), (1, Instant::NEVER));
+    member.time_out();
+    assert_eq!((member.raft.term(), member.raft.role()), (1, Role::Follower { leader: Some(id(2)) }));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::ensemble::Ensemble;
 use crate::log::Log;
 use crate::outputs::Outputs;
 use alloc::vec::Vec;
-use consensus::{Entry, Fetch, FetchRecipient, Output, Position};
+use consensus::{Entry, Fetch, FetchRecipient, Instant, Output, Position};
 
 /// Maximum fetch budget. If a fetch of this size returns no new entry, there is none.
 pub(crate) const READ_BYTES_LIMIT: usize = 1 << 30;
@@ -34,6 +34,8 @@ pub(crate) struct Applier {
     applied: Position,
     /// The last entry of the in-flight `Output::Apply`.
     applying: Option<Position>,
+    /// Since when the state machine has made no progress with that batch.
+    waiting_since: Option<Instant>,
     apply_fetch: Option<PendingReadForApply>,
     /// The maximum size of the unsynced entries during early apply. `None` disables it.
     pub(crate) early_bytes_max: Option<usize>,
@@ -41,16 +43,26 @@ pub(crate) struct Applier {
 
 impl Applier {
     pub(crate) fn new(applied: Position) -> Applier {
-        Applier { applied, applying: None, apply_fetch: None, early_bytes_max: None }
+        Applier { applied, applying: None, waiting_since: None, apply_fetch: None, early_bytes_max: None }
     }
 
     pub(crate) fn applied(&self) -> Position {
         self.applied
     }
 
+    /// Called at the end of each step.
+    pub(crate) fn measure_wait(&mut self, now: Instant) {
+        self.waiting_since = self.applying.and(self.waiting_since.or(Some(now)));
+    }
+
+    /// Whether the state machine has applied none of its entries for syncLimit.
+    pub(crate) fn is_stalled(&self, config: &Config, now: Instant) -> bool {
+        self.waiting_since.is_some_and(|since| now.since(since) >= config.sync_timeout())
+    }
+
     /// Records that a snapshot has replaced the state machine.
     pub(crate) fn on_installed(&mut self, position: Position) {
-        (self.applied, self.applying) = (position, None);
+        (self.applied, self.applying, self.waiting_since) = (position, None, None);
         if let Some(fetch) = &mut self.apply_fetch {
             fetch.stale = true;
         }
@@ -82,12 +94,16 @@ impl Applier {
         if self.applying.is_some() || self.applied >= upto || log.installing().is_some() || self.apply_fetch.is_some() {
             return;
         }
+
+        // The next entries are no longer in memory.
         if self.applied < log.history().before() {
             return self.fetch_for_apply(out, log.history().before().min(upto), config.apply_bytes_max);
         }
+
         let mut bytes = 0;
         let budget = config.apply_bytes_max;
         let entries = log.history().between(self.applied, upto).take_while(|entry| {
+            // An entry that exceeds the budget goes alone, or it would never be applied.
             let fits = bytes == 0 || bytes + entry.data.len() <= budget;
             bytes += entry.data.len().max(1);
             fits
@@ -119,6 +135,7 @@ impl Applier {
         if log.installing().is_some() {
             return;
         }
+
         let applied = self.applied;
         let overlaps = entries.first().is_some_and(|entry| entry.position <= applied);
         entries.retain(|entry| entry.position > applied && entry.position <= last);
@@ -126,6 +143,7 @@ impl Applier {
         if entries.is_empty() && overlaps && budget < READ_BYTES_LIMIT {
             return self.fetch_for_apply(out, last, budget.saturating_mul(16));
         }
+
         // Skipping a gap in the local log would make this server diverge.
         let is_contiguous =
             entries.first().map_or(overlaps || last.index == 0, |entry| overlaps || applied.precedes_zxid(entry.position));
@@ -136,7 +154,7 @@ impl Applier {
     pub(crate) fn on_applied(&mut self, position: Position) {
         // Ignore a report from a state machine that has since been replaced.
         let Some(applying) = self.applying.filter(|&applying| position <= applying && position > self.applied) else { return };
-        self.applied = position;
+        (self.applied, self.waiting_since) = (position, None);
         if position == applying {
             self.applying = None;
         }

@@ -16,6 +16,7 @@ const PINGS_PER_INFLIGHT_LIMIT: usize = 8;
 impl Leader<'_> {
     /// Sends proposals to all synchronized followers, in parallel with the local write (Zab paper, step l.3.1).
     pub(crate) fn on_propose(&mut self, commands: Vec<Bytes>) {
+        // The whole batch must fit in the 32-bit counter of a zxid.
         let next = next_position(self.leading, &self.ensemble.config, self.log, self.applied, self.now)
             .filter(|next| next.index + commands.len() as u64 <= u64::from(u32::MAX));
         let Some(mut position) = next else {
@@ -24,6 +25,7 @@ impl Leader<'_> {
         if commands.is_empty() {
             return;
         }
+
         for data in commands {
             let entry = Entry { position, kind: EntryKind::Command, data };
             self.ensemble.track_reconfig(self.log, &entry);
@@ -35,6 +37,7 @@ impl Leader<'_> {
             }
             position.index += 1;
         }
+
         self.leading.proposed.push_back((self.log.last(), self.now));
         self.drop_lagging_learners();
     }
@@ -44,6 +47,7 @@ impl Leader<'_> {
         let last = self.log.last();
         let epoch_start = self.leading.epoch_start();
         let Some(learner) = self.leading.learners.get_mut(&from) else { return };
+
         match learner.stage {
             Stage::Synchronized if position == epoch_start => {
                 learner.stage = Stage::Acked;
@@ -69,6 +73,7 @@ impl Leader<'_> {
             }
             _ => return self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACK" }),
         }
+
         self.advance_commit();
     }
 
@@ -94,6 +99,7 @@ impl Leader<'_> {
         if !self.leading.is_established() || self.leading.successor.is_some() {
             return None;
         }
+
         let local = self.log.disk.synced();
         let acked = |id| if id == me { local } else { self.leading.acked(id) };
         let committable = self.ensemble.lists.quorum_value(acked);
@@ -109,6 +115,7 @@ impl Leader<'_> {
                     true => Packet::Commit { position },
                     false => Packet::Inform { entry: entry.clone() },
                 };
+
                 // This commit confirms the syncs that arrived before its proposal. SYNC must precede the COMMIT
                 // (`Leader.tryToCommit`): a Java learner replies to its clients in this order.
                 while learner.syncs.front().is_some_and(|sync| sync.last < position) {
@@ -119,6 +126,7 @@ impl Leader<'_> {
             }
             self.leading.bytes_since_ping += entry.data.len();
         }
+
         self.log.commit(upto);
         if self.leading.bytes_since_ping > self.ensemble.config.inflight_bytes_max / PINGS_PER_INFLIGHT_LIMIT {
             self.ping();
@@ -148,17 +156,20 @@ impl Leader<'_> {
         if self.unleased.on_lease_report(&self.ensemble.config, self.now, self.leading.learners.get_mut(&from), last, &touched) {
             return;
         }
+
         let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
             return self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected PING" });
         };
         learner.probe.on_ping(last);
         learner.transfer.on_ping(last);
         learner.heartbeats.on_ping(last);
+
         // Observers send no ACKs, but a ping reply shows that all earlier packets arrived.
         if !learner.is_participant && last > learner.acked && last <= self.log.last() {
             learner.acked = last;
             learner.acked_bytes = self.log.history().bytes_upto(last);
         }
+
         if !touched.is_empty() {
             self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
         }
@@ -191,6 +202,7 @@ impl Leader<'_> {
             .map(|(&id, learner)| (id, lag(learner.acked_bytes)))
             .filter(|&(_, bytes)| bytes > self.ensemble.config.inflight_bytes_max)
             .collect();
+
         for (learner, bytes) in lagging {
             self.host().drop_learner(learner, DropLearnerReason::Lags { bytes });
         }
@@ -203,6 +215,7 @@ pub(crate) fn next_position(leading: &Leading, config: &Config, log: &Log, appli
     if !leading.is_serving(applied) || leading.successor.is_some() {
         return None;
     }
+
     let epoch_start = leading.epoch_start();
     let next = Position::new(epoch_start.epoch, log.last().max(epoch_start).index + 1);
     let uncommitted = log.history().bytes() - log.history().bytes_upto(log.committed());

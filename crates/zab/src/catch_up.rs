@@ -23,10 +23,12 @@ impl Follower<'_> {
     pub(crate) fn on_diff(&mut self, upto: Position) -> Result<(), LeaveReason> {
         let last = self.log.last();
         let leader = self.begin_catching_up(last)?;
+
         // DIFF and TRUNC are useless during a repair, because they continue the lost history.
         if self.log.is_repairing() {
             return self.request_snapshot(Position::ZERO);
         }
+
         self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Diff { upto } });
         Ok(())
     }
@@ -38,6 +40,7 @@ impl Follower<'_> {
         if self.log.is_repairing() {
             return self.request_snapshot(Position::ZERO);
         }
+
         if to > last {
             return Err(LeaveReason::Nonsense { what: "TRUNC is past the end of the local log" });
         }
@@ -46,6 +49,7 @@ impl Follower<'_> {
         if leader != self.following.elected && last.epoch == self.log.accepted() && last.index > 0 && to < last {
             return Err(LeaveReason::Nonsense { what: "observer master is behind this server in the current epoch" });
         }
+
         // The truncation point can be verified only in memory, and applied entries cannot be undone. Uncommitted entries may have
         // been applied through a snapshot from a leader that was never established, a snapshot taken by Java, or read-only mode.
         if to < self.applier.applied_or_applying() || to < self.log.committed() || !self.log.history().contains(to) {
@@ -56,6 +60,7 @@ impl Follower<'_> {
         if self.leader_last_at_election().is_some_and(|voted| to < voted && voted.epoch <= last.epoch) {
             return self.request_snapshot(to);
         }
+
         self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Truncate { to } });
         if to < last {
             self.log.truncate(to);
@@ -81,6 +86,7 @@ impl Follower<'_> {
             reject_snapshot(self.out);
             return Err(LeaveReason::Nonsense { what: "unexpected SNAP" });
         }
+
         let last = self.log.last();
         let leader = self.begin_catching_up(position)?;
         self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Snapshot { position } });
@@ -113,6 +119,7 @@ impl Follower<'_> {
         if matches!(self.following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Sync) {
             return Err(LeaveReason::Nonsense { what: "unexpected PROPOSAL" });
         }
+
         // Java starts forwarding before it serializes the snapshot, so entries in the snapshot may arrive again.
         if position <= self.following.skip_upto {
             return Ok(());
@@ -126,21 +133,40 @@ impl Follower<'_> {
             self.acknowledge();
             return Ok(());
         }
+
         if position.epoch > self.following.epoch || position.index > u64::from(u32::MAX) || !end.precedes_zxid(position) {
             return Err(LeaveReason::Nonsense { what: "PROPOSAL leaves a gap in the log" });
         }
+        if self.may_skip_end_of_epoch(end, position) {
+            return Err(LeaveReason::Nonsense { what: "DIFF may omit the last transactions of an epoch" });
+        }
+
         self.ensemble.track_reconfig(self.log, &entry);
         self.following.uncommitted.push_back(position);
         // The ACK of NEWLEADER covers the committed entries that precede it.
         if !is_observer && self.following.stage != Stage::CatchingUp {
             self.following.to_ack.push_back(position);
         }
+
         if self.following.snapshot.is_some() {
             self.following.pending.push_back(entry);
         } else {
             self.log.append(entry);
         }
         Ok(())
+    }
+
+    /// Whether a DIFF that continues after `end` with `next` may have a gap that the zxids do not show. Java 3.9.3 omits the
+    /// transactions that it has itself received by DIFF (ZOOKEEPER-4925). The vote proves the end of only one epoch.
+    fn may_skip_end_of_epoch(&self, end: Position, next: Position) -> bool {
+        let is_diff = self.following.stage == Stage::CatchingUp && self.following.snapshot.is_none();
+        if !is_diff || next.epoch == end.epoch {
+            return false;
+        }
+
+        // A mere suspicion must not keep this server out if the snapshot is too large for initLimit.
+        let is_suspect = self.polls.is_connected_java(self.following.leader) && !self.ballot.has_snapshot_timed_out;
+        self.leader_last_at_election().is_some_and(|voted| end < voted && (voted < next || is_suspect))
     }
 
     /// The last log position, including a pending snapshot and buffered entries.
@@ -160,6 +186,7 @@ impl Follower<'_> {
         if position <= self.following.skip_upto {
             return Ok(());
         }
+
         // An error transaction for the first request of an epoch gets no separate COMMIT.
         if self.following.uncommitted.front().is_some_and(|oldest| oldest.index == 0 && *oldest < position) {
             self.following.uncommitted.pop_front();
@@ -169,6 +196,8 @@ impl Follower<'_> {
         }
         self.following.uncommitted.pop_front();
         self.following.leader_committed = position;
+
+        // Before UPTODATE, no quorum is known to have this history, so the commit waits for `on_up_to_date`.
         if self.following.stage == Stage::Serving {
             let before = self.log.committed();
             self.log.commit(position);
@@ -188,6 +217,7 @@ impl Follower<'_> {
                 what: "leader committed a reconfig, but reconfigEnabled is false on this server",
             });
         }
+
         self.on_commit(position)?;
         if self.ensemble.designates_other_leader(self.following) {
             self.ensemble.activate_committed(self.log, self.out, position);
@@ -212,23 +242,28 @@ impl Follower<'_> {
         if self.following.stage != Stage::CatchingUp || epoch != self.following.epoch {
             return Err(LeaveReason::Nonsense { what: "unexpected NEWLEADER" });
         }
+
         // Uncommitted proposals are acknowledged individually.
         if self.ensemble.is_participant() {
             self.following.to_ack = self.following.uncommitted.clone();
         }
+
         let Some(position) = self.following.snapshot else {
+            // A DIFF or TRUNC that ends before the leader's vote is incomplete.
             if self.leader_last_at_election().is_some_and(|voted| self.log.last() < voted) {
                 return self.request_snapshot(self.log.last());
             }
             self.persist_epoch();
             return Ok(());
         };
+
         let committed =
             self.following.pending.iter().take_while(|entry| entry.position <= self.following.leader_committed).count();
         let entries: Vec<Entry> = self.following.pending.drain(..committed).collect();
         self.following.stage = Stage::Installing;
         let end = entries.last().map_or(position, |entry| entry.position);
         self.log.begin_install(end);
+
         // After a crash, nothing shows whether the snapshot contains a pending reconfig, so decide before the install. That is
         // safe even if the old log survives: a transaction proves that its epoch was established, so a log with an earlier
         // reconfig that the epoch lacks can never pass discovery again.
@@ -237,6 +272,7 @@ impl Follower<'_> {
         }
         // Otherwise a surviving log may still be used, but then recovery finds its reconfigs again.
         self.ensemble.discard_replaced_reconfigs(self.log, epoch, self.log.snapshot());
+
         let snapshot = Snapshot { position, configuration: self.ensemble.config.configuration.clone() };
         self.out.push(Output::InstallSnapshot { snapshot, entries });
         Ok(())
@@ -247,11 +283,13 @@ impl Follower<'_> {
         if self.following.stage != Stage::Installing {
             return;
         }
+
         self.following.snapshot = None;
         for entry in core::mem::take(&mut self.following.pending) {
             self.ensemble.track_reconfig(self.log, &entry);
             self.log.append(entry);
         }
+
         self.persist_epoch();
     }
 
@@ -293,14 +331,17 @@ impl Follower<'_> {
         if self.following.stage != Stage::Acked {
             return Err(LeaveReason::Nonsense { what: "unexpected UPTODATE" });
         }
+
         let (leader, elected, epoch) = (self.following.leader, self.following.elected, self.following.epoch);
         self.following.stage = Stage::Serving;
         self.following.serves_from = self.following.leader_committed;
         self.log.commit(self.following.leader_committed);
         self.unleased.begin_epoch(elected, epoch);
         self.out.explain(Decision::Serves { leader: elected, epoch });
+
         self.out.send(leader, Packet::Ack { position: Position::new(epoch, 0) });
         self.acknowledge();
+
         self.ensemble.activate_announced(self.log, self.out, epoch);
         self.ensemble.activate_committed(self.log, self.out, self.log.committed());
         self.ensemble.update_role_after_reconfig(self.following)

@@ -125,7 +125,7 @@ impl Config {
 
     /// Time for which an early learner stays connected, and for which a contested new leader waits for a quorum.
     pub(crate) fn connect_timeout(&self) -> Duration {
-        self.connect_retry * self.connect_attempts
+        (self.connect_retry * self.connect_attempts).max(self.tick / 4)
     }
 }
 

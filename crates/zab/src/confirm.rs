@@ -77,13 +77,17 @@ impl Leader<'_> {
 
     /// Handles a request from a serving learner, or from this leader's own driver.
     pub(crate) fn queue_revalidation(&mut self, from: NodeId, session: i64, timeout: i32) {
+        // A quorum must have the list of unleased servers before one of them gets a session; see `unleased`.
         let needs_barrier = timeout >= 0 && self.unleased.serves_without_lease(self.ensemble, &self.leading.learners, from);
         self.leading.sync_sequence += u64::from(timeout < 0 || needs_barrier);
         let sync = PendingSync { last: self.log.last(), sequence: self.leading.sync_sequence };
+
         let queue = self.leading.revalidations_of(from);
+        // A negative timeout marks a confirmation. Its session does not exist, so the driver has nothing to check.
         if timeout < 0 {
             return queue.push_back((session, Progress::AwaitsQuorum(sync)));
         }
+
         queue.extend(needs_barrier.then_some((session, Progress::Barrier(sync))));
         queue.push_back((session, Progress::AwaitsDriver));
         self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionMessage::Revalidate { session, timeout }) });
@@ -109,6 +113,7 @@ impl Leader<'_> {
                 Progress::AwaitsDriver => None,
                 Progress::Ready { valid } => Some((id, session, Some(valid))),
             })?;
+
         self.leading.revalidations_of(id).pop_front();
         Some((id, valid.map(|valid| SessionMessage::Revalidated { session, valid })))
     }

@@ -124,8 +124,8 @@ pub enum Decision {
         /// The synchronization mode.
         sync: SyncMode,
     },
-    /// This server requested a snapshot, because TRUNC would remove applied transactions, because DIFF or TRUNC ends before
-    /// the zxid in the leader's vote, or because its history is corrupt.
+    /// This server requested a snapshot, because TRUNC would remove applied transactions, because DIFF or TRUNC is
+    /// incomplete or invalid, or because its history is corrupt.
     WantsSnapshot {
         /// The leader.
         leader: NodeId,
@@ -220,7 +220,7 @@ impl fmt::Display for Decision {
             }
             Decision::WantsSnapshot { leader: NodeId(leader), cut, applied } => {
                 let (cut, applied) = (ZxidDisplay(*cut), ZxidDisplay(*applied));
-                write!(f, "requesting a snapshot from leader {leader}: cannot truncate to {cut}, applied up to {applied}")
+                write!(f, "requesting a snapshot from leader {leader}: cannot continue from {cut}, applied up to {applied}")
             }
             Decision::Reconfigured { version, voters: 1 } => {
                 write!(f, "activated configuration {} with 1 voter", ZxidDisplay(*version))

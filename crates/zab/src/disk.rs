@@ -175,10 +175,12 @@ impl PersistTracker {
         if !self.hard_state_changed && self.append.is_none() {
             return None;
         }
+
         let hard_state = self.hard_state_changed.then_some(hard_state);
         self.hard_state_changed = false;
         let ticket = self.next;
         self.next = Ticket(ticket.0 + 1);
+
         let append = self.append.take();
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position));
         self.pending.push_back(PendingWrite { ticket, since: now, upto });
@@ -201,6 +203,7 @@ impl PersistTracker {
             self.pending.pop_front();
             self.completed_at = now;
         }
+
         let (released, kept) =
             mem::take(&mut self.withheld).into_iter().partition::<Vec<_>, _>(|withheld| withheld.until <= ticket);
         self.withheld = kept;

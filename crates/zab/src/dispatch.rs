@@ -65,12 +65,14 @@ impl Zab {
         if self.try_lead(|leader| leader.check_timeouts()) == Some(true) {
             self.handover.on_transfer_request(&mut self.role, &self.ensemble, &mut self.out, self.now, None);
         }
+
         if let RoleState::Leading(leading) = &mut self.role
             && let Err(reason) =
                 heartbeat::check_heartbeat_timer(leading, &self.ensemble, &mut self.polls, &mut self.out, self.now)
         {
             self.stop_leading(reason);
         }
+
         self.try_lead(|leader| leader.check_looking_voters());
         self.try_lead(|leader| leader.check_zxid_rollover());
     }
@@ -79,6 +81,7 @@ impl Zab {
         if self.polls.deadline(&self.role, &self.ensemble.config, self.has_detector) > self.now {
             return;
         }
+
         match &self.role {
             RoleState::Looking(_) => {
                 self.polls.poll_voters(&self.ensemble, &mut self.out, self.now);
@@ -101,6 +104,7 @@ impl Zab {
         if from == self.id() {
             return;
         }
+
         match message {
             Message::Notification(notification) => self.on_notification(from, notification),
             Message::Packet(packet) => match &self.role {
@@ -121,20 +125,30 @@ impl Zab {
         }
     }
 
-    fn on_notification(&mut self, from: NodeId, notification: Notification) {
+    fn on_notification(&mut self, from: NodeId, mut notification: Notification) {
+        // The sender is running, so an earlier refusal of its election port is outdated.
         self.polls.set_refused(from, false);
+
+        // A Java server whose leader was designated by a reconfig reports no round (`QuorumPeer.processReconfig`).
+        if notification.round == -1 && notification.state != State::Looking {
+            notification.round = 0;
+        }
         if notification.round < 0 || notification.round > election::ROUND_MAX {
             return self.out.explain(Decision::Nonsense { from, what: "election round is out of range" });
         }
+
         let is_looking = matches!(self.role, RoleState::Looking(_));
         if self.ensemble.learn_membership(&self.log, &mut self.out, from, is_looking) {
             return self.become_looking(self.now);
         }
+
+        self.ensemble.learn_candidate(from, notification);
         self.ensemble.pin_follower_lists(&self.role, &self.log, from, &notification);
         let sender_is_looking = notification.state == State::Looking;
         if is_looking && sender_is_looking && self.ensemble.lists.resume_voting_for(from) {
             return self.become_looking(self.now);
         }
+
         if !self.ensemble.lists.is_voter(from) && !self.ensemble.may_lead(from) {
             // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both servers are LOOKING and the sender
             // is in a later round, replies would loop forever, so defer the reply until our state changes.
@@ -146,6 +160,7 @@ impl Zab {
             }
             return;
         }
+
         self.polls.on_notification(from, notification);
         self.elect(|election| election.resume_campaign());
         if notification.is_poll() {
@@ -153,7 +168,9 @@ impl Zab {
             // The poll may validate the sender's suspicion.
             return self.try_monitor(|monitor| monitor.leave_if_voters_agree());
         }
+
         self.try_monitor(|monitor| monitor.assess_leader(from, notification));
+        // Check the role again: this notification may have made this server leave its leader.
         if matches!(self.role, RoleState::Looking(_)) {
             self.elect(|election| election.on_peer_vote(from, notification));
         } else if sender_is_looking {
@@ -182,6 +199,7 @@ impl Zab {
             following.has_heartbeats = true;
             self.out.send(following.leader, Packet::HEARTBEAT_REPLY);
         } else if last.epoch <= following.epoch {
+            // Reserved zxids lie above the epochs of transactions.
             return false;
         } else if !self.unleased.on_announcement(following, &self.ensemble, &mut self.out, self.now, last, payload)
             && self.handover.on_transfer_ping(&self.ensemble, &self.log, last, payload)
@@ -198,6 +216,7 @@ impl Zab {
             // A late packet from a closed connection.
             return self.out.explain(Decision::Nonsense { from, what: "sender is neither the leader nor a connected learner" });
         };
+
         match &self.role {
             RoleState::Leading(_) => self.on_learner_info(from, packet),
             RoleState::Following(_) if observer && self.is_observer_master() => {
@@ -216,11 +235,13 @@ impl Zab {
     pub(crate) fn on_learner_info(&mut self, from: NodeId, info: Packet) {
         let Packet::LearnerInfo { accepted, observer, config_version } = info else { return };
         self.links.remove_early(from);
+
         // A single bogus value must not exhaust the epoch range.
         if accepted >= EPOCH_MAX || accepted > self.log.accepted() + EPOCH_JUMP_MAX {
             return self
                 .host(|host| host.drop_learner(from, DropLearnerReason::Nonsense { what: "learner's epoch is out of range" }));
         }
+
         self.try_lead(|leader| leader.admit_learner(from, accepted, observer, config_version));
     }
 
@@ -255,6 +276,7 @@ impl Zab {
         if link == LinkKind::Quorum {
             self.links.transfers.on_disconnected(peer);
         }
+
         match (link, &self.role) {
             (LinkKind::Election, _) => self.on_election_link_lost(peer, loss),
             (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => {
@@ -282,6 +304,7 @@ impl Zab {
     /// Handles a closed link or a failed connection attempt. After a refusal, no process listens at the peer's election port.
     fn on_election_link_lost(&mut self, peer: NodeId, loss: LinkLoss) {
         self.polls.on_link_changed(peer, true);
+
         if self.ensemble.lists.is_voter(peer) {
             if loss == LinkLoss::Refused {
                 self.polls.set_refused(peer, true);
@@ -359,6 +382,7 @@ impl Zab {
         if let Err(reason) = self.handover.advance(&mut self.role, &self.ensemble, &self.log, &mut self.out, self.now) {
             self.stop_leading(reason);
         }
+
         // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
         self.try_lead(|leader| leader.check_looking_voters());
         self.try_lead(|leader| leader.advance_waiting_learners());
@@ -368,16 +392,24 @@ impl Zab {
             }
             self.check_timers();
         }
+
         self.read_only.on_step(self.role.is_serving(self.applier.applied()), self.now);
         let is_early = self.role.is_serving(self.applier.applied()) && self.applier.may_apply_early(&self.ensemble, &self.log);
         let upto = if is_early { self.log.committed() } else { self.read_only.apply_limit(&self.role, &self.log, self.now) };
         self.applier.advance(&self.ensemble.config, &self.log, &mut self.out, upto);
+        self.applier.measure_wait(self.now);
         self.lead(|leader| leader.send_up_to_date());
         self.log.measure_staleness(self.now, !is_early && self.role.is_serving(self.applier.applied()));
+
+        // Failures from before this period of service must not affect the next election or synchronization.
         if self.role.is_serving(self.applier.applied()) {
             self.ballot.reachability = Reachability::default();
             self.ballot.is_first_election = true;
+            self.ballot.interrupted_sync = None;
+            self.ballot.has_snapshot_timed_out = false;
         }
+
+        // The announcements of `unleased` must precede the probes that `release_reads` sends.
         self.unleased.update(&self.role, &self.ensemble, &self.polls, &mut self.out, self.now);
         self.lead(|leader| {
             leader.release_revalidations();
@@ -386,7 +418,9 @@ impl Zab {
         if let RoleState::Following(following) = &mut self.role {
             following.release_local_reads(&mut self.out, self.applier.applied());
         }
+
         self.report_role();
+        // Flush after all handlers, so that one write covers the whole step.
         if let Some(persist) = self.log.flush(self.now) {
             self.out.push(Output::Persist(persist));
         }

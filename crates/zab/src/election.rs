@@ -13,7 +13,9 @@ mod withdrawal;
 
 pub(crate) use reachability::{CONNECT_POLLS, Reachability};
 
+use crate::apply::Applier;
 use crate::ensemble::Ensemble;
+use crate::fallback::InterruptedSync;
 use crate::log::Log;
 use crate::outputs::Outputs;
 use crate::poll::Polls;
@@ -35,6 +37,10 @@ pub(crate) struct Ballot {
     pub(crate) vote_round: i64,
     /// Backoff for the previous leader, if it rejected this server.
     pub(crate) rejoin_backoff: Option<RejoinBackoff>,
+    /// The last DIFF or TRUNC that did not complete, since this server last served clients.
+    pub(crate) interrupted_sync: Option<InterruptedSync>,
+    /// Whether a requested snapshot has timed out, since this server last served clients.
+    pub(crate) has_snapshot_timed_out: bool,
     pub(crate) reachability: Reachability,
     /// Whether no election has ended here since this server last served clients.
     pub(crate) is_first_election: bool,
@@ -47,6 +53,7 @@ pub(crate) struct Election<'a> {
     pub(crate) polls: &'a mut Polls,
     pub(crate) ensemble: &'a Ensemble,
     pub(crate) log: &'a Log,
+    pub(crate) applier: &'a Applier,
     pub(crate) out: &'a mut Outputs,
     pub(crate) now: Instant,
     /// See `transfer`.
@@ -139,13 +146,19 @@ impl Election<'_> {
             }
             return;
         };
+
         if election.quorum_since.is_some_and(|since| since + self.ensemble.config.finalize_wait <= self.now) {
             return self.finalize(FinalizeWaitEndReason::Silence { lasted: self.ensemble.config.finalize_wait });
         }
+        if u64::try_from(election.proposal.leader).is_ok_and(|leader| self.is_blocked_by_java(NodeId(leader))) {
+            return self.begin_round();
+        }
+
         if election.rejoin_at <= self.now {
             self.schedule_rejoin(Instant::NEVER);
             self.resend_vote();
         }
+
         let Some(election) = &self.looking.election else { return };
         if election.resend_at <= self.now {
             let proposed = u64::try_from(election.proposal.leader).map(NodeId);
@@ -161,6 +174,7 @@ impl Election<'_> {
         // The logical clock is not persisted. Each election increments it.
         self.ballot.round = self.ballot.round.saturating_add(1).min(ROUND_MAX);
         let initial = self.initial_vote();
+
         // The new notifications will show again which voters are down.
         self.polls.clear_refusals();
         let is_withdrawn = self.must_withdraw(initial);
@@ -168,6 +182,7 @@ impl Election<'_> {
         // The vote serves as the first poll.
         self.polls.restart(self.now + self.ensemble.config.poll_interval());
         self.ensemble.other_voters().into_iter().for_each(|voter| self.polls.expect_reply(voter));
+
         let interval = self.ensemble.config.notification_interval_min;
         let election = ElectionVotes {
             initial,
@@ -181,13 +196,16 @@ impl Election<'_> {
             interval,
             quorum_since: None,
         };
+
         self.out.explain(if initial.zxid == -1 {
             Decision::LooksUntrusted { round: self.ballot.round }
         } else {
             Decision::Looks { round: self.ballot.round, vote: proposal }
         });
+
         self.looking.election = Some(election);
         self.broadcast_vote();
+        // This server's own vote may already be a quorum.
         self.count_votes();
     }
 
@@ -197,9 +215,10 @@ impl Election<'_> {
             return Vote::NONE;
         }
         // After a leadership transfer, vote for the successor in one election.
-        if let Some(vote) = self.successor_vote.take() {
-            return vote;
-        }
+        self.successor_vote.take().unwrap_or_else(|| self.own_vote())
+    }
+
+    fn own_vote(&self) -> Vote {
         let zxid = if self.log.is_trusted() { self.log.last().zxid() as i64 } else { -1 };
         Vote { epoch: self.log.current() as i64, zxid, leader: self.ensemble.id().0 as i64 }
     }
@@ -216,6 +235,7 @@ impl Election<'_> {
                 election.votes.insert(me, notification);
             }
         }
+
         // Also notify a candidate that is a voter only in a peer's list, to learn whether it is leading.
         let candidate =
             u64::try_from(election.proposal.leader).ok().map(NodeId).filter(|&id| id != me && !self.ensemble.lists.is_voter(id));
@@ -232,6 +252,7 @@ impl Election<'_> {
         let must_poll = !self.ensemble.is_voter() || self.ensemble.lists.is_unknown_to_any_peer();
         let max = self.ensemble.config.notification_interval_max;
         let max = if must_poll { max.min(self.ensemble.config.tick) } else { max };
+
         let Some(election) = &mut self.looking.election else { return };
         election.interval = (election.interval * 2).min(max);
         election.resend_at = self.now + election.interval;
@@ -269,13 +290,17 @@ impl Election<'_> {
 
     /// Handles a voter's notification. Before the round starts there is nothing to do, because the vote is broadcast then.
     pub(crate) fn on_peer_vote(&mut self, from: NodeId, notification: Notification) {
-        if !self.looking.has_voted() {
-            return;
+        let Some(election) = &mut self.looking.election else { return };
+
+        // Java keeps counting a peer that has left its leader, and so joins a leader that has no quorum any more.
+        if notification.state == State::Looking {
+            election.decided.remove(&from);
         }
         // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
         if notification.state == State::Looking && notification.round < self.ballot.round && self.ensemble.is_voter() {
             self.reply_to_stale_vote(from);
         }
+
         self.on_vote(from, notification);
     }
 
@@ -290,19 +315,33 @@ impl Election<'_> {
             }
             return;
         };
+
         if !self.ensemble.lists.is_voter(leader) && !self.ensemble.may_lead(leader) {
             return;
         }
         match notification.state {
+            State::Looking if self.is_blocked_by_java(leader) => {}
             State::Looking => self.on_looking_vote(from, notification),
             State::Following | State::Leading => self.on_decided_vote(from, leader, notification),
             State::Observing => {}
         }
     }
 
+    /// Whether `candidate` cannot win during a rolling restart, because it needs a Java voter whose list omits it. Java ignores
+    /// such votes (`lookForLeader`: "non-cluster member"). A Java leader uses only its own list, so if the lists differ by more
+    /// than the candidate, this server keeps waiting: another winner could lack committed data.
+    fn is_blocked_by_java(&self, candidate: NodeId) -> bool {
+        let lists = &self.ensemble.lists;
+        let ignores = |id| self.polls.is_connected_java(id) && lists.omits_only(id, candidate);
+        candidate != self.ensemble.id()
+            && lists.voters().any(ignores)
+            && !lists.is_local_quorum(|id| !ignores(id) && !self.polls.is_silent(id))
+    }
+
     fn on_looking_vote(&mut self, from: NodeId, notification: Notification) {
         let Some(election) = &self.looking.election else { return };
         let (initial, proposal) = (election.initial, election.proposal);
+
         // A server with an untrusted database neither casts nor receives votes.
         if initial.zxid == -1 || notification.vote.zxid == -1 {
             return;
@@ -319,6 +358,7 @@ impl Election<'_> {
         {
             return;
         }
+
         let round = notification.round;
         if round < self.ballot.round {
             // Java ignores a vote without a candidate, so only a vote for a peer brings it into this round.
@@ -331,15 +371,18 @@ impl Election<'_> {
             }
             return;
         }
+
         let is_later_round = round > self.ballot.round;
         if is_later_round {
             self.join_round(from, round, notification.vote);
         } else if self.ensemble.is_better(notification.vote, proposal) {
             self.change_vote(notification.vote);
         }
+
         let Some(election) = &mut self.looking.election else { return };
         let previous = election.votes.insert(from, notification);
         let proposal = election.proposal;
+
         // A peer that repeats or reverts to an outdated vote missed ours because of a disconnect or restart. Without a reply it
         // would wait up to a minute for the next resend. (Java resends the last message on each new connection.)
         let repeats = previous.is_some_and(|previous| previous.vote >= notification.vote);
@@ -353,6 +396,7 @@ impl Election<'_> {
         {
             self.reply_to_stale_vote(from);
         }
+
         self.count_votes();
     }
 
@@ -365,18 +409,30 @@ impl Election<'_> {
 
     /// Advances to the later `round`, in which `from` cast `vote`.
     fn join_round(&mut self, from: NodeId, round: i64, vote: Vote) {
-        let Some(election) = &self.looking.election else { return };
+        let own_vote = self.own_vote();
+        let Some(election) = &mut self.looking.election else { return };
+
+        // A peer that gives up the successor of a transfer has failed to follow it. Repeating that vote would send it back there.
+        let has_shared_vote = election.votes.get(&from).is_some_and(|previous| previous.vote == election.initial);
+        if election.initial.is_for_successor() && has_shared_vote && vote != election.initial {
+            election.initial = own_vote;
+        }
+
         let initial = if election.is_withdrawn { Vote::NONE } else { election.initial };
         if initial.zxid == -1 {
             return;
         }
+
         self.out.explain(Decision::JoinedRound { round, left: self.ballot.round, from });
         self.ballot.round = round;
+        self.polls.end_exemptions();
+
         let better = self.ensemble.is_better(vote, initial);
         let proposal = if better { vote } else { initial };
         if better {
             self.out.explain(Decision::Prefers { vote: proposal, over: initial });
         }
+
         let Some(election) = &mut self.looking.election else { return };
         election.votes.clear();
         election.proposal = proposal;
@@ -402,16 +458,20 @@ impl Election<'_> {
             election.quorum_since = None;
             return;
         }
+
         // A better vote may still be in flight (`finalizeWait`).
         election.quorum_since.get_or_insert(self.now);
+
         let Some(election) = &self.looking.election else { return };
         // The wait can end once every voter has either voted in this round or is absent. An absent server may
         // just be starting, with a newer history than the winner. Discovery detects that, as it does when the 200 ms are too
         // short. Safety depends on the discovery quorum, never on this wait (DESIGN 14).
         //
-        // A winner missing from the local list implies that peers use a newer list, which may contain unknown voters.
-        let all_voters_known =
+        // A winner missing from the local list implies that peers use a newer list, which may contain unknown voters. The better
+        // vote of such a voter arrives only through a peer that adopts it.
+        let is_winner_known =
             u64::try_from(election.proposal.leader).is_ok_and(|leader| self.ensemble.lists.is_voter(NodeId(leader)));
+        let all_voters_known = is_winner_known && self.ensemble.knows_pending_voters();
         if self.ensemble.config.early_finalize && all_voters_known {
             let voted = self.ensemble.lists.voters().filter(|id| election.votes.contains_key(id)).count();
             let absent =
@@ -446,6 +506,7 @@ impl Election<'_> {
         let Vote { epoch, zxid, .. } = notification.vote;
         let has_history = self.log.is_up_to_date(notification.vote) || epoch == self.log.current() as i64 && (zxid >> 32) < epoch;
         let is_eligible_leader = from == leader && notification.state == State::Leading && has_history;
+
         let Some(election) = &mut self.looking.election else { return };
         // The leader itself must report LEADING, because its followers may not have noticed a crash yet. This server accepts
         // itself as leader only in the round in which it was elected (`checkLeader`).
@@ -456,6 +517,7 @@ impl Election<'_> {
                 votes.get(&leader).is_some_and(|vote| vote.state == State::Leading)
             }
         };
+
         let mut joins = false;
         if notification.round == round {
             election.votes.insert(from, notification);
@@ -467,11 +529,13 @@ impl Election<'_> {
             joins = self.ensemble.lists.may_join(leader, ElectionVotes::agree(&election.decided, &notification))
                 && is_leading(&election.decided);
         }
+
         // In a partial partition, only the winner may see its quorum. A Java winner, which sends no polls, is not joined
         // in this way: if its other voters change their votes, it waits for them until initLimit.
         let has_elected_sender =
             notification.round == round && notification.vote == election.proposal && self.polls.sends_polls(from);
         joins |= is_eligible_leader && (election.is_withdrawn || has_elected_sender);
+
         // A suspicion has no valid zxid, and must not be passed on.
         let zxid = if notification.is_suspicion() { 0 } else { notification.vote.zxid };
         let vote = Vote { zxid, ..notification.vote };

@@ -41,6 +41,7 @@ impl Ensemble {
             is_participant: false,
             epoch_floor: 0,
         };
+
         ensemble.update_quorum_config(log);
         ensemble.update_voter_status();
         ensemble

@@ -9,7 +9,7 @@ use crate::master::{ObserverMaster, SyncRequester};
 use crate::outputs::Outputs;
 use crate::suspicion::LeaderHealth;
 use crate::unleased::UnleasedServers;
-use crate::{Config, Decision, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet};
+use crate::{Config, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet};
 use alloc::collections::{BTreeMap, VecDeque};
 use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Role, Ticket};
 use core::time::Duration;
@@ -31,7 +31,7 @@ pub(crate) struct Following {
     pub(crate) stage: Stage,
     /// Number of failed connection attempts.
     attempts: u32,
-    /// Set if the DIFF or TRUNC that the leader sent was unusable.
+    /// Set if the DIFF or TRUNC that the leader sent was unusable; see `fallback`.
     pub(crate) wants_snapshot: bool,
     /// The leader's epoch.
     pub(crate) epoch: u64,
@@ -71,6 +71,7 @@ pub(crate) struct Follower<'a> {
     pub(crate) now: Instant,
     pub(crate) applier: &'a Applier,
     pub(crate) ballot: &'a Ballot,
+    pub(crate) polls: &'a crate::poll::Polls,
 }
 
 /// The stage of this server as a learner.
@@ -104,6 +105,7 @@ impl Following {
         if retry_at.is_none() {
             connect(out, leader);
         }
+
         Following {
             leader,
             elected,
@@ -143,7 +145,7 @@ impl Following {
     }
 
     /// Clears the per-connection state.
-    fn reset(&mut self, stage: Stage) {
+    pub(crate) fn reset(&mut self, stage: Stage) {
         self.stage = stage;
         self.snapshot = None;
         self.pending.clear();
@@ -184,6 +186,15 @@ impl Follower<'_> {
         if matches!(self.following.stage, Stage::Connecting { .. }) {
             return Ok(());
         }
+
+        // An observer whose master is behind tries another master. A snapshot would undo writes that its clients have seen.
+        if matches!(packet, Packet::Truncate { .. }) && self.following.leader != self.following.elected {
+            return self.handle_leader_packet(from, packet);
+        }
+        self.handle_leader_packet(from, packet).or_else(|reason| self.fall_back_or_leave(reason))
+    }
+
+    fn handle_leader_packet(&mut self, from: NodeId, packet: Packet) -> Result<(), LeaveReason> {
         match packet {
             Packet::LeaderInfo { epoch } => self.on_leader_info(epoch)?,
             Packet::Diff { upto } => self.on_diff(upto)?,
@@ -212,6 +223,7 @@ impl Follower<'_> {
     pub(crate) fn check_timers(&mut self) -> Result<(), LeaveReason> {
         let timeout = self.following.leader_timeout(&self.ensemble.config);
         let (leader, stage) = (self.following.leader, self.following.stage);
+
         match stage {
             Stage::Connecting { retry_at } => {
                 if self.now.since(self.following.since) >= timeout {
@@ -258,12 +270,14 @@ impl Follower<'_> {
                 if is_down || attempts >= self.ensemble.config.connect_attempts && !may_listen_soon {
                     return Err(LeaveReason::Unreachable { attempts });
                 }
+
                 // A refusal shows that the host is up, so postpone the polls. They would restart a Java winner's finalize wait.
                 if loss == LinkLoss::Refused {
                     self.following.last_contact = self.now;
                 }
                 self.following.stage = Stage::Connecting { retry_at: Some(self.now + self.ensemble.config.connect_retry) };
             }
+            _ if loss == LinkLoss::Lost && !is_down && self.is_sync_stuck() => return self.request_snapshot(self.log.last()),
             _ => return Err(if loss == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
         }
         Ok(())
@@ -275,23 +289,6 @@ impl Follower<'_> {
         // quorum for longer than Java does, if the winner is paused or a firewall rejects its connections.
         let timeout = self.ensemble.config.finalize_wait + self.ensemble.config.connect_timeout();
         self.ensemble.is_voter() && !self.following.leader_seems_gone && self.now.since(self.following.since) < timeout
-    }
-
-    /// Reconnects in order to request a snapshot.
-    pub(crate) fn request_snapshot(&mut self, truncate_to: Position) -> Result<(), LeaveReason> {
-        self.ensemble.abandon_buffered_reconfigs(self.following, self.log);
-        let applied = self.applier.applied_or_applying();
-        let leader = self.following.leader;
-        if self.following.wants_snapshot {
-            return Err(LeaveReason::Nonsense { what: "received DIFF or TRUNC after reporting an empty log" });
-        }
-        self.following.wants_snapshot = true;
-        self.following.since = self.now;
-        self.following.reset(Stage::Connecting { retry_at: Some(self.now + self.ensemble.config.connect_retry) });
-        self.log.disk.remove_peer(leader);
-        self.out.explain(Decision::WantsSnapshot { leader, cut: truncate_to, applied });
-        self.out.disconnect(leader);
-        Ok(())
     }
 
     /// Accepts and persists the leader's epoch, then acknowledges it (Zab paper, step f.1.1).
@@ -307,25 +304,31 @@ impl Follower<'_> {
         if epoch < accepted {
             return Err(LeaveReason::OldEpoch { theirs: epoch, accepted });
         }
+
         self.following.epoch = epoch;
         self.following.stage = Stage::Sync;
-        // Do not report a history that cannot be truncated: the leader sends a snapshot to a learner without history.
+        // The leader sends a snapshot to a learner without history. But a new epoch may need this server's history for its quorum.
+        self.following.wants_snapshot &= epoch == accepted;
         let last = last.filter(|_| !self.following.wants_snapshot);
         let leader = self.following.leader;
+
         // Refresh the leader's view of our server lists, which may stem from a delayed notification or from a clone of this
         // server. Only the process that the leader accepted reaches this point.
         self.out.notify(leader, self.following.notification(self.ensemble, self.ballot));
+
         // Accepting an epoch counts only once: an earlier acceptance may have gone to another leader.
         let current = (epoch > accepted).then_some(current);
         if epoch > accepted {
             self.log.accept_epoch(epoch);
             self.out.report_role(epoch, self.following.public_role(self.ensemble));
         }
+
         let ack = if self.log.is_repairing() {
             self.log.repair_ack_epoch(self.ballot.vote, epoch > accepted)
         } else {
             Packet::AckEpoch { current, last }
         };
+        // ACKEPOCH promises the epoch and reports the history, so both must be durable first.
         self.log.send_after(self.out, self.log.disk.latest_ticket(), leader, ack);
         Ok(())
     }

@@ -71,12 +71,15 @@ pub(crate) fn check_heartbeat_timer(
         return Ok(());
     }
     leading.heartbeat_at = now + ensemble.config.heartbeat_interval();
+
     for (&to, Learner { stage, heartbeats, .. }) in leading.learners.iter_mut() {
         if *stage == Stage::Serving && heartbeats.has_detector != Some(false) {
+            // Under backpressure, the replies may be waiting unread.
             heartbeats.unanswered = if polls.has_backpressure { 0 } else { heartbeats.unanswered.saturating_add(1) };
             out.send(to, Packet::HEARTBEAT);
         }
     }
+
     check_active_quorum(leading, ensemble, polls, now)
 }
 
@@ -94,10 +97,12 @@ fn check_active_quorum(
     if leading.heartbeats_without_quorum < NO_QUORUM_HEARTBEATS {
         return Ok(());
     }
+
     let heard = ensemble.config.configuration.voters.iter().filter(|&&id| is_active(id)).count();
     let inactive = leading.learners.values().filter(|learner| learner.is_participant && !learner.is_active(&ensemble.config));
     let lasted = inactive.map(|learner| now.since(learner.last_contact)).min();
     let lasted = lasted.unwrap_or(ensemble.config.heartbeat_interval() * (NO_QUORUM_HEARTBEATS - 1));
+
     // This server probably has the best vote, which must not spread; see `election::withdrawal`.
     ensemble.lists.voters().filter(|&id| !is_active(id)).for_each(|id| polls.mark_silent(id));
     Err(StepDownReason::QuorumLost { heard, of, lasted })
@@ -115,6 +120,7 @@ pub(crate) fn check_electors(leading: &Leading, ensemble: &Ensemble, polls: &Pol
     if polls.count < ELECTOR_POLLS || ensemble.lists.is_quorum(follows) {
         return Ok(());
     }
+
     let Some(voter) = ensemble.lists.voters().find(|&id| !follows(id) && polls.latest(id).is_some()) else { return Ok(()) };
     let connected = ensemble.config.configuration.voters.iter().filter(|&&id| follows(id)).count();
     Err(StepDownReason::VoterLooksElsewhere { voter, connected, of: ensemble.voter_count() })

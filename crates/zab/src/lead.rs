@@ -185,6 +185,7 @@ impl Leader<'_> {
             learner.last_contact = self.now;
             learner.heartbeats.unanswered = 0;
         }
+
         match packet {
             Packet::AckEpoch { current, last } => self.on_ack_epoch(from, current, last)?,
             Packet::Ack { position } => self.on_ack(from, position),
@@ -216,12 +217,14 @@ impl Leader<'_> {
         // Unlisted peers can be participants too: they may have started with a newer list (`LearnerHandler.run`: "not in the
         // current config"). The server lists determine which quorums they count toward.
         let is_participant = !observer;
+
         // A learner that has accepted a later epoch would reject ours on every connection. In Java it stays disconnected until
         // the next election; we step down to start a higher epoch.
         if self.leading.epoch.is_some_and(|epoch| accepted > epoch) {
             self.ensemble.raise_epoch_floor(accepted);
             return Err(StepDownReason::PromisedElsewhere { peer: from, accepted });
         }
+
         // `LearnerHandler.run`: "Follower is ahead of the leader". This server learns the newer configuration in the next
         // election.
         if self.ensemble.is_reconfigurable() && config_version > self.ensemble.config.configuration_version {
@@ -232,6 +235,7 @@ impl Leader<'_> {
             }
             return Err(StepDownReason::OldList { peer: from, version });
         }
+
         self.leading.looking.remove(&from);
         self.leading.learners.insert(from, Learner::new(self.now, self.links.next_connection_id(), is_participant));
         match self.leading.epoch {
@@ -252,6 +256,7 @@ impl Leader<'_> {
         if self.leading.epoch.is_some() || !self.ensemble.lists.is_quorum(|id| self.leading.connecting.contains(&id)) {
             return;
         }
+
         let has_room = self.log.last().index < self.ensemble.config.epoch_entries_max;
         let epoch = if self.ensemble.config.goes_on && has_room {
             self.leading.highest_accepted
@@ -262,12 +267,14 @@ impl Leader<'_> {
         if epoch > EPOCH_MAX {
             return;
         }
+
         self.leading.epoch = Some(epoch);
         self.leading.phase = Some(EpochPhase::AckEpoch);
         self.leading.phase_started_at = self.now;
         // The epoch must be durable before any peer learns of it (`QuorumPeer.setAcceptedEpoch`).
         self.leading.accepted_epoch_write = Some(self.log.accept_epoch(epoch));
         self.ensemble.assign_initial_version(self.log, epoch);
+
         for peer in self.leading.peers() {
             self.send_leader_info(peer, epoch);
         }
@@ -288,6 +295,7 @@ impl Leader<'_> {
         let mine = self.leading.summary;
         let stage = self.stage_after_ack_epoch(from, last);
         let Some(epoch) = self.leading.epoch else { return Ok(()) };
+
         let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
             self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACKEPOCH" });
             return Ok(());
@@ -299,12 +307,15 @@ impl Leader<'_> {
             );
             return Ok(());
         }
+
         learner.stage = stage;
         learner.may_be_java = self.polls.may_be_java(from);
+        // A quorum has already fixed the epoch's initial history, so a late learner's history is not compared with it.
         if self.leading.phase != Some(EpochPhase::AckEpoch) {
             self.host().begin_sync(from);
             return Ok(());
         }
+
         // `None` (-1 on the wire) means that the epoch was already accepted, which does not count toward the quorum.
         if let Some(current) = current {
             let theirs = (current, last.unwrap_or(Position::ZERO));
@@ -322,6 +333,7 @@ impl Leader<'_> {
                 self.leading.electing.insert(from);
             }
         }
+
         self.count_epoch_acks();
         Ok(())
     }
@@ -333,11 +345,13 @@ impl Leader<'_> {
         if self.leading.accepted_epoch_write.is_some_and(|ticket| self.log.disk.is_synced(ticket)) {
             self.leading.electing.insert(me);
         }
+
         let electing = &self.leading.electing;
         let has_accepted = |id| electing.contains(&id);
         if !has_accepted(me) || !self.ensemble.lists.is_quorum(has_accepted) {
             return;
         }
+
         self.leading.phase = Some(EpochPhase::NewLeader);
         self.leading.phase_started_at = self.now;
         self.leading.current_epoch_write = Some(self.log.adopt_epoch(epoch));
@@ -368,11 +382,13 @@ impl Leader<'_> {
         if self.leading.phase != Some(EpochPhase::NewLeader) {
             return;
         }
+
         let (epoch_start, local) = (self.leading.epoch_start(), self.local_ack());
         let is_synced = |id: NodeId| if id == me { local >= epoch_start } else { self.leading.has_history(id) };
         if local < epoch_start || !self.ensemble.lists.is_quorum(is_synced) {
             return;
         }
+
         let have = self.ensemble.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();
         let (epoch, last) = (epoch_start.epoch, self.leading.initial);
         self.out.explain(Decision::Leads { epoch, last, have, of });
@@ -381,6 +397,7 @@ impl Leader<'_> {
         self.leading.looking.clear();
         self.leading.quorum_at = self.now;
         self.leading.half_tick_at = self.now + self.ensemble.config.tick / 2;
+
         self.log.commit(last);
         self.ensemble.activate_latest(self.log, self.out);
         self.log.trust();

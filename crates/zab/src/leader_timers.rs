@@ -35,6 +35,7 @@ impl Leader<'_> {
         if waited < self.ensemble.config.init_timeout() {
             return Ok(());
         }
+
         let completed = self.ensemble.count_voters(|id, me| match phase {
             EpochPhase::Epoch => me || self.leading.learners.contains_key(&id),
             EpochPhase::AckEpoch => me || self.leading.learners.get(&id).is_some_and(|learner| learner.stage.has_accepted()),
@@ -52,6 +53,7 @@ impl Leader<'_> {
             .filter(|(_, learner)| self.now.since(learner.last_contact) >= learner.stage.timeout(&self.ensemble.config))
             .map(|(&id, _)| id)
             .collect();
+
         for id in unresponsive {
             let elapsed = self.now.since(self.leading.learners[&id].last_contact);
             self.host().drop_learner(id, DropLearnerReason::Silence { lasted: elapsed });
@@ -64,16 +66,22 @@ impl Leader<'_> {
         if self.leading.half_tick_at > self.now {
             return Ok(false);
         }
+
+        // A zero interval would leave the deadline expired, and the driver would spin.
         let half = (self.ensemble.config.tick / 2).max(core::time::Duration::from_millis(1));
         self.leading.half_tick_at = self.now + half;
         self.leading.full_tick = !self.leading.full_tick;
         let full_tick = !self.leading.full_tick;
+
         let (me, now, timeout) = (self.ensemble.config.id, self.now, self.ensemble.config.sync_timeout());
         let learners = &self.leading.learners;
         let contacts =
             learners.iter().filter(|(_, learner)| learner.stage.has_acked() && now.since(learner.last_contact) < timeout);
+        // An observer cannot acknowledge the reconfig that promotes it, but counts in the next epoch's discovery. Java keeps leading.
+        let contacts = contacts.filter(|(_, learner)| learner.is_participant || !self.ensemble.is_reconfigurable());
         let contacts: SmallSet<NodeId> = contacts.map(|(&id, _)| id).collect();
         let in_contact = |id: NodeId, me: bool| me || contacts.contains(&id);
+
         if self.leading.successor.is_some() {
             // Skip the quorum check: the learners are moving to the successor.
             self.ping();
@@ -86,10 +94,12 @@ impl Leader<'_> {
             let elapsed = self.now.since(self.leading.quorum_at);
             return Err(StepDownReason::QuorumLost { heard: reachable, of: self.ensemble.voter_count(), lasted: elapsed });
         }
+
         if !self.ensemble.lists.is_voter(self.ensemble.id()) {
             // This server was a voter only in a previous list that has been pruned.
             return Ok(true);
         }
+
         self.suspend_timers_without_quorum();
         self.check_ack_timeouts();
         self.drop_lagging_learners();
@@ -125,6 +135,7 @@ impl Leader<'_> {
         let overdue = self.leading.proposed.iter().take_while(|(_, at)| self.now.since(*at) >= timeout);
         let Some(&(oldest, at)) = overdue.last() else { return };
         self.leading.proposed.retain(|&(position, _)| position > oldest);
+
         let elapsed = self.now.since(at);
         let late = self.leading.learners.iter().filter(|(_, learner)| {
             learner.is_participant && learner.stage.has_acked() && learner.acked < oldest && learner.acked_at <= at
@@ -165,6 +176,7 @@ pub(crate) fn leading_deadline(leading: &Leading, config: &Config, log: &Log, no
     let idle = idle.map(|learner| learner.last_contact + learner.stage.timeout(config)).min();
     let disk = log.leader_disk_deadline(config);
     let ping = leading.half_tick_at.min(leading.heartbeat_at).min(leading.probe_at);
+
     phase.min(leading.step_down_at).min(connect).min(idle.unwrap_or(Instant::NEVER)).min(ping).min(disk)
 }
 

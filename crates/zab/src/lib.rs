@@ -145,6 +145,7 @@ mod dispatch;
 mod election;
 mod empty_epoch;
 mod ensemble;
+mod fallback;
 mod follow;
 mod former_names;
 mod forward;
@@ -286,6 +287,8 @@ impl Zab {
                 vote: Vote::NONE,
                 vote_round: 0,
                 rejoin_backoff: None,
+                interrupted_sync: None,
+                has_snapshot_timed_out: false,
                 reachability: Reachability::default(),
                 is_first_election: true,
             },
@@ -396,16 +399,17 @@ impl Consensus for Zab {
     fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<ZabOutput>) {
         self.out.begin_step(out);
         self.now = self.now.max(now);
+        // Detect a pause before the timers run, or every peer would appear to have timed out.
         if pause::detect_pause(&mut self.role, &self.ensemble, &mut self.log.disk, &mut self.out, self.now, self.resumed_at) {
             self.resumed_at = self.now;
         }
+
         self.check_timers();
         self.dispatch(input);
         self.finish_step();
+
         self.out.end_step(out);
-        if cfg!(debug_assertions) {
-            self.check();
-        }
+        self.check_after_step();
     }
 
     fn enable_failure_detector(&mut self) {
@@ -450,6 +454,7 @@ impl Consensus for Zab {
             }
             RoleState::Following(following) => following.deadline(config, log, now),
         };
+
         role.min(self.links.deadline(config)).min(self.polls.deadline(&self.role, config, self.has_detector))
     }
 

@@ -74,6 +74,7 @@ impl ServerLists {
         if lists.is_empty() {
             return;
         }
+
         if let Some(deferred) = self.pinned.get_mut(&server) {
             *deferred = lists;
             return;
@@ -82,6 +83,7 @@ impl ServerLists {
         if self.peers.get(&server) == Some(&lists) {
             return;
         }
+
         if is_fresh && self.current.contains(server) {
             for list in &lists {
                 if !self.local().any(|local| same_quorums(local, list)) {
@@ -89,6 +91,7 @@ impl ServerLists {
                 }
             }
         }
+
         self.peers.insert(server, lists);
         self.prune_dropped_by_peers();
         self.update_uniform();
@@ -104,6 +107,7 @@ impl ServerLists {
             return false;
         }
         let Some(needed) = previous.iter().find(|list| list.voters.contains(&self.me)) else { return false };
+
         self.previous.push(needed.clone());
         self.peers = self.reports.clone();
         self.update_uniform();
@@ -142,6 +146,7 @@ impl ServerLists {
                     && !self.peers.get(id).is_none_or(|lists| lists.iter().any(|reported| same_quorums(reported, list)))
             };
             let dropped_by: Vec<NodeId> = list.voters.iter().copied().filter(dropped_by).collect();
+
             if list.is_quorum(|id| dropped_by.contains(&id)) {
                 self.previous.remove(index);
                 let peer_lists: Vec<Configuration> = dropped_by.iter().flat_map(|id| self.foreign(*id)).cloned().collect();
@@ -163,14 +168,17 @@ impl ServerLists {
         if self.is_uniform || !self.uses_current(leader) {
             return;
         }
+
         let updated: Vec<NodeId> = self.peers.keys().copied().chain([self.me]).filter(|&id| self.uses_current(id)).collect();
         let still_applies = |list: &Configuration| !list.is_quorum(|id| updated.contains(&id));
         self.previous.retain(still_applies);
         for (_, lists) in self.peers.iter_mut().filter(|(id, _)| updated.contains(id)) {
+            // The first list is the peer's current one, and must stay.
             let current = lists.remove(0);
             lists.retain(still_applies);
             lists.insert(0, current);
         }
+
         self.update_uniform();
     }
 
@@ -213,6 +221,14 @@ impl ServerLists {
         self.local().chain(peer_lists).any(|list| list.weight(id) > 0)
     }
 
+    /// Whether the current list of `peer` omits the voter `id`, and otherwise equals each local list. The majorities of these
+    /// lists intersect, so a quorum of the peer's list has all committed data.
+    pub(crate) fn omits_only(&self, peer: NodeId, id: NodeId) -> bool {
+        let Some(theirs) = self.peers.get(&peer).and_then(|lists| lists.first()) else { return false };
+        let has_same_others = |list: &Configuration| list.voters.iter().filter(|&&voter| voter != id).eq(theirs.voters.iter());
+        theirs.hierarchy.is_none() && self.local().all(|list| list.hierarchy.is_none() && has_same_others(list))
+    }
+
     /// The voters of all local lists.
     pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
         let previous = self.previous.iter().enumerate().flat_map(move |(index, list)| {
@@ -234,6 +250,7 @@ impl ServerLists {
         if !self.is_local_quorum(&predicate) {
             return false;
         }
+
         // Either they form a quorum of all their lists, or the subset that uses only local lists forms a quorum alone.
         let mut foreign = self.peers.keys().filter(|&&id| predicate(id)).flat_map(|&id| self.foreign(id));
         self.is_uniform
@@ -258,6 +275,7 @@ impl ServerLists {
         if self.is_uniform {
             return self.current.quorum_value(value).unwrap_or(Position::ZERO);
         }
+
         let lists = self.local().chain(self.peers.values().flatten());
         let mut values: Vec<Position> = lists.flat_map(|list| &list.voters).map(|&id| value(id)).collect();
         values.sort_unstable();

@@ -36,6 +36,7 @@ impl Log {
         let history = LogTail::new(before, tail);
         assert_eq!(history.last(), last, "recovered tail must end at the last log position");
         assert!(snapshot <= last, "snapshot {snapshot} is past the last position {last}");
+
         // The epoch files may be missing (Java recreates them from the last zxid). currentEpoch may also lag the log after a
         // crash between the two fsyncs; the stored currentEpoch remains authoritative in that case.
         let accepted = promise.epoch.max(promise.current).max(last.epoch);
@@ -146,6 +147,7 @@ impl Log {
     pub(crate) fn finish_install(&mut self, position: Position) -> bool {
         let Some(requested) = self.installing.take() else { return false };
         assert_eq!(position, requested, "installed snapshot differs from the requested one");
+
         self.history.reset(position);
         self.disk.on_installed(position);
         self.recovered = self.recovered.min(position);

@@ -76,6 +76,7 @@ impl Follower<'_> {
     /// (`ObserverMaster.getEpochToPropose`).
     pub(crate) fn on_observer_info(&mut self, from: NodeId, accepted: u64, config_version: u64) {
         self.links.remove_early(from);
+
         // `LearnerHandler.run`: "Follower is ahead of the leader".
         if self.ensemble.is_reconfigurable() && config_version > self.ensemble.config.configuration_version {
             return self.host().drop_learner(from, DropLearnerReason::LaterList { version: Position::from_zxid(config_version) });
@@ -87,6 +88,7 @@ impl Follower<'_> {
                 DropLearnerReason::Nonsense { what: "observer has accepted a later epoch than this server" },
             );
         }
+
         let observer = Learner { stage: Stage::AckEpoch, ..Learner::new(self.now, self.links.next_connection_id(), false) };
         self.following.hosted.observers.insert(from, observer);
         self.out.send(from, Packet::LeaderInfo { epoch });
@@ -98,6 +100,7 @@ impl Follower<'_> {
         let Some(observer) = self.following.hosted.observers.get_mut(&from) else { return };
         observer.last_contact = self.now;
         let requester = ObserverConnectionId { id: from, connection: observer.connection };
+
         match (observer.stage, packet) {
             (Stage::AckEpoch, Packet::AckEpoch { last, .. }) if last.is_none_or(|last| last.epoch <= epoch) => {
                 observer.stage = Stage::Elected { last };
@@ -117,6 +120,7 @@ impl Follower<'_> {
                     observer.acked = last;
                     observer.acked_bytes = self.log.history().bytes_upto(last);
                 }
+
                 // Forward immediately: after a pause, the leader waits for keep-alives only until its second ping (`is_sure`).
                 // Java buffers them until that ping.
                 if !self.unleased.on_lease_report(&self.ensemble.config, self.now, Some(observer), last, &touched)
@@ -155,12 +159,15 @@ impl Follower<'_> {
         if observers.is_empty() {
             return;
         }
+
         for entry in self.log.history().between(after, self.log.committed()) {
             for (&to, _) in observers.iter().filter(|(_, observer)| observer.stage.is_forwarding()) {
                 self.out.send(to, Packet::Inform { entry: entry.clone() });
             }
         }
+
         self.ensemble.relay_designated_leader(self.following, self.log);
+        // An observer that was ahead of this follower may have been waiting for these commits.
         self.sync_observers();
         self.drop_unhealthy_observers();
     }
@@ -197,6 +204,7 @@ impl Follower<'_> {
                 _ => None,
             }
         };
+
         let unhealthy = self.following.hosted.observers.iter().filter_map(|(&id, observer)| Some((id, drop_reason(observer)?)));
         for (id, reason) in unhealthy.collect::<Vec<_>>() {
             self.host().drop_learner(id, reason);

@@ -3,7 +3,7 @@
 //!
 //! The observer tries followers in random order, one per election, until one serves it. Unlike Java, it falls back to the leader
 //! if there is no other voter or if no follower has served it within initLimit: a pending membership may make the observer a
-//! voter that the leader is waiting for.
+//! voter that the leader is waiting for. If a voter has reported such a membership, the observer connects to the leader at once.
 
 use crate::ensemble::Ensemble;
 use crate::follow::{Following, Stage};
@@ -50,19 +50,22 @@ impl MasterSelector {
         now: Instant,
         leader: NodeId,
     ) -> (NodeId, Duration) {
-        if ensemble.is_participant() {
+        if ensemble.is_participant() || ensemble.may_lead(ensemble.id()) {
             return (leader, Duration::ZERO);
         }
+
         let delay = rng.between(Duration::ZERO, ensemble.observer_config.reconnect_delay);
         let followers: Vec<NodeId> = ensemble.config.configuration.voters.iter().copied().filter(|&id| id != leader).collect();
         if !ensemble.observer_config.masters || followers.is_empty() {
             return (leader, delay);
         }
+
         // Time without a leader does not count toward the search timeout.
         let (now, limit) = (now, ensemble.config.init_timeout());
         let search = self.search.take().filter(|search| now.since(search.last_attempt_at) < limit);
         let search =
             self.search.insert(search.unwrap_or(MasterSearch { since: now, last_attempt_at: now, tried: SmallSet::new() }));
+
         let running = followers.iter().copied().filter(|id| !polls.has_refused(*id));
         let mut candidates: Vec<NodeId> = running.filter(|id| !search.tried.contains(id)).collect();
         let is_round_over = candidates.is_empty();
@@ -73,6 +76,7 @@ impl MasterSelector {
             }
             candidates = followers;
         }
+
         let master = candidates[rng.below(candidates.len() as u64) as usize];
         search.tried.insert(master);
         (master, if is_round_over { delay } else { Duration::ZERO })

@@ -31,6 +31,7 @@ pub(crate) fn detect_pause(
 ) -> bool {
     let half_tick = ensemble.config.tick / 2;
     let (serving, joining) = (ensemble.config.sync_timeout() / 2, ensemble.config.init_timeout() / 2);
+
     let overdue = match role {
         RoleState::Leading(leading) if leading.is_established() => {
             let overdue = now.since(leading.half_tick_at);
@@ -39,6 +40,7 @@ pub(crate) fn detect_pause(
             if overdue <= half_tick || !ensemble.lists.is_quorum(responded) {
                 return false;
             }
+
             for learner in leading.learners.values_mut() {
                 let age_max = if learner.stage == Stage::Serving { serving } else { joining };
                 learner.last_contact = clamp_age(age_max, learner.last_contact, now);
@@ -53,6 +55,7 @@ pub(crate) fn detect_pause(
             if overdue <= half_tick / 10 || following.last_contact < resumed_at {
                 return false;
             }
+
             following.last_contact = clamp_age(serving, following.last_contact, now);
             for observer in following.hosted.observers.values_mut() {
                 let age_max = if observer.stage == Stage::Serving { serving } else { joining };
@@ -62,6 +65,7 @@ pub(crate) fn detect_pause(
         }
         _ => return false,
     };
+
     disk.clamp_write_ages(serving, now);
     out.explain(Decision::WasAway { lasted: overdue });
     true

@@ -9,7 +9,7 @@
 //!
 //! A LOOKING Java server resends its vote, redials its peers and ends its finalize wait only after a period without notifications
 //! (`FastLeaderElection.lookForLeader`). Regular polls would starve it. So a peer that stays LOOKING is exempt from polls unless
-//! it sends polls itself.
+//! it sends polls itself, until the next round.
 //!
 //! Silence is measured in unanswered polls, not in time, so a server that was paused draws no conclusion from its clock.
 
@@ -76,6 +76,11 @@ impl Polls {
     pub(crate) fn reset(&mut self, first_at: Instant) {
         self.restart(first_at);
         self.peers.values_mut().for_each(|peer| peer.unanswered = 0);
+    }
+
+    /// Polls all peers again. One that was exempt may have become unreachable since.
+    pub(crate) fn end_exemptions(&mut self) {
+        self.peers.values_mut().for_each(|peer| peer.is_exempt = false);
     }
 
     pub(crate) fn on_notification(&mut self, from: NodeId, notification: Notification) {
@@ -176,6 +181,7 @@ impl Polls {
         if self.has_backpressure {
             return;
         }
+
         self.count = self.count.saturating_add(1);
         for &to in peers {
             // Java replies to a non-voter without involving its election.

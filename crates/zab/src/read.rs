@@ -162,6 +162,7 @@ impl Leader<'_> {
             let learner = self.leading.learners.get(&id).filter(|learner| learner.is_participant);
             learner.is_some_and(|learner| id == requester || learner.probe.echoed >= sync.sequence)
         };
+
         // The start of the epoch is no proposal: the earlier ACKs of NEWLEADER commit it.
         self.log.committed() > sync.last.max(self.leading.epoch_start())
             || self.ensemble.lists.is_quorum(|id| id == self.ensemble.id() || follows(id))

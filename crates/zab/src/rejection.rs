@@ -40,8 +40,10 @@ impl Ballot {
         if following.stage == Stage::Serving && now.since(following.since) >= max {
             return None;
         }
+
         let previous = self.rejoin_backoff.filter(|backoff| backoff.leader == leader && now.since(backoff.until) < max);
         let times = previous.map_or(0, |backoff| backoff.times).saturating_add(1);
+
         let is_connecting = matches!(following.stage, Stage::Connecting { .. });
         let delay = match times {
             // The other voters may still report this leader, until they give up too.

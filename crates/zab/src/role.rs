@@ -55,12 +55,16 @@ impl RoleState {
 impl Zab {
     /// Runs `work` if this server is looking for a leader, and acts on the result if that ends the election.
     pub(crate) fn elect(&mut self, work: impl FnOnce(&mut Election<'_>)) {
-        let Zab { role: RoleState::Looking(looking), ballot, polls, ensemble, log, out, now, handover, .. } = self else {
+        let Zab { role: RoleState::Looking(looking), ballot, polls, ensemble, log, out, now, handover, applier, .. } = self
+        else {
             return;
         };
+
         let successor_vote = &mut handover.successor_vote;
-        let mut election = Election { looking, ballot, polls, ensemble, log, out, now: *now, successor_vote, winner: None };
+        let mut election =
+            Election { looking, ballot, polls, ensemble, log, applier, out, now: *now, successor_vote, winner: None };
         work(&mut election);
+
         if let Some((vote, round)) = election.winner {
             self.become_elected(vote, round);
         }
@@ -70,8 +74,10 @@ impl Zab {
     pub(crate) fn lead<T>(&mut self, work: impl FnOnce(&mut Leader<'_>) -> T) -> Option<T> {
         let (now, applied, has_detector) = (self.now, self.applier.applied(), self.has_detector);
         let Zab { role: RoleState::Leading(leading), ensemble, log, links, unleased, polls, out, .. } = self else { return None };
+
         let was_established = leading.is_established();
         let result = work(&mut Leader { leading, ensemble, log, links, unleased, polls, out, now, applied, has_detector });
+
         if !was_established && let Some(epoch) = self.role.established() {
             self.polls.reset(Instant::NEVER);
             self.ballot.on_established(epoch);
@@ -86,10 +92,12 @@ impl Zab {
 
     /// Runs `work` if this server follows a leader.
     pub(crate) fn follow<T>(&mut self, work: impl FnOnce(&mut Follower<'_>) -> T) -> Option<T> {
-        let Zab { role, ensemble, log, links, unleased, out, now, applier, ballot, .. } = self;
+        let Zab { role, ensemble, log, links, unleased, out, now, applier, ballot, polls, .. } = self;
         let RoleState::Following(following) = role else { return None };
+
         let had_up_to_date = following.stage == follow::Stage::Serving;
-        let result = work(&mut Follower { following, ensemble, log, links, unleased, out, now: *now, applier, ballot });
+        let result = work(&mut Follower { following, ensemble, log, links, unleased, out, now: *now, applier, ballot, polls });
+
         if !had_up_to_date && following.stage == follow::Stage::Serving {
             ballot.on_established(following.epoch);
         }
@@ -134,11 +142,14 @@ impl Zab {
         self.ballot.vote_round = round;
         self.ballot.is_first_election = false;
         self.handover.on_elected();
+
         // Java rewinds its round here. If the join fails, it votes in a round again, and ignores a leader that its first vote elected.
         self.ballot.round = self.ballot.round.max(round);
         self.polls.reset(self.now + self.ensemble.config.poll_interval());
+
         match u64::try_from(vote.leader).map(NodeId) {
-            Ok(leader) if leader == self.id() && self.log.is_repairing() => {
+            // A reconfig may have removed the successor of a transfer.
+            Ok(leader) if leader == self.id() && (self.log.is_repairing() || !self.ensemble.is_voter()) => {
                 self.become_looking(self.now + self.ensemble.config.finalize_wait)
             }
             Ok(leader) if leader == self.id() => self.become_leader(),
@@ -151,6 +162,7 @@ impl Zab {
             }
             Err(_) => unreachable!("winning vote has no candidate"),
         }
+
         self.report_role();
     }
 
@@ -164,6 +176,8 @@ impl Zab {
     fn become_leader(&mut self) {
         self.role = RoleState::Leading(Leading::new(&self.ensemble, &self.log, self.now));
         self.report_role();
+
+        // A sole voter has its quorum without any learner.
         self.lead(|leader| leader.choose_epoch());
         for (peer, info) in self.links.deferred_infos() {
             self.on_learner_info(peer, info);
@@ -180,11 +194,13 @@ impl Zab {
     fn stop_following(&mut self, reason: LeaveReason) {
         let RoleState::Following(Following { elected, .. }) = self.role else { return };
         self.detach_from_leader(reason);
+
         match reason {
             LeaveReason::HandsOver { to } => return self.switch_leader(to),
             LeaveReason::ROLE_CHANGED => return self.switch_leader(elected),
             _ => {}
         }
+
         let delay = if self.ensemble.is_voter() {
             core::time::Duration::ZERO
         } else {
@@ -199,14 +215,20 @@ impl Zab {
         let RoleState::Following(following) = &mut self.role else { return };
         self.ensemble.abandon_buffered_reconfigs(following, &self.log);
         following.disconnect_observers(&mut self.out);
+
         self.masters.end_master_attempt(following, self.now);
         self.ballot.reachability.on_left_leader(following, reason);
         self.ballot.rejoin_backoff = self.ballot.next_backoff(following, &self.ensemble.config, self.now);
+        self.ballot.interrupted_sync = following.interrupted_sync(self.log.last()).or(self.ballot.interrupted_sync);
+        self.ballot.has_snapshot_timed_out |= following.is_snapshot_overdue(self.now, &self.ensemble.config);
+
         let leader = following.leader;
         for id in following.take_reads() {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });
         }
+
         self.out.explain(Decision::Left { leader, because: reason });
+        // In these three cases, the link is already closed.
         if !matches!(reason, LeaveReason::LinkLost | LeaveReason::LinkRefused | LeaveReason::Unreachable { .. }) {
             self.out.disconnect(leader);
         }
@@ -226,10 +248,12 @@ impl Zab {
         self.unleased.end_epoch(&self.role, &self.ensemble, self.now, None);
         let RoleState::Leading(leading) = &mut self.role else { return };
         self.ballot.reachability.on_step_down(leading, &self.ensemble, &reason, self.now);
+
         let (epoch, peers) = (leading.epoch, leading.peers());
         for id in leading.take_reads() {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });
         }
+
         self.out.explain(Decision::StoppedLeading { epoch, because: reason });
         for peer in peers {
             self.out.disconnect(peer);
@@ -247,11 +271,13 @@ impl Zab {
         if !leading.learners.is_empty() && leading.step_down_at > self.now {
             return;
         }
+
         // Apply the reconfig first, so that the client gets its reply.
-        if self.applier.applied() < self.log.committed() {
+        if self.applier.applied() < self.log.committed() && !self.applier.is_stalled(&self.ensemble.config, self.now) {
             leading.step_down_at = self.now + self.ensemble.config.tick;
             return;
         }
+
         self.step_down(crate::StepDownReason::Replaced { by: successor });
         self.switch_leader(successor);
     }
@@ -263,6 +289,7 @@ impl Zab {
         if leader == self.id() && !self.ensemble.is_voter() || self.log.installing().is_some() {
             return self.become_looking(self.now);
         }
+
         let vote = Vote { epoch: self.log.current() as i64, zxid: self.log.committed().zxid() as i64, leader: leader.0 as i64 };
         self.become_elected(vote, self.ballot.vote_round);
     }

@@ -31,8 +31,11 @@ impl Log {
         }
     }
 
-    /// When a leader must step down.
+    /// When a leader must step down. No peer could replace a sole voter.
     pub(crate) fn leader_disk_deadline(&self, config: &Config) -> Instant {
+        if config.configuration.voters.len() == 1 {
+            return Instant::NEVER;
+        }
         let is_outrun = self.unsynced_bytes_upto(self.committed()) > config.uncommitted_bytes_max as u64;
         timeout_after(config, if is_outrun { self.disk.pending_since() } else { self.disk.stalled_since() })
             .min(self.staleness_deadline(config))

@@ -81,6 +81,7 @@ impl Monitor<'_> {
             // The heartbeats are waiting unread. A leader accepts any number of replies.
             self.out.send(leader, Packet::HEARTBEAT_REPLY);
         }
+
         let is_connecting = matches!(stage, Stage::Connecting { .. });
         let unanswered_max = if is_connecting { HUNG_POLLS } else { self.ensemble.config.scale_for_sync_limit(HUNG_POLLS) };
         match health {
@@ -121,6 +122,7 @@ impl Monitor<'_> {
         if was_suspected && health.is_suspected() {
             return;
         }
+
         self.polls.reset(self.now);
         if self.ensemble.is_voter() && was_suspected != health.is_suspected() {
             let notification = self.following.notification(self.ensemble, self.ballot);
@@ -135,6 +137,7 @@ impl Monitor<'_> {
         Notification { state, vote, round }: Notification,
     ) -> Result<(), LeaveReason> {
         let Following { elected, stage, epoch, health, has_heartbeats, .. } = *self.following;
+
         if from == elected && state != State::Leading {
             // A new connection repeats the last notification, which may predate the election. Rounds restart with the process.
             let is_recent = match stage {
@@ -153,6 +156,7 @@ impl Monitor<'_> {
                 self.set_leader_health(LeaderHealth::Silent);
             }
         }
+
         self.leave_if_voters_agree()
     }
 
@@ -161,13 +165,16 @@ impl Monitor<'_> {
         if !health.is_suspected() {
             return Ok(());
         }
+
         let has_left = |reply: Notification| reply.state == State::Looking || reply.vote.leader != leader.0 as i64;
         let can_suspect = |id| !self.ensemble.is_voter() || self.polls.sends_polls(id);
         let agrees = |id| self.polls.latest(id).map(|reply| has_left(reply) || reply.is_suspicion() && can_suspect(id));
         let is_unopposed = self.polls.count >= LASTING_POLLS
             && self.ensemble.lists.voters().all(|id| agrees(id) != Some(false))
             && self.ensemble.lists.voters().filter_map(|id| self.polls.latest(id)).any(has_left);
+
         if is_unopposed || self.ensemble.lists.is_quorum(|id| id == self.ensemble.id() || agrees(id) == Some(true)) {
+            // The next election does not wait for the vote of a silent leader; see `Election::is_absent`.
             if self.polls.latest(leader).is_none() {
                 self.polls.mark_silent(leader);
             }
@@ -199,6 +206,7 @@ impl Following {
             _ if !has_detector || self.leader != self.elected => return Instant::NEVER,
             _ => config.scale_for_sync_limit(SILENT_INTERVALS),
         };
+
         match self.health {
             LeaderHealth::Trusted => self.last_contact.max(self.since) + config.poll_interval() * intervals,
             _ => polls.next_at,

@@ -11,6 +11,7 @@
 //!     otherwise                         SNAP: the learner may not have Q
 //!   P = (epoch, 0)                      DIFF: the learner joined that epoch but received none of its transactions
 //!   P precedes the log                  SNAP, then H after the snapshot
+//!   the last DIFF could not be read     the same, if the snapshot is past P
 //! ```
 //!
 //! Committed entries are sent as PROPOSAL and COMMIT pairs. Before the epoch is established, all of H is sent this way, because
@@ -29,6 +30,8 @@ pub(crate) struct SyncTransfers {
     fetches: SmallMap<NodeId, PendingLogRead>,
     /// Peers that are receiving a snapshot.
     snapshots: SmallSet<NodeId>,
+    /// Peers that were disconnected because the log could not be read for them.
+    failed_fetches: SmallSet<NodeId>,
 }
 
 impl SyncTransfers {
@@ -52,7 +55,13 @@ impl Host<'_> {
     /// Starts to synchronize a learner that has accepted the epoch.
     pub(crate) fn begin_sync(&mut self, to: NodeId) {
         let Some(Stage::Elected { last }) = self.learners.get(&to).map(|learner| learner.stage) else { return };
+
+        let has_failed = self.links.transfers.failed_fetches.remove(&to);
         let Some(last) = last else { return self.begin_snapshot(to, None) };
+        if has_failed && last < self.log.snapshot() {
+            return self.begin_snapshot(to, Some(last));
+        }
+
         if last < self.log.history().before() {
             self.set_stage(to, Stage::ChoosingMode { last });
             return self.stream_log(to);
@@ -69,6 +78,7 @@ impl Host<'_> {
         let may_be_java = self.learners.get(&to).is_none_or(|learner| learner.may_be_java);
         let in_log = floor == Some(last);
         let precedes_log = floor.is_none() && after.is_some_and(|after| after.epoch == last.epoch && last.precedes_zxid(after));
+
         let sync = if precedes_log || last.index == 0 && floor.is_some() || in_log && last <= upto {
             SyncMode::Diff { upto }
         } else {
@@ -85,10 +95,12 @@ impl Host<'_> {
                 _ => return self.begin_snapshot(to, Some(last)),
             }
         };
+
         let (packet, sent) = match sync {
             SyncMode::Truncate { to } => (Packet::Truncate { to }, to),
             _ => (Packet::Diff { upto }, last),
         };
+
         self.out.explain(Decision::BringsUpToDate { learner: to, from: Some(last), sync });
         self.out.send(to, packet);
         self.set_stage(to, Stage::Streaming { sent });
@@ -108,6 +120,7 @@ impl Host<'_> {
         if self.links.transfers.snapshots.contains(&to) {
             return;
         }
+
         self.links.transfers.snapshots.insert(to);
         self.set_stage(to, Stage::Snapshot { position, sent: true });
         let message = Message::Packet(Packet::Snapshot { position });
@@ -148,7 +161,9 @@ impl Host<'_> {
             Stage::Streaming { sent } => return self.finish_sync(to, sent),
             _ => return,
         };
+
         let (connection, last) = (learner.connection, self.log.history().before());
+        // A read for an earlier connection is still pending. `on_fetched` resumes this learner afterwards.
         if self.links.transfers.fetches.contains_key(&to) {
             return;
         }
@@ -167,6 +182,7 @@ impl Host<'_> {
         // Only participants receive uncommitted proposals.
         let upto = if learner.is_participant { self.log.last() } else { committed };
         let uncommitted: Vec<Entry> = self.log.history().between(sent.max(committed), upto).cloned().collect();
+
         self.send_committed(to, committed_entries);
         self.out.send(to, Packet::NewLeader { epoch });
         // A Java leader sends these before NEWLEADER. A 3.8.0 follower then fails on their COMMIT (ZOOKEEPER-4394) and logs them
@@ -188,9 +204,11 @@ impl Host<'_> {
     pub(crate) fn on_fetched(&mut self, to: NodeId, entries: Vec<Entry>) {
         let Some(fetch) = self.links.transfers.fetches.remove(&to) else { return };
         let Some(learner) = self.learners.get(&to) else { return };
+        // The entries were read for an earlier connection, which may have needed another range.
         if learner.connection != fetch.connection {
             return self.stream_log(to);
         }
+
         match learner.stage {
             Stage::ChoosingMode { last } => {
                 let floor = entries.first().map(|entry| entry.position).filter(|&first| first <= last);
@@ -209,12 +227,15 @@ impl Host<'_> {
         if entries.is_empty() && overlaps && fetch.budget < READ_BYTES_LIMIT {
             return self.stream_log_with_budget(to, fetch.budget.saturating_mul(16));
         }
+
         // The range is empty if the window starts after a snapshot at (epoch, 0).
         let is_empty_range = overlaps && fetch.last.index == 0;
         let is_contiguous = entries.first().map_or(is_empty_range, |entry| overlaps || sent.precedes_zxid(entry.position));
         if !is_contiguous {
+            self.links.transfers.failed_fetches.insert(to);
             return self.drop_learner(to, DropLearnerReason::LogTooShort { after: sent });
         }
+
         let sent = entries.last().map_or(fetch.last, |entry| entry.position);
         self.send_committed(to, entries);
         self.set_stage(to, Stage::Streaming { sent });

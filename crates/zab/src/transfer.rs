@@ -25,14 +25,13 @@ use crate::role::RoleState;
 use crate::{Packet, StepDownReason, Vote};
 use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, Instant, NodeId, Output, Position, SmallMap};
-use core::time::Duration;
 
 /// The zxids of the two pings. They lie above the epochs of transactions and below the probes of `read`.
 const DRAIN: Position = Position { epoch: 0x7d00_0000, index: 1 };
 const SUCCESSOR: Position = Position { epoch: 0x7d00_0000, index: 2 };
 
-/// Timeout for each phase.
-const PHASE_TIMEOUT: Duration = Duration::from_millis(500);
+/// Timeout for each phase, in heartbeat intervals.
+const PHASE_HEARTBEATS: u32 = 5;
 
 /// A leader's transfer in progress.
 #[derive(Clone, Copy, Debug)]
@@ -139,15 +138,19 @@ impl Handover {
     ) {
         let reject = |reason| Output::Drop { what: Dropped::Transfer, reason };
         let RoleState::Leading(leading) = role else { return out.push(reject(DropReason::NotLeader)) };
+
         let is_eligible = |id| leading.eligible_successors(ensemble).any(|(other, _)| other == id);
-        // A transfer without a target precedes a shutdown. Unless the other voters form a quorum, the successor could not
-        // establish an epoch, and this server would find no followers after restarting either.
-        if !to.map_or_else(|| ensemble.config.configuration.is_quorum(is_eligible), is_eligible) {
+        // A transfer without a target precedes a shutdown, or follows a hang of the state machine. Unless the other voters form a
+        // quorum, the successor could not establish an epoch, and this server would find no followers after restarting either.
+        // They need not serve yet, because they may be waiting for that state machine.
+        let is_connected = |id| leading.is_established() && leading.learners.contains_key(&id);
+        if !to.map_or_else(|| ensemble.config.configuration.is_quorum(is_connected), is_eligible) {
             return out.push(reject(DropReason::BadTarget));
         }
+
         match leading.transfer {
             None => {
-                leading.begin_transfer_phase(now, Phase::Drain, to);
+                leading.begin_transfer_phase(ensemble, now, Phase::Drain, to);
                 self.begin_client_drain();
             }
             Some(transfer) if to.is_some() && to != transfer.to => out.push(reject(DropReason::Transferring)),
@@ -162,6 +165,7 @@ impl Handover {
             (SUCCESSOR, &[(id, _)]) => self.vote_for_successor(ensemble, log, u64::try_from(id).ok().map(NodeId)),
             _ => {}
         }
+        // `advance` echoes DRAIN, once this server's clients and observers are drained.
         zxid != DRAIN
     }
 
@@ -177,6 +181,7 @@ impl Handover {
         if self.client_drain == ClientDrain::None {
             return Ok(());
         }
+
         match role {
             RoleState::Leading(leading) => while self.finish_transfer_phase(leading, ensemble, log, out, now)? {},
             RoleState::Following(following) => {
@@ -201,32 +206,36 @@ impl Handover {
     ) -> Result<bool, StepDownReason> {
         let Some(Transfer { to, phase, deadline }) = leading.transfer else { return Ok(false) };
         let is_late = deadline <= now;
+
         match phase {
             Phase::Drain => {
                 let is_drained = drain_learners(out, &mut leading.learners) && self.client_drain == ClientDrain::Done;
                 if !is_drained && !is_late {
                     return Ok(false);
                 }
-                leading.begin_transfer_phase(now, Phase::Commit, to);
+                leading.begin_transfer_phase(ensemble, now, Phase::Commit, to);
             }
             Phase::Commit => {
                 // The ACK of NEWLEADER names no transaction.
                 let has_log = |learner: &Learner| {
                     learner.acked >= log.last() || learner.acked.index == 0 && learner.acked_bytes >= log.history().bytes()
                 };
+
                 // A follower that has not echoed may be dead. The requested one has until the timeout to catch up.
                 let successor = leading.eligible_successors(ensemble).max_by_key(|&(id, learner)| {
                     let is_preferred = to == Some(id) && (has_log(learner) || !is_late);
                     (learner.transfer >= TransferProgress::Drained, is_preferred, has_log(learner), learner.acked, id)
                 });
+
                 let is_complete = log.committed() >= log.last() && successor.is_none_or(|(_, learner)| has_log(learner));
                 if !is_complete && !is_late {
                     return Ok(false);
                 }
+
                 // Without a successor that has the whole log, an ordinary election finds the best one.
                 let successor = successor.filter(|(_, learner)| has_log(learner)).map(|(id, _)| id);
                 self.vote_for_successor(ensemble, log, successor);
-                leading.begin_transfer_phase(now, Phase::Announce, successor);
+                leading.begin_transfer_phase(ensemble, now, Phase::Announce, successor);
             }
             Phase::Announce => {
                 let is_announced = to.is_none_or(|NodeId(id)| {
@@ -255,8 +264,8 @@ impl Handover {
 }
 
 impl Leading {
-    fn begin_transfer_phase(&mut self, now: Instant, phase: Phase, to: Option<NodeId>) {
-        self.transfer = Some(Transfer { to, phase, deadline: now + PHASE_TIMEOUT });
+    fn begin_transfer_phase(&mut self, ensemble: &Ensemble, now: Instant, phase: Phase, to: Option<NodeId>) {
+        self.transfer = Some(Transfer { to, phase, deadline: now + ensemble.config.heartbeat_interval() * PHASE_HEARTBEATS });
     }
 
     fn eligible_successors<'a>(&'a self, ensemble: &Ensemble) -> impl Iterator<Item = (NodeId, &'a Learner)> {

@@ -147,6 +147,7 @@ impl UnleasedServers {
         for id in core::mem::take(&mut list.connected).into_iter().chain(attached) {
             extend(&mut list.lost, id, now + timeout);
         }
+
         // Java leaves a silent leader only after syncLimit (the socket timeout in `Learner.syncWithLeader`).
         if let (RoleState::Following(following), Some(LeaveReason::Silence { .. })) = (role, reason)
             && following.stage == follow::Stage::Serving
@@ -179,18 +180,21 @@ impl UnleasedServers {
         if servers.is_empty() {
             return;
         }
+
         let until = now + ensemble.config.sync_timeout();
         // Java would still be connected, and would receive the learner's touches (`LearnerHandler.synced`). A learner that replied
         // until its link closed has closed that link itself.
         let is_early = silence < ensemble.config.sync_timeout() && (is_dropped || silence >= ensemble.config.tick);
         // Each observer master has its own limit, and an observer may try them in turn.
         let limits = if ensemble.observer_config.masters { ensemble.voter_count() as u32 } else { 1 };
+
         let UnleasedServers { list, has_changed, next_detach_at, .. } = self;
         let detaches = is_early && *next_detach_at <= now;
         if detaches {
             // Every abandoned session can expire in between, however often a learner is lost.
             *next_detach_at = now + (ensemble.config.sync_timeout() + settings.timeout_max + ensemble.config.tick * 2) * limits;
         }
+
         for server in servers {
             extend(if detaches { &mut list.detached } else { &mut list.lost }, server, until);
         }
@@ -210,9 +214,11 @@ impl UnleasedServers {
         if zxid != ANNOUNCEMENT || self.settings.is_none() {
             return false;
         }
+
         if !core::mem::replace(&mut self.has_exchanged, true) {
             self.send_report(following, ensemble, out, now);
         }
+
         let list = &mut self.list;
         let connected = list.merge(payload, now, ensemble.config.sync_timeout());
         list.forget(connected.iter().copied());
@@ -233,12 +239,14 @@ impl UnleasedServers {
             return false;
         }
         let Some(learner) = learner.filter(|learner| learner.stage == Stage::Serving) else { return false };
+
         if zxid == ANNOUNCEMENT {
             self.has_changed |= core::mem::replace(&mut learner.lease_report, LeaseReport::Echoed) != LeaseReport::Echoed;
         }
         if zxid != REPORT && zxid != FIRST_REPORT {
             return false;
         }
+
         learner.lease_report = LeaseReport::Received(self.list.merge(payload, now, config.sync_timeout()));
         // Only a leader has learners that are participants.
         self.is_informed |= zxid == REPORT && learner.is_participant;
@@ -251,17 +259,20 @@ impl UnleasedServers {
         let Some(settings) = self.settings else { return };
         self.list.lost.retain(|_, until| *until > now);
         self.list.detached.retain(|_, until| *until > now);
+
         if let RoleState::Leading(leading) = role
             && self.awaits_lease_reports(role)
         {
             self.count_lease_reports(leading, ensemble, polls, now, settings.started_at);
         }
+
         if !core::mem::take(&mut self.has_changed) {
             return;
         }
         let attached = self.attached_unleased(ensemble, role.learners());
         let serving = role.learners().filter(|(_, learner)| learner.stage == Stage::Serving).map(|(&id, _)| id);
         self.list.forget(serving.chain(attached.iter().copied()).chain([ensemble.config.id]));
+
         match role {
             RoleState::Leading(leading) if leading.is_established() => {
                 let touched = self.list.encode(&attached, now);
@@ -285,6 +296,7 @@ impl UnleasedServers {
             return;
         }
         self.has_exchanged = true;
+
         let has_earlier_epoch = leading.summary.0 > 0;
         if has_earlier_epoch && !self.is_informed {
             // An absent voter may be the old leader. If its process has exited, the links of its learners have closed.

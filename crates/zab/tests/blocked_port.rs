@@ -205,8 +205,8 @@ fn withdrawn_leader_campaigns_for_a_voter_that_has_not_tried_to_connect() {
 fn failed_join_does_not_repeat_a_round() {
     let mut server = server_with_detector(1);
     let vote = |leader| Vote { epoch: 0, zxid: 0, leader };
-    server.notify(3, State::Following, vote(2), 4);
     server.notify(3, State::Looking, vote(3), 5);
+    server.notify(3, State::Following, vote(2), 4);
     server.notify(2, State::Leading, vote(2), 4);
     assert_eq!(server.zab.leader(), Some(id(2)));
     server.out.clear();

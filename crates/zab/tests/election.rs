@@ -61,6 +61,16 @@ fn joins_later_round_and_corrects_earlier_round() {
 }
 
 #[test]
+fn joins_java_leader_that_a_reconfig_designated() {
+    let mut server = one_of_five(3);
+    server.out.clear();
+    server.notify(4, State::Following, vote(5, 2, LAST_ZXID), -1);
+    server.notify(2, State::Following, vote(5, 2, LAST_ZXID), -1);
+    server.notify(5, State::Leading, vote(5, 2, LAST_ZXID), -1);
+    assert_eq!(server.decisions(), ["joining 5: leader since round 0"]);
+}
+
+#[test]
 fn joins_round_of_observer_that_votes_in_previous_list() {
     let list = |ids: &[u64]| Configuration::of(ids.iter().map(|&id| NodeId(id)));
     let config = Config { earlier: vec![list(&[1, 3, 4])], ..Config::new(id(1), list(&[1, 2, 3])) };
@@ -99,6 +109,29 @@ fn vote_for_removed_server_is_withdrawn() {
     }
     server.wait(millis(400));
     assert_eq!(server.notifications(3).last().map(|sent| (sent.vote, sent.round)), Some((vote(2, 1, LAST_ZXID), 2)));
+}
+
+#[test]
+fn candidate_that_a_needed_java_voter_omits_gets_no_vote() {
+    let list = |size: u64| Configuration::of((1..=size).map(NodeId));
+    // The candidate and the round of server 1, after the highest id has campaigned and server 2 has reported its list.
+    let outcome = |current: u64, previous: u64, peer: u64, is_java: bool| {
+        let config = Config { earlier: vec![list(previous)], ..Config::new(id(1), list(current)) };
+        let mut server = TestServer::with_config(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
+        let highest = current.max(previous);
+        server.notify(highest, State::Looking, vote(highest as i64, 1, LAST_ZXID), 1);
+        server.zab.record_peer_configurations(id(2), &[list(peer)]);
+        server.zab.set_peer_is_java(id(2), is_java);
+        server.wait(millis(1));
+        server.notify(highest, State::Looking, vote(highest as i64, 1, LAST_ZXID), server.zab.round());
+        server.notifications(2).last().map(|sent| (sent.vote.leader, sent.round))
+    };
+    assert_eq!(outcome(2, 3, 2, true), Some((1, 2)), "shrink");
+    assert_eq!(outcome(3, 2, 2, true), Some((1, 2)), "growth");
+    assert_eq!(outcome(2, 3, 2, false), Some((3, 1)), "Quorate votes under its previous list too");
+    assert_eq!(outcome(2, 3, 3, true), Some((3, 1)), "Java still lists the candidate");
+    assert_eq!(outcome(3, 4, 3, true), Some((4, 1)), "the candidate can win without Java");
+    assert_eq!(outcome(2, 4, 2, true), Some((4, 1)), "a Java leader could lack committed data");
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod chaos;
 mod detection;
 mod election;
 mod empty_epoch;
+mod fallback;
 mod former_names;
 mod fuzz;
 mod leader;

@@ -1,4 +1,4 @@
-//! Servers whose disk is slow, but not stalled.
+//! Servers whose disk is slow, but not stalled, and a sole voter, which waits even then.
 
 use crate::reads::{echo, leader};
 use crate::support::single::TestServer;
@@ -129,4 +129,20 @@ fn leader_steps_down_if_its_followers_outrun_its_disk() {
         server.wait(millis(1_000));
     }
     assert_eq!(server.zab.state(), State::Looking);
+}
+
+#[test]
+fn sole_voter_keeps_leading_during_disk_stall() {
+    let mut server = TestServer::new(1, 1, 0, &Durable::with(4, vec![entry(4, 1, "a")]), 9);
+    for _ in 0..5 {
+        server.wait(millis(1_000));
+        server.sync();
+        server.apply();
+    }
+    server.propose(&["x"]);
+    (0..30).for_each(|_| server.wait(millis(1_000)));
+    assert_eq!(server.zab.state(), State::Leading);
+
+    server.sync();
+    assert_eq!(server.apply(), [at(5, 1)]);
 }

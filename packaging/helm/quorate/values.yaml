@@ -121,7 +121,7 @@ restore:
   toTime: ""
   # Instead of toTime: a revision, or a zxid such as "0x100000002".
   toPoint: ""
-  # A number from `quorate backup list`. Defaults to the newest timeline that has the point.
+  # A number from `quorate backup list`. Required if several timelines have toPoint.
   timeline: ""
 
 metrics:

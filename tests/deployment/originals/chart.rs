@@ -198,12 +198,12 @@ fn chart_keeps_text_and_scopes_its_alerts() {
 fn chart_restores_an_exact_point_from_its_own_backup_url() {
     let Some(helm) = Helm::find() else { return };
     // As in a values file, a number in --set-json is a float64.
-    for point in ["4294967298", r#""0x100000002""#, r#""9007199254740993""#] {
-        let numbers = format!("--set-json=restore.toPoint={point},restore.timeline=2");
+    for (point, timeline) in [("4294967298", "2"), (r#""0x100000002""#, "0"), (r#""9007199254740993""#, r#""0""#)] {
+        let numbers = format!("--set-json=restore.toPoint={point},restore.timeline={timeline}");
         let objects = helm.objects(&["--set=backup.url=s3://b/a,restore.url=s3://b/a", numbers.as_str()]);
         let variables: Vec<_> = variables(find(&objects, "StatefulSet", "r-etcd")).collect();
         assert!(variables.contains(&("QUORATE_POD_RESTORE_TO_POINT", point.trim_matches('"'))), "{variables:?}");
-        assert!(variables.contains(&("QUORATE_POD_RESTORE_TIMELINE", "2")), "{variables:?}");
+        assert!(variables.contains(&("QUORATE_POD_RESTORE_TIMELINE", timeline.trim_matches('"'))), "{variables:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! A real Kubernetes control plane on Quorate, in both of kubeadm's topologies. Run with `cargo xtask prove kubernetes`.
 
+mod namespace_recovery;
 mod workload;
 
 use crate::support::kubernetes::{Node, wait};

@@ -1,4 +1,4 @@
-//! Archives of version 0.2.0 restore completely, and continue through a rolling upgrade and a rollback.
+//! Archives of earlier releases restore completely, and continue through a rolling upgrade and a rollback.
 
 use super::unpack;
 use crate::harness::checkers::backup::{self, BackupChecker};
@@ -13,6 +13,7 @@ const RESTORED_POINTS: usize = 20;
 
 for_both_products! {
     archive_of_0_2_0_restores,
+    archive_of_0_3_0_restores,
     #[ignore = "run by `cargo xtask prove backup`"]
     rolling_upgrade_and_rollback_leave_no_gap,
 }
@@ -21,10 +22,18 @@ fn prepare(product: Product) -> Cluster {
     Cluster::prepare(Spec { archive: Some(ArchiveKind::Directory), ..Spec::new(product) })
 }
 
-/// The expected values are those that version 0.2.0 reports.
 fn archive_of_0_2_0_restores(product: Product) {
+    archive_restores(product, "75898aa7", ["2027-01-02T12:55:41.093Z", "2027-01-02T12:55:45.352Z"]);
+}
+
+fn archive_of_0_3_0_restores(product: Product) {
+    archive_restores(product, "634dfebf", ["2027-01-04T18:42:49.838Z", "2027-01-04T18:42:53.939Z"]);
+}
+
+/// The expected values are those that the release reports. The `times` follow its first two writes.
+fn archive_restores(product: Product, commit: &str, times: [&str; 2]) {
     let cluster = prepare(product);
-    let fixture = format!("backup-{}-75898aa7.tar.gz", product.select("etcd", "zookeeper"));
+    let fixture = format!("backup-{}-{commit}.tar.gz", product.select("etcd", "zookeeper"));
     unpack(&fixture, Path::new(&cluster.archive.as_ref().unwrap().url));
 
     let bounds: Vec<[u64; 2]> =
@@ -36,12 +45,8 @@ fn archive_of_0_2_0_restores(product: Product) {
     let names = ["first", "second", "third"];
     let versions: [u64; 3] = product.select([2, 3, 4], [3, 6, 9]);
     let second_version = backup::to_version(product, versions[1]);
-    for (option, last) in [
-        ("--to-time 2027-01-02T12:55:41.093Z", 0),
-        ("--to-time 2027-01-02T12:55:45.352Z", 1),
-        (second_version.as_str(), 1),
-        ("--latest", 2),
-    ] {
+    let [after_first, after_second] = times.map(|time| format!("--to-time {time}"));
+    for (option, last) in [(after_first.as_str(), 0), (after_second.as_str(), 1), (second_version.as_str(), 1), ("--latest", 2)] {
         let (version, contents) = backup::read(&cluster, option, false).unwrap();
         let expected: Vec<_> =
             names[..=last].iter().map(|name| (format!("/{name}"), (name.as_bytes().to_vec(), 1_usize))).collect();
@@ -51,7 +56,7 @@ fn archive_of_0_2_0_restores(product: Product) {
 }
 
 fn rolling_upgrade_and_rollback_leave_no_gap(product: Product) {
-    let old_build = PathBuf::from(env::var_os("QUORATE_OTHER_BINARY").expect("QUORATE_OTHER_BINARY names version 0.2.0"));
+    let old_build = PathBuf::from(env::var_os("QUORATE_OTHER_BINARY").expect("QUORATE_OTHER_BINARY names an earlier release"));
     let mut cluster = prepare(product);
     cluster.all().into_iter().for_each(|member| cluster.members.set_build(member, Some(old_build.clone())));
     cluster.start_all();

@@ -145,7 +145,10 @@ fn remaining_ttl_survives_leader_changes() {
     let started = Instant::now();
     let id = fixture.grant(leader, 20);
     let renewed = fixture.grant(leader, 20);
-    wait("half of the TTL to elapse", || fixture.remaining_ttl(leader, &id) < 10);
+    let applied_index = || fixture.cluster.members[leader].status().expect("the leader responds").applied_index;
+    wait("a quarter of the TTL to elapse", || fixture.remaining_ttl(leader, &id) < 15);
+    let before_checkpoint = applied_index();
+    wait("the checkpoint at half of the TTL", || fixture.remaining_ttl(leader, &id) < 10 && applied_index() > before_checkpoint);
     fixture.renew(leader, &renewed);
     fixture.cluster.members[leader].kill();
     let survivor = fixture.cluster.leader();

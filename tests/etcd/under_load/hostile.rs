@@ -320,7 +320,7 @@ fn unread_responses_use_bounded_memory() {
                 held.push(tokio::spawn(client.send_request(request)));
             }
         }
-        // The first 512 MiB are sent. The other requests wait.
+        // The responses begin while there is memory for their first keys.
         while held.iter().filter(|response| response.is_finished()).count() < 60 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -140,7 +140,7 @@ impl Clients {
             let complete_lines = output.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n'));
             let seen: Vec<String> = complete_lines.filter(|line| line.starts_with(&self.prefix)).map(str::to_owned).collect();
             if !written.starts_with(&seen) {
-                history.misordered.push(format!("a watch delivered {seen:?} of {written:?}"));
+                history.violation(Outcome::OrderViolation, format!("a watch delivered {seen:?} of {written:?}"));
             }
         }
     }

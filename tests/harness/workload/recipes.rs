@@ -70,7 +70,7 @@ fn record(history: &mut History, line: &str) {
         }
         ["hold", lock, start, end] => history.holds.push(Hold { lock: lock.to_string(), start: number(start), end: number(end) }),
         ["stored", keys @ ..] => history.stored.push(keys.iter().map(|key| key.to_string()).collect()),
-        ["misordered", evidence @ ..] => history.misordered.push(evidence.join(" ")),
+        ["misordered", evidence @ ..] => history.violation(Outcome::OrderViolation, evidence.join(" ")),
         ["harm", outcome, server, client @ ..] => history.harm(Outcome::parse(outcome), &client.join(" "), server.parse().ok()),
         _ => panic!("unexpected output of the clients: {line:?}"),
     }

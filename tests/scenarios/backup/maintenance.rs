@@ -5,12 +5,15 @@ use crate::harness::checkers::{self, backup};
 use crate::harness::{Cluster, Fault, Load, Product, Spec, Writer, damage, for_both_products};
 use crate::support::zookeeper::succeeded;
 use crate::support::{run_as, wait};
-use std::fs;
+use std::time::Duration;
+use std::{fs, thread};
 
 for_both_products! {
     snapshot_makes_latest_restorable_after_a_corrupt_segment,
     verify_rejects_an_archive_above_the_maximum_age,
     check_shows_the_settings,
+    idle_cluster_confirms_a_recent_time,
+    stopped_cluster_is_pruned_and_checked_without_a_replay,
 }
 
 fn snapshot_makes_latest_restorable_after_a_corrupt_segment(product: Product) {
@@ -48,6 +51,49 @@ fn verify_rejects_an_archive_above_the_maximum_age(product: Product) {
     wait("the archive to be too old", || backup::run(&cluster, "verify --max-age 1s").status.code() == Some(1));
     succeeded("verify", &backup::run(&cluster, "verify --max-age 1h"));
     backup::verify(&cluster).unwrap();
+}
+
+fn idle_cluster_confirms_a_recent_time(product: Product) {
+    let cluster = Cluster::start(with_directory(product, 1));
+    let version = backup::write(&cluster, 1);
+    // The cluster then pauses between its renewals.
+    thread::sleep(Duration::from_secs(11));
+
+    backup::restore(&cluster, &format!("--to-time {}", jiff::Timestamp::now()), version..=u64::MAX, false).unwrap();
+}
+
+fn stopped_cluster_is_pruned_and_checked_without_a_replay(product: Product) {
+    let mut cluster = Cluster::start(with_directory(product, 1));
+    let first = backup::write(&cluster, 1);
+    backup::write(&cluster, 1);
+    succeeded("snapshot", &backup::run(&cluster, "snapshot"));
+    backup::write(&cluster, 1);
+    cluster.stop(&[0]);
+
+    assert_eq!(backup::query(&cluster, "prune --retention 1ms")["applied"], false);
+    backup::point(&cluster, first, false).unwrap();
+    assert!(backup::query(&cluster, "prune --retention 1ms --yes")["deleted"].as_u64() > Some(0));
+    assert!(backup::point(&cluster, first, false).is_err());
+    backup::complete(&cluster).unwrap();
+
+    succeeded("verify", &backup::run(&cluster, "verify --no-replay --max-age 1h"));
+    fs::remove_dir_all(archive_dir(&cluster).join("snapshots")).unwrap();
+    assert_eq!(backup::run(&cluster, "verify --no-replay").status.code(), Some(1));
+}
+
+#[test]
+fn restored_zookeeper_is_archived_without_a_client() {
+    let original = Cluster::start(with_directory(Product::ZooKeeper, 1));
+    let version = backup::write(&original, 3);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("snapshot");
+    succeeded("restore", &backup::run(&original, &format!("restore --latest --output {}", file.display())));
+
+    let mut restored = Cluster::prepare(with_directory(Product::ZooKeeper, 3));
+    restored.all().into_iter().for_each(|member| backup::install(&restored, member, &file));
+    restored.spawn(&restored.all());
+    wait("a restorable range", || !backup::ranges(&restored).is_empty());
+    original.ledger.check(&backup::read(&restored, "--latest", false).unwrap().1, version..=version).unwrap();
 }
 
 fn check_shows_the_settings(product: Product) {

@@ -7,6 +7,7 @@ use crate::support::zookeeper::succeeded;
 use crate::support::{copy_dir, run_as, wait};
 use std::path::PathBuf;
 use std::{fs, mem};
+use tempfile::NamedTempFile;
 
 for_both_products! {
     replacement_of_the_only_quorate_member_continues,
@@ -20,6 +21,25 @@ fn etcd_recovery_from_a_lagging_survivor_continues() {
     let mut cluster = Cluster::start(with_directory(Product::Etcd, 3));
     let shared = backup::write(&cluster, 5);
     cluster.stop(&[0]);
+    recover_first_member(cluster, shared);
+}
+
+#[test]
+fn etcd_recovery_from_a_survivor_that_never_read_the_archive_continues() {
+    let mut cluster = Cluster::prepare(with_directory(Product::Etcd, 3));
+    let file = NamedTempFile::new().unwrap();
+    cluster.members.configure(0, "--backup-url", file.path().join("unreachable").to_str().unwrap());
+    cluster.start_all();
+    let shared = backup::write(&cluster, 5);
+    cluster.stop(&[0]);
+
+    let url = archive_dir(&cluster);
+    cluster.members.configure(0, "--backup-url", url.to_str().unwrap());
+    recover_first_member(cluster, shared);
+}
+
+/// The first member has stopped at the revision `shared`. The others archive more writes, and are then lost.
+fn recover_first_member(mut cluster: Cluster, shared: u64) {
     let surviving_ledger = cluster.ledger.fork();
     let lost = backup::write(&cluster, 5);
     let old_timeline = newest_timeline(&cluster);
@@ -32,12 +52,19 @@ fn etcd_recovery_from_a_lagging_survivor_continues() {
     Writer::new(&cluster, 0, Load::LIGHT).write(1);
     wait("a new timeline", || newest_timeline(&cluster) > old_timeline);
     assert_continues(&cluster);
-    backup::point(&cluster, shared, false).unwrap();
+    point_on(&cluster, old_timeline, shared);
 
     // Both timelines have this revision, with different writes.
-    backup::point(&cluster, lost, false).unwrap();
+    let new_timeline = newest_timeline(&cluster);
+    let error = backup::point(&cluster, lost, false).unwrap_err().subject;
+    assert!([old_timeline, new_timeline].iter().all(|it| error.contains(&format!("--timeline {it} (from"))), "{error}");
+    point_on(&cluster, new_timeline, lost);
     cluster.ledger = old_ledger;
-    backup::restore(&cluster, &format!("--to-revision {lost} --timeline {old_timeline}"), lost..=lost, false).unwrap();
+    point_on(&cluster, old_timeline, lost);
+}
+
+fn point_on(cluster: &Cluster, timeline: u64, revision: u64) {
+    backup::restore(cluster, &format!("--to-revision {revision} --timeline {timeline}"), revision..=revision, false).unwrap();
 }
 
 #[test]

@@ -41,8 +41,9 @@ pub fn run_round(spec: Spec<'_>, scenario: &mut Option<Scenario>, round: Round, 
     let old_logs = [0, 1, 2].map(|member| read_log(scenario, member));
     let result = catch_unwind(AssertUnwindSafe(|| {
         let scenario = scenario.get_or_insert_with(|| start(spec));
-        // Only some rounds have more clients, because three clusters share the machine.
         scenario.workloads.truncate(1);
+        scenario.workloads.extend(workload::guarantees(spec.product));
+        // Only some rounds have more clients, because three clusters share the machine.
         if matches!(round.fault, Fault::Lag | Fault::FullDisk) || round.second.is_some() {
             let bulk = Load { keys: Keys::One, value_bytes: 6_000, ..Load::BALANCED };
             scenario.workloads.extend([Load::IMPATIENT.workload(), bulk.workload()]);

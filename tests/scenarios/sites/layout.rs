@@ -36,18 +36,9 @@ impl Layout {
     }
 
     pub fn connect(self, hosts: &[String]) {
-        fs::write("/proc/sys/net/ipv4/ip_forward", "0").expect("disable forwarding in the test's namespace");
-        for host in hosts {
-            // The relay needs packets of their size on a wire.
-            ip(host, "link set eth0 gso_max_segs 1");
-            ip(host, &format!("neighbor add {DEAD_GATEWAY} lladdr 02:00:00:00:00:fd dev eth0"));
-        }
-        for (is_distant, round_trip) in [(false, NEARBY_ROUND_TRIP), (true, DISTANT_ROUND_TRIP)] {
-            let links = self.links(is_distant);
-            route(hosts, &links, &network::client_ip());
-            let addresses = links.iter().map(|&(from, to)| (address(from), address(to))).collect();
-            relay::start(addresses, Impairment { delay_min: round_trip / 2, ..Impairment::default() }).expect("start the relay");
-        }
+        prepare(hosts);
+        delay(hosts, &self.links(false), NEARBY_ROUND_TRIP);
+        delay(hosts, &self.links(true), DISTANT_ROUND_TRIP);
     }
 
     /// Drops all packets between sites 0 and 1, or delivers them again.
@@ -61,6 +52,28 @@ impl Layout {
         let pairs = (0..=last).flat_map(|from| (0..=last).map(move |to| (from, to)));
         pairs.filter(|&(from, to)| self.site_of(from) != self.site_of(to) && (from.max(to) == last) == is_distant).collect()
     }
+}
+
+/// Places each host at a site of its own.
+pub fn separate(hosts: &[String], round_trip: Duration) {
+    let pairs = (0..hosts.len()).flat_map(|from| (0..hosts.len()).map(move |to| (from, to)));
+    prepare(hosts);
+    delay(hosts, &pairs.filter(|(from, to)| from != to).collect::<Vec<_>>(), round_trip);
+}
+
+fn prepare(hosts: &[String]) {
+    fs::write("/proc/sys/net/ipv4/ip_forward", "0").expect("disable forwarding in the test's namespace");
+    for host in hosts {
+        // The relay needs packets of their size on a wire.
+        ip(host, "link set eth0 gso_max_segs 1");
+        ip(host, &format!("neighbor add {DEAD_GATEWAY} lladdr 02:00:00:00:00:fd dev eth0"));
+    }
+}
+
+fn delay(hosts: &[String], links: &[(usize, usize)], round_trip: Duration) {
+    route(hosts, links, &network::client_ip());
+    let addresses = links.iter().map(|&(from, to)| (address(from), address(to))).collect();
+    relay::start(addresses, Impairment { delay_min: round_trip / 2, ..Impairment::default() }).expect("start the relay");
 }
 
 fn route(hosts: &[String], links: &[(usize, usize)], gateway: &str) {

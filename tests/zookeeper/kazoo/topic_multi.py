@@ -38,6 +38,8 @@ def run(t):
         ("a child of what it unmakes", [(DELETE, delete("/m/y/z")), (DELETE, delete("/m/y")), (CREATE, create("/m/y/w"))]),
         ("sequences", [(CREATE, create("/m/y/s", b"", OPEN, SEQUENTIAL)), (CREATE, create("/m/y/s", b"", OPEN, SEQUENTIAL))]),
         ("versions add up", [(SET, put("/m/y", b"1", 1)), (SET, put("/m/y", b"2", 2)), (CHECK, delete("/m/y", 3))]),
+        ("container by flags", [(CREATE, create("/m/by-flags", b"", OPEN, CONTAINER))]),
+        ("no TTL by flags", [(CREATE_TTL, create("/m/no-ttl", b"", OPEN, PERSISTENT, 60000))]),
         ("bad flags", [(CREATE, create("/m/x", b"", OPEN, 9))]),
     ):
         a.tell(name, MULTI, multi(*operations))

@@ -4,6 +4,15 @@ use crate::support::zookeeper::{Kind, peers};
 use crate::zookeeper::membership::{assert_single_ensemble, rolling_restart, server_lines, start_subset};
 
 #[test]
+fn mixed_ensemble_shrinks_although_the_removed_server_has_the_best_vote() {
+    if !peers() {
+        return;
+    }
+    let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate, Kind::Java393, Kind::Quorate]);
+    rolling_restart(&mut ensemble, &[1, 2], &[1, 2], &[1, 2]);
+}
+
+#[test]
 fn mixed_ensemble_grows_by_rolling_restart() {
     if !peers() {
         return;

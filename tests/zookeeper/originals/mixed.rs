@@ -1,10 +1,14 @@
 //! Mixed ensembles of Java and Quorate servers, under a workload that verifies acknowledged writes.
 
+use crate::support::zookeeper::client::{Client, PERSISTENT, acl, set};
 use crate::support::zookeeper::{
     Ensemble, Kind, Server, Setup, Workload, assert_equal_trees, assert_equal_trees_except, peers, python,
 };
 use std::path::Path;
 use std::process::Command;
+use znodes::{MultiOpResult, OpResponse, WriteOp};
+use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
+use zookeeper_wire::opcode;
 
 /// Selects the INFO lines in which Java reports its role, its synchronization and its log replays.
 const JAVA_SYNC_EVENTS: [&str; 7] = [
@@ -243,4 +247,29 @@ fn writes_with_null_names_do_not_stall_java_leader() {
     });
     assert!(ours.ends_with("to end with: 0\n"), "{ours}");
     assert_eq!(ours, theirs, "results must match those through a Java follower");
+}
+
+/// Java before 3.8.2 skips a logged `create2` in a multi, and the operations after it (ZOOKEEPER-4026).
+#[test]
+fn java_380_applies_multi_with_create2() {
+    if !peers() {
+        return;
+    }
+    let ensemble = Ensemble::start(&[Kind::Java380, Kind::Quorate, Kind::Quorate]);
+    assert_ne!(ensemble.leader(), 0, "with equal zxids, the lowest id cannot lead");
+
+    for server in &ensemble.servers {
+        let mut client = Client::new(server);
+        let path = format!("/{}", server.name);
+        let acl = acl("world", "anyone");
+        let create2 = WriteOp::Create { path: path.clone(), data: None, acl, mode: PERSISTENT, op: opcode::CREATE2 };
+        let reply = client.request(RequestWithHeader::write(1, WriteOp::Multi(vec![create2, set(&path)])));
+        let Some(Ok(ReplyBody::Response(OpResponse::Multi(results)))) = reply else { panic!("{}: {reply:?}", server.name) };
+
+        let expected = if server.kind.is_java() { opcode::CREATE } else { opcode::CREATE2 };
+        let is_complete =
+            matches!(results[..], [MultiOpResult::Done { kind, .. }, MultiOpResult::Done { .. }] if kind == expected);
+        assert!(is_complete, "{}: {results:?}", server.name);
+    }
+    assert_equal_trees(&ensemble);
 }

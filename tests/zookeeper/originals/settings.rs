@@ -73,10 +73,9 @@ fn close_session_txn_setting_is_honored() {
     assert_equal_trees(&ensemble);
 }
 
-/// Only the Java servers enable TTL nodes. Creating one must not stop the Quorate server, but it cannot restart without the
-/// setting.
+/// Only the Java servers enable TTL nodes. Creating one must neither stop the Quorate server nor prevent its restart.
 #[test]
-fn ttl_node_from_java_warns_and_blocks_restart() {
+fn ttl_node_from_java_only_warns() {
     if !peers() {
         return;
     }
@@ -94,5 +93,6 @@ fn ttl_node_from_java_warns_and_blocks_restart() {
     ours.wait_serving();
     ours.terminate();
     ours.spawn();
-    wait("startup to fail", || ours.log().contains("stopped: found the TTL node /year"));
+    wait("another warning", || ours.log().matches("found the TTL node /year").count() > 1);
+    ours.wait_serving();
 }

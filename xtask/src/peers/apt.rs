@@ -25,6 +25,16 @@ impl Apt {
     }
 
     pub(super) fn open_for(suite: &'static str, architecture: Option<Architecture>) -> Result<Apt, String> {
+        let name = architecture.map_or_else(|| suite.to_owned(), |architecture| format!("{suite}-{}", architecture.name()));
+        Apt::open_list(&name, "deb", suite, architecture)
+    }
+
+    /// Opens the suite's source packages, for [`Apt::unpack_source`].
+    pub(super) fn open_sources(suite: &'static str) -> Result<Apt, String> {
+        Apt::open_list(&format!("{suite}-source"), "deb-src", suite, None)
+    }
+
+    fn open_list(name: &str, kind: &str, suite: &'static str, architecture: Option<Architecture>) -> Result<Apt, String> {
         for program in ["apt-get", "dpkg"] {
             if !exists(program) {
                 return Err(format!(
@@ -33,12 +43,11 @@ impl Apt {
             }
         }
         let mirror = sources::debian_mirror()?;
-        let name = architecture.map_or_else(|| suite.to_owned(), |architecture| format!("{suite}-{}", architecture.name()));
         let dir = root().join("target/peers/.apt").join(name);
         for sub in ["state/lists/partial", "cache/archives/partial", "etc"] {
             create_dir(&dir.join(sub))?;
         }
-        let line = format!("deb [signed-by={}] {} {suite} main\n", mirror.keyring.display(), mirror.uri);
+        let line = format!("{kind} [signed-by={}] {} {suite} main\n", mirror.keyring.display(), mirror.uri);
         let list = dir.join("etc/sources.list");
         fs::write(&list, line).map_err(|error| format!("cannot write {}: {error}", list.display()))?;
         let apt = Apt { suite, architecture, dir };
@@ -66,6 +75,25 @@ impl Apt {
         for file in files {
             run_quiet(Command::new("dpkg").arg("-x").arg(file).arg(into))?;
         }
+        fs::remove_dir_all(&download).map_err(|error| format!("cannot remove {}: {error}", download.display()))
+    }
+
+    /// Extracts the upstream archive of a source package into `into`, without Debian's patches and the top-level directory.
+    pub(super) fn unpack_source(&self, version: &str, package: &str, into: &Path) -> Result<(), String> {
+        let spec = format!("{package}={}", self.full_version(package, version)?);
+        let download = self.dir.join("download");
+        let _ = fs::remove_dir_all(&download);
+        create_dir(&download)?;
+        run_quiet(self.command("apt-get").args(["-qq", "source", "--download-only", &spec]).current_dir(&download))?;
+
+        let entries = fs::read_dir(&download).map_err(|error| format!("cannot read {}: {error}", download.display()))?;
+        let is_upstream = |name: &str| name.contains(".orig.tar.") && !name.ends_with(".asc");
+        let archive = entries.flatten().find(|entry| is_upstream(&entry.file_name().to_string_lossy()));
+        let archive = archive.ok_or_else(|| format!("peers: source package {package} has no upstream archive"))?;
+        create_dir(into)?;
+        run_quiet(
+            Command::new("tar").args(["--strip-components=1", "--no-same-owner", "-xf"]).arg(archive.path()).arg("-C").arg(into),
+        )?;
         fs::remove_dir_all(&download).map_err(|error| format!("cannot remove {}: {error}", download.display()))
     }
 

@@ -1,8 +1,8 @@
-//! Provides a JDK (the host's if recent enough, otherwise unpacked from Debian) and builds the Curator test driver.
+//! Provides a JDK: the host's if recent enough, otherwise unpacked from Debian.
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
-use crate::shell::{exists, read, root, run_quiet};
+use crate::shell::{exists, run_quiet};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -79,27 +79,5 @@ fn rebase_symlinks(dir: &Path, root: &Path) -> Result<(), String> {
             _ => {}
         }
     }
-    Ok(())
-}
-
-/// Compiles the Curator driver into `target/peers/curator-check` if it is missing or out of date.
-pub(super) fn build() -> Result<(), String> {
-    let source = root().join("tests/zookeeper/curator/CuratorCheck.java");
-    let (curator, compiled) = (peer_dir("curator-5.7.1"), peer_dir("curator-check"));
-    if !source.is_file() {
-        return Ok(());
-    }
-    let mtime = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
-    if mtime(&compiled.join("CuratorCheck.class")) <= mtime(&source) {
-        println!("peers: compiling the Curator driver");
-        let classpath = fs::read_to_string(curator.join("classpath"))
-            .map_err(|error| format!("cannot read {}/classpath: {error}", curator.display()))?;
-        let jars: Vec<String> = classpath.lines().map(|jar| curator.join(jar).display().to_string()).collect();
-        let staging = staging_dir("curator-check")?;
-        let mut javac = Command::new(peer_dir("java").join("bin/javac"));
-        read(javac.args(["-cp", &jars.join(":"), "-d"]).arg(&staging).arg(&source))?;
-        commit_staging("curator-check")?;
-    }
-    println!("peers: Curator driver is ready at {}", compiled.display());
     Ok(())
 }

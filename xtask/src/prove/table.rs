@@ -8,7 +8,7 @@ use crate::shell::{root, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{self, LONG_EFFORT, PROCESSES, SHORT_EFFORT, UNDER_LOAD};
 use crate::test_run::cargo_test;
-use crate::{chart, fuzz, incidents, mutants, node_project, other_builds, standalone};
+use crate::{chart, explore, fuzz, incidents, mutants, node_project, other_builds, standalone};
 use std::process::Command;
 
 type Outcome = Result<TestResults, String>;
@@ -26,11 +26,14 @@ enum Action {
     Group(fn(&Options) -> Stages),
 }
 
-pub(super) static STAGES: [Stage; 29] = [
+pub(super) static STAGES: [Stage; 31] = [
     group("checks", |options| test::checks(options.length == Length::Full)),
     stage("release", |options| processes(options, &["--skip", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))),
-    stage("chaos", |options| processes(options, &["--test-threads=1", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))),
+    stage("chaos", |options| {
+        processes(options, &["--include-ignored", "--test-threads=1", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))
+    }),
     timed("search", |options| search(&options.binary()?, options.seed, options.duration(240, 3_600)).map(Into::into)),
+    timed("explore", |options| explore::random_search(options.seed, options.duration(180, 3_600)).map(Into::into)),
     group("seeds", seeds),
     stage("mutants", |options| mutants::prove(options.select(Some(options.seed), None))),
     timed("fuzz", fuzzers),
@@ -63,6 +66,9 @@ pub(super) static STAGES: [Stage; 29] = [
         conda::fetch_seaweedfs()?;
         // Version 0.2.0 writes the legacy format.
         let legacy = other_builds::build_commit("75898aa7")?.display().to_string();
+        let previous = other_builds::build_commit("634dfebf")?.display().to_string();
+        processes(options, &["--ignored", "deployment::upgrade::backup::"], &[("QUORATE_OTHER_BINARY", &previous)])?;
+
         let filter = ["--include-ignored", "--test-threads=4", "scenarios::backup::", "deployment::upgrade::backup::"];
         processes(options, &filter, &[("QUORATE_OTHER_BINARY", &legacy)])
     }),
@@ -70,6 +76,9 @@ pub(super) static STAGES: [Stage; 29] = [
     group("upgrades", |options| other_builds::upgrades(options.select(1, usize::MAX), || options.binary())),
     stage("architectures", |options| other_builds::architectures(&options.binary()?, options.other_binary.clone())),
     stage("clients", |options| ignored(options, peers::client::build, &["rust_clients::", "an_older_etcdctl"])),
+    stage("suites", |options| {
+        ignored(options, peers::suites::fetch, &["--nocapture", "--test-threads=2", "originals::suites::"])
+    }),
     stage("chart", helm_chart),
     stage("kubernetes", kubernetes),
     stage("clickhouse", |options| ignored(options, peers::clickhouse::fetch, &["applications::clickhouse_"])),
@@ -157,7 +166,8 @@ fn node(options: &Options) -> Outcome {
     test::install_tools(test::FAULT_TOOLS)?;
     test::install_tools(test::DISK_TOOLS)?;
     standalone::build(&["node-bench"])?;
-    let binary = node_project::build()?.display().to_string();
+    node_project::build_from_git()?;
+    let binary = node_project::build_from_packages()?.display().to_string();
 
     let seconds = options.duration(60, 900).as_secs().to_string();
     let variables = [("QUORATE_NODE_BINARY", binary.as_str()), ("QUORATE_NODE_SECONDS", seconds.as_str())];

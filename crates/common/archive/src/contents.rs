@@ -1,6 +1,6 @@
 //! Reads what an archive contains, and changes its manifest for an operator.
 
-use crate::format::{decode_manifest, encode_manifest};
+use crate::format::{ReadError, decode_manifest, encode_manifest, read_segment};
 use crate::{Result, Store, Version};
 use archivist::{Catalog, Listing, Manifest};
 use runtime::clock::random_u64;
@@ -12,7 +12,7 @@ const EDITS_MAX: usize = 50;
 
 pub struct Contents {
     pub catalog: Catalog,
-    /// Whether the manifest is missing, corrupt or outdated, so that the catalog stems from the listing alone.
+    /// Whether the manifest is missing or corrupt, or is outdated and no segment has a later version.
     pub is_manifest_lost: bool,
 }
 
@@ -35,18 +35,18 @@ impl Contents {
     }
 
     fn read_once(store: &dyn Store) -> Result<Option<Contents>> {
-        let (mut manifest, version) = fetch_manifest(store)?;
+        let (mut stored, version) = fetch_manifest(store)?;
         let listing = list(store)?;
+        let contained = contained_manifest(store, stored.as_ref(), &listing)?;
 
         // The members may have continued during the listing.
         let is_outdated = |manifest: &Option<Manifest>| manifest.as_ref().is_some_and(|it| it.is_older_than(&listing));
-        if is_outdated(&manifest) && is_outdated(&fetch_manifest(store)?.0) {
-            manifest = None;
+        if contained.is_none() && is_outdated(&stored) && is_outdated(&fetch_manifest(store)?.0) {
+            stored = None;
         }
 
-        let is_manifest_lost = manifest.is_none() && (version.is_some() || listing.needs_manifest());
-        let manifest = manifest.unwrap_or_else(|| Manifest::rebuild(&listing, 0));
-        Ok(Catalog::new(&manifest, listing).map(|catalog| Contents { catalog, is_manifest_lost }))
+        let is_manifest_lost = stored.is_none() && (version.is_some() || listing.needs_manifest());
+        Ok(Catalog::new(stored.as_ref(), contained, listing).map(|catalog| Contents { catalog, is_manifest_lost }))
     }
 }
 
@@ -67,7 +67,10 @@ pub fn edit_manifest(store: &dyn Store, mut edit: impl FnMut(&mut Manifest)) -> 
 pub fn offer(store: &dyn Store, process: u64) -> Result<Manifest> {
     let listing = list(store)?;
     replace_manifest(store, |manifest| {
-        let manifest = manifest.filter(|manifest| !manifest.is_older_than(&listing));
+        let manifest = match manifest.filter(|manifest| !manifest.is_older_than(&listing)) {
+            Some(manifest) => Some(manifest),
+            None => contained_manifest(store, None, &listing)?.map(Manifest::without_lease),
+        };
         let mut manifest = manifest.unwrap_or_else(|| Manifest::rebuild(&listing, (random_u64() >> 16).max(1)));
         manifest.offer_to(process);
         Ok(manifest)
@@ -95,6 +98,14 @@ fn require(manifest: Option<Manifest>) -> Result<Manifest> {
 pub(crate) fn fetch_manifest(store: &dyn Store) -> Result<(Option<Manifest>, Option<Version>)> {
     let Some((object, version)) = store.get_versioned(Manifest::NAME)? else { return Ok((None, None)) };
     Ok((decode_manifest(&object)?, Some(version)))
+}
+
+fn contained_manifest(store: &dyn Store, stored: Option<&Manifest>, listing: &Listing) -> Result<Option<Manifest>> {
+    Manifest::from_segments(stored, listing, |name| match read_segment(store, name) {
+        Ok(segment) => Ok(segment.manifest.map(|manifest| *manifest)),
+        Err(ReadError::Damaged(_)) => Ok(None),
+        Err(ReadError::Unavailable(error)) => Err(error),
+    })
 }
 
 pub(crate) fn list(store: &dyn Store) -> Result<Listing> {

@@ -9,6 +9,8 @@
 //!   u32 count │ marks     epoch, index, point, time, earliest time: u64 each
 //!   u32 count │ hashes    point, compacted, value: u64 each                       at most one
 //!   u32 count │ entries   epoch u64, index u64, kind u8, length u32, data
+//!
+//!   A first entry at position zero holds the manifest. Version 0.3.0 skips it, like any entry before its base snapshot.
 //! ```
 
 use crate::Store;
@@ -68,7 +70,11 @@ fn checksum(name: &str, bytes: &[u8]) -> u32 {
 }
 
 pub(crate) fn encode_manifest(manifest: &Manifest) -> Bytes {
-    encode_object(Manifest::NAME, &serde_json::to_vec(manifest).expect("a manifest has only names and numbers"))
+    encode_object(Manifest::NAME, &manifest_json(manifest))
+}
+
+fn manifest_json(manifest: &Manifest) -> Vec<u8> {
+    serde_json::to_vec(manifest).expect("a manifest has only names and numbers")
 }
 
 /// Returns `None` if the manifest is corrupt.
@@ -99,8 +105,10 @@ pub(crate) fn encode_segment(name: &str, segment: &Segment) -> Bytes {
         out.put_u64_le(value);
     }
 
-    out.put_u32_le(length(segment.entries.len()));
-    for Entry { position, kind, data } in &segment.entries {
+    let manifest = segment.manifest.as_deref().map(manifest_json);
+    let manifest = manifest.map(|json| Entry { position: Position::ZERO, kind: EntryKind::Command, data: json.into() });
+    out.put_u32_le(length(manifest.iter().len() + segment.entries.len()));
+    for Entry { position, kind, data } in manifest.iter().chain(&segment.entries) {
         out.put_u64_le(position.epoch);
         out.put_u64_le(position.index);
         out.put_u8((*kind == EntryKind::Configuration).into());
@@ -130,7 +138,7 @@ fn parse_segment(mut bytes: Bytes) -> Option<Segment> {
     let mut hashes = decode_list(&mut bytes, |bytes| {
         Some(StateHash { point: number(bytes)?, compacted: number(bytes)?.cast_signed(), value: number(bytes)? })
     })?;
-    let entries = decode_list(&mut bytes, |bytes| {
+    let mut entries = decode_list(&mut bytes, |bytes| {
         let position = position(bytes)?;
         let kind = *[EntryKind::Command, EntryKind::Configuration].get(usize::from(bytes.try_get_u8().ok()?))?;
         let length = bytes.try_get_u32_le().ok()? as usize;
@@ -140,7 +148,9 @@ fn parse_segment(mut bytes: Bytes) -> Option<Segment> {
         Some(Entry { position, kind, data })
     })?;
 
-    bytes.is_empty().then(|| Segment { marks, hash: hashes.pop(), entries })
+    let manifest = entries.first().is_some_and(|entry| entry.position == Position::ZERO).then(|| entries.remove(0));
+    let manifest = manifest.and_then(|entry| serde_json::from_slice(&entry.data).ok());
+    bytes.is_empty().then(|| Segment { marks, hash: hashes.pop(), entries, manifest })
 }
 
 fn decode_list<T>(bytes: &mut Bytes, mut item: impl FnMut(&mut Bytes) -> Option<T>) -> Option<Vec<T>> {

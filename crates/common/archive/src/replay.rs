@@ -1,5 +1,6 @@
 //! Rebuilds a state from a base snapshot and the segments after it.
 
+mod nearest;
 mod target;
 
 pub use target::Target;
@@ -10,7 +11,13 @@ use crate::{Result, Store};
 use archivist::{BaseName, Catalog, Moment, Product, Segment, SegmentName, StateHash};
 use bytes::Bytes;
 use consensus::{Entry, Position};
-use target::{Stop, nearest};
+use nearest::{Point, nearest};
+use target::Stop;
+
+/// Maximum number of revisions that a lost cluster is assumed to have used after the archive's highest.
+const UNARCHIVED_REVISIONS_MAX: u64 = 1_000_000_000;
+/// The same for ZooKeeper's epochs.
+const UNARCHIVED_EPOCHS_MAX: u64 = 1000;
 
 /// A product's state machine.
 pub trait Machine {
@@ -40,7 +47,26 @@ pub struct Restored<M> {
     /// The state, and the time of its last write or of its base snapshot.
     pub moment: Moment,
     pub timeline: u64,
+    /// The highest revision or zxid that the archive has ever had, on any timeline.
+    pub highest_point: u64,
     pub warnings: Vec<String>,
+}
+
+impl<M> Restored<M> {
+    /// The revision or zxid, its time and its timeline.
+    pub fn describe(&self, product: Product) -> String {
+        Point { timeline: self.timeline, moment: self.moment }.describe(product)
+    }
+
+    /// The `--bump-revision` with which a new etcd cluster starts above every revision that a client may have seen.
+    pub fn revision_bump(&self) -> u64 {
+        self.highest_point.saturating_sub(self.moment.point).saturating_add(UNARCHIVED_REVISIONS_MAX)
+    }
+
+    /// The `acceptedEpoch` with which a new ZooKeeper ensemble starts above every zxid that a client may have seen.
+    pub fn accepted_epoch(&self) -> u64 {
+        Position::from_zxid(self.highest_point).epoch + UNARCHIVED_EPOCHS_MAX
+    }
 }
 
 /// The result of replaying from one base snapshot to the next.
@@ -60,9 +86,11 @@ pub fn restore<L: Loader>(store: &dyn Store, catalog: &Catalog, target: Target, 
     let is_exact = |base: &BaseName| stop == Stop::Point(base.moment.point);
     bases.sort_by_key(|base| !is_exact(base));
 
+    let timeline = run.timeline;
+    let on_timeline = |moment| Point { timeline, moment };
     let mut damage = Vec::new();
     while let Some(base) = bases.pop() {
-        let mut replay = match Replay::load(store, catalog, base, loader) {
+        let mut replay = match Replay::load(store, catalog, timeline, base, loader) {
             Ok(replay) => replay,
             Err(ReadError::Damaged(error)) => {
                 damage.push(error);
@@ -74,8 +102,10 @@ pub fn restore<L: Loader>(store: &dyn Store, catalog: &Catalog, target: Target, 
         match replay.run(run.after(base), stop) {
             Ok(()) => {
                 let replaced = damage.iter().map(|error| format!("{error}; another base snapshot was used instead"));
-                let warnings = replaced.chain(target.other_timeline(catalog, run)).collect();
-                return Ok(Restored { moment: replay.moment(), machine: replay.machine, timeline: run.timeline, warnings });
+                let moment = replay.moment();
+                let warnings = replaced.chain(target.lost_end(catalog, on_timeline(moment))).collect();
+                let highest_point = catalog.highest_point().max(moment.point);
+                return Ok(Restored { machine: replay.machine, moment, timeline, highest_point, warnings });
             }
             Err(ReadError::Damaged(error)) if bases.iter().any(|base| is_exact(base)) => {
                 bases.retain(|base| is_exact(base));
@@ -83,15 +113,15 @@ pub fn restore<L: Loader>(store: &dyn Store, catalog: &Catalog, target: Target, 
             }
             Err(ReadError::Damaged(error)) => {
                 let next = run.bases.iter().find(|later| later.position > replay.applied).map(|later| later.moment);
-                return Err(error + &nearest(catalog, [replay.moment()].into_iter().chain(next)));
+                return Err(error + &nearest(catalog, [replay.moment()].into_iter().chain(next).map(on_timeline)));
             }
             Err(ReadError::Unavailable(error)) => return Err(error),
         }
     }
 
-    let before = catalog.ranges().into_iter().take_while(|range| Some(*range) != run.range()).last().map(|range| range.last);
-    let after = run.bases.iter().find(|base| !stop.admits(base)).map(|base| base.moment);
-    Err(damage.join("; ") + &nearest(catalog, before.into_iter().chain(after)))
+    let before = catalog.ranges().into_iter().take_while(|range| Some(*range) != run.range()).last();
+    let after = run.bases.iter().find(|base| !stop.admits(base)).map(|base| on_timeline(base.moment));
+    Err(damage.join("; ") + &nearest(catalog, before.iter().map(Point::last_of).chain(after)))
 }
 
 /// Replays the whole archive. Fails only if it cannot be read.
@@ -105,7 +135,7 @@ pub fn verify<L: Loader>(store: &dyn Store, catalog: &Catalog, loader: &mut L) -
             let segments = &segments[..count.map_or(segments.len(), |count| count + 1)];
             let last = next.map(|next| next.moment).or(run.range().map(|range| range.last)).unwrap_or(base.moment);
 
-            let result = match verify_range(store, catalog, base, segments, loader) {
+            let result = match verify_range(store, catalog, run.timeline, base, segments, loader) {
                 Ok(matched) => Ok(matched),
                 Err(ReadError::Damaged(error)) => Err(error),
                 Err(ReadError::Unavailable(error)) => return Err(error),
@@ -120,13 +150,14 @@ pub fn verify<L: Loader>(store: &dyn Store, catalog: &Catalog, loader: &mut L) -
 fn verify_range<L: Loader>(
     store: &dyn Store,
     catalog: &Catalog,
+    timeline: u64,
     base: &BaseName,
     segments: &[SegmentName],
     loader: &mut L,
 ) -> Replayed<Option<u64>> {
     let with_hash = segments.iter().rfind(|segment| segment.has_hash);
     let hash = with_hash.map(|name| read_segment(store, name)).transpose()?.and_then(|segment| segment.hash);
-    let mut replay = Replay::load(store, catalog, base, loader)?;
+    let mut replay = Replay::load(store, catalog, timeline, base, loader)?;
     replay.unchecked_hash = hash;
     replay.check_hash()?;
     replay.run(segments, Stop::End)?;
@@ -138,6 +169,7 @@ type Replayed<T> = std::result::Result<T, ReadError>;
 struct Replay<'a, M> {
     store: &'a dyn Store,
     product: Product,
+    timeline: u64,
     machine: M,
     applied: Position,
     /// The time of the last entry or mark that was reached.
@@ -146,7 +178,13 @@ struct Replay<'a, M> {
 }
 
 impl<'a, M: Machine> Replay<'a, M> {
-    fn load(store: &'a dyn Store, catalog: &Catalog, base: &BaseName, loader: &mut impl Loader<Machine = M>) -> Replayed<Self> {
+    fn load(
+        store: &'a dyn Store,
+        catalog: &Catalog,
+        timeline: u64,
+        base: &BaseName,
+        loader: &mut impl Loader<Machine = M>,
+    ) -> Replayed<Self> {
         let mut failure = None;
         let loaded = prefetch(store, catalog.parts_of(base), |parts| {
             loader.load(&mut parts.map_while(|part| part.map_err(|error| failure = Some(error)).ok()))
@@ -154,7 +192,7 @@ impl<'a, M: Machine> Replay<'a, M> {
         failure.map_or(Ok(()), Err)?;
         let machine = loaded.map_err(|error| ReadError::Unavailable(format!("cannot load {base}: {error}")))?;
         let (product, applied, time_ms) = (catalog.product(), base.position, base.moment.time_ms);
-        Ok(Replay { store, product, machine, applied, time_ms, unchecked_hash: None })
+        Ok(Replay { store, product, timeline, machine, applied, time_ms, unchecked_hash: None })
     }
 
     fn moment(&self) -> Moment {
@@ -224,9 +262,10 @@ impl<'a, M: Machine> Replay<'a, M> {
             }
             if is_passed {
                 return Err(ReadError::Unavailable(format!(
-                    "no transaction has zxid {point:#x}. The nearest restorable points are zxid {:#x} and zxid {:#x}",
+                    "no transaction has zxid {point:#x}. The nearest restorable points are zxid {:#x} and zxid {:#x} on timeline {}",
                     self.machine.point(),
-                    entry.position.zxid()
+                    entry.position.zxid(),
+                    self.timeline
                 )));
             }
         }

@@ -36,6 +36,12 @@ impl BackupSettings {
         let location = Location::parse(url.1).map_err(|error| format!("invalid {}: {error}", url.0))?;
         Ok(Some(BackupSettings { location, interval: settings.0, retention: settings.1 }))
     }
+
+    /// Warnings for `quorate check` about the `AWS_` variables: those of the checked environment file, or else of this process.
+    /// An invalid one is no error, because the member starts even if its backup fails.
+    pub fn warnings(&self, environment_file: &[(String, String)]) -> Vec<String> {
+        self.location.check_variables(environment_file)
+    }
 }
 
 impl fmt::Display for BackupSettings {
@@ -63,6 +69,15 @@ mod tests {
 
     fn parse(url: &str, interval: &str, retention: &str) -> Result<Option<BackupSettings>> {
         BackupSettings::parse([("url", url), ("interval", interval), ("retention", retention)])
+    }
+
+    #[test]
+    fn variables_are_checked_only_for_a_bucket() {
+        let variables = [("AWS_CONFIG_FILE", "/dev/null"), ("AWS_SHARED_CREDENTIALS_FILE", "/dev/null"), ("AWS_PROFILE", "a")];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let warnings = |url| parse(url, "10s", "7d").unwrap().unwrap().warnings(&variables).concat();
+        assert!(warnings("s3://bucket/prod").starts_with("the backup would fail: the profile \"a\" of AWS_PROFILE"));
+        assert_eq!(warnings("/backup"), "");
     }
 
     #[test]

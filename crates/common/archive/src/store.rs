@@ -1,5 +1,6 @@
 //! The storage of an archive.
 
+mod addressing;
 mod clock;
 mod conditional;
 mod connector;
@@ -7,10 +8,12 @@ mod directory;
 mod environment;
 mod failure;
 mod http;
+mod profile;
 mod proxy;
 mod retry;
 mod s3;
 mod signing;
+mod variables;
 
 use crate::Result;
 use bytes::Bytes;
@@ -19,6 +22,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
+use variables::Variables;
 
 /// An opaque token for the state of an object. Equal contents may have the same version.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -26,7 +30,7 @@ pub struct Version(pub String);
 
 /// Whole objects by name. Every call may block, and calls from several threads run in parallel.
 pub trait Store: Send + Sync {
-    /// Writes an object durably. It appears completely or not at all.
+    /// Writes an object durably. It appears completely or not at all. In a directory, an empty object needs no free space.
     fn put(&self, name: &str, contents: Bytes) -> Result<()>;
 
     /// Writes if the object still has the version `expected`, or does not exist if that is `None`. Returns `None` on a conflict,
@@ -34,6 +38,11 @@ pub trait Store: Send + Sync {
     fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>>;
 
     fn get(&self, name: &str) -> Result<Option<Bytes>>;
+
+    /// Fails unless the object can be read now. An object in cold storage is listed, but cannot be read.
+    fn check_readable(&self, name: &str) -> Result<()> {
+        self.get(name)?.map(drop).ok_or_else(|| format!("{name} is missing"))
+    }
 
     fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>>;
 
@@ -85,21 +94,31 @@ impl Location {
         std::path::absolute(path).map(Location::Directory).map_err(|error| error.to_string())
     }
 
-    /// Opens an existing archive for a command, which retries transient errors for about two minutes.
+    /// Opens an existing archive for a command, which retries transient errors for about two minutes. Prints any warnings.
     pub fn open(&self) -> Result<Arc<dyn Store>> {
-        self.open_with(false, &[], Retries::COMMAND)
+        self.open_with(false, &[], Retries::COMMAND, |warning| cli::text::print_error(format_args!("warning: {warning}")))
     }
 
     /// A missing directory is created only if `is_new`: it may be a mount that has failed. The archive leaves space for the
     /// member's directories if it shares a file system with one.
     pub(crate) fn open_for_member(&self, is_new: bool, member_dirs: &[PathBuf]) -> Result<Arc<dyn Store>> {
-        self.open_with(is_new, member_dirs, Retries::MEMBER)
+        self.open_with(is_new, member_dirs, Retries::MEMBER, |warning| tracing::warn!("in the backup's S3 settings, {warning}"))
     }
 
-    fn open_with(&self, is_new: bool, member_dirs: &[PathBuf], retries: Retries) -> Result<Arc<dyn Store>> {
+    /// The problems that opening the archive would report about the `AWS_` variables. Sends no request.
+    pub(crate) fn check_variables(&self, environment_file: &[(String, String)]) -> Vec<String> {
+        let Location::S3 { bucket, .. } = self else { return Vec::new() };
+        let mut warnings = Vec::new();
+        let result = Variables::from_file_or_process(environment_file)
+            .and_then(|variables| environment::configure(bucket, variables, Arc::default(), &mut warnings));
+        warnings.extend(result.err().map(|error| format!("the backup would fail: {error}")));
+        warnings
+    }
+
+    fn open_with(&self, is_new: bool, member_dirs: &[PathBuf], retries: Retries, warn: fn(&str)) -> Result<Arc<dyn Store>> {
         Ok(match self {
             Location::Directory(root) => Arc::new(directory::Directory::open(root, is_new, member_dirs)?),
-            Location::S3 { bucket, prefix } => Arc::new(s3::Bucket::open(bucket, prefix, retries)?),
+            Location::S3 { bucket, prefix } => Arc::new(s3::Bucket::open(bucket, prefix, retries, warn)?),
         })
     }
 }

@@ -179,6 +179,14 @@ impl Cluster {
         });
     }
 
+    /// Adds twenty writes, and a second base snapshot.
+    fn add_base(&mut self) {
+        self.write(20);
+        self.wait_archived();
+        edit_manifest(&*self.store(), |manifest| _ = manifest.request_base(&[])).unwrap();
+        wait("another base snapshot", || self.catalog().unwrap().runs()[0].bases.len() == 2);
+    }
+
     fn restore(&self, target: Target) -> Result<u64> {
         let State(state) = restore(&*self.store(), &self.catalog().unwrap(), target, &mut StateLoader(0))?.machine;
         assert_eq!(state, self.log.lock().unwrap()[..state.len()].concat());
@@ -363,20 +371,104 @@ fn retention_deletes_objects_while_a_reader_sees_no_damage() {
 }
 
 #[test]
-fn revisions_stay_restorable_with_an_outdated_corrupt_or_missing_manifest() {
+fn points_and_times_stay_restorable_with_an_outdated_corrupt_or_missing_manifest() {
     let mut cluster = Cluster::start(1, LONG);
     let manifest = cluster.archive.join(Manifest::NAME);
     let outdated = fs::read(&manifest).unwrap();
     cluster.write(30);
+    let time_ms = pause();
+    cluster.write(1);
     cluster.wait_archived();
     cluster.members.clear();
 
-    for contents in [Some(&outdated[..]), Some(&outdated[1..]), None] {
+    for (contents, is_lost) in [(Some(&outdated[..]), false), (Some(&outdated[1..]), true), (None, true)] {
         contents.map_or_else(|| fs::remove_file(&manifest), |contents| fs::write(&manifest, contents)).unwrap();
-        assert!(Contents::read(&*cluster.store()).unwrap().unwrap().is_manifest_lost);
+        assert_eq!(Contents::read(&*cluster.store()).unwrap().unwrap().is_manifest_lost, is_lost);
         assert_eq!(cluster.restore(Target::Point(12)), Ok(12));
-        assert_eq!(cluster.restore(Target::Latest), Ok(31));
+        assert_eq!(cluster.restore(Target::Time(time_ms)), Ok(31));
+        assert_eq!(cluster.restore(Target::Latest), Ok(32));
     }
+}
+
+#[test]
+fn copy_with_a_later_manifest_restores_its_last_complete_point() {
+    let mut cluster = Cluster::start(1, LONG);
+    cluster.write(3);
+    cluster.wait_archived();
+    let copied = cluster.objects(LOG_DIR);
+    cluster.write(20);
+    cluster.wait_archived();
+    cluster.members.clear();
+
+    cluster.objects(LOG_DIR).iter().filter(|path| !copied.contains(path)).try_for_each(fs::remove_file).unwrap();
+    assert_eq!(cluster.restore(Target::Latest), Ok(4));
+    assert_eq!(cluster.catalog().unwrap().unrestorable_end().map(|end| end.point), Some(24));
+}
+
+#[test]
+fn prune_keeps_the_base_snapshot_that_replaces_a_lost_one() {
+    let mut cluster = Cluster::start(1, LONG);
+    cluster.add_base();
+    cluster.members.clear();
+    fs::remove_file(&cluster.objects(BASE_DIR)[1]).unwrap();
+
+    assert!(prune(&*cluster.store(), 0).unwrap_err().contains("latest restorable point"));
+    assert_eq!(cluster.restore(Target::Latest), Ok(21));
+}
+
+#[test]
+fn prune_deletes_before_it_writes_to_a_full_archive() {
+    /// Accepts only empty objects until one is deleted.
+    struct Full(Arc<dyn Store>, AtomicU64);
+
+    impl Full {
+        fn check(&self, contents: &Bytes) -> Result<()> {
+            if contents.is_empty() || self.1.load(SeqCst) > 0 { Ok(()) } else { Err("full".to_owned()) }
+        }
+    }
+
+    impl Store for Full {
+        fn put(&self, name: &str, contents: Bytes) -> Result<()> {
+            self.check(&contents).and_then(|()| self.0.put(name, contents))
+        }
+
+        fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>> {
+            self.check(&contents).and_then(|()| self.0.put_if(name, contents, expected))
+        }
+
+        fn get(&self, name: &str) -> Result<Option<Bytes>> {
+            self.0.get(name)
+        }
+
+        fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>> {
+            self.0.get_versioned(name)
+        }
+
+        fn list(&self, dir: &str) -> Result<Vec<String>> {
+            self.0.list(dir)
+        }
+
+        fn delete(&self, name: &str) -> Result<()> {
+            self.1.fetch_add(1, SeqCst);
+            self.0.delete(name)?;
+            assert_eq!(Contents::read(&*self.0)?.unwrap().catalog.missing_objects(), []);
+            Ok(())
+        }
+
+        fn clock_ms(&self) -> Option<std::ops::RangeInclusive<u64>> {
+            None
+        }
+    }
+
+    let mut cluster = Cluster::start(1, LONG);
+    cluster.add_base();
+    cluster.members.clear();
+
+    let full = Full(cluster.store(), AtomicU64::new(0));
+    assert!(prune(&full, LONG.as_millis() as u64).unwrap_err().contains("--retention"));
+    assert!(prune(&full, 0).unwrap() > 1);
+    assert_eq!(cluster.objects(BASE_DIR).len(), 1);
+    assert_eq!(cluster.restore(Target::Latest), Ok(21));
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! | thread | work |
 //! |---|---|
 //! | `backup` | `runner` performs the uploader's requests |
-//! | `backup-job` | `jobs`: base snapshots, hashes, listings and deletions |
+//! | `backup-job` | `jobs`: base snapshots, hashes, listings, checks and deletions |
 //! | `backup-sync` | repeats [`Source::sync`], even while the archive hangs |
 
 mod jobs;
@@ -44,6 +44,9 @@ pub trait Source: Send + Sync + 'static {
 
     /// Waits until the member has applied everything that was committed before the call, and returns its position.
     fn sync(&self) -> Option<Position>;
+
+    /// Submits a write that changes nothing, without waiting for it. Needed only if a cluster can run with an empty log.
+    fn log_empty_write(&self) {}
 
     fn find(&self, position: Position) -> Result<LogLookup>;
 

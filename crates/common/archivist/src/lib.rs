@@ -1,23 +1,53 @@
 //! The decisions of the continuous backup (DESIGN 39). The `archive` crate and the simulation perform the I/O.
 //!
-//! An archive has one or more *timelines*. Each is a chain of log segments from one history of the cluster, with the base snapshots
-//! on which they can be replayed. A small [`Manifest`] names the timelines, the cluster that owns them, and the retention.
+//! An *archive* is a directory or an S3 prefix from which a cluster can be restored to a point in time. As in PostgreSQL, a restore
+//! loads a base snapshot and replays the archived log on it. Every member runs an [`Uploader`], and one of them at a time appends
+//! the newly committed entries. The members coordinate only through conditional writes of one small object, the [`Manifest`].
 //!
-//! | module | responsibility |
+//! | Module | Responsibility |
 //! |---|---|
 //! | `uploader` | [`Uploader`]: when a member reads, writes and deletes |
 //! | `progress` | [`Progress`]: when the writes that are not archived yet were committed |
 //! | `catalog` | [`Catalog`]: what can be restored, and which state a time selects |
-//! | `manifest`, `name`, `segment`, `listing` | the objects |
-//! | `clock` | the periods in which the uploaders' wall clocks ran without a step |
-//! | `retention` | what expires, and which objects can then be deleted |
+//! | `manifest`, `name`, `segment`, `listing` | The archive's objects and their names |
+//! | `clock` | Errors and steps of the uploaders' wall clocks |
+//! | `retention` | What expires, and which objects can then be deleted |
+//!
+//! # Terms
+//!
+//! The contents of an archive:
+//!
+//! | Term | Meaning |
+//! |---|---|
+//! | Segment | An object with consecutive log entries. It names its parent, the segment that it continues |
+//! | Base snapshot | A snapshot of the state machine, on which later segments are replayed |
+//! | Timeline | A chain of segments with its base snapshots. A new one begins if the cluster's log does not continue the last one |
+//! | Head | The last segment of a timeline. The archive's head is that of its newest timeline |
+//! | Point | An etcd revision or a ZooKeeper zxid |
+//! | Generation | The version number of the manifest |
+//! | Age | The time for which running members have used the archive. It is the only clock that retention uses |
+//! | Legacy format | The format of version 0.2.0, which has no manifest |
+//!
+//! The right to write to it:
+//!
+//! | Term | Meaning |
+//! |---|---|
+//! | Lease, holder | The manifest's record of the process that uploads, and that process. Another member takes over if it fails |
+//! | Owner | The cluster of the holder. Other clusters, such as one that runs on copies of its data, must not write |
+//! | Tenure | A number that identifies one running cluster as the owner. Its members share it, and a later owner has a higher one |
+//! | Adoption, heir | An operator's transfer of the archive to another cluster, and the process that is to take the lease |
+//! | Site | The hashes of a cluster's member addresses |
+//! | Sync | A linearizable read that a member repeats, to learn how far it lags. Not an fsync |
+//! | Current | A member is current if a sync that began within the last [`TIME_TOLERANCE_MS`] has completed |
 //!
 //! # Invariants
 //!
-//! - Every object but the manifest is written once, under a new name. It counts only when the manifest leads to it.
-//! - Each version of the manifest describes a valid archive. So a server that loses a conditional write costs only repeated work.
+//! - Every object except the manifest is written once, under a new name. It is part of the archive only if a version of the
+//!   manifest refers to it, directly or through a chain of segments.
+//! - Each segment contains the version of the manifest that adds it. So a copy of the objects restores without the stored manifest.
+//! - Each version of the manifest describes a valid archive. So if the object store loses a conditional write, work is only repeated.
 //! - A member extends a timeline only if its own log has the timeline's last entry.
-//! - No wall clock decides who uploads or what is deleted.
+//! - No wall clock decides which member uploads, or what is deleted.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -38,7 +68,7 @@ pub use catalog::{Catalog, Missing, Range, Run, SegmentReader, TimeError, TimeSe
 pub use clock::{Now, TIME_TOLERANCE_MS};
 pub use listing::Listing;
 pub use manifest::{Manifest, Origin};
-pub use name::{BaseName, Moment, PartName, Product, SegmentFormat, SegmentName};
+pub use name::{BaseName, Moment, Note, PartName, Product, SegmentFormat, SegmentName};
 pub use progress::Progress;
 pub use segment::{Mark, Segment, StateHash};
 pub use uploader::{

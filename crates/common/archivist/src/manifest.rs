@@ -1,4 +1,7 @@
-//! The only object that changes. Every write is conditional on the version that the writer has read.
+//! The manifest lists an archive's timelines and base snapshots, and records its lease and its retention.
+//!
+//! It is the only object that is overwritten. Every write is a compare-and-swap on the version that the writer has read. Each
+//! segment contains the version that adds it, so a restore does not depend on the stored one.
 
 use crate::clock::Periods;
 use crate::retention::{Legacy, Retention};
@@ -10,23 +13,23 @@ use consensus::{DirIds, Position};
 use identity::{History, Lineage};
 use serde::{Deserialize, Serialize};
 
-/// The number of segments that may follow the head although the manifest is the latest one.
+/// Maximum number of segments after the head of the latest manifest. A segment is uploaded before the manifest that adds it.
 const UNCOMMITTED_SEGMENTS_MAX: u64 = 2;
 /// Maximum number of lost segments that the manifest names.
 const MISSING_SEGMENTS_MAX: usize = 64;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Manifest {
-    /// Random.
+    /// The archive's random id.
     pub(crate) archive: u64,
-    /// Grows with every write.
+    /// The version number. Every write increments it, except one that only clears [`Lease::idle_ms`].
     pub(crate) generation: u64,
     /// The time for which members have used the archive, by their monotonic clocks. Retention uses no other time.
     pub(crate) age_ms: u64,
     pub(crate) lease: Lease,
-    /// The process to which an operator has given the archive, until it has taken the lease.
+    /// The process that an operator has chosen to adopt the archive, until it has taken the lease.
     pub(crate) heir: Option<u64>,
-    /// The tenure of the last heir, or 0. Earlier ones have no rights.
+    /// The tenure that began with the last adoption, or 0. Members of earlier tenures may not write.
     pub(crate) tenure_min: u64,
     pub(crate) retention: Retention,
     /// Oldest first.
@@ -37,16 +40,20 @@ pub struct Manifest {
     pub(crate) missing: BTreeSet<u64>,
     /// Whether an object was lost since an operator last requested a base snapshot.
     pub(crate) is_damaged: bool,
+    /// The highest revision or zxid of all timelines before the newest, including those that have expired.
+    #[serde(default)]
+    pub(crate) point_max: u64,
 }
 
-/// The member that wrote the manifest last, and its cluster.
+/// Describes the process that uploads, and its cluster. The other members decide from it whether to take over.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Lease {
-    /// The random id of a process, or 0.
+    /// The random id of the process, or 0 if there is none.
     pub(crate) holder: u64,
-    /// Shared by the members that are known to be in one running cluster. It is the generation at which the first of them began.
+    /// Identifies the running cluster that owns the archive. It is the generation at which a member of that cluster first took
+    /// the lease.
     pub(crate) tenure: u64,
-    /// The epoch and index that the cluster had reached when its tenure took the lease.
+    /// The epoch and index that the cluster had applied when this tenure took the lease.
     pub(crate) tenure_start: (u64, u64),
     /// Hashes of the cluster's addresses.
     pub(crate) site: BTreeSet<u64>,
@@ -55,17 +62,24 @@ pub(crate) struct Lease {
     pub(crate) duration_ms: u64,
     /// The time that the holder needs for an upload.
     pub(crate) upload_ms: u64,
-    /// Whether the holder applies writes as they are committed. Otherwise any member that does so takes over.
+    /// Whether the holder applies writes as they are committed. If not, any member that does so takes over.
     pub(crate) is_current: bool,
     /// Whether the holder's clock is wrong, or its base snapshots fail.
     pub(crate) is_impaired: bool,
-    /// Whether the holder has more to upload at once.
+    /// Whether the holder has more entries than fit in its last segment, and uploads the next one immediately.
     pub(crate) has_backlog: bool,
     /// Whether the holder has uploaded a base snapshot, which its next segment adds.
     pub(crate) has_base: bool,
+    /// The additional delay until an idle holder's next renewal. The holder writes earlier if it has something to add, or if
+    /// another member resets this field to 0.
+    #[serde(default)]
+    pub(crate) idle_ms: u64,
+    /// Whether the holder has failed to read the objects that the latest state needs.
+    #[serde(default)]
+    pub(crate) is_unreadable: bool,
 }
 
-/// A [`History`] as text.
+/// The serialized form of a [`History`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StoredHistory {
     cluster: Option<u64>,
@@ -74,6 +88,7 @@ pub(crate) struct StoredHistory {
     lineage: Option<Lineage>,
 }
 
+/// A chain of segments from one history of the cluster, and its base snapshots.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Timeline {
     /// The id of its first segment.
@@ -91,8 +106,9 @@ pub(crate) struct Timeline {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
+    /// The archive was empty.
     Start,
-    /// It continues an archive in the legacy format.
+    /// The timeline continues an archive in the legacy format.
     Upgrade,
     /// No member's log reached back to the previous timeline, as after an online restore or a long outage.
     Gap,
@@ -107,23 +123,24 @@ pub(crate) struct Base {
     pub(crate) age_ms: u64,
 }
 
+/// Decides when the next base snapshot is due, and which member uploads it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct NextBase {
     /// A snapshot is due unless one began at this generation or later.
     pub(crate) generation_min: u64,
-    /// The size of the entries that may follow before one is due.
+    /// The size of the entries that may still be archived before a snapshot is due.
     pub(crate) log_bytes_left: u64,
-    /// The process that uploads one, and the archive's age when it last said so.
+    /// The process that has reserved the upload, and the archive's age when it last renewed the reservation.
     pub(crate) claim: Option<(u64, u64)>,
-    /// That process's data directory. Its next process need not wait for the claim to lapse.
+    /// The data directory of that process. After a restart on it, the member need not wait for the reservation to expire.
     pub(crate) claim_directory: u64,
 }
 
 impl Manifest {
     pub const NAME: &str = "manifest";
 
-    /// Describes an archive whose manifest is lost or does not exist yet. It has no owner, and its timelines have no times.
-    /// `new_id` is used if the archive is empty.
+    /// Builds a manifest from the objects' names, for an archive whose manifest is lost or does not exist yet. The result has no
+    /// owner and no clock periods. `new_id` becomes the archive's id if the archive is empty.
     pub fn rebuild(listing: &Listing, new_id: u64) -> Manifest {
         let newest = listing.segments.last().filter(|_| listing.needs_manifest());
         let archive = newest.or(listing.legacy_segments.last()).map_or(new_id, |head| head.archive);
@@ -131,7 +148,7 @@ impl Manifest {
         let segments = listing.segments.iter().filter(|segment| newest.is_some() && segment.archive == archive);
         let heads: BTreeMap<u64, &SegmentName> = segments.map(|segment| (segment.timeline, segment)).collect();
         let mut timelines: Vec<Timeline> = heads.values().map(|head| Timeline::rebuild(listing, head)).collect();
-        // The first segment of a timeline may have lost a race.
+        // A timeline without a base snapshot may be only a first segment that no manifest ever referred to.
         timelines.retain(|timeline| timeline.head.base_id != 0);
 
         Manifest {
@@ -141,6 +158,39 @@ impl Manifest {
             legacy: Legacy::find(listing),
             ..Manifest::default()
         }
+    }
+
+    /// Returns the manifest in the newest segment, if `stored` is missing or does not match the `listing`. That happens if an
+    /// archive is copied while it is written. `read` fetches the manifest in a segment.
+    pub fn from_segments<E>(
+        stored: Option<&Manifest>,
+        listing: &Listing,
+        read: impl FnOnce(&SegmentName) -> Result<Option<Manifest>, E>,
+    ) -> Result<Option<Manifest>, E> {
+        // Find the archive's id by a segment with a base snapshot. Any other may be a late upload to an archive that was deleted.
+        let head = stored.and_then(Manifest::head);
+        let base_ids: BTreeSet<u64> = listing.complete_bases().map(|base| base.id).collect();
+        let with_base = listing.segments.iter().rfind(|segment| base_ids.contains(&segment.base_id));
+        let archive = head.as_ref().or(with_base).map(|segment| segment.archive);
+
+        // Skip the segments that may never have been committed: another with the head's sequence number, and a timeline's first.
+        let is_candidate = |segment: &&SegmentName| {
+            segment.base_id != 0 && Some(segment.archive) == archive && head.is_none_or(|head| segment.sequence != head.sequence)
+        };
+        let Some(newest) = listing.segments.iter().rfind(is_candidate) else { return Ok(None) };
+
+        match stored.zip(head).filter(|(_, head)| listing.contains(head)) {
+            // The manifest that adds the head's successor may never have been written.
+            Some((_, head)) if newest.sequence <= head.sequence.saturating_add(1) => Ok(None),
+            Some((stored, _)) => Ok(read(newest)?.filter(|found| found.generation > stored.generation)),
+            None => Ok(read(newest)?.filter(|found| found.bases().any(|base| listing.parts_of(&base.name).is_some()))),
+        }
+    }
+
+    /// The same archive without an owner, for an adoption.
+    #[must_use]
+    pub fn without_lease(self) -> Manifest {
+        Manifest { lease: Lease::default(), ..self }
     }
 
     /// Whether the manifest was replaced by an old version. `listing` must have been taken before the manifest was read.
@@ -153,9 +203,9 @@ impl Manifest {
         })
     }
 
-    /// Gives the archive to the cluster of the process `heir`.
+    /// Lets the cluster of the process `heir` adopt the archive.
     pub fn offer_to(&mut self, heir: u64) {
-        self.generation += 1;
+        self.begin_request();
         self.heir = Some(heir);
     }
 
@@ -163,7 +213,7 @@ impl Manifest {
         self.heir.is_some()
     }
 
-    /// Whether an heir has taken the archive after `generation`.
+    /// Whether a cluster has adopted the archive after `generation`.
     pub fn is_adopted_since(&self, generation: u64) -> bool {
         self.tenure_min > generation
     }
@@ -173,10 +223,11 @@ impl Manifest {
         self.next_base.generation_min >= generation
     }
 
-    /// Requests a base snapshot, and accepts that objects are `missing`. Returns the argument for [`Self::base_since`].
+    /// Requests a base snapshot, and acknowledges the loss of the `missing` objects. Returns the argument for
+    /// [`Self::base_since`].
     pub fn request_base(&mut self, missing: &[Missing]) -> u64 {
         self.record_missing(missing);
-        self.generation += 1;
+        self.begin_request();
         self.next_base.generation_min = self.generation;
         self.is_damaged = false;
         self.generation
@@ -191,7 +242,7 @@ impl Manifest {
         self.generation
     }
 
-    /// The time within which a running cluster writes the manifest again.
+    /// The time within which a running cluster writes the manifest again, unless it is idle.
     pub fn lease_ms(&self) -> u64 {
         self.lease.duration_ms
     }
@@ -201,7 +252,30 @@ impl Manifest {
         self.timelines.last().map(|timeline| timeline.head).or(self.legacy.map(|legacy| legacy.head))
     }
 
-    /// Returns the objects that were not known to be missing.
+    pub(crate) fn aged(&self, elapsed_ms: u64) -> Manifest {
+        Manifest { age_ms: self.age_ms + elapsed_ms, ..self.clone() }
+    }
+
+    /// Begins the next version, for an operator's request. It ends an idle holder's delay, so that another member takes over and
+    /// serves the request if the holder has failed.
+    pub(crate) fn begin_request(&mut self) {
+        self.generation += 1;
+        self.lease.idle_ms = 0;
+    }
+
+    /// Whether this version differs from `previous` only by the time that has passed.
+    pub(crate) fn only_renews(&self, previous: &Manifest) -> bool {
+        let Lease { duration_ms, upload_ms, idle_ms, .. } = previous.lease;
+        let mut same = Manifest { generation: previous.generation, age_ms: previous.age_ms, ..self.clone() };
+        same.lease = Lease { duration_ms, upload_ms, idle_ms, ..same.lease };
+        same.retention.confirmed_age_ms = previous.retention.confirmed_age_ms;
+        if let Some((timeline, previous)) = same.timelines.last_mut().zip(previous.timelines.last()) {
+            timeline.periods.take_end_from(&previous.periods);
+        }
+        same == *previous
+    }
+
+    /// Records lost objects. Returns those that were not recorded before.
     pub(crate) fn record_missing(&mut self, missing: &[Missing]) -> Vec<Missing> {
         let (mut recorded, segments): (Vec<Missing>, Vec<Missing>) =
             missing.iter().partition(|it| matches!(it, Missing::Base { .. }));
@@ -220,11 +294,16 @@ impl Manifest {
         self.head().map(|head| head.last).max(base).unwrap_or(Position::ZERO)
     }
 
+    pub(crate) fn highest_point(&self) -> u64 {
+        let heads = self.timelines.iter().map(|timeline| timeline.head).chain(self.legacy.map(|legacy| legacy.head));
+        heads.map(|head| head.end.point).fold(self.point_max, u64::max)
+    }
+
     pub(crate) fn timeline_id(&self) -> u64 {
         self.timelines.last().map_or(0, |timeline| timeline.id)
     }
 
-    /// Of the newest timeline.
+    /// The newest base snapshot of the newest timeline.
     pub(crate) fn newest_base(&self) -> Option<&Base> {
         self.timelines.last()?.bases.last()
     }
@@ -246,9 +325,22 @@ impl StoredHistory {
         StoredHistory { cluster: *cluster, dir_ids: dir_ids.to_string(), founders: founders.to_string(), lineage: *lineage }
     }
 
+    /// Whether the two histories are known to differ.
     pub(crate) fn contradicts(&self, other: &History) -> bool {
+        self.parse().compare(other).is_err()
+    }
+
+    /// Whether both histories descend from one bootstrap. Directory ids are random, and a recovery changes only the surviving
+    /// member's.
+    pub(crate) fn shares_directory(&self, other: &History) -> bool {
+        let own = self.parse();
+        let overlap = |own: &DirIds, theirs: &DirIds| own.iter().any(|(member, dir_id)| theirs.get(member) == Some(dir_id));
+        overlap(&own.dir_ids, &other.dir_ids) || overlap(&own.founders, &other.founders)
+    }
+
+    fn parse(&self) -> History {
         let [dir_ids, founders] = [&self.dir_ids, &self.founders].map(|text| DirIds::parse(text).unwrap_or_default());
-        History { cluster: self.cluster, dir_ids, founders, lineage: self.lineage }.compare(other).is_err()
+        History { cluster: self.cluster, dir_ids, founders, lineage: self.lineage }
     }
 }
 
@@ -281,7 +373,7 @@ impl Timeline {
             None => segments.iter().position(|segment| segment.id == self.id),
         };
 
-        // The segment before the base snapshot shows when its state began.
+        // Keep the parent of the first needed segment too: it shows since when the cluster had the base snapshot's state.
         let first = first_needed.unwrap_or(0);
         let has_parent = first > 0 && segments[first - 1].id == segments[first].parent;
         segments.split_off(first - usize::from(has_parent))

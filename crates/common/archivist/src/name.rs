@@ -4,6 +4,7 @@
 //!   manifest
 //!   segments/<sequence / 1000>/<the fields of SegmentName>.<product>
 //!   snapshots/<the fields of BaseName>/<part>                            the last part ends with `.end`
+//!   notes/<the fields of a Note>                                         empty
 //! ```
 //!
 //! Fields are hexadecimal and joined by `-`. The first has a fixed width, so that names sort by it.
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) const SEGMENT_DIR: &str = "segments";
 pub(crate) const BASE_DIR: &str = "snapshots";
+pub(crate) const NOTE_DIR: &str = "notes";
 pub(crate) const LEGACY_SEGMENT_DIR: &str = "log";
 pub(crate) const LEGACY_BASE_DIR: &str = "base";
 const SEGMENTS_PER_DIR: u64 = 1000;
@@ -33,7 +35,7 @@ pub enum Product {
     ZooKeeper,
 }
 
-/// A state of the cluster.
+/// Identifies a state of the cluster by its time and its revision or zxid.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Moment {
     /// Milliseconds since the Unix epoch.
@@ -42,22 +44,24 @@ pub struct Moment {
     pub point: u64,
 }
 
-/// A part of the log, and the state of its timeline after it. A timeline's last segment is its *head*.
+/// The name of a segment. It describes the segment's entries, and the state of its timeline after them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct SegmentName {
-    /// Counts across timelines. Members that upload at the same time use the same number.
+    /// The segment's number, which continues across timelines. Members that upload at the same time use the same number, and the
+    /// manifest then refers to only one of their segments.
     pub sequence: u64,
-    /// The last entry, which is never empty.
+    /// The position of the last entry. That entry always has data.
     pub last: Position,
+    /// The CRC-32C of that entry's data. With `last`, it shows whether a member's log has the same history.
     pub last_checksum: u32,
-    /// Random, and not 0.
+    /// A random id other than 0.
     pub id: u64,
     /// The id of the previous segment, or 0 if there is none.
     pub parent: u64,
     /// The archive's random id.
     pub archive: u64,
-    /// In the legacy format, the sequence number of the last segment without a parent.
+    /// The timeline's number. In the legacy format, the sequence number of the last segment without a parent.
     pub timeline: u64,
     /// The latest state that this segment is known to reach.
     pub end: Moment,
@@ -65,6 +69,7 @@ pub struct SegmentName {
     pub written_ms: u64,
     /// The id of the timeline's newest base snapshot, or 0.
     pub base_id: u64,
+    /// Whether the segment contains a [`StateHash`](crate::StateHash).
     pub has_hash: bool,
     pub product: Product,
     pub format: SegmentFormat,
@@ -75,29 +80,41 @@ pub enum SegmentFormat {
     Legacy {
         bytes_until_base: u64,
     },
-    /// The entries follow the position `after`, and their data has `bytes` before compression.
+    /// The entries follow the position `after`. `bytes` is the size of their data before compression.
     Current {
         after: Position,
         bytes: u64,
     },
 }
 
-/// A snapshot of the state machine.
+/// The name of a base snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct BaseName {
-    /// The manifest's generation when the upload began, and random bits. In the legacy format, the time.
+    /// The manifest's generation when the upload began, followed by random bits. In the legacy format, the snapshot's time.
     pub id: u64,
     pub moment: Moment,
     pub position: Position,
     pub is_legacy: bool,
 }
 
+/// The name of one of the objects into which a base snapshot is split.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct PartName {
     pub base: BaseName,
     pub number: u64,
     pub is_last: bool,
+}
+
+/// A fact that could not be written to the manifest, because the archive was full. It is encoded in the name of an empty object,
+/// which a full archive may still accept.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Note {
+    /// Everything before this base snapshot has expired, and may be deleted.
+    Expired { base_id: u64 },
+    /// A member's retention setting. It no longer applies once the manifest has another generation, or the member with this data
+    /// `directory` has written a later note.
+    Retention { generation: u64, directory: u64, wall_ms: u64, age_ms: u64, retention_ms: u64 },
 }
 
 impl Product {
@@ -164,6 +181,11 @@ impl SegmentName {
         matches!(self.format, SegmentFormat::Legacy { .. })
     }
 
+    /// The size of its entries, if the name has it.
+    pub(crate) fn bytes(&self) -> Option<u64> {
+        if let SegmentFormat::Current { bytes, .. } = self.format { Some(bytes) } else { None }
+    }
+
     /// The earliest position from which this segment and its successors are known to have every entry.
     pub(crate) fn start(&self) -> Position {
         match self.format {
@@ -172,7 +194,7 @@ impl SegmentName {
         }
     }
 
-    /// Whether the segment has a later entry than `base`, or refers to it.
+    /// Whether a replay on `base` needs this segment: it has a later entry than `base`, or refers to it.
     pub(crate) fn follows(&self, base: &BaseName) -> bool {
         self.last > base.position || self.base_id == base.id
     }
@@ -246,6 +268,31 @@ impl PartName {
 impl fmt::Display for PartName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{:06x}{}", self.base, self.number, if self.is_last { LAST_PART_SUFFIX } else { "" })
+    }
+}
+
+impl Note {
+    /// Returns `None` for any other object.
+    pub fn parse(path: &str) -> Option<Note> {
+        let note = match parse_fields(path.split_once('/')?.1)?[..] {
+            [base_id] => Note::Expired { base_id },
+            [generation, directory, wall_ms, age_ms, retention_ms] => {
+                Note::Retention { generation, directory, wall_ms, age_ms, retention_ms }
+            }
+            _ => return None,
+        };
+        (note.to_string() == path).then_some(note)
+    }
+}
+
+impl fmt::Display for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Note::Expired { base_id } => write!(f, "{NOTE_DIR}/{base_id:x}"),
+            Note::Retention { generation, directory, wall_ms, age_ms, retention_ms } => {
+                write!(f, "{NOTE_DIR}/{generation:x}-{directory:x}-{wall_ms:x}-{age_ms:x}-{retention_ms:x}")
+            }
+        }
     }
 }
 

@@ -1,44 +1,50 @@
-//! The writes that a member has applied and does not know to be archived, and when the cluster committed them.
+//! Tracks the writes that a member has applied and does not know to be archived, and bounds the times at which they were committed.
 //!
-//! A member may apply a write long after its commit. So it repeats a linearizable read, the *sync*: a write that arrives after a sync
-//! has ended was committed after that sync began. This needs nothing that a Go or Java leader lacks.
+//! The time at which a member applies a write is only an upper bound, because the member may lag. For a lower bound, it repeats a
+//! linearizable read, called a *sync*: a write that is applied after a sync has ended was committed after that sync began. This also
+//! works under a Go or Java leader.
 
 use crate::{Mark, Moment, Now, TIME_TOLERANCE_MS};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::Position;
 
-/// Writes that are applied within this time share a batch.
+/// Time within which applied writes share a batch, and thus a timestamp.
 const RESOLUTION_MS: u64 = 5;
-/// Above this number, neighboring batches are merged.
+/// Maximum number of batches. At the limit, neighboring batches are merged.
 const BATCHES_MAX: usize = 1 << 16;
 
+/// A member's unarchived writes and its latest sync.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
     batches: VecDeque<Batch>,
-    /// The last batch that was found to be archived.
+    /// The last batch that was removed because it is archived.
     forgotten: Option<Batch>,
     /// The applied position, and its revision or zxid.
     applied: Option<(Position, u64)>,
-    /// The last sync whose position is recorded as applied, and a later one whose position is not.
+    /// The latest sync whose position is recorded as applied.
     sync: Option<Barrier>,
+    /// A later sync whose position is not recorded yet.
     next_sync: Option<Barrier>,
-    /// The applied position after the first sync. Later entries cannot stem from a copied data directory.
+    /// The applied position after the first sync. Entries up to it may come from a copied data directory. Later ones were
+    /// committed by the running cluster.
     inherited: Option<Position>,
 }
 
+/// Consecutive writes that were applied at about the same time.
 #[derive(Clone, Copy, Debug)]
 struct Batch {
     position: Position,
     point: u64,
     /// The start of the last sync before the first write.
     earliest: Option<Now>,
-    /// When the first write's lag began.
+    /// The time from which the first write counts toward the backup's lag.
     lags_since_ms: u64,
     first_applied_ms: u64,
     last_applied: Now,
 }
 
+/// A completed sync. `position` includes every write that was committed when it started.
 #[derive(Clone, Copy, Debug)]
 struct Barrier {
     position: Position,
@@ -58,7 +64,7 @@ impl Progress {
             return;
         }
 
-        // A ZooKeeper server can adopt another history.
+        // The position moves back if a ZooKeeper server replaces its history with its leader's.
         self.forgotten.take_if(|batch| batch.position >= position);
         while self.batches.back().is_some_and(|batch| batch.position >= position) {
             self.batches.pop_back();
@@ -118,7 +124,7 @@ impl Progress {
         self.sync.is_some_and(|sync| sync.started.monotonic_ms >= monotonic_ms)
     }
 
-    /// Whether the syncs succeed, however slowly.
+    /// Whether the member reaches a quorum: its syncs succeed, however slowly.
     pub(crate) fn has_quorum(&self, now: Now) -> bool {
         self.sync.is_some_and(|sync| {
             let took_ms = sync.ended_ms.saturating_sub(sync.started.monotonic_ms);
@@ -126,8 +132,8 @@ impl Progress {
         })
     }
 
-    /// The marks up to `position`, and the time before which no later entry was committed. After a step of the wall clock, the
-    /// times hold by both its old and its new setting.
+    /// Returns the marks for the writes up to `position`, and a time before which no later entry was committed. If the wall clock
+    /// has stepped, the bounds hold for both its old and its new setting.
     pub(crate) fn marks_upto(&self, position: Position, now: Now) -> (Vec<Mark>, u64) {
         let count = self.batches.partition_point(|batch| batch.position <= position);
         let lower_bound = |time: Option<Now>| time.map_or(0, |time| time.bounds(now).0);
@@ -145,12 +151,13 @@ impl Progress {
         (marks, lower_bound(confirmed))
     }
 
+    /// Removes the writes up to `position`, which are archived.
     pub(crate) fn forget_upto(&mut self, position: Position) {
         let count = self.batches.partition_point(|batch| batch.position <= position);
         self.forgotten = self.batches.drain(..count).next_back().or(self.forgotten);
     }
 
-    /// Takes back the forgotten writes, because the archive has lost some. Their times are unknown.
+    /// Counts the removed writes as unarchived again, because the archive has lost some of them. Their commit times are unknown.
     pub(crate) fn recall(&mut self) {
         if let Some(batch) = self.forgotten.take() {
             self.batches.push_front(Batch { earliest: None, ..batch });
@@ -171,7 +178,7 @@ impl Progress {
         }
     }
 
-    /// Merges the batches of equal slices of time, so that all keep about the same resolution.
+    /// Merges the batches within time slices of equal length, so that old and new writes keep about the same resolution.
     fn merge_if_full(&mut self) {
         if self.batches.len() < BATCHES_MAX {
             return;

@@ -1,12 +1,14 @@
-//! Decides what expires.
+//! Decides which base snapshots and segments expire, and which objects can then be deleted.
 //!
-//! - Time is the manifest's age, so no wall clock matters, and nothing expires while the cluster is stopped.
-//! - The longest setting of any member applies. A shorter one replaces it only when no member has asked for it for its whole
-//!   duration, so every write is kept for as long as was configured when it was made.
-//! - The manifest stops naming an object some time before the object is deleted, so readers can finish.
+//! - Retention is measured in the archive's age. So no wall clock matters, and nothing expires while the cluster is stopped.
+//! - If the members have different settings, the longest applies. A shorter one replaces it only after no member has confirmed the
+//!   longer one for its whole duration. So every write is kept for as long as was configured when it was made.
+//! - An object is removed from the manifest some time before it is deleted, so that running restores can finish. A full archive may
+//!   reject the new manifest; a [`Note`] then records the expiry.
 
 use crate::manifest::Base;
-use crate::{Listing, Manifest, Missing, Moment, SegmentName};
+use crate::{Listing, Manifest, Missing, Moment, Note, SegmentName};
+use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -20,8 +22,9 @@ const CONFIRMATIONS_MIN: u64 = 16;
 pub(crate) struct Retention {
     pub(crate) duration_ms: u64,
     /// The archive's age when a member with this setting last wrote the manifest.
-    confirmed_age_ms: u64,
-    /// The longest of the shorter settings since then.
+    pub(crate) confirmed_age_ms: u64,
+    /// The longest of the shorter settings that members have reported since then, or 0. It replaces `duration_ms` when that
+    /// expires.
     next_ms: u64,
 }
 
@@ -31,7 +34,7 @@ pub(crate) struct Legacy {
     pub(crate) head: SegmentName,
     /// The archive's age when `head` was found.
     age_ms: u64,
-    /// The time that the objects span. They do not record their retention.
+    /// The time that the objects span. It stands in for their retention, which the legacy format does not record.
     retention_ms: u64,
     pub(crate) is_expired: bool,
 }
@@ -45,7 +48,8 @@ impl Retention {
         }
     }
 
-    /// Whether a member must write the manifest so that its setting is honored.
+    /// Whether the manifest would keep less than `setting_ms`, now or later. A member with that setting must then write the
+    /// manifest.
     pub(crate) fn overlooks(&self, setting_ms: u64) -> bool {
         setting_ms > if self.next_ms == 0 { self.duration_ms } else { self.next_ms }
     }
@@ -63,7 +67,7 @@ impl Legacy {
         Some(Legacy { head, age_ms: 0, retention_ms: span_ms.min(LEGACY_RETENTION_MS_MAX), is_expired: false })
     }
 
-    /// False if a member of the earlier version has written `segment` since.
+    /// Whether `segment` was known when `head` was recorded. If not, a member of version 0.2.0 has uploaded it since.
     pub(crate) fn includes(&self, segment: &SegmentName) -> bool {
         segment.archive == self.head.archive && *segment <= self.head
     }
@@ -79,20 +83,52 @@ impl Manifest {
         Some(self.retention.next_ms).filter(|next_ms| *next_ms != 0)
     }
 
-    /// Applies the pending retention now, for an operator.
-    pub fn shorten_retention(&mut self) {
-        self.generation += 1;
-        let duration_ms = self.pending_retention_ms().unwrap_or(self.retention.duration_ms);
-        self.retention = Retention { duration_ms, confirmed_age_ms: self.age_ms, next_ms: 0 };
-        self.legacy.iter_mut().for_each(|legacy| legacy.retention_ms = 0);
+    /// Applies the [notes](Note) that members wrote instead of the manifest while the archive was full.
+    pub fn apply_notes(&mut self, listing: &Listing) {
+        let mut settings = BTreeMap::new();
+        for note in &listing.notes {
+            match *note {
+                Note::Expired { base_id } => {
+                    if let Some((timelines, bases)) = self.find_last_base(|base| base.name.id == base_id) {
+                        self.drop_before(timelines, bases);
+                    }
+                }
+                Note::Retention { generation, directory, wall_ms, age_ms, retention_ms } if generation == self.generation => {
+                    let latest = settings.entry(directory).or_default();
+                    *latest = (wall_ms, retention_ms).max(*latest);
+                    self.age_ms = self.age_ms.max(age_ms);
+                }
+                Note::Retention { .. } => {}
+            }
+        }
+
+        if let Some(longest_ms) = settings.into_values().map(|(_, retention_ms)| retention_ms).max() {
+            self.retention.next_ms = if longest_ms < self.retention.duration_ms { longest_ms } else { 0 };
+        }
     }
 
-    /// Drops what no point within the retention needs. If there was anything, returns the oldest base snapshot that remains.
+    /// The note that records what has expired in this version. If the version cannot be stored, the note must be written before
+    /// the expired objects are deleted.
+    pub fn expiry_note(&self) -> Option<Note> {
+        let oldest = self.timelines.first().filter(|timeline| timeline.is_trimmed)?;
+        Some(Note::Expired { base_id: oldest.bases.first()?.name.id })
+    }
+
+    /// Applies a shorter retention immediately, at an operator's request.
+    pub fn shorten_retention(&mut self, retention_ms: u64) {
+        self.begin_request();
+        let duration_ms = retention_ms.min(self.retention.duration_ms);
+        self.retention = Retention { duration_ms, confirmed_age_ms: self.age_ms, next_ms: 0 };
+        self.legacy.iter_mut().for_each(|legacy| legacy.retention_ms = 0);
+        self.expire();
+    }
+
+    /// Drops the timelines and base snapshots that no restore within the retention needs. If any were dropped, returns the oldest
+    /// remaining base snapshot.
     pub(crate) fn expire(&mut self) -> Option<Moment> {
         let horizon_ms = self.age_ms.checked_sub(self.retention.duration_ms)?;
         let is_old = |base: &Base| base.age_ms <= horizon_ms && !self.missing.contains(&base.name.id);
-        let (timelines, bases) =
-            self.timelines.iter().enumerate().rev().find_map(|(index, it)| Some((index, it.bases.iter().rposition(is_old)?)))?;
+        let (timelines, bases) = self.find_last_base(is_old)?;
 
         let is_due = |legacy: &&mut Legacy| {
             !legacy.is_expired && legacy.age_ms <= horizon_ms && legacy.age_ms + legacy.retention_ms <= self.age_ms
@@ -103,15 +139,25 @@ impl Manifest {
         }
 
         legacy.into_iter().for_each(|legacy| legacy.is_expired = true);
+        Some(self.drop_before(timelines, bases))
+    }
+
+    /// Finds the newest base snapshot that matches. Returns the index of its timeline, and its index in that timeline.
+    fn find_last_base(&self, matches: impl Fn(&Base) -> bool) -> Option<(usize, usize)> {
+        self.timelines.iter().enumerate().rev().find_map(|(index, it)| Some((index, it.bases.iter().rposition(&matches)?)))
+    }
+
+    /// Drops everything before the base snapshot at these indexes, and returns that snapshot's state.
+    fn drop_before(&mut self, timelines: usize, bases: usize) -> Moment {
         self.timelines.drain(..timelines);
         let oldest = &mut self.timelines[0];
         oldest.bases.drain(..bases);
         oldest.is_trimmed = true;
         oldest.periods.forget_before(oldest.bases[0].age_ms.saturating_sub(self.retention.duration_ms));
-        Some(oldest.bases[0].name.moment)
+        oldest.bases[0].name.moment
     }
 
-    /// False if the object has expired.
+    /// Whether a restore may still need a lost object. False if the object has expired anyway.
     pub(crate) fn needs(&self, object: &Missing) -> bool {
         let timeline_of =
             |segment: &SegmentName| self.timelines.iter().find(|timeline| timeline.head.timeline == segment.timeline);
@@ -125,7 +171,7 @@ impl Manifest {
         }
     }
 
-    /// Keeps the legacy objects for another retention if they have grown.
+    /// Restarts the retention of the legacy objects if more have been uploaded.
     pub(crate) fn record_legacy(&mut self, found: Legacy) {
         if self.legacy.is_none_or(|known| !known.includes(&found.head)) {
             self.legacy = Some(Legacy { age_ms: self.age_ms, ..found });
@@ -137,8 +183,9 @@ impl Manifest {
         self.legacy.is_some_and(|legacy| legacy.is_expired && listing.legacy_segments.last().is_none_or(|it| legacy.includes(it)))
     }
 
-    /// The objects that neither this manifest nor a later one can name.
-    pub(crate) fn garbage(&self, listing: &Listing) -> Vec<String> {
+    /// The objects that can be deleted, because neither this version nor a later one can refer to them. Oldest first within each
+    /// kind.
+    pub fn garbage(&self, listing: &Listing) -> Vec<String> {
         let has_expired_legacy = self.has_expired_legacy(listing);
 
         // A base snapshot is only added if it began after the newest one.
@@ -152,7 +199,14 @@ impl Manifest {
         let segments = listing.segments.iter().filter(|it| it.archive == self.archive && Some(it.sequence) < first_kept);
         let legacy_segments = listing.legacy_segments.iter().filter(|_| has_expired_legacy);
 
+        let oldest_id = self.bases().next().map_or(0, |base| base.name.id);
+        let notes = listing.notes.iter().filter(|note| match **note {
+            Note::Expired { base_id } => base_id < oldest_id,
+            Note::Retention { generation, .. } => generation < self.generation,
+        });
+
         let parts = bases.flat_map(|(_, parts)| parts).map(ToString::to_string);
-        parts.chain(segments.chain(legacy_segments).map(ToString::to_string)).collect()
+        let segments = segments.chain(legacy_segments).map(ToString::to_string);
+        parts.chain(segments).chain(notes.map(ToString::to_string)).collect()
     }
 }

@@ -1,19 +1,23 @@
 //! A member's part in the backup. The members coordinate through the manifest alone, so the leader may run Go or Java.
 //!
+//! The uploader works in *rounds*, each a little shorter than the backup interval. It reads the manifest, compares it with the
+//! member's log, and decides whether to write. If so, it uploads a segment, and commits it by replacing the manifest. The holder of
+//! the lease skips the read.
+//!
 //! ```text
 //!   Waiting ──▶ Reading ──▶ Deciding ──▶ Uploading ──▶ Committing ──▶ Holding ──▶ Deciding …
-//!      ▲                       │  └─▶ Probing               │
-//!      └───────────────────────┴────────┴───────────────────┘  not its turn, a conflict, or an error
+//!      ▲                       │  └─▶ Probing, Signaling    │
+//!      └───────────────────────┴────────┴───────────────────┘  another member holds the lease, a conflict, or an error
 //! ```
 //!
-//! | module | responsibility |
+//! | Module | Responsibility |
 //! |---|---|
-//! | `view` | how the member's log relates to the archive |
-//! | `ownership`, `memory` | whether the archive is this cluster's |
-//! | `turn` | which of its members writes |
-//! | `draft` | what it writes |
-//! | `jobs`, `audit` | base snapshots, hashes, lost objects and deletions |
-//! | `health`, `report` | what the operator sees |
+//! | `view` | How the member's log relates to the archive |
+//! | `ownership`, `memory` | Whether the archive belongs to this cluster |
+//! | `turn` | Which member of that cluster holds the lease |
+//! | `draft` | The next segment and manifest |
+//! | `jobs`, `audit` | Base snapshots, hashes, lost objects and deletions |
+//! | `health`, `report` | The status, failures and events for the operator |
 
 mod audit;
 mod draft;
@@ -32,7 +36,7 @@ pub use report::{Event, Failure};
 
 use crate::clock::{WriterClock, measure_skew};
 use crate::manifest::{Lease, StoredHistory};
-use crate::{Manifest, Now, Origin, Progress};
+use crate::{Manifest, Note, Now, Origin, Progress};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use consensus::Rng;
@@ -44,11 +48,16 @@ use ownership::{Ownership, Right, When};
 use turn::{JITTER_PERCENT, Turn, Vacancy};
 use view::{Relation, View};
 
-/// The number of unarchived entries at which the holder uploads ahead of time, because the log keeps only a limited backlog.
+/// Number of unarchived entries at which the holder uploads before its next round, because the log keeps only a limited backlog.
 const URGENT_ENTRIES: u64 = 50_000;
-/// After writes have failed for this number of intervals, a member deletes what has expired without recording it first.
+/// Number of backup intervals of failed writes after which the archive is assumed to be full. The member then writes
+/// [notes](Note).
 const FULL_INTERVALS: u64 = 10;
+/// Time without a change after which a holder renews its lease less often. The latest restorable time then lags, which a brief
+/// pause in the writes must not cause.
+const IDLE_AFTER_MS: u64 = 8000;
 
+/// The state machine that decides one member's requests to the archive.
 pub struct Uploader {
     settings: Settings,
     /// The random id of this process.
@@ -57,18 +66,22 @@ pub struct Uploader {
     phase: Phase,
     /// When the request in flight was sent.
     sent_ms: u64,
-    /// The version that was last read or written, and since when it is known.
+    /// The version that was last read or written, and the monotonic time since which this process has known it.
     manifest: Manifest,
     manifest_ms: u64,
-    /// A draft whose segment is uploaded, but whose manifest has failed.
+    /// A draft whose segment was uploaded, but whose manifest write failed.
     unfinished: Option<Box<Draft>>,
-    /// Whether the member is due to continue the archive, but its last write has failed.
+    /// Whether this member should extend the archive, but its last write failed.
     is_blocked: bool,
+    /// The generation for which this process has written a note with its retention.
+    noted_generation: Option<u64>,
     is_stopping: bool,
     /// How far the wall clock is ahead of the archive's.
     skew_ms: i64,
     /// The clocks at this process's last write, and the archive's age in it.
     written_at: Option<(Now, u64)>,
+    /// When this process last wrote more than a renewal of the lease.
+    changed_ms: u64,
     ownership: Ownership,
     turn: Turn,
     jobs: Jobs,
@@ -80,17 +93,27 @@ enum Phase {
     Waiting {
         until_ms: u64,
     },
-    /// Another member of this cluster holds the lease. If this one has overdue writes but was not current, it reads once it is.
+    /// Another member of this cluster holds the lease. `awaits_sync`: this member has overdue writes, and reads the manifest
+    /// again as soon as it is current.
     StandingBy {
         awaits_sync: bool,
     },
     Reading,
-    /// Waits until the log has what the member had applied at a moment.
+    /// Waits until the local log has every entry that the member had applied at this time.
     Deciding(Box<Progress>, Now),
+    /// Awaits the result of [`Request::Probe`].
     Probing,
+    /// Awaits the result of a request that archives nothing. Its success does not clear a failure, and the next read shows its
+    /// effect.
+    Signaling {
+        until_ms: u64,
+    },
+    /// Awaits the write of the segment.
     Uploading(Box<Draft>),
     Uploaded(Box<Draft>),
+    /// Awaits the write of the manifest.
     Committing(Box<Draft>),
+    /// This member holds the lease, and waits for its next round.
     Holding {
         until_ms: u64,
     },
@@ -111,9 +134,11 @@ impl Uploader {
             manifest_ms: 0,
             unfinished: None,
             is_blocked: false,
+            noted_generation: None,
             is_stopping: false,
             skew_ms: 0,
             written_at: None,
+            changed_ms: 0,
             ownership: Ownership::new(settings, memory),
             turn: Turn::new(settings, rng.below(settings.part(JITTER_PERCENT) + 1)),
             jobs: Jobs::new(settings, process),
@@ -123,7 +148,8 @@ impl Uploader {
         }
     }
 
-    /// Returns the request that is due. Call [`Self::poll_job`] and this after each response, and a hundred times per interval.
+    /// Returns the request that is due. Call this and [`Self::poll_job`] after each response, and a hundred times per backup
+    /// interval.
     pub fn poll(&mut self, member: &impl Member) -> Option<Request> {
         let request = self.next_request(member).unwrap_or_else(|failure| {
             self.fail(failure, member.now().monotonic_ms);
@@ -139,6 +165,7 @@ impl Uploader {
         match (mem::replace(&mut self.phase, Phase::Waiting { until_ms: now_ms }), response) {
             (Phase::Reading, response) => self.on_read(response, member),
             (Phase::Probing, Response::Written) => self.turn.on_probed(&self.manifest, took_ms, now_ms),
+            (Phase::Signaling { until_ms }, Response::Written | Response::Conflict) => self.phase = Phase::Waiting { until_ms },
             (Phase::Uploading(mut draft), Response::Written) => {
                 draft.took_ms = took_ms;
                 self.phase = Phase::Uploaded(draft);
@@ -170,16 +197,7 @@ impl Uploader {
             None if self.is_holder() && matches!(self.phase, Phase::Holding { .. }) => {
                 self.jobs.start(&self.manifest, &mut self.rng, now_ms)
             }
-            // A full archive accepts no manifest either.
-            Some(since_ms) if self.is_blocked && since_ms + FULL_INTERVALS * self.settings.interval_ms <= now_ms => {
-                let expired = || {
-                    let age_ms = self.manifest.age_ms + (now_ms - self.manifest_ms);
-                    let mut manifest = Manifest { age_ms, ..self.manifest.clone() };
-                    manifest.expire();
-                    manifest
-                };
-                self.jobs.start_audit(expired, now_ms)
-            }
+            _ if self.is_full(now_ms) => self.jobs.start_audit(&self.manifest, Some(now_ms - self.manifest_ms), now_ms),
             _ => None,
         }
     }
@@ -192,7 +210,8 @@ impl Uploader {
         }
     }
 
-    /// Uploads the remaining writes out of turn, because the whole cluster may be stopping. Poll until [`Self::has_stopped`].
+    /// Uploads the remaining writes even if another member holds the lease, because the whole cluster may be stopping. Poll until
+    /// [`Self::has_stopped`].
     pub fn stop(&mut self) {
         if !mem::replace(&mut self.is_stopping, true) {
             self.hurry();
@@ -207,12 +226,12 @@ impl Uploader {
         self.health.status(self.jobs.failures(self.is_holder()))
     }
 
-    /// The member stores it whenever it changes.
+    /// The state that must survive a restart. The member stores it whenever it changes.
     pub fn memory(&self) -> Memory {
         self.ownership.memory()
     }
 
-    /// The id by which an operator can give the archive to this member's cluster.
+    /// The id with which an operator lets this member's cluster adopt the archive.
     pub fn process(&self) -> u64 {
         self.process
     }
@@ -235,6 +254,11 @@ impl Uploader {
             Phase::Waiting { until_ms } if now_ms >= until_ms && has_synced => Ok(Some(self.read())),
             Phase::StandingBy { awaits_sync: true } if member.progress().is_current(member.now()) => Ok(Some(self.read())),
             Phase::StandingBy { .. } if now_ms >= self.turn.next_read_ms(&self.manifest, oldest_ms) => Ok(Some(self.read())),
+            // An idle holder must read: it sends no conditional write whose conflict would reveal an operator's request or a
+            // takeover.
+            Phase::Holding { until_ms } if now_ms >= until_ms && self.manifest.lease.idle_ms != 0 && oldest_ms.is_none() => {
+                Ok(Some(self.read()))
+            }
             Phase::Holding { until_ms } if now_ms >= until_ms || is_urgent || self.is_stopping => {
                 self.begin_decision(member);
                 self.next_request(member)
@@ -298,6 +322,7 @@ impl Uploader {
         self.phase = Phase::Deciding(progress, now);
     }
 
+    /// Decides whether this member writes in this round.
     fn decide(&mut self, mut view: View, member: &impl Member) -> Result<Option<Request>, Failure> {
         let now_ms = view.now.monotonic_ms;
         let relation = view.relate(member, &self.manifest).map_err(Failure::Io)?;
@@ -305,14 +330,21 @@ impl Uploader {
         let right = self.ownership.judge(relation, &view, &self.manifest, self.process)?;
         self.forget_archived(relation, &mut view, member);
 
-        let next_round = Phase::Waiting { until_ms: now_ms + self.turn.read_pause_ms() };
+        let next_round_ms = now_ms + self.turn.read_pause_ms();
+        let next_round = Phase::Waiting { until_ms: next_round_ms };
         let Some(right) = right else { return Ok(self.rest(next_round, now_ms)) };
 
-        // A member without a quorum uploads its last writes, but must not make its cluster look alive.
+        // A member without a quorum uploads its last writes, but must not renew the lease: that would make its cluster look
+        // alive.
         let has_writes = view.progress.oldest_ms().is_some();
         let has_quorum = view.progress.has_quorum(view.now);
         let may_write = has_quorum || (has_writes && right.when == When::InTurn);
-        if !may_write || (right.new_timeline.is_some() && view.last.is_none()) {
+        let lacks_entry = right.new_timeline.is_some() && view.last.is_none();
+        if lacks_entry && has_quorum && !self.is_stopping && !view.is_archived(&self.manifest, relation) {
+            self.succeed(now_ms);
+            return Ok(Some(self.signal(Request::LogEmptyWrite, next_round_ms)));
+        }
+        if !may_write || lacks_entry {
             return Ok(self.rest(next_round, now_ms));
         }
 
@@ -323,8 +355,13 @@ impl Uploader {
                 let awaits_sync = !view.progress.is_current(view.now) && self.turn.is_overdue(&self.manifest, &view);
                 return Ok(self.rest(Phase::StandingBy { awaits_sync }, now_ms));
             }
-            When::OwnerIsSilent => match self.turn.vacancy(&self.manifest, right.new_timeline == Some(Origin::Gap)) {
+            When::OwnerIsSilent => match self.turn.vacancy(&self.manifest, &view, right.new_timeline == Some(Origin::Gap)) {
                 Vacancy::ReadAgainAt(until_ms) => return Ok(self.rest(Phase::Waiting { until_ms }, now_ms)),
+                Vacancy::Wake => {
+                    let mut manifest = self.manifest.clone();
+                    manifest.lease.idle_ms = 0;
+                    return Ok(Some(self.signal(Request::PutManifest(Box::new(manifest)), now_ms)));
+                }
                 Vacancy::Probe => {
                     self.phase = Phase::Probing;
                     return Ok(Some(Request::Probe));
@@ -333,15 +370,45 @@ impl Uploader {
             },
         }
 
+        self.write(right, view, member)
+    }
+
+    /// Returns the first request of a round in which this member may write, or `None` if it is idle.
+    fn write(&mut self, right: Right, view: View, member: &impl Member) -> Result<Option<Request>, Failure> {
+        let now_ms = view.now.monotonic_ms;
+        let elapsed_ms = now_ms - self.manifest_ms;
+        let Manifest { generation, age_ms, .. } = self.manifest;
+        let Settings { directory, retention_ms, .. } = self.settings;
+        if self.is_full(now_ms) && self.noted_generation.replace(generation) != Some(generation) {
+            let note =
+                Note::Retention { generation, directory, wall_ms: view.now.wall_ms, age_ms: age_ms + elapsed_ms, retention_ms };
+            return Ok(Some(self.signal(Request::PutNote(note), now_ms)));
+        }
+
         self.turn.forget_outdated_upload_time(now_ms);
-        let draft = match self.unfinished.take() {
-            Some(draft) => draft,
-            None => Box::new(self.draft(right, view, member)?),
-        };
+        if let Some(draft) = self.unfinished.take() {
+            return Ok(Some(self.send(draft)));
+        }
+
+        let mut draft = Box::new(self.draft(right, view, member)?);
+        if !draft.events.is_empty() || !draft.manifest.only_renews(&self.manifest) || self.is_blocked {
+            self.changed_ms = now_ms;
+        } else if now_ms >= self.changed_ms + IDLE_AFTER_MS {
+            if elapsed_ms < self.manifest.lease.idle_ms {
+                member.progress().forget_upto(draft.archived);
+                return Ok(self.rest(Phase::Holding { until_ms: now_ms + self.turn.round_ms() }, now_ms));
+            }
+            draft.manifest.lease.idle_ms = self.turn.next_idle_ms(&self.manifest);
+        }
         Ok(Some(self.send(draft)))
     }
 
-    /// Leaves exactly the writes that the archive lacks in the member's progress.
+    fn signal(&mut self, request: Request, until_ms: u64) -> Request {
+        self.phase = Phase::Signaling { until_ms };
+        request
+    }
+
+    /// Updates the member's progress, so that it has exactly the writes that the archive lacks.
     fn forget_archived(&mut self, relation: Relation, view: &mut View, member: &impl Member) {
         let is_archived = view.is_archived(&self.manifest, relation);
         let head = self.manifest.head().filter(|_| is_archived || matches!(relation, Relation::Matches | Relation::Adjoins));
@@ -359,17 +426,19 @@ impl Uploader {
             let lag_ms = view.progress.lag_ms(view.now);
             view.progress.forget_upto(position);
             member.progress().forget_upto(position);
-            let skew_ms = if self.is_holder() { self.skew_ms } else { 0 };
+            let skew_ms = self.is_holder().then_some(self.skew_ms);
             self.health.on_archived(&self.manifest, skew_ms, lag_ms, view.now.monotonic_ms);
         }
     }
 
+    /// Whether this member of the owning cluster keeps or takes the lease.
     fn is_turn(&self, view: &View) -> bool {
         if self.is_stopping {
             return view.progress.oldest_ms().is_some();
         }
 
-        // An unfit member loses the lease again at once, so it must not repeat its retention in every round.
+        // A lagging or impaired member loses the lease again at once, so it must not take it in every round to confirm its
+        // retention.
         let Manifest { retention, age_ms, .. } = self.manifest;
         let setting_ms = self.settings.retention_ms;
         let is_fit = !self.is_impaired() && view.progress.is_current(view.now);
@@ -393,7 +462,8 @@ impl Uploader {
         let mut draft = Draft::new(self.with_own_lease(right, &view), view);
         draft.events.extend((!self.is_holder()).then_some(Event::TookLease));
 
-        // A slow member first takes the lease without a segment, or its base snapshot would lose against every renewal.
+        // A slow member first takes the lease, and adds its base snapshot in the next round. Otherwise the holder would always
+        // renew the lease during the upload, and the manifest write would conflict.
         let mut attachments = self.jobs.attachments();
         draft.manifest.lease.has_base = attachments.base.take_if(|_| !self.is_holder() && self.turn.is_slow()).is_some();
         match right.new_timeline.zip(draft.view.last.clone()) {
@@ -413,10 +483,10 @@ impl Uploader {
         Ok(draft)
     }
 
+    /// The next version of the manifest, with this process as the holder.
     fn with_own_lease(&self, right: Right, view: &View) -> Manifest {
-        let mut manifest = self.manifest.clone();
+        let mut manifest = self.manifest.aged(view.now.monotonic_ms - self.manifest_ms);
         manifest.generation = self.ownership.next_generation(&self.manifest);
-        manifest.age_ms += view.now.monotonic_ms - self.manifest_ms;
 
         let previous = &self.manifest.lease;
         let tenure = right.tenure.unwrap_or(manifest.generation);
@@ -427,7 +497,8 @@ impl Uploader {
         // A holder that is too slow to add its base snapshot must not delay the next one.
         manifest.next_base.claim.take_if(|_| previous.has_base);
 
-        // A cluster that has committed one of this member's writes is no copy of it.
+        // If this cluster takes the archive back, the later tenure was that of a copy, and its timestamps are dropped. It was no
+        // copy if it has archived one of this member's writes.
         let shares_write = right.new_timeline.is_none() && manifest.head().is_some_and(|head| head.last > previous.start());
         if tenure < previous.tenure && !shares_write {
             manifest.timelines.iter_mut().for_each(|timeline| timeline.periods.forget_tenure(previous.tenure));
@@ -452,7 +523,8 @@ impl Uploader {
     }
 
     fn send(&mut self, mut draft: Box<Draft>) -> Request {
-        if let Some(segment) = draft.segment.take() {
+        if let Some(mut segment) = draft.segment.take() {
+            segment.1.manifest = Some(Box::new(draft.manifest.clone()));
             self.phase = Phase::Uploading(draft);
             return Request::PutSegment(Box::new(segment));
         }
@@ -475,7 +547,7 @@ impl Uploader {
         let added = manifest.head().filter(|head| Some(*head) != self.manifest.head());
         self.jobs.on_committed(added.is_some_and(|segment| segment.has_hash));
         self.ownership.join(&manifest, &view);
-        self.health.on_archived(&manifest, self.skew_ms, lag_ms, now_ms);
+        self.health.on_archived(&manifest, Some(self.skew_ms), lag_ms, now_ms);
         self.turn.on_read(true, self.sent_ms, now_ms);
 
         let pause_ms = if manifest.lease.has_backlog { 0 } else { self.turn.round_ms() };
@@ -485,13 +557,13 @@ impl Uploader {
     }
 
     fn set_manifest(&mut self, manifest: Manifest, known_since_ms: u64) {
-        // An older or a rebuilt manifest may name objects that were about to be deleted.
+        // An older or a rebuilt manifest may refer to objects that were about to be deleted.
         if manifest.generation < self.manifest.generation || manifest.tenure_min != self.manifest.tenure_min {
             self.jobs.reset();
         }
         self.jobs.on_manifest(&manifest);
 
-        // The write has taken effect although it has failed.
+        // The manifest write took effect although it reported an error.
         if let Some(draft) = self.unfinished.take().filter(|draft| draft.manifest == manifest) {
             self.events.extend(draft.events);
             self.written_at = Some((draft.view.now, manifest.age_ms));
@@ -500,6 +572,7 @@ impl Uploader {
         self.manifest_ms = known_since_ms;
     }
 
+    /// Starts the next round immediately.
     fn hurry(&mut self) {
         match &mut self.phase {
             Phase::Waiting { until_ms } | Phase::Holding { until_ms } => *until_ms = 0,
@@ -532,6 +605,13 @@ impl Uploader {
         self.manifest.lease.holder == self.process
     }
 
+    /// Whether writes have failed for so long that the archive may be out of space.
+    fn is_full(&self, now_ms: u64) -> bool {
+        let is_lasting = |since_ms: u64| since_ms + FULL_INTERVALS * self.settings.interval_ms <= now_ms;
+        self.is_blocked && self.health.failing_since_ms().is_some_and(is_lasting)
+    }
+
+    /// Whether another member would be a better holder: this member's clock is wrong, or its base snapshots fail.
     fn is_impaired(&self) -> bool {
         self.skew_ms != 0 || self.jobs.is_base_failing()
     }

@@ -303,6 +303,25 @@ fn recovery_continues_on_a_new_timeline_and_keeps_the_lost_writes() {
 }
 
 #[test]
+fn recovery_from_a_survivor_that_never_read_the_archive_continues() {
+    for product in [Product::Etcd, Product::ZooKeeper] {
+        let mut world = World::running(Config { product, ..Config::default() });
+        world.replace(0);
+        world.nodes[0].link = Link::Down;
+        world.start(0);
+        world.run(INTERVAL);
+        world.crash(0);
+        world.run(MINUTE);
+        world.recover_from(0);
+        // A member whose writes are all in its log starts with an empty state machine.
+        world.nodes[0].is_joining = true;
+        world.converge();
+
+        assert_eq!(origins(&world), [Origin::Start, Origin::Recovery]);
+    }
+}
+
+#[test]
 fn online_restore_and_replacement_of_the_only_member_continue_on_new_timelines() {
     let mut world = World::running(Config { members: 1, ..Config::default() });
     world.restore_online();
@@ -385,4 +404,74 @@ fn requested_base_snapshot_is_taken_within_two_intervals() {
 
     world.run(2 * INTERVAL);
     assert!(world.store.manifest.unwrap().base_since(generation).is_some());
+}
+
+#[test]
+fn restored_zookeeper_without_writes_is_archived() {
+    let mut world = World::new(Config { product: Product::ZooKeeper, ..Config::default() }, 1);
+    world.clusters[0].write_pause_ms = None;
+    world.clusters[0].restore(7, world.now_ms);
+    world.members().for_each(|node| world.start(node));
+    world.run(MINUTE);
+
+    assert_eq!(world.latest_state(), Some(world.clusters[0].last().state));
+}
+
+#[test]
+fn first_write_after_the_failure_of_an_idle_holder_is_archived_in_time() {
+    let mut world = World::running(Config { retention_ms: DAY, ..Config::default() });
+    world.clusters[0].write_pause_ms = None;
+    world.run(10 * MINUTE);
+
+    world.crash(world.holder);
+    world.clusters[0].write(7, world.now_ms);
+    world.run(INTERVAL + SECOND);
+    assert_eq!(world.latest_state(), Some(7));
+}
+
+#[test]
+fn rebooted_cluster_does_not_wait_for_the_pause_of_an_idle_holder() {
+    let mut world = World::running(Config { retention_ms: DAY, ..Config::default() });
+    world.clusters[0].write_pause_ms = None;
+    world.run(10 * MINUTE);
+
+    world.members().for_each(|node| world.reboot(node));
+    world.members().for_each(|node| world.start(node));
+    world.clusters[0].write(7, world.now_ms);
+    world.run(3 * INTERVAL);
+    assert_eq!(world.latest_state(), Some(7));
+}
+
+#[test]
+fn full_archive_is_pruned_to_a_retention_that_the_members_could_not_record() {
+    let mut world = World::running(Config { retention_ms: 60 * MINUTE, ..Config::default() });
+    world.run(20 * MINUTE);
+    world.store.capacity = Some(world.store.objects.len());
+    for node in world.members() {
+        world.set_retention(node, 4 * MINUTE);
+        world.run(3 * MINUTE);
+        let mut manifest = world.store.manifest.as_deref().unwrap().clone();
+        manifest.apply_notes(&world.store.listing());
+        assert_eq!(manifest.pending_retention_ms(), (node == 2).then_some(4 * MINUTE));
+    }
+    let head = world.store.head();
+
+    world.shorten_retention();
+    world.run(MINUTE);
+    assert!(world.store.head() > head);
+}
+
+/// Without the store's clock, the last setting of the member's clock counts as right.
+#[test]
+fn repeated_error_of_a_clock_hides_the_first() {
+    let mut world = World::running(Config { members: 1, store_has_clock: false, ..Config::default() });
+    world.oracle.has_hidden_clock_error = true;
+    let time_ms = world.now_ms + 2 * INTERVAL;
+    let is_accepted = [5000, 0, 5000].map(|error_ms| {
+        world.nodes[0].clock_error_ms = error_ms;
+        world.run(4 * INTERVAL);
+        world.store.restore_time(&world.store.catalog().unwrap(), time_ms).is_ok()
+    });
+
+    assert_eq!(is_accepted, [true, false, true]);
 }

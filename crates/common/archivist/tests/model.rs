@@ -12,7 +12,7 @@ mod world;
 
 pub use cluster::Role;
 pub use node::{LOCATION, Link};
-pub use store::Object;
+pub use store::{Object, Store};
 pub use world::{Config, World};
 
 pub const SECOND: u64 = 1000;

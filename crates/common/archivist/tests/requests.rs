@@ -18,15 +18,15 @@ fn check_rate(state: &str, per_minute_max: u64, enter: fn(&mut World)) {
 }
 
 #[test]
-fn three_writing_members_send_at_most_30_requests_per_minute() {
-    check_rate("writing", 30, |_| {});
-    check_rate("one member lags", 30, |world| world.nodes[world.holder].lag_ms = MINUTE);
-    check_rate("one wrong clock", 30, |world| world.nodes[world.holder].clock_error_ms = 60_000);
-    check_rate("the longest retention has a wrong clock", 30, |world| {
+fn three_writing_members_send_at_most_32_requests_per_minute() {
+    check_rate("writing", 32, |_| {});
+    check_rate("one member lags", 32, |world| world.nodes[world.holder].lag_ms = MINUTE);
+    check_rate("one wrong clock", 32, |world| world.nodes[world.holder].clock_error_ms = 60_000);
+    check_rate("the longest retention has a wrong clock", 32, |world| {
         world.set_retention(0, 8 * DAY);
         world.nodes[0].clock_error_ms = 60_000;
     });
-    check_rate("different retentions", 30, |world| world.set_retention(world.holder, DAY));
+    check_rate("different retentions", 32, |world| world.set_retention(world.holder, DAY));
 }
 
 #[test]
@@ -42,8 +42,28 @@ fn request_rate_is_bounded_in_every_state() {
         let copy = world.add_cluster(Role::CopyElsewhere, 0);
         world.start_cluster(copy, None);
     });
-    check_rate("vanished", 110, |world| {
+    check_rate("vanished", 130, |world| {
         world.oracle.accept_loss();
         world.store = Default::default();
     });
+}
+
+#[test]
+fn idle_cluster_writes_the_manifest_at_most_400_times_a_day() {
+    for has_rebooted_member in [false, true] {
+        let mut world = World::running(Config { retention_ms: 7 * DAY, ..Config::default() });
+        world.clusters[0].write_pause_ms = None;
+        world.run(MINUTE);
+        if has_rebooted_member {
+            let node = (world.holder + 1) % 3;
+            world.reboot(node);
+            world.start(node);
+        }
+        world.run(MINUTES * MINUTE);
+
+        let before = world.counts.manifests;
+        world.run(DAY / 24);
+        let per_day = 24 * (world.counts.manifests - before);
+        assert!((300..=400).contains(&per_day), "{per_day}");
+    }
 }

@@ -3,6 +3,7 @@
 //! `QUORATE_BACKUP_SEEDS` sets the number of seeds, and `QUORATE_BACKUP_FIRST_SEED` the first.
 
 mod episodes;
+mod storage;
 
 use crate::model::{Config, DAY, INTERVAL, MINUTE, START, World};
 use archivist::{Event, Product, SegmentName};
@@ -34,11 +35,11 @@ fn backup_survives_random_faults() {
     assert!(seeds < SEEDS || covered.len() == COVERED.len(), "{covered:?}");
 }
 
-/// These need exact interleavings: a takeover from a wrong clock, a lost update, the rival of a deleted segment, and slow members
-/// with finished base snapshots.
+/// These need exact interleavings: a takeover from a wrong clock, a lost update, the rival of a deleted segment, slow members
+/// with finished base snapshots, and a late segment of a deleted archive.
 #[test]
 fn seeds_that_have_found_a_bug_pass() {
-    for seed in [155_250_977, 155_251_663, 155_251_782, 155_252_927, 155_252_521, 448_770_687] {
+    for seed in [155_250_977, 155_251_663, 155_251_782, 155_252_927, 155_252_521, 448_770_687, 1_725_621_722] {
         assert!(simulate(seed).contains(&Event::TookLease));
     }
 }

@@ -89,6 +89,10 @@ pub struct MemberFacts {
     pub is_suspended: bool,
     /// Whether the member has closed its client ports, because only the others can serve.
     pub is_withdrawn: bool,
+    /// Whether a write of this member's clients has timed out under the current leader, and none has completed since.
+    pub has_stalled_writes: bool,
+    /// The ports, such as "client", that cannot be bound at their address in the membership.
+    pub unbound_ports: Vec<String>,
     pub certificates: Vec<Certificate>,
     pub reload_failures: Vec<ReloadFailure>,
     /// Whether a new client was recently rejected at the limit on all connections.

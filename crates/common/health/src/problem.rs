@@ -62,6 +62,7 @@ macro_rules! kinds {
 kinds! {
     CertificateExpired "certificate_expired",
     PeerRejected "peer_rejected",
+    PortUnbound "port_unbound",
     Corruption "corruption",
     DiskFull "disk_full",
     QuotaFull "quota_full",
@@ -74,8 +75,10 @@ kinds! {
     LinkDown "link_down",
     NoQuorum "no_quorum",
     NoLeader "no_leader",
+    LeaderUnlisted "leader_unlisted",
     MemberIsolated "member_isolated",
     MemberLagging "member_lagging",
+    WritesStalled "writes_stalled",
     ConnectionLimit "connection_limit",
     TlsReloadFailed "tls_reload_failed",
     QuotaLow "quota_low",

@@ -12,7 +12,7 @@ pub use sync::{PendingSync, SyncRecorder};
 pub use tls::TlsFailures;
 
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -33,6 +33,7 @@ pub struct Recorders {
     pub clients: ClientRecorder,
     pub tls: TlsFailures,
     links: Arc<Mutex<BTreeMap<u64, LinkRecorder>>>,
+    unbound_ports: Arc<Mutex<BTreeSet<&'static str>>>,
     ticks: Arc<Mutex<VecDeque<Tick>>>,
 }
 
@@ -64,11 +65,27 @@ struct Tick {
 }
 
 impl Recorders {
-    /// The syncs of the log. A pending flush counts only if it may be the reason for a withdrawal.
-    pub fn sync_facts(&self, is_withdrawn: bool) -> crate::SyncFacts {
+    /// Records whether a port, such as "client", listens at its address in the membership.
+    pub fn set_port_bound(&self, port: &'static str, is_bound: bool) {
+        let mut unbound_ports = lock(&self.unbound_ports);
+        if is_bound {
+            unbound_ports.remove(port);
+        } else {
+            unbound_ports.insert(port);
+        }
+    }
+
+    pub fn unbound_ports(&self) -> Vec<String> {
+        lock(&self.unbound_ports).iter().map(|&port| port.to_owned()).collect()
+    }
+
+    /// The syncs of the log. A pending flush counts only if it hangs.
+    pub fn sync_facts(&self) -> crate::SyncFacts {
+        /// Age from which a flush hangs. It exceeds the largest flush on a slow disk.
+        const HUNG_FLUSH_US: u64 = 30_000_000;
         let mut facts = self.sync.facts();
-        if is_withdrawn {
-            facts.pending_us = facts.pending_us.max(self.data_sync.facts().pending_us);
+        if let flush_us @ HUNG_FLUSH_US.. = self.data_sync.facts().pending_us {
+            facts.pending_us = facts.pending_us.max(flush_us);
         }
         facts
     }

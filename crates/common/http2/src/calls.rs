@@ -101,13 +101,13 @@ impl OpenCalls {
         self.new.len()
     }
 
-    /// Polls up to `limit` runnable calls.
-    pub(crate) fn run(&mut self, limit: usize) {
+    /// Polls runnable calls, and counts them down in `calls_left`.
+    pub(crate) fn run(&mut self, calls_left: &mut usize) {
         let mut woken = self.shared.woken();
         woken.task = None;
         self.ready.append(&mut woken.streams);
         drop(woken);
-        for iteration in 0..limit {
+        for iteration in 0..*calls_left {
             // Once the task's coop budget is exhausted, tokio's channels always return `Pending`.
             if !has_budget_remaining() {
                 return;
@@ -117,6 +117,7 @@ impl OpenCalls {
                 if iteration % 2 == 0 { (&mut self.ready, &mut self.new) } else { (&mut self.new, &mut self.ready) };
             let Some(stream) = first.pop_front().or_else(|| second.pop_front()) else { return };
             let Some((call, waker)) = self.running.get_mut(&stream) else { continue };
+            *calls_left -= 1;
             // Confine a panic to its call, as spawning a task would.
             let polled = catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(&mut Context::from_waker(waker))));
             if !matches!(polled, Ok(Poll::Pending)) {

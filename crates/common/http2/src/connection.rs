@@ -1,11 +1,11 @@
 //! The connection task: reads frames, polls calls and writes responses.
 //!
-//! After each large write, the task yields so that the runtime can poll other sockets.
+//! After each large write or batch of calls, the task yields so that the runtime can poll other sockets.
 
 use crate::calls::{OpenCalls, SharedConnectionState};
 use crate::frame::{self, ACK, ConnectionError, Frame, PING};
 use crate::state::{ConnectionPhase, ConnectionState, Event};
-use crate::{CallFuture, ConnectionSettings, Head, MemoryReservation, RequestBody, Responder, StallLimit, bandwidth_probe};
+use crate::{CallFuture, ConnectionSettings, Head, MemoryReservation, RequestBody, Responder, bandwidth_probe};
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io::{Error, ErrorKind, Result};
@@ -22,8 +22,9 @@ use tokio::time::{Instant, Sleep, sleep};
 const READ_BYTES: usize = 64 << 10;
 /// Maximum reads per iteration.
 const READS_MAX: usize = 4;
-/// Maximum calls polled per iteration. Reading pauses while this many calls await their first poll.
-const CALLS_MAX: usize = 1024;
+/// Maximum calls polled before yielding, so that a flood delays other connections only briefly. Reading pauses while this many calls
+/// await their first poll.
+const CALLS_MAX: usize = 128;
 /// Maximum iterations before yielding to other tasks.
 const ITERATIONS_MAX: usize = 4;
 /// Bytes written before yielding, so that a large response delays the thread's other connections by only one write.
@@ -65,6 +66,8 @@ pub struct Connection {
     unflushed: bool,
     /// Bytes written during the current poll.
     written_bytes: usize,
+    /// Calls that the current poll may still run.
+    calls_left: usize,
     /// Memory charged for unwritten frames.
     charged_bytes: usize,
     last_received: Instant,
@@ -73,7 +76,6 @@ pub struct Connection {
     timer: Option<Pin<Box<Sleep>>>,
     /// See [`Connection::delay_handshake`].
     handshake_delay: Option<CallFuture>,
-    stall_limit: Option<StallLimit>,
     /// The result to return once the final frames are written.
     close_result: Option<Result<()>>,
 }
@@ -90,12 +92,12 @@ impl Connection {
             partial: Vec::new(),
             unflushed: false,
             written_bytes: 0,
+            calls_left: 0,
             charged_bytes: 0,
             last_received: Instant::now(),
             pinged: false,
             timer: settings.pings.map(|pings| Box::pin(sleep(pings.interval))),
             handshake_delay: None,
-            stall_limit: None,
             close_result: None,
         }
     }
@@ -104,11 +106,6 @@ impl Connection {
     /// ([`BodyError::MemoryLimit`](crate::BodyError)).
     pub fn limit_memory(&mut self, reservation: MemoryReservation) {
         self.shared.state().memory.reservation = Some(reservation);
-    }
-
-    /// Lets `limit` close the connection if its client stops reading a response.
-    pub fn limit_stalls(&mut self, limit: StallLimit) {
-        self.stall_limit = Some(limit);
     }
 
     /// Sends nothing until `until` completes or a request arrives. gRPC's load balancers use a connection only after the server's SETTINGS
@@ -144,7 +141,7 @@ impl Connection {
         self.handshake_delay = None;
         self.keep_alive(cx)?;
         self.borrow_write_buffer();
-        self.calls.run(CALLS_MAX);
+        self.calls.run(&mut self.calls_left);
         // Write responses even if the calls have exhausted the task's coop budget.
         let is_written = pin!(unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?.is_ready();
         let mut state = self.shared.state();
@@ -152,9 +149,6 @@ impl Connection {
         state.memory.release(std::mem::replace(&mut self.charged_bytes, backlog));
         if !state.memory.charge(backlog) {
             return Err(Error::new(ErrorKind::OutOfMemory, "memory limit reached: the client is not reading its responses"));
-        }
-        if let Some(limit) = &mut self.stall_limit {
-            limit.check_streams(cx, &mut state)?;
         }
         if state.phase == ConnectionPhase::Draining && state.streams.is_empty() {
             drop(state);
@@ -310,7 +304,7 @@ impl Future for Connection {
     type Output = Result<()>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        self.written_bytes = 0;
+        (self.written_bytes, self.calls_left) = (0, CALLS_MAX);
         for _ in 0..ITERATIONS_MAX {
             if self.close_result.is_some() {
                 return self.poll_close(cx);
@@ -318,7 +312,7 @@ impl Future for Connection {
             if !self.run_iteration(cx)? {
                 return Poll::Pending;
             }
-            if self.written_bytes >= YIELD_AFTER_BYTES {
+            if self.written_bytes >= YIELD_AFTER_BYTES || self.calls_left == 0 {
                 break;
             }
         }

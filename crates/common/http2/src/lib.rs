@@ -24,7 +24,6 @@ mod memory;
 mod receive;
 mod responder;
 mod send;
-mod stall;
 mod state;
 
 pub use body::{BodyError, RequestBody};
@@ -34,7 +33,6 @@ pub use head::{FIELDS_MAX, Head, is_grpc};
 pub use hpack::EncodedResponseHeaders;
 pub use memory::MemoryReservation;
 pub use responder::{AbortHandle, Responder};
-pub use stall::StallLimit;
 
 use std::pin::Pin;
 use std::time::Duration;

@@ -67,15 +67,11 @@ impl ConnectionState {
         data.advance(count);
         stream.send_window -= count as i64;
         self.send_window -= count as i64;
-        if count > 0 {
-            (stream.is_stalled, self.has_sent_data) = (false, true);
-        }
         if data.is_empty() {
             stream.writer = None;
             return Poll::Ready(());
         }
-        (stream.writer, stream.unsent_bytes) = (Some(waker.clone()), data.len());
-        self.has_waiting_response = true;
+        stream.writer = Some(waker.clone());
         if count < allowed && std::mem::replace(&mut stream.blocked_bytes, allowed - count) == 0 {
             self.blocked.push_back(id);
         }

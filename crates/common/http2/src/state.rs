@@ -46,10 +46,6 @@ pub(crate) struct ConnectionState {
     pub(crate) blocked: VecDeque<u32>,
     /// The client set its header table size, so the next block must start with a size update (RFC 7541 §4.2).
     pub(crate) needs_table_size_update: bool,
-    /// Whether a response has had to wait for the client since the last stall check.
-    pub(crate) has_waiting_response: bool,
-    /// Whether a streamed response has sent data since the last stall check.
-    pub(crate) has_sent_data: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,10 +67,6 @@ pub(crate) struct Stream {
     pub(crate) ended: bool,
     /// See [`BodyError::MemoryLimit`].
     pub(crate) is_body_discarded: bool,
-    /// Whether the response was waiting at the last stall check, and has sent nothing since.
-    pub(crate) is_stalled: bool,
-    /// The rest of the data that `writer` waits to send.
-    pub(crate) unsent_bytes: usize,
     /// The part of `content-length` that has not arrived.
     pub(crate) expected_bytes: Option<u64>,
     /// Memory charged until the stream closes, in addition to `unread`.
@@ -149,8 +141,6 @@ impl Stream {
             unread: BytesMut::new(),
             ended,
             is_body_discarded: false,
-            is_stalled: false,
-            unsent_bytes: 0,
             expected_bytes,
             charged_bytes: 0,
             has_sent_headers: false,
@@ -194,8 +184,6 @@ impl ConnectionState {
             initial_send_window: DEFAULT_WINDOW.into(),
             blocked: VecDeque::new(),
             needs_table_size_update: false,
-            has_waiting_response: false,
-            has_sent_data: false,
         };
         state.send_preface();
         state

@@ -81,3 +81,14 @@ async fn concurrent_responses_share_one_write() {
     }
     assert_eq!(writes.load(Ordering::Relaxed), 1);
 }
+
+#[tokio::test]
+async fn flood_of_calls_yields_to_other_tasks() {
+    let calls = (0..1000).flat_map(|call| request_frame(1 + 2 * call, "/never"));
+    let unsent = frame(SETTINGS, 0, 0, &[]).into_iter().chain(calls).collect();
+    let client = FastClient { unsent, received: Arc::default(), writes: Arc::default(), other: None };
+    let waiting = Arc::default();
+    let mut connection = http2::Connection::new(Box::new(client), DEFAULT_SETTINGS, service(&waiting));
+    assert!(std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut connection).poll(cx))).await.is_pending());
+    assert!((2..200).contains(&Arc::strong_count(&waiting)), "{} calls ran", Arc::strong_count(&waiting) - 1);
+}

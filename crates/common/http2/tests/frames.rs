@@ -4,7 +4,6 @@ use crate::support::*;
 use http2::{ConnectionSettings, KeepAlive};
 use std::io::ErrorKind;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
@@ -344,22 +343,4 @@ async fn every_bandwidth_probe_is_acknowledged_without_further_traffic() {
             assert_eq!(client.read_until(|frame| (frame.kind, frame.flags) == (PING, ACK)).await.payload, payload);
         }
     }
-}
-
-#[tokio::test]
-async fn stalled_response_closes_the_connection_only_if_the_limit_applies() {
-    let (mut client, server) = Client::connect(DEFAULT_SETTINGS).await;
-    // The response exceeds the initial windows.
-    client.send(&request_frame(1, "/bytes/65536")).await;
-    client.read_until(|frame| frame.kind == DATA && frame.payload.len() < 16_384).await;
-    tokio::time::sleep(3 * STALL_INTERVAL).await;
-    client.send(&[0, 1].map(|id| frame(WINDOW_UPDATE, 0, id, &[0, 0, 0, 1])).concat()).await;
-    client.read_until(|frame| (frame.kind, frame.flags) == (DATA, END_STREAM)).await;
-
-    server.closes_on_stall.store(true, Ordering::Relaxed);
-    tokio::time::sleep(3 * STALL_INTERVAL).await;
-    assert!(!server.task.is_finished(), "an idle connection is not stalled");
-    client.send(&request_frame(3, "/bytes/1")).await;
-    while client.next().await.is_some() {}
-    assert_eq!(server.task.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
 }

@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use http::{HeaderMap, Response};
 use http_body_util::{BodyExt, Full};
-use http2::{Connection, ConnectionSettings, PREFACE, Service, StallLimit};
+use http2::{Connection, ConnectionSettings, PREFACE, Service};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::Notify;
@@ -28,8 +27,6 @@ pub(crate) const END_HEADERS: u8 = 4;
 /// The memory budget of each connection.
 pub(crate) const MEMORY_BYTES: usize = 2 << 20;
 
-pub(crate) const STALL_INTERVAL: Duration = Duration::from_millis(20);
-
 pub(crate) const DEFAULT_SETTINGS: ConnectionSettings = ConnectionSettings {
     stream_window: 65_535,
     withheld_window: 0,
@@ -44,8 +41,6 @@ pub(crate) struct Server {
     /// Each pending `/never` call holds a clone.
     pub(crate) waiting: Arc<()>,
     pub(crate) shut_down: Arc<Notify>,
-    /// Whether a stalled response closes the connection.
-    pub(crate) closes_on_stall: Arc<AtomicBool>,
     pub(crate) task: JoinHandle<std::io::Result<()>>,
 }
 
@@ -80,20 +75,17 @@ pub(crate) fn serve(settings: ConnectionSettings) -> (DuplexStream, Server) {
     let (client, mut socket) = duplex(8 << 10);
     let (waiting, shut_down) = (Arc::new(()), Arc::new(Notify::new()));
     let (service, shutdown_signal) = (service(&waiting), shut_down.clone());
-    let closes_on_stall = Arc::new(AtomicBool::new(false));
-    let should_close = closes_on_stall.clone();
     let task = tokio::spawn(async move {
         socket.read_exact(&mut [0; PREFACE.len()]).await?;
         let mut connection = Connection::new(Box::new(socket), settings, service);
         connection.limit_memory(Box::new(|bytes| bytes <= MEMORY_BYTES));
-        connection.limit_stalls(StallLimit::new(STALL_INTERVAL, move |bytes| bytes > 0 && should_close.load(Ordering::Relaxed)));
         tokio::select! {
             result = &mut connection => return result,
             () = shutdown_signal.notified() => connection.shut_down(),
         }
         connection.await
     });
-    (client, Server { waiting, shut_down, closes_on_stall, task })
+    (client, Server { waiting, shut_down, task })
 }
 
 pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {

@@ -1,10 +1,12 @@
-//! What one end of a connection says about both. etcd sends the parts as HTTP headers, and ZooKeeper as words:
+//! The handshake in which one end of a connection identifies itself, and names the member that it expects at the other end.
+//!
+//! etcd sends the fields as HTTP headers. ZooKeeper sends them as one line of text:
 //!
 //! ```text
 //!   member=3 to=1 dir=3=9c1f founders=2=77ab,3=9c1f lineage=e4,d0 pod=zk-2.zk.prod.svc host=zk-0.zk.prod.svc
 //! ```
 //!
-//! Numbers are hexadecimal. Only `member` is required, and unknown words are ignored.
+//! Numbers are hexadecimal. Only `member` is required, and unknown fields are ignored.
 
 use crate::pod_name::is_dns_name;
 use crate::{History, Identity, Lineage, PodName};
@@ -12,9 +14,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use consensus::{DirId, DirIds, NodeId};
 
-/// Earlier releases accept 1 KiB in a learner's first packet.
+/// Maximum size of an encoded claim. Earlier releases accept 1 KiB in a learner's first packet.
 const TEXT_BYTES_MAX: usize = 1000;
 
+/// A peer's unverified description of itself and of its recipient.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Claim {
     pub sender: Identity,
@@ -22,7 +25,7 @@ pub struct Claim {
     pub dir_id: Option<DirId>,
     /// The member that the sender expects at the other end.
     pub recipient: Option<NodeId>,
-    /// The host in the sender's address for that member.
+    /// The host name under which the sender knows that member.
     pub recipient_host: Option<String>,
 }
 
@@ -31,7 +34,7 @@ impl Claim {
         Claim { sender, dir_id: None, recipient: None, recipient_host: None }
     }
 
-    /// Omits a word that does not fit.
+    /// Encodes the claim for ZooKeeper. Omits any field that would exceed the size limit.
     pub fn encode(&self) -> String {
         let Identity { member, history, pod } = &self.sender;
         let words = [
@@ -52,7 +55,7 @@ impl Claim {
         text
     }
 
-    /// Returns `None` if `text` has no claim. An invalid part counts as unknown.
+    /// Returns `None` if `text` is not a claim. An invalid optional field counts as absent.
     pub fn decode(text: &[u8]) -> Option<Claim> {
         let text = core::str::from_utf8(text).ok()?;
         let value = |key: &str| text.split_whitespace().find_map(|word| word.strip_prefix(key)?.strip_prefix('='));

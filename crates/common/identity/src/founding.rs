@@ -1,7 +1,9 @@
-//! Gives a ZooKeeper ensemble an identity. Its log has no place for one that Java would preserve.
+//! Gives a ZooKeeper ensemble the equivalent of a cluster id. It cannot be a log entry, because Java servers would not preserve it.
 //!
-//! Each data directory has a random id, which is durable before it is sent. A leader without founders takes the ids of a quorum.
-//! Two leaders may choose different quorums, but those intersect, so the servers of one ensemble have a
+//! Each data directory has a random id, which is durable before it is sent. An ensemble is identified by its *founders*: the
+//! directory ids of a quorum of voters. A leader that knows no founders takes those of the first quorum that connects to it.
+//!
+//! Two leaders may choose different quorums, but quorums intersect. So any two servers of an ensemble have a
 //! [founder in common](crate::History::founders) without having to agree, unless that founder lost its directory in between.
 //!
 //! ```text
@@ -10,26 +12,26 @@
 //!                 each stores them once it serves
 //! ```
 //!
-//! A server takes founders only together with its leader's data, so a stranger cannot give it any.
+//! A server stores founders only together with its leader's data, so a server of another ensemble cannot plant its own.
 
 use crate::Claim;
 use consensus::{Configuration, DirId, DirIds, NodeId, SmallMap};
 
-/// The founders that a server will have once it serves.
+/// Chooses or learns the founders while a server synchronizes with its leader or its learners.
 #[derive(Clone, Debug, Default)]
 pub struct Founding {
-    /// The directories of the voters that have connected to this server as learners.
+    /// The directory ids of the voters that have connected to this server as learners.
     voters: SmallMap<NodeId, DirId>,
     proposed: Option<DirIds>,
 }
 
 impl Founding {
-    /// Forgets a leadership, or an attempt at one.
+    /// Discards the state of the previous leader, whether or not it was established.
     pub fn reset(&mut self) {
         *self = Founding::default();
     }
 
-    /// Records the verified claim of the leader or observer master.
+    /// Adopts the founders in the verified claim of the leader or observer master.
     pub fn on_leader(&mut self, leader: &Claim) {
         let history = &leader.sender.history;
         self.proposed = history.is_founded().then(|| history.founders.clone());
@@ -41,6 +43,7 @@ impl Founding {
         if self.proposed.is_some() || !configuration.voters.contains(&sender.member) {
             return;
         }
+        // Founders that a voter has already stored take precedence over a new choice.
         if sender.history.is_founded() {
             self.proposed = Some(sender.history.founders.clone());
             return;

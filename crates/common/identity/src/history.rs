@@ -1,25 +1,26 @@
-//! The cluster, and the incarnation of it, that a member's data belongs to.
+//! Identifies the cluster that a member's data belongs to, and the bootstrap or recovery from which the data descends.
 
 use crate::Stranger;
 use consensus::DirIds;
 use serde::{Deserialize, Serialize};
 
-/// What a member knows about the origin of its data. Any part may be unknown.
+/// What a member knows about the origin of its data. Any field may be unknown.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct History {
     /// etcd's cluster id. It is derived from the configuration, so a second bootstrap has the same one.
     pub cluster: Option<u64>,
-    /// The data directories of etcd's members. A member keeps its directory for life, so one difference separates two histories.
+    /// The directory ids of etcd's members. A member never changes its directory, so a single mismatch proves that two histories
+    /// differ.
     pub dir_ids: DirIds,
-    /// The data directories that [founded](crate::Founding) a ZooKeeper ensemble. A server may get a new directory under its
-    /// old id, so differences prove nothing, and one common directory joins two histories.
+    /// The directory ids of a ZooKeeper ensemble's [founders](crate::Founding). A server may get a new directory under its old
+    /// server id, so a mismatch proves nothing. A single match proves that two histories are the same.
     pub founders: DirIds,
-    /// Known only under `quorate pod`.
+    /// The id of the bootstrap or recovery. Known only under `quorate pod`.
     pub lineage: Option<Lineage>,
 }
 
 impl History {
-    /// Fails if data of the two histories must not be mixed.
+    /// Fails if there is evidence that the two histories differ.
     pub fn compare(&self, other: &History) -> Result<(), Stranger> {
         if self.cluster.zip(other.cluster).is_some_and(|(own, theirs)| own != theirs) {
             return Err(Stranger::OtherCluster);
@@ -36,19 +37,20 @@ impl History {
         if self.is_founded() && other.is_founded() && !has_common_founder { Err(Stranger::OtherCluster) } else { Ok(()) }
     }
 
+    /// Whether the founders are known.
     pub fn is_founded(&self) -> bool {
         self.founders.iter().next().is_some()
     }
 }
 
-/// One bootstrap or recovery of a StatefulSet's cluster.
+/// Identifies one bootstrap or recovery of a StatefulSet's cluster, and its predecessors.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Lineage {
-    /// Random. Zero for a cluster that was started in another way.
+    /// A random id, or 0 for a cluster that `quorate pod` did not bootstrap.
     pub id: u64,
-    /// The lineage from which a recovery continued.
+    /// The id before the last recovery, if there was one.
     pub parent: Option<u64>,
-    /// The parent's ancestors, latest first. Version 0.2.0 omits them.
+    /// The ids before earlier recoveries, latest first. Version 0.2.0 omits them.
     #[serde(default)]
     pub earlier: [Option<u64>; 3],
 }
@@ -58,17 +60,19 @@ impl Lineage {
         Lineage { id, ..Lineage::default() }
     }
 
-    /// The lineage after a recovery from this one.
+    /// The lineage of a cluster that is recovered from this one, and gets the new `id`.
     #[must_use]
     pub fn recovered_as(self, id: u64) -> Lineage {
         Lineage { id, parent: Some(self.id), earlier: [self.parent, self.earlier[0], self.earlier[1]] }
     }
 
-    /// Whether an operator has abandoned `other` for this lineage.
+    /// Whether this lineage was recovered from `other`, directly or through other recoveries.
     pub fn supersedes(self, other: Lineage) -> bool {
         self.ancestors().any(|id| id == other.id)
     }
 
+    /// Whether members with these lineages may be in one cluster. An id of 0 matches any other, unless a recovery lies between
+    /// them.
     pub fn is_compatible(self, other: Lineage) -> bool {
         let is_unknown = self.id == 0 || other.id == 0;
         self.id == other.id || is_unknown && !self.supersedes(other) && !other.supersedes(self)

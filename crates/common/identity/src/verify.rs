@@ -1,4 +1,4 @@
-//! The check that both ends of a connection make.
+//! Verifies a peer's claim against this member's identity. Both ends of a connection do so.
 
 use crate::{Claim, History, PodName};
 use consensus::{DirIdMismatch, DirIds, NodeId};
@@ -12,17 +12,18 @@ pub struct Identity {
     pub pod: Option<PodName>,
 }
 
-/// Why a process is not the expected peer.
+/// Why a process is rejected as a peer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Stranger {
+    /// Its data belongs to another cluster.
     OtherCluster,
-    /// The cluster ids are equal, but one side was bootstrapped again, or recovered.
+    /// The cluster ids are equal, but one side was re-bootstrapped or recovered.
     Diverged(DirIdMismatch),
-    /// It is this other member.
+    /// It is a member of this cluster, but not the expected one.
     OtherMember(NodeId),
-    /// It runs in this pod, although the member's address names another.
+    /// It runs in this pod, although the member's address names a pod of another Service.
     OtherPod(PodName),
-    /// It has connected to an address that belonged to another process.
+    /// It meant to reach another process, which used to have this address.
     Misdirected,
 }
 
@@ -31,7 +32,7 @@ impl Identity {
     pub fn verify(&self, claim: &Claim, peer: NodeId, hosts: &[&str]) -> Result<(), Stranger> {
         let Claim { sender, recipient, recipient_host, .. } = claim;
 
-        // The pods come first: the history of a copy must have no effect on its original.
+        // Compare the pods first. Callers act on a mismatch of histories, and a copy of a member must not trigger that.
         if let Some((own, theirs)) = self.pod.as_ref().zip(sender.pod.as_ref()) {
             if recipient_host.as_deref().is_some_and(|host| theirs.excludes(host, own)) {
                 return Err(Stranger::Misdirected);
@@ -50,7 +51,8 @@ impl Identity {
     }
 
     /// Checks a ZooKeeper server that sends no claim, by the `hosts` in its membership. Under `quorate pod`, every membership
-    /// names pods of the release. Elsewhere, each server may have its own addresses for its peers.
+    /// names pods of this pod's Service. Elsewhere the check passes, because each server may have its own addresses for its
+    /// peers.
     pub fn verify_membership<'a>(&self, mut hosts: impl Iterator<Item = &'a str>) -> Result<(), Stranger> {
         let pod = self.pod.as_ref().filter(|_| self.history.lineage.is_some());
         if pod.is_some_and(|pod| !hosts.any(|host| pod.is_neighbor(host) || host == pod.hostname())) {
@@ -60,15 +62,16 @@ impl Identity {
         }
     }
 
-    /// The directory ids of `peer` that this member must compare and store. `is_founder` selects the initial members.
+    /// Selects the directory ids from `peer` that this member must compare and store. `is_founder` selects the initial members.
     ///
-    /// A later member may have lost its disk between its contacts with two others. Their disagreement must not separate those two.
+    /// A member that joined later may have lost its disk after it contacted this member, and before it contacted `peer`. The two
+    /// then know different ids for it, which must not make them reject each other.
     pub fn relevant_dir_ids(&self, peer: &Identity, is_founder: impl Fn(NodeId) -> bool) -> DirIds {
         let is_relevant = |id| is_founder(id) || id == self.member || id == peer.member || self.history.dir_ids.get(id).is_none();
         peer.history.dir_ids.clone().filtered(is_relevant)
     }
 
-    /// Whether `peer` knows an earlier directory of this member, and no other member has accepted the current one.
+    /// Whether this member was wiped: `peer` knows it under another directory id, and no member has accepted the current one.
     pub fn has_lost_data(&self, peer: &Identity) -> bool {
         let own = &self.history.dir_ids;
         let differs = peer.history.dir_ids.get(self.member).is_some_and(|known| Some(known) != own.get(self.member));
@@ -76,8 +79,8 @@ impl Identity {
         is_peer && differs && own.iter().all(|(id, _)| id == self.member)
     }
 
-    /// Whether `peer`, which reports that it has removed this member, was recovered from the same history. A recovery replaces the
-    /// survivor's own directory id and keeps the others, whereas a new bootstrap never learns them.
+    /// Whether `peer`, which reports that it has removed this member, was recovered from this member's history. A recovery
+    /// replaces the surviving member's directory id and keeps the others' ids, whereas a new bootstrap never learns them.
     pub fn is_superseded_by(&self, peer: &Identity) -> bool {
         let agree = |member| Some(self.history.dir_ids.get(member)? == peer.history.dir_ids.get(member)?);
         self.history.cluster == peer.history.cluster && agree(self.member) == Some(true) && agree(peer.member) == Some(false)

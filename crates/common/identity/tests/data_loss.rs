@@ -1,7 +1,7 @@
 //! Wiped and rolled-back directories.
 
 use consensus::{DirIds, NodeId, Position};
-use identity::{FirstStart, History, Identity, is_rolled_back};
+use identity::{FirstStart, History, Identity, Lineage, Moves, is_rolled_back};
 
 fn member(id: u64, dir_ids: &str) -> Identity {
     Identity {
@@ -37,4 +37,31 @@ fn committed_directory_takes_precedence_within_one_bootstrap() {
 fn log_must_reach_the_acknowledged_entry() {
     let logs = [(2, 5), (3, 6), (2, 4), (1, 9)].map(|(term, index)| Position::new(term, index));
     assert_eq!(logs.map(|last| is_rolled_back(last, Position::new(2, 5))), [false, false, true, true]);
+}
+
+#[test]
+fn recovery_abandons_only_the_earlier_lineage_of_its_own_bootstrap() {
+    let of = |lineage, id, dir_ids| {
+        let mut identity = member(id, dir_ids);
+        identity.history.lineage = Some(lineage);
+        identity
+    };
+    let original = Lineage::new(1);
+    let recovered = of(original.recovered_as(7), 1, "1=a,2=b");
+
+    assert!(of(original, 2, "1=a,2=b").is_abandoned_for(&recovered));
+    assert!(!recovered.is_abandoned_for(&of(original, 2, "1=a,2=b")));
+    assert!(!of(original, 2, "2=c").is_abandoned_for(&recovered));
+    assert!(!of(original.recovered_as(8), 2, "1=a,2=b").is_abandoned_for(&recovered));
+}
+
+#[test]
+fn later_move_wins_and_exposes_the_copy_that_it_left_behind() {
+    let mut first = Moves::default();
+    first.record(1, "z:1".into());
+    let mut second = first.clone();
+    second.record(1, "a:1".into());
+
+    assert!(Moves::default().is_behind(&first, 1) && first.is_behind(&second, 1) && !second.is_behind(&first, 1));
+    assert_eq!([first.merge(&second, |_| true), second.merge(&first, |_| true)], [second.clone(), second]);
 }

@@ -1,7 +1,8 @@
 //! Formats, and rules that the simulation does not reach.
 
-use consensus::{AddressProbeResult, DirId, DirIds, NodeId};
-use identity::{Caller, Claim, History, Identity, Lineage, PodName, Probe, Stranger};
+use consensus::{DirId, DirIds, Instant, NodeId};
+use identity::{CallerRejection, Claim, History, Identity, Incumbent, Lineage, PodName, Stranger};
+use std::time::Duration;
 
 const POD: &str = "etcd-1.etcd.prod.svc.cluster.local";
 
@@ -57,24 +58,53 @@ fn only_the_kubelet_names_a_pod() {
 }
 
 #[test]
-fn host_names_one_pod() {
+fn member_is_a_pod_only_if_all_its_hosts_are_in_the_service() {
     let own = pod("etcd-0.etcd.prod.svc.cluster.local");
     for host in [POD, &format!("{POD}."), "etcd-1.etcd.prod.svc", "ETCD-1.etcd"] {
-        assert!(own.resolves(host, &pod(POD)), "{host}");
-        assert!(!own.resolves(host, &pod("etcd-1.etcd.copy.svc.cluster.local")), "{host}");
+        assert!(own.has_member(&[host]) && !own.has_member(&[host, "10.0.0.7"]), "{host}");
     }
-    for host in ["etcd-1", "etcd-1.et", "etcd-2.etcd", "10.0.0.7", ""] {
-        assert!(!own.resolves(host, &pod(POD)), "{host}");
+    for hosts in [&["etcd-1"][..], &["etcd-1.et"], &["etcd-1.etcd.copy"], &[""], &[]] {
+        assert!(!own.has_member(hosts), "{hosts:?}");
+    }
+}
+
+fn at(seconds: u64) -> Instant {
+    Instant::ZERO + Duration::from_secs(seconds)
+}
+
+fn connected(process: u64) -> Incumbent {
+    let mut incumbent = Incumbent::default();
+    incumbent.on_connected(at(0), process);
+    incumbent
+}
+
+#[test]
+fn caller_is_a_duplicate_only_if_the_incumbent_sends_after_its_call() {
+    for process in [0, 1] {
+        let mut incumbent = connected(process);
+        for second in [1, 2] {
+            assert_eq!(incumbent.admit(at(second), 2, false), Err(CallerRejection::Undecided));
+        }
+        assert_eq!(incumbent.admit(at(4), process, false), Ok(()));
+        assert_eq!(incumbent.admit(at(8), 2, false), Err(CallerRejection::Duplicate(process)));
     }
 }
 
 #[test]
-fn pod_name_overrides_a_probe_only_if_unique_and_without_a_leader() {
-    let caller = Caller { process: 1, is_in_pod: Some(true), has_unique_name: true, has_rival: false };
-    let refused = Probe::Sent(AddressProbeResult::NO_LISTENER);
-    assert!(caller.is_member(refused, true) && !caller.is_member(refused, false));
-    assert!(!Caller { has_unique_name: false, ..caller }.is_member(refused, true));
-    assert!(!Caller { has_rival: true, ..caller }.is_member(Probe::Unresolved, false));
+fn caller_replaces_a_process_that_has_closed_a_stream_or_is_silent() {
+    assert_eq!(Incumbent::default().admit(at(0), 2, false), Ok(()));
+    assert_eq!(connected(1).admit(at(5), 2, false), Ok(()));
+
+    let mut incumbent = connected(1);
+    incumbent.on_closed();
+    // A request of the exited process may still be in flight.
+    assert_eq!([1, 2].map(|process| incumbent.admit(at(0), process, false)), [Ok(()); 2]);
+}
+
+#[test]
+fn process_outside_the_pod_is_accepted_only_once_it_was_dialed() {
+    assert_eq!(Incumbent::default().admit(at(0), 2, true), Err(CallerRejection::OutsidePod));
+    assert_eq!(connected(2).admit(at(0), 2, true), Ok(()));
 }
 
 #[test]

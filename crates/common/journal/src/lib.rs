@@ -17,6 +17,7 @@
 mod event;
 mod file;
 mod from_raft;
+#[cfg(feature = "zab")]
 mod from_zab;
 mod legacy;
 mod reason;

@@ -1,8 +1,8 @@
 //! Recognizes a volume that was restored from a snapshot of an earlier membership, whose quorum can run beside the current one.
 //!
-//! A *witness* is a pod with a later membership of the same cluster, in which this server's voters have no majority. A server that
-//! only lags has witnesses too, until it catches up. But a leader has the latest committed membership (Raft §5.4, Zab's primary
-//! integrity), so one that a quorum confirms after a witness has reported leads a second cluster.
+//! A *newer pod* has a later membership of the same cluster, in which this server's voters have no majority. A server that
+//! only lags sees newer pods too, until it catches up. But a leader has the latest committed membership (Raft §5.4, Zab's primary
+//! integrity), so one that a quorum confirms after a newer pod has reported leads a second cluster.
 
 use crate::{Lineage, Member, PodNames, Poll, SIZE_MAX, ServerState, Sizes, Volume};
 
@@ -16,13 +16,13 @@ pub(crate) struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    pub(crate) fn witness(&self) -> Option<u8> {
+    pub(crate) fn newer_pod(&self) -> Option<u8> {
         let is_own = |member: &&Member| {
             let ordinal = self.names.ordinal(&member.host);
             self.server.voters().any(|own| own.id == member.id) && !self.later().any(|(later, _)| Some(later) == ordinal)
         };
-        let witness = self.later().find(|(_, later)| 2 * later.voters().filter(is_own).count() <= later.voters().count());
-        witness.map(|(ordinal, _)| ordinal)
+        let newer_pod = self.later().find(|(_, later)| 2 * later.voters().filter(is_own).count() <= later.voters().count());
+        newer_pod.map(|(ordinal, _)| ordinal)
     }
 
     /// Whether the pods with a later membership serve, or are enough to do so.
@@ -30,10 +30,11 @@ impl Comparison<'_> {
         self.later().any(|(_, later)| later.is_serving || 2 * self.later().count() > later.voters().count())
     }
 
-    /// A pod outside the membership that may be a witness, if such pods are at least as many as the voters.
-    pub(crate) fn unheard(&self, sizes: Sizes) -> Option<u8> {
+    /// A pod outside the membership that reports data of this cluster and may be a newer pod, if such pods are at least as many
+    /// as the voters. A silent pod may not exist, so it counts only if it was already `awaited`.
+    pub(crate) fn unheard(&self, sizes: Sizes, awaited: Option<u8>) -> Option<u8> {
         let is_unheard = |&ordinal: &u8| {
-            self.poll.report(ordinal).is_none_or(|report| {
+            self.poll.report(ordinal).map_or(awaited == Some(ordinal), |report| {
                 matches!(report.volume, Volume::Data(lineage) if lineage.is_compatible(self.lineage))
                     && report.server.as_ref().is_none_or(|other| !self.has_caught_up(ordinal, other))
             })

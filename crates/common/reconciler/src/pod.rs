@@ -47,8 +47,6 @@ pub struct Marks {
     pub is_foreign: bool,
     /// The pod that has shown this volume to be an old copy.
     pub outdated_by: Option<u8>,
-    /// The data was just recovered, so no pod has a later membership.
-    pub is_new: bool,
 }
 
 /// One process of a pod.
@@ -80,7 +78,7 @@ impl Pod {
     /// `marks` apply only to a volume with data.
     pub fn new(names: PodNames, ordinal: u8, joining: Joining, sizes: Sizes, volume: Volume, marks: Marks) -> Pod {
         let (marks, poll) = (if matches!(volume, Volume::Data(_)) { marks } else { Marks::default() }, Poll::default());
-        let is_new = marks.is_new || matches!(volume, Volume::Empty { .. });
+        let is_new = matches!(volume, Volume::Empty { .. });
         Pod {
             names,
             ordinal,
@@ -97,7 +95,7 @@ impl Pod {
             attempts: Attempts::default(),
             obstacle: None,
             failure: None,
-            gate: if is_new { Gate::Open } else { Gate::Closed { wait: Wait::Starting, since: None, witnessed: None } },
+            gate: if is_new { Gate::Open } else { Gate::Closed { wait: Wait::Starting, since: None, newer_pod_seen: None } },
             drain: Drain::NotStarted,
         }
     }
@@ -153,9 +151,6 @@ impl Pod {
         if self.poll.is_empty() {
             self.attempts = Attempts::default();
         }
-        if self.server.is_some() {
-            self.marks.is_new = false;
-        }
         if self.server.as_ref().is_some_and(|server| server.voters().count() >= usize::from(sizes.desired)) {
             self.marks.is_forming = false;
         }
@@ -197,8 +192,8 @@ impl Pod {
         if self.ordinal >= self.sizes.desired && !self.is_serving_voter() {
             return Some(Wait::Surplus { size: self.sizes.desired });
         }
-        if let Some(witness) = self.marks.outdated_by {
-            return Some(Wait::Outdated { witness });
+        if let Some(newer_pod) = self.marks.outdated_by {
+            return Some(Wait::Outdated { newer_pod });
         }
         if self.is_serving_voter() && !self.marks.is_foreign {
             return match &self.gate {
@@ -301,9 +296,9 @@ impl Pod {
         if let Some(server) = &self.confirmed {
             // A cluster that was rolled back on purpose must survive a scale-up onto one retained volume.
             let comparison = Comparison { names: &self.names, lineage, server, poll: &self.poll, freshness: &self.freshness };
-            return comparison.witness().filter(|_| !matches!(self.gate, Gate::Open) || comparison.has_later_quorum());
+            return comparison.newer_pod().filter(|_| !matches!(self.gate, Gate::Open) || comparison.has_later_quorum());
         }
-        // The server starts again, behind its closed ports, once the operator has deleted the witness or its volume.
+        // The server starts again, behind its closed ports, once the operator has deleted the newer pod or its volume.
         let mut remaining = self.poll.silent(self.sizes).chain(self.poll.lineages().map(|(ordinal, ..)| ordinal));
         remaining.find(|&ordinal| Some(ordinal) == self.marks.outdated_by)
     }

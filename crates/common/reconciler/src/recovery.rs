@@ -82,8 +82,7 @@ impl RecoveryRejection {
             }
             RecoveryRejection::NoSurvivor => "no running member has data. Start one, or restore a backup".into(),
             RecoveryRejection::Silent(ordinal) => format!(
-                "{} does not report its data, which may be the latest. Start it. If its volume is lost, delete the claim and the \
-                 pod, or name the pod with --lost",
+                "{} does not report its data, which may be the latest. Start it. If its volume is lost, name the pod with --lost",
                 names.pod(ordinal)
             ),
             RecoveryRejection::QuorumPossible => {

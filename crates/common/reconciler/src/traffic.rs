@@ -4,8 +4,10 @@ use crate::outdated::Comparison;
 use crate::{Poll, Sizes, Wait};
 use core::time::Duration;
 
-/// Time for which a server that may be outdated waits for pods that do not report. It exceeds the usual lifetime of a DNS record.
-const UNHEARD_TIMEOUT: Duration = Duration::from_secs(40);
+/// Time for which a server waits for a pod that has data of its cluster to report its membership.
+const UNHEARD_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for which a newer pod counts after its last report. It exceeds the usual lifetime of a DNS record.
+const NEWER_POD_LIFETIME: Duration = Duration::from_secs(40);
 /// Time for Kubernetes to take an unready pod out of the Service: three probes at intervals of 2 s, and the proxies' delay.
 const DRAIN_PERIOD: Duration = Duration::from_secs(10);
 
@@ -19,22 +21,23 @@ pub(crate) enum Gate {
     Closed {
         wait: Wait,
         since: Option<Duration>,
-        /// When a witness last reported, and this server's membership version at that time.
-        witnessed: Option<(Duration, u64)>,
+        /// When a newer pod last reported, and this server's membership version at that time.
+        newer_pod_seen: Option<(Duration, u64)>,
     },
     Open,
 }
 
 impl Gate {
     pub(crate) fn update(&mut self, now: Duration, sizes: Sizes, comparison: &Comparison) {
-        let Gate::Closed { wait, since, witnessed } = self else { return };
+        let Gate::Closed { wait, since, newer_pod_seen } = self else { return };
         let is_early = now < *since.get_or_insert(now) + UNHEARD_TIMEOUT;
         let version = comparison.server.version;
-        // A failed probe does not refute a witness.
-        let is_behind = witnessed.is_some_and(|(time, behind)| version == behind && now < time + UNHEARD_TIMEOUT);
+        // A failed probe does not refute a newer pod.
+        let is_behind = newer_pod_seen.is_some_and(|(time, behind)| version == behind && now < time + NEWER_POD_LIFETIME);
+        let awaited = if let Wait::Comparison { ordinal } = *wait { Some(ordinal) } else { None };
 
-        match (comparison.witness(), comparison.unheard(sizes)) {
-            (Some(_), _) => (*wait, *witnessed) = (Wait::CatchingUp, Some((now, version))),
+        match (comparison.newer_pod(), comparison.unheard(sizes, awaited)) {
+            (Some(_), _) => (*wait, *newer_pod_seen) = (Wait::CatchingUp, Some((now, version))),
             (None, _) if is_behind => {}
             (None, Some(ordinal)) if is_early => *wait = Wait::Comparison { ordinal },
             (None, _) => *self = Gate::Open,

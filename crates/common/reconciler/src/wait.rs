@@ -43,7 +43,8 @@ pub enum Wait {
     },
     /// The volume is an old copy.
     Outdated {
-        witness: u8,
+        /// A pod with a later membership.
+        newer_pod: u8,
     },
     /// The pod is about to be removed.
     Draining {
@@ -86,10 +87,7 @@ impl Wait {
             Wait::CatchingUp => "catching up with the leader".into(),
             Wait::Forming { size } => format!("waiting until the new cluster has {size} members"),
             Wait::NoLeader { silent } if silent.is_empty() => "waiting for a leader".into(),
-            Wait::NoLeader { silent } => format!(
-                "waiting for a leader; no response from {}. If a volume is lost for good, delete its claim and its pod",
-                list(silent)
-            ),
+            Wait::NoLeader { silent } => format!("waiting for a leader; no response from {}", list(silent)),
             Wait::MajorityLost { survivor } => format!(
                 "too many members have lost their volumes for a quorum. If those cannot be brought back, continue with the \
                  remaining data: run `quorate pod recover` in {}",
@@ -110,12 +108,12 @@ impl Wait {
                 format!("the cluster was recovered without this pod; waiting for {} to have a leader", names.pod(*survivor))
             }
             Wait::Comparison { ordinal } => {
-                format!("waiting for a report from {}, which may have later data than this volume", names.pod(*ordinal))
+                format!("waiting for the membership of {}, which may have later data than this volume", names.pod(*ordinal))
             }
-            Wait::Outdated { witness } => format!(
+            Wait::Outdated { newer_pod } => format!(
                 "this volume is an old copy: {} has a later membership. To rejoin, delete this pod and its volume claim. To return \
                  to the old data, delete those of the other pods",
-                names.pod(*witness)
+                names.pod(*newer_pod)
             ),
             Wait::Draining { size } => format!("leaving the Service, because the desired size is {size}"),
             Wait::Relocated { host } => format!(

@@ -166,10 +166,11 @@ fn sole_member_waits_for_a_joiner_that_may_have_been_added() {
 
 #[test]
 fn serving_cluster_stops_only_for_a_later_quorum() {
-    let mut pod = stopped(2, OLD, Marks { is_new: true, ..Marks::default() });
+    let mut pod = stopped(2, OLD, Marks::default());
     let alone = || Some(ServerState { is_confirmed: true, ..server(2, &[2], true) });
     let later = |ordinal| running(OLD, ServerState { version: 9, ..server(ordinal, &[0, 1, 2], false) });
     assert_eq!(round(&mut pod, [Probe::Absent, Probe::Absent], None), Some(Action::Start(Start::Resume)));
+    assert_eq!(round(&mut pod, [Probe::Absent, Probe::Absent], alone()), None);
     assert_eq!(round(&mut pod, [later(0), Probe::Absent], alone()), None);
     assert_eq!(round(&mut pod, [later(0), later(1)], alone()), Some(Action::Restart));
 }
@@ -296,8 +297,8 @@ fn scale_down_waits_for_every_pod_that_stays() {
 }
 
 /// Whether pod 2, restarted as the only member, admits clients after each round. A round has a time in seconds and pod 0's probe.
-fn admits<const N: usize>(marks: Marks, rounds: [(u64, Probe); N]) -> [bool; N] {
-    let mut pod = stopped(2, OLD, marks);
+fn admits<const N: usize>(rounds: [(u64, Probe); N]) -> [bool; N] {
+    let mut pod = stopped(2, OLD, Marks::default());
     pod.step(Duration::ZERO, THREE, Poll::default(), None);
     rounds.map(|(seconds, probe)| {
         pod.step(Duration::from_secs(seconds), THREE, Poll::new(&names(), [probe, empty(1, 11)]), Some(server(2, &[2], true)));
@@ -310,15 +311,15 @@ fn later(cluster: u64) -> Probe {
 }
 
 #[test]
-fn sole_member_waits_for_a_silent_pod_unless_it_was_just_recovered() {
-    let rounds = || [0, 39, 40].map(|seconds| (seconds, Probe::Absent));
-    assert_eq!(admits(Marks::default(), rounds()), [false, false, true]);
-    assert_eq!(admits(Marks { is_new: true, ..Marks::default() }, rounds()), [true; 3]);
+fn sole_member_does_not_wait_for_a_silent_pod() {
+    for probe in [Probe::Absent, Probe::Unreachable(String::new())] {
+        assert_eq!(admits([(0, probe)]), [true]);
+    }
 }
 
 #[test]
-fn server_that_has_not_read_its_membership_counts_as_silent() {
-    assert_eq!(admits(Marks::default(), [(0, running(OLD, server(0, &[], false))), (1, empty(0, 10))]), [false, true]);
+fn sole_member_waits_for_a_server_that_has_not_read_its_membership() {
+    assert_eq!(admits([(0, running(OLD, server(0, &[], false))), (1, empty(0, 10))]), [false, true]);
 }
 
 /// Pod 0 as a follower of the sole member, from outside the membership.
@@ -329,7 +330,7 @@ fn joiner(is_serving: bool, position: (u64, u64)) -> Probe {
 #[test]
 fn outdated_report_of_a_joiner_does_not_open_a_restored_pod() {
     let rounds = [(0, joiner(true, (1, 1))), (1, Probe::Absent), (2, joiner(true, (1, 2))), (3, later(0))];
-    assert_eq!(admits(Marks::default(), rounds), [false; 4]);
+    assert_eq!(admits(rounds), [false; 4]);
 }
 
 #[test]
@@ -339,15 +340,15 @@ fn learner_that_was_added_after_the_snapshot_does_not_open_a_restored_pod() {
         server.members[0].is_voter = false;
         running(OLD, server)
     };
-    assert_eq!(admits(Marks::default(), [(0, learner(false)), (1, learner(true))]), [false; 2]);
+    assert_eq!(admits([(0, learner(false)), (1, learner(true))]), [false; 2]);
 }
 
 #[test]
 fn sole_member_opens_once_its_joiner_has_found_a_leader_again() {
     let unchanged = |seconds| (seconds, joiner(true, (1, 1)));
-    assert_eq!(admits(Marks::default(), [unchanged(0), (1, joiner(false, (1, 1))), unchanged(2)]), [false, false, true]);
-    assert_eq!(admits(Marks::default(), [unchanged(0), (1, joiner(true, (2, 1)))]), [false, true]);
-    assert_eq!(admits(Marks::default(), [0, 39, 40].map(unchanged)), [false, false, true]);
+    assert_eq!(admits([unchanged(0), (1, joiner(false, (1, 1))), unchanged(2)]), [false, false, true]);
+    assert_eq!(admits([unchanged(0), (1, joiner(true, (2, 1)))]), [false, true]);
+    assert_eq!(admits([0, 9, 10].map(unchanged)), [false, false, true]);
 }
 
 #[test]
@@ -362,7 +363,7 @@ fn poll_before_the_server_starts_shows_that_a_joiner_lost_its_leader() {
 #[test]
 fn excluded_pod_of_the_same_lineage_may_have_a_later_membership() {
     let excluded = |lineage| Probe::Responded(stopped(0, lineage, Marks { is_foreign: true, ..Marks::default() }).report());
-    assert_eq!(admits(Marks::default(), [(0, excluded(OLD)), (1, excluded(OTHER))]), [false, true]);
+    assert_eq!(admits([(0, excluded(OLD)), (1, excluded(OTHER))]), [false, true]);
 }
 
 #[test]
@@ -382,21 +383,21 @@ fn majority_does_not_wait_for_a_joiner() {
 }
 
 #[test]
-fn witness_outlasts_a_failed_probe() {
+fn newer_pod_outlasts_a_failed_probe() {
     let rounds = [(0, later(0)), (100, later(0)), (101, Probe::Absent), (140, Probe::Absent)];
-    assert_eq!(admits(Marks::default(), rounds), [false, false, false, true]);
+    assert_eq!(admits(rounds), [false, false, false, true]);
 }
 
 #[test]
-fn member_of_another_etcd_cluster_is_not_a_witness() {
-    assert_eq!(admits(Marks::default(), [(0, later(0)), (100, later(7))]), [false, true]);
+fn member_of_another_etcd_cluster_is_not_a_newer_pod() {
+    assert_eq!(admits([(0, later(0)), (100, later(7))]), [false, true]);
 }
 
 #[test]
-fn outdated_volume_stays_stopped_until_the_witness_is_empty() {
+fn outdated_volume_stays_stopped_until_the_newer_pod_is_empty() {
     let mut pod = stopped(2, OLD, Marks { outdated_by: Some(0), ..Marks::default() });
     assert_eq!(round(&mut pod, [Probe::Absent, empty(1, 11)], None), None);
-    assert_eq!(pod.wait(), Some(Wait::Outdated { witness: 0 }));
+    assert_eq!(pod.wait(), Some(Wait::Outdated { newer_pod: 0 }));
     assert_eq!(round(&mut pod, [empty(0, 10), empty(1, 11)], None), Some(Action::Start(Start::Resume)));
 }
 

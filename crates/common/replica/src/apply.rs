@@ -3,12 +3,11 @@
 //! A long-running command is applied incrementally, one step per loop iteration ([`StateMachine::begin_apply`]). Reads run
 //! between steps, as does the protocol if it shares the thread.
 
-use crate::{Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId, RequestToken};
-use alloc::boxed::Box;
+use crate::{Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId, RequestToken, Undecodable};
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::vec::Vec;
-use consensus::{Entry, EntryKind, Position, Role, StateMachine};
+use consensus::{Entry, EntryKind, Position, StateMachine};
 
 /// Bytes of entries and responses after which the replica yields to the driver.
 const APPLY_BYTES_PER_YIELD: usize = 4 << 20;
@@ -23,29 +22,131 @@ pub trait ApplyObserver<M: StateMachine>: Send {
     fn on_end(&mut self, response: &M::Response);
 }
 
-/// The queue of entries to apply.
-pub(crate) struct ApplyQueue<Event> {
-    /// Entries that have not been started.
-    entries: VecDeque<Entry>,
-    unfinished: Option<UnfinishedCommand<Event>>,
-    /// Whether an incremental step has run in this loop iteration.
-    stepped: bool,
-}
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    pub(crate) fn on_apply(&mut self, entries: Vec<Entry>, effects: &mut Effects<M>) {
+        self.applier.push(entries);
+        self.apply_entries(effects);
+    }
 
-/// A partially applied command.
-struct UnfinishedCommand<Event> {
-    id: Option<RequestId>,
-    position: Position,
-    events: Vec<Event>,
-}
+    /// Runs the next step of a partially applied command. If that completes it, applies the queued entries.
+    pub(crate) fn continue_applying(&mut self, effects: &mut Effects<M>) {
+        let Some(mut command) = self.applier.resume() else { return };
+        let Some(response) = self.machine.continue_apply(&mut command.events) else { return self.applier.suspend(command) };
+        self.finish(command, response, effects);
+        self.apply_entries(effects);
+    }
 
-impl<Event> Default for ApplyQueue<Event> {
-    fn default() -> Self {
-        ApplyQueue { entries: VecDeque::new(), unfinished: None, stepped: false }
+    /// Applies queued entries until a command cannot finish in this loop iteration.
+    fn apply_entries(&mut self, effects: &mut Effects<M>) {
+        while let Some(entry) = self.applier.pop() {
+            // Skipping the entry would make this member diverge.
+            if let Err(error) = self.apply(&entry, effects) {
+                self.stopped = true;
+                return effects.push(Effect::Stop(format!("cannot apply log entry {}: {error}", entry.position)));
+            }
+        }
+
+        self.applier.report(self.machine.applied(), effects);
+        if !self.applier.is_unfinished() {
+            self.snapshots.begin_if_due(&self.ctx, &mut self.machine, effects);
+        }
+    }
+
+    fn apply(&mut self, entry: &Entry, effects: &mut Effects<M>) -> Result<(), Undecodable> {
+        let before = self.machine.applied();
+        let position = entry.position;
+        assert!(position.index == before.index + 1 || position.epoch > before.epoch, "applied {position} after {before}");
+
+        let DecodedEntry { id, command } = self.codec.decode(entry)?;
+        self.snapshots.on_applied(entry);
+        match command {
+            None => self.machine.skip(position),
+            Some(command) => self.begin_command(entry, id, command, effects),
+        }
+
+        // The initial membership is complete once the epoch of the bootstrap entries ends.
+        let begins_epoch = position.epoch > before.epoch;
+        if begins_epoch || entry.kind == EntryKind::Configuration {
+            self.update_membership(effects);
+        }
+        // No entry of an earlier epoch can follow.
+        if begins_epoch {
+            self.writes.on_epoch_applied(&self.ctx, &self.codec, position.epoch, effects);
+        }
+        Ok(())
+    }
+
+    /// Runs the first step of a command.
+    fn begin_command(&mut self, entry: &Entry, id: Option<RequestId>, command: M::Command, effects: &mut Effects<M>) {
+        if let Some(observer) = &mut *self.observer {
+            observer.on_begin(&self.machine, entry, id, &command);
+        }
+
+        let mut running = RunningCommand { id, position: entry.position, events: Vec::new() };
+        match self.machine.begin_apply(entry.position, command, &mut running.events) {
+            Some(response) => self.finish(running, response, effects),
+            None => self.applier.suspend(running),
+        }
+    }
+
+    /// Emits the events and the response of a completed command.
+    fn finish(&mut self, command: RunningCommand<M::Event>, response: M::Response, effects: &mut Effects<M>) {
+        if let Some(observer) = &mut *self.observer {
+            observer.on_end(&response);
+        }
+        self.applier.bytes_since_yield += M::response_weight(&response);
+
+        // A client must see a write's watch events before its response.
+        let RunningCommand { id, position, events } = command;
+        if !events.is_empty() {
+            effects.push(Effect::Notify { position, events });
+        }
+        if let Some(id) = id {
+            self.writes.pending.respond(id, self.machine.applied(), response, effects);
+        }
+    }
+
+    /// Propagates the membership after applying an entry that may have changed it.
+    fn update_membership(&mut self, effects: &mut Effects<M>) {
+        let Some(configuration) = self.machine.configuration() else { return };
+        if configuration != self.ctx.configuration {
+            self.ctx.configuration = configuration.clone();
+            effects.push(Effect::Command(ProtocolCommand::MembersChanged(configuration.clone())));
+        }
+        // A member's address may have changed, too.
+        effects.push(Effect::Reconfigured(configuration));
     }
 }
 
-impl<Event> ApplyQueue<Event> {
+/// Queues the committed entries, and decides when applying them yields to the driver.
+#[derive(Clone)]
+pub(crate) struct Applier<E> {
+    /// Entries that have not been started.
+    entries: VecDeque<Entry>,
+    unfinished: Option<RunningCommand<E>>,
+    /// Whether an incremental step has run in this loop iteration.
+    stepped: bool,
+    /// Applied, but reported only with the next event, so that other work runs while the machine catches up.
+    deferred_report: Option<Position>,
+    /// Bytes of entries and responses since the last deferred report.
+    bytes_since_yield: usize,
+}
+
+/// A command that is being applied.
+#[derive(Clone)]
+struct RunningCommand<E> {
+    id: Option<RequestId>,
+    position: Position,
+    events: Vec<E>,
+}
+
+impl<E> Default for Applier<E> {
+    fn default() -> Self {
+        Applier { entries: VecDeque::new(), unfinished: None, stepped: false, deferred_report: None, bytes_since_yield: 0 }
+    }
+}
+
+impl<E> Applier<E> {
     /// Allows the next incremental step.
     pub(crate) fn begin_iteration(&mut self) {
         self.stepped = false;
@@ -54,121 +155,48 @@ impl<Event> ApplyQueue<Event> {
     pub(crate) fn is_unfinished(&self) -> bool {
         self.unfinished.is_some()
     }
-}
 
-impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// Reports all further commands to `observer`.
-    pub fn set_apply_observer(&mut self, observer: Box<dyn ApplyObserver<M>>) {
-        self.apply_observer = Some(observer);
+    pub(crate) fn has_deferred_report(&self) -> bool {
+        self.deferred_report.is_some()
     }
 
-    pub(crate) fn on_apply(&mut self, entries: Vec<Entry>, effects: &mut Effects<M>) {
-        self.applied_bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
-        self.applying.entries.extend(entries);
-        self.apply_entries(effects);
-    }
-
-    /// Runs the next step of a partially applied command. If that completes it, applies the queued entries.
-    pub(crate) fn continue_applying(&mut self, effects: &mut Effects<M>) {
-        if self.applying.stepped {
-            return;
-        }
-        let Some(mut unfinished) = self.applying.unfinished.take() else { return };
-        let response = self.machine.continue_apply(&mut unfinished.events);
-        if self.finish(unfinished, response, effects) {
-            self.apply_entries(effects);
-        }
-    }
-
-    /// Applies queued entries until a command cannot finish in this loop iteration.
-    fn apply_entries(&mut self, effects: &mut Effects<M>) {
-        while !self.applying.is_unfinished()
-            && let Some(entry) = self.applying.entries.pop_front()
-        {
-            if !self.apply(&entry, effects) {
-                return;
-            }
-        }
-        let position = self.machine.applied();
-        if self.applied_bytes > APPLY_BYTES_PER_YIELD {
-            (self.unreported_applied, self.applied_bytes) = (Some(position), 0);
-        } else {
+    pub(crate) fn send_deferred_report<T>(&mut self, effects: &mut Vec<Effect<T, E>>) {
+        if let Some(position) = self.deferred_report.take() {
             effects.push(Effect::Command(ProtocolCommand::Applied(position)));
         }
-        if !self.applying.is_unfinished() {
-            self.maybe_snapshot(effects);
-        }
     }
 
-    /// Returns false if the entry cannot be decoded. The member must then stop, because skipping the entry would make it diverge.
-    fn apply(&mut self, entry: &Entry, effects: &mut Effects<M>) -> bool {
-        let before = self.machine.applied();
-        let position = entry.position;
-        assert!(position.index == before.index + 1 || position.epoch > before.epoch, "applied {position} after {before}");
-        let DecodedEntry { id, command } = match self.codec.decode(entry) {
-            Ok(decoded) => decoded,
-            Err(error) => {
-                self.stopped = true;
-                effects.push(Effect::Stop(format!("cannot apply log entry {position}: {error}")));
-                return false;
-            }
-        };
-        self.since_snapshot.add(entry);
-        // No entry of an earlier epoch can follow.
-        let begins_epoch = position.epoch > before.epoch;
-        match command {
-            None => self.machine.skip(position),
-            Some(command) => {
-                if let Some(observer) = &mut self.apply_observer {
-                    observer.on_begin(&self.machine, entry, id, &command);
-                }
-                let mut events = Vec::new();
-                let response = self.machine.begin_apply(position, command, &mut events);
-                self.finish(UnfinishedCommand { id, position, events }, response, effects);
-            }
-        }
-        // The initial membership is complete once the epoch of the bootstrap entries ends.
-        if begins_epoch || entry.kind == EntryKind::Configuration {
-            self.update_membership(effects);
-        }
-        if begins_epoch {
-            self.resolve_before_epoch(position.epoch, effects);
-        }
-        true
+    /// Called when a snapshot replaces the state machine.
+    pub(crate) fn discard_entries(&mut self) {
+        (self.entries, self.unfinished, self.stepped) = (VecDeque::new(), None, false);
     }
 
-    /// Emits the events and response of a completed command. Returns false if the command must continue in the next loop
-    /// iteration.
-    fn finish(&mut self, applied: UnfinishedCommand<M::Event>, response: Option<M::Response>, effects: &mut Effects<M>) -> bool {
-        let Some(response) = response else {
-            self.applying.stepped = true;
-            self.applying.unfinished = Some(applied);
-            return false;
-        };
-        if let Some(observer) = &mut self.apply_observer {
-            observer.on_end(&response);
-        }
-        let UnfinishedCommand { id, position, events } = applied;
-        self.applied_bytes += M::response_weight(&response);
-        if !events.is_empty() {
-            effects.push(Effect::Notify { position, events });
-        }
-        if let Some(id) = id {
-            self.respond(id, response, effects);
-        }
-        true
+    fn push(&mut self, entries: Vec<Entry>) {
+        self.bytes_since_yield += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
+        self.entries.extend(entries);
     }
 
-    /// Notifies the state machine of leadership once all entries of earlier epochs are applied. In Raft, that is when the
-    /// leader's no-op is applied. A Zab epoch has no such entry, so there it is when the epoch's first proposal is allowed.
-    pub(crate) fn maybe_start_leading(&mut self) {
-        if self.leading || self.role != Role::Leader {
-            return;
-        }
-        let Some(next) = self.next() else { return };
-        if self.machine.applied().epoch == next.epoch || next.index == 1 {
-            self.leading = true;
-            self.machine.lead(self.now);
+    /// The next entry, unless a command is unfinished.
+    fn pop(&mut self) -> Option<Entry> {
+        if self.is_unfinished() { None } else { self.entries.pop_front() }
+    }
+
+    /// Keeps a command until the next loop iteration.
+    fn suspend(&mut self, command: RunningCommand<E>) {
+        (self.unfinished, self.stepped) = (Some(command), true);
+    }
+
+    /// The unfinished command, unless it has had its step in this loop iteration.
+    fn resume(&mut self) -> Option<RunningCommand<E>> {
+        if self.stepped { None } else { self.unfinished.take() }
+    }
+
+    /// Reports the applied position, to which the protocol responds with more entries.
+    fn report<T>(&mut self, applied: Position, effects: &mut Vec<Effect<T, E>>) {
+        if self.bytes_since_yield > APPLY_BYTES_PER_YIELD {
+            (self.deferred_report, self.bytes_since_yield) = (Some(applied), 0);
+        } else {
+            effects.push(Effect::Command(ProtocolCommand::Applied(applied)));
         }
     }
 }

@@ -6,15 +6,14 @@
 //!       ▲──────────── no longer impaired, or the others cannot serve either ──────┘
 //! ```
 //!
+//! A member withdraws only where the original would have exited. A slow or lagging member keeps serving what it can.
+//!
 //! Clients gain nothing if no other member can serve them. A fault that all members share therefore disconnects no client.
 //! Withdrawal does not affect votes or replication, so it cannot cost the quorum.
 
 use consensus::Instant;
 use core::time::Duration;
 
-/// Age of a pending sync from which peers do not rely on its member. It is shorter than any stall that leads to a withdrawal, so
-/// that a shared stall is known in time.
-pub const SUSPECT_SYNC_AGE: Duration = Duration::from_secs(1);
 /// Time for which a removed member completes the requests that follow its removal, as in Go etcd.
 const REMOVAL_GRACE: Duration = Duration::from_secs(1);
 
@@ -24,7 +23,7 @@ pub enum Impairment {
     Removed,
     Repairing,
     DiskFull,
-    DiskStalled,
+    /// The member is behind because its disk was full, or has no room for a snapshot.
     CatchingUp,
 }
 
@@ -59,8 +58,7 @@ impl Impairment {
             Impairment::Removed => "this member was removed from the cluster",
             Impairment::Repairing => "this member is repairing its data file: it is waiting for a snapshot from a peer",
             Impairment::DiskFull => "this member's disk is full: it serves again when it has room and has caught up",
-            Impairment::DiskStalled => "this member's disk has stalled: it serves again when its writes complete",
-            Impairment::CatchingUp => "this member is catching up with the leader",
+            Impairment::CatchingUp => "this member is catching up with the leader after it ran out of disk space",
         }
     }
 }
@@ -73,7 +71,7 @@ impl PeerAbility {
 }
 
 impl Availability {
-    /// `grace` is the time for which clients wait for the end of a stall or a catch-up.
+    /// `grace` is the time for which clients wait for the end of a catch-up.
     pub fn new(grace: Duration) -> Availability {
         Availability { grace, since: None, withdrawal: None }
     }
@@ -88,7 +86,6 @@ impl Availability {
             Some(Impairment::Repairing) => (has_quorum || peers.has_able_leader, Duration::ZERO),
             Some(Impairment::CatchingUp) => (has_quorum || peers.has_able_leader, self.grace),
             Some(Impairment::DiskFull) => (has_quorum, Duration::ZERO),
-            Some(Impairment::DiskStalled) => (has_quorum, self.grace),
         };
 
         self.since = others_can_serve.then(|| self.since.unwrap_or(now));
@@ -105,7 +102,7 @@ impl Availability {
 
 #[cfg(test)]
 mod tests {
-    use super::Impairment::{CatchingUp, DiskFull, DiskStalled, Removed, Repairing};
+    use super::Impairment::{CatchingUp, DiskFull, Removed, Repairing};
     use super::*;
 
     /// Whether one voter of three is withdrawn in each second, given its impairment and the number of able peers.
@@ -126,14 +123,14 @@ mod tests {
 
     #[test]
     fn fault_of_a_majority_withdraws_no_member() {
-        for sample in [(Some(DiskFull), 1), (Some(DiskStalled), 1), (Some(Repairing), 0), (Some(CatchingUp), 0)] {
+        for sample in [(Some(DiskFull), 1), (Some(Repairing), 0), (Some(CatchingUp), 0)] {
             assert_eq!(withdrawals([sample; 4]), [false; 4], "{sample:?}");
         }
     }
 
     #[test]
     fn grace_period_starts_when_the_others_recover_and_withdrawal_ends_when_they_fail() {
-        let samples = [0, 0, 2, 2, 2, 1].map(|able| (Some(DiskStalled), able));
+        let samples = [0, 0, 2, 2, 2, 0].map(|able| (Some(CatchingUp), able));
         assert_eq!(withdrawals(samples), [false, false, false, false, true, false]);
     }
 

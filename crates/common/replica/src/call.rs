@@ -9,54 +9,41 @@ use core::sync::atomic::{AtomicBool, Ordering};
 
 /// Shows whether a write's call has ended. Clones share their state. The default never ends.
 #[derive(Clone, Debug, Default)]
-pub struct CallHandle(Option<Arc<CallState>>);
+pub struct CallHandle(Option<Arc<AtomicBool>>);
 
 /// Ends a call when it is dropped.
 #[derive(Debug)]
 pub struct CallGuard(CallHandle);
 
-#[derive(Debug)]
-struct CallState {
-    has_ended: AtomicBool,
-    tracks_outcome: bool,
-}
-
 impl CallHandle {
     /// Whether the call was canceled or has timed out.
     pub fn has_ended(&self) -> bool {
-        self.0.as_ref().is_some_and(|state| state.has_ended.load(Ordering::Acquire))
+        self.0.as_ref().is_some_and(|has_ended| has_ended.load(Ordering::Acquire))
     }
 
     pub(crate) fn end(&self) {
-        if let Some(state) = &self.0 {
-            state.has_ended.store(true, Ordering::Release);
+        if let Some(has_ended) = &self.0 {
+            has_ended.store(true, Ordering::Release);
         }
     }
+}
 
-    pub(crate) fn tracks_outcome(&self) -> bool {
-        self.0.as_ref().is_some_and(|state| state.tracks_outcome)
+impl From<Arc<AtomicBool>> for CallHandle {
+    /// A handle whose call has ended while the flag is set.
+    fn from(has_ended: Arc<AtomicBool>) -> CallHandle {
+        CallHandle(Some(has_ended))
     }
 }
 
 impl CallGuard {
     /// Begins a call.
     pub fn begin() -> CallGuard {
-        CallGuard::new(false)
-    }
-
-    /// Begins a call whose write must be undone if it is applied late. If the write was sent, the request timeout only ends the
-    /// call, and the replica waits much longer before it responds that the outcome is unknown.
-    pub fn begin_tracking_outcome() -> CallGuard {
-        CallGuard::new(true)
+        CallGuard(CallHandle(Some(Arc::default())))
     }
 
     /// Returns a handle for the call's write.
     pub fn handle(&self) -> CallHandle {
         self.0.clone()
-    }
-
-    fn new(tracks_outcome: bool) -> CallGuard {
-        CallGuard(CallHandle(Some(Arc::new(CallState { has_ended: AtomicBool::new(false), tracks_outcome }))))
     }
 }
 

@@ -1,12 +1,14 @@
 //! Membership changes. They go into the log one at a time, and take effect when they are applied (as in etcd).
 
-use crate::request::{UnsentRequests, WriteRequest};
-use crate::respond::{Retry, Submission, reject};
-use crate::{Codec, Effect, Effects, ProtocolCommand, Rejection, Replica};
+use crate::context::Context;
+use crate::respond::reject;
+use crate::unsent::{UnsentRequests, WriteRequest};
+use crate::{Effect, EncodedRequest, ProtocolCommand, Rejection, RequestToken};
 use alloc::vec::Vec;
-use consensus::{DropReason, Position, StateMachine};
+use consensus::{DropReason, Instant, Position};
 
 /// A leader's membership changes that the protocol has not accepted yet.
+#[derive(Clone)]
 pub(crate) struct PendingMemberChanges<R> {
     pub(crate) waiting: UnsentRequests<R>,
     submitted: Option<SubmittedChange<R>>,
@@ -15,11 +17,26 @@ pub(crate) struct PendingMemberChanges<R> {
 }
 
 /// A membership change that awaits the protocol's decision.
+#[derive(Clone)]
 struct SubmittedChange<R> {
     request: WriteRequest<R>,
     epoch: u64,
     /// The applied position at submission.
     applied: Position,
+}
+
+/// Where a submitted change goes after the protocol's decision.
+pub(crate) enum ChangeOutcome<R> {
+    /// It is in the log of `epoch`, and waits to be applied.
+    Appended { request: WriteRequest<R>, epoch: u64 },
+    /// It is submitted again once another entry has been applied.
+    Postponed,
+    /// It joins the unsent writes again.
+    Requeue(WriteRequest<R>),
+    /// It returns to the member that forwarded it.
+    SendBack(EncodedRequest),
+    /// Its client gets an error.
+    Reject(Option<RequestToken>),
 }
 
 impl<R> Default for PendingMemberChanges<R> {
@@ -32,68 +49,53 @@ impl<R> PendingMemberChanges<R> {
     pub(crate) fn len(&self) -> usize {
         self.waiting.len() + usize::from(self.submitted.is_some())
     }
-}
 
-impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// Submits the next change if the protocol can accept one.
-    pub(crate) fn submit_change(&mut self, effects: &mut Effects<M>) {
-        let Some(next) = self.next() else {
-            // The next leader may accept them.
-            self.changes.rejected_at = None;
-            self.unsent.append(&mut self.changes.waiting);
-            return;
-        };
-        let applied = self.machine.applied();
-        // The protocol learns the applied position at the next event.
-        if self.unreported_applied.is_some()
-            || self.changes.submitted.is_some()
-            || self.changes.rejected_at.is_some_and(|at| applied <= at)
-        {
-            return;
-        }
-        let Some(request) = self.changes.waiting.pop() else { return };
-        let change = request.encoded.clone();
-        effects.push(Effect::Command(ProtocolCommand::Reconfigure {
-            leadership: self.leadership,
-            change,
-            call: request.call.clone(),
-        }));
-        self.changes.rejected_at = None;
-        self.changes.submitted = Some(SubmittedChange { request, epoch: next.epoch, applied });
+    pub(crate) fn deadline(&self) -> Instant {
+        self.waiting.deadline()
     }
 
-    pub(crate) fn on_reconfigure_result(&mut self, result: Result<(), DropReason>, effects: &mut Effects<M>) {
-        let SubmittedChange { request, epoch, applied } =
-            self.changes.submitted.take().expect("a membership change was submitted");
+    /// Hands the waiting changes back to the queue of all writes, because this member accepts no proposals.
+    pub(crate) fn move_to(&mut self, unsent: &mut UnsentRequests<R>) {
+        self.rejected_at = None;
+        unsent.append(&mut self.waiting);
+    }
+
+    /// Submits the next change, unless an earlier one is undecided or unapplied.
+    pub(crate) fn submit<T, E>(&mut self, ctx: &Context, epoch: u64, applied: Position, effects: &mut Vec<Effect<T, E>>) {
+        if self.submitted.is_some() || self.rejected_at.is_some_and(|at| applied <= at) {
+            return;
+        }
+        let Some(request) = self.waiting.pop() else { return };
+
+        let change = request.encoded.clone();
+        let call = request.call.clone();
+        effects.push(Effect::Command(ProtocolCommand::Reconfigure { leadership: ctx.leadership, change, call }));
+        self.rejected_at = None;
+        self.submitted = Some(SubmittedChange { request, epoch, applied });
+    }
+
+    /// Handles the protocol's decision on the submitted change.
+    pub(crate) fn on_result(&mut self, ctx: &Context, result: Result<(), DropReason>) -> ChangeOutcome<R> {
+        let SubmittedChange { request, epoch, applied } = self.submitted.take().expect("a membership change was submitted");
         match result {
-            Ok(()) => {
-                let WriteRequest { id, token, deadline, encoded, call, .. } = request;
-                self.waiting.insert(id, token, &encoded, Submission { epoch, to: None, deadline, retry: Retry::Never, call });
-                if let Some(next) = self.next() {
-                    self.proposed_until = Position::new(next.epoch, next.index + 1);
-                }
-            }
-            // Leadership changed, or the call ended, before the protocol received the change.
-            Err(DropReason::NotLeader) if request.from == self.me => self.unsent.push(request),
-            Err(DropReason::NotLeader) => self.return_to_forwarders(Vec::from([request.into_encoded(epoch)]), effects),
+            Ok(()) => ChangeOutcome::Appended { request, epoch },
+            // Before the protocol received the change, the call ended, or the leader stepped down or suspended its proposals.
+            Err(DropReason::NotLeader) if request.from == ctx.me || epoch == ctx.epoch => ChangeOutcome::Requeue(request),
+            Err(DropReason::NotLeader) => ChangeOutcome::SendBack(request.into_encoded(epoch)),
             // Retry if a new leader is still applying inherited entries. Otherwise a concurrent change may have invalidated the
             // request, so the client must check again.
             Err(DropReason::Busy) if applied.epoch < epoch => {
-                self.changes.rejected_at = Some(applied);
-                self.changes.waiting.push_front(request);
+                self.rejected_at = Some(applied);
+                self.waiting.push_front(request);
+                ChangeOutcome::Postponed
             }
-            Err(_) => reject(request.token, Rejection::TooManyRequests, effects),
+            Err(_) => ChangeOutcome::Reject(request.token),
         }
     }
 
-    /// Propagates the membership after applying an entry that may have changed it.
-    pub(crate) fn update_membership(&mut self, effects: &mut Effects<M>) {
-        let Some(configuration) = self.machine.configuration() else { return };
-        if configuration != self.configuration {
-            self.configuration = configuration.clone();
-            effects.push(Effect::Command(ProtocolCommand::MembersChanged(configuration.clone())));
+    pub(crate) fn reject_expired<T, E>(&mut self, now: Instant, effects: &mut Vec<Effect<T, E>>) {
+        while let Some(request) = self.waiting.pop_expired(now) {
+            reject(request.token, Rejection::TimedOut, effects);
         }
-        // A member's address may have changed, too.
-        effects.push(Effect::Reconfigured(configuration));
     }
 }

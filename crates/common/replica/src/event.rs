@@ -11,7 +11,7 @@ use consensus::{Configuration, NodeId, Position, SessionMessage, Snapshot};
 pub struct RequestToken(pub u64);
 
 /// An input to a replica.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Event<Machine, Request, Query> {
     /// The deadline has passed. The driver delivers this last in a batch, so that messages that arrived in time are handled
     /// first.

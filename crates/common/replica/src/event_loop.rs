@@ -51,16 +51,19 @@ pub fn run_iteration<Io: ProtocolIo>(
     batch: &mut InputBatch<Io::PeerEvent, Io::DiskEvent, Io::ReplicaMessage>,
 ) -> Result<(), Io::Error> {
     io.protocol().now = now;
+
     batch.deferred.take().into_iter().for_each(|message| io.on_replica(message));
     // Disk completions come early, because they release output that the protocol has withheld.
     batch.disk.drain(..).try_for_each(|event| io.on_disk(event))?;
     // Peer messages may determine where the replica's requests are routed, and may make a timeout unnecessary.
     batch.peers.drain(..).for_each(|event| io.on_peer(event));
     batch.replica.drain(..).for_each(|message| io.on_replica(message));
+
     if batch.timeout && io.protocol().deadline() <= now {
         io.protocol().handle(Input::Timeout);
     }
     io.poll_priority();
+
     loop {
         io.before_effects()?;
         execute_effects(io)?;
@@ -88,6 +91,7 @@ fn execute_effects<Io: ProtocolIo>(io: &mut Io) -> Result<(), Io::Error> {
             ProtocolEffect::Fetch(fetch) => io.storage(StorageOp::Fetch(fetch))?,
             ProtocolEffect::SaveSnapshot { snapshot, chunks } => io.storage(StorageOp::SaveSnapshot { snapshot, chunks })?,
             ProtocolEffect::DiscardSnapshot => io.storage(StorageOp::DiscardSnapshot)?,
+
             ProtocolEffect::Report(report) => io.report(report),
             ProtocolEffect::Send { to, message } => io.network(NetworkOp::Send { to, message })?,
             ProtocolEffect::SendSnapshot { to, message } => io.network(NetworkOp::SendSnapshot { to, message })?,
@@ -95,6 +99,7 @@ fn execute_effects<Io: ProtocolIo>(io: &mut Io) -> Result<(), Io::Error> {
             ProtocolEffect::Disconnect { peer, link } => io.network(NetworkOp::Disconnect { peer, link })?,
             ProtocolEffect::ProbeHost(probe) => io.network(NetworkOp::ProbeHost(probe))?,
             ProtocolEffect::AnnouncePriority(announcement) => io.network(NetworkOp::AnnouncePriority(announcement))?,
+
             ProtocolEffect::ChangeRole { epoch, role } => {
                 // The metrics attribute each write to a role.
                 write(io, &mut writes)?;
@@ -107,6 +112,8 @@ fn execute_effects<Io: ProtocolIo>(io: &mut Io) -> Result<(), Io::Error> {
             ProtocolEffect::ApplyStalled(elapsed) => io.diagnose(Diagnostic::Notice(Notice::ApplyStalled(elapsed))),
         }
     }
+
+    // Reuse the buffer, unless an effect has already caused new ones.
     let protocol = io.protocol();
     if protocol.effects.is_empty() {
         protocol.effects = effects;

@@ -4,7 +4,7 @@
 //! acts as a fencing token: the protocol increments it on each change of epoch or leader, and the replica echoes the last value
 //! that it received. Commands with a stale value are never proposed or sent.
 
-use crate::request::{BOOKKEEPING_BYTES, weight};
+use crate::overload::{BOOKKEEPING_BYTES, weight};
 use crate::{CallHandle, RequestId};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -99,7 +99,7 @@ pub enum ProtocolCommand {
 }
 
 /// A message from the protocol to the replica.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum ProtocolReport {
     /// The protocol's state has changed.
     State(ProtocolState),
@@ -186,7 +186,7 @@ pub struct ProtocolState {
 }
 
 /// A write request, encoded for forwarding.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct EncodedRequest {
     pub(crate) id: RequestId,
     /// The member that received the request from the client.

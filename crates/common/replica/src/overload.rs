@@ -4,8 +4,11 @@
 //! submit it again, and peer messages are dropped and later retransmitted. ZooKeeper's writes must stay in order, so its servers stop
 //! reading instead. If such a write must be dropped, its connection is closed and none of its later writes is proposed.
 
-use crate::{Codec, Effect, Effects, ProtocolCommand, Rejection, Replica};
-use consensus::{Instant, NodeId, StateMachine};
+use crate::{Options, Rejection};
+use bytes::Bytes;
+
+/// Approximate memory overhead of tracking one request, response or message.
+pub(crate) const BOOKKEEPING_BYTES: usize = 256;
 
 /// The behavior of a member under overload.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -21,58 +24,32 @@ pub enum OverloadPolicy {
     },
 }
 
-impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// The bytes of local writes that [`OverloadPolicy::Shed`] still admits. The last write may exceed them. `None` if it admits none.
-    pub fn write_capacity(&self) -> Option<usize> {
-        self.options.waiting_bytes_max.checked_sub(self.waiting.bytes() + self.unsent.bytes())
-    }
-
-    /// Whether the writes of a connection must keep their order.
-    pub(crate) fn is_ordered(&self) -> bool {
-        self.options.overload != OverloadPolicy::Shed
+impl Options {
+    /// The bytes of local writes that [`OverloadPolicy::Shed`] admits beside `waiting_bytes`. `None` if it admits none.
+    pub(crate) fn write_capacity(&self, waiting_bytes: usize) -> Option<usize> {
+        self.waiting_bytes_max.checked_sub(waiting_bytes)
     }
 
     /// The reason, if any, to reject a write from a local client.
-    pub(crate) fn write_rejection(&self) -> Option<Rejection> {
-        match self.options.overload {
-            OverloadPolicy::Shed => self.write_capacity().is_none().then_some(Rejection::TooManyRequests),
+    pub(crate) fn write_rejection(&self, waiting_bytes: usize, is_serving: bool) -> Option<Rejection> {
+        match self.overload {
+            OverloadPolicy::Shed => self.write_capacity(waiting_bytes).is_none().then_some(Rejection::TooManyRequests),
             // Earlier writes are in doubt since the member stopped serving.
-            OverloadPolicy::Backpressure { .. } => (!self.serving()).then_some(Rejection::LeaderChanged),
+            OverloadPolicy::Backpressure { .. } => (!is_serving).then_some(Rejection::LeaderChanged),
         }
     }
 
-    /// Whether a write that `peer` has forwarded may be queued. Otherwise it is dropped.
-    pub(crate) fn admit_forwarded(&mut self, peer: NodeId, effects: &mut Effects<M>) -> bool {
-        let bytes_max = match self.options.overload {
+    /// Size of the unsent writes above which a forwarded write is dropped.
+    pub(crate) fn forwarded_bytes_max(&self, voters: usize) -> usize {
+        match self.overload {
             // Every member may forward all the writes that it admits.
-            OverloadPolicy::Shed => self.options.waiting_bytes_max.saturating_mul(self.configuration().voters.len() + 1),
+            OverloadPolicy::Shed => self.waiting_bytes_max.saturating_mul(voters + 1),
             OverloadPolicy::Backpressure { queued_bytes_max } => queued_bytes_max,
-        };
-        if self.unsent.bytes() > bytes_max {
-            self.on_forwarded_dropped(peer, "the queue of forwarded writes is full", effects);
-            return false;
-        }
-        !self.closing_links.contains(&peer)
-    }
-
-    /// Handles a dropped write from `peer`. If order matters, closes the link and drops its later writes. Otherwise the request
-    /// times out on the peer.
-    pub(crate) fn on_forwarded_dropped(&mut self, peer: NodeId, reason: &'static str, effects: &mut Effects<M>) {
-        if self.is_ordered() && self.closing_links.insert(peer) {
-            effects.push(Effect::Command(ProtocolCommand::CloseLink { leadership: self.leadership, peer, reason }));
         }
     }
+}
 
-    /// The deadline for sending a write that is queued now.
-    pub(crate) fn queue_deadline(&self) -> Instant {
-        match self.options.overload {
-            OverloadPolicy::Shed => self.now + self.options.request_timeout,
-            OverloadPolicy::Backpressure { .. } => Instant::NEVER,
-        }
-    }
-
-    /// When a client stops waiting for a write that is proposed or forwarded now. The write itself stays in flight.
-    pub(crate) fn response_deadline(&self, queue_deadline: Instant) -> Instant {
-        queue_deadline.min(self.now + self.options.request_timeout)
-    }
+/// Approximate memory used by a pending request, including bookkeeping.
+pub(crate) fn weight(encoded: &Bytes) -> usize {
+    encoded.len() + BOOKKEEPING_BYTES
 }

@@ -10,6 +10,9 @@
 //!   return leadership to a member that gave it away because that state machine hangs.
 //! - It reports links to as many voters as the leader has, so the transfer leaves no fewer voters with a leader.
 //!
+//! A follower that is behind with applying entries announces the lowest priority until it has caught up. A departing leader
+//! therefore passes it over, even if no member has set a priority.
+//!
 //! A member that does not support priorities has the default one, and only the first condition applies to it. Failed transfers
 //! and short tenures lengthen the probation (`probation`). Durations are multiples of an *interval*, which is
 //! [`Options::stall_timeout`]. The policy has no timer: heartbeats make the driver poll it at least once per interval.
@@ -78,6 +81,7 @@ impl fmt::Display for PriorityTransfer {
 }
 
 /// One member's state of the policy.
+#[derive(Clone)]
 pub(crate) struct PriorityPolicy {
     priority: LeaderPriority,
     interval: Duration,
@@ -92,12 +96,14 @@ pub(crate) struct PriorityPolicy {
     preferred_successor: Option<NodeId>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct FollowerHealth {
     priority: LeaderPriority,
     ack_lag: LagTracker,
     acked: u64,
     last_contact: Instant,
+    /// Whether the follower acknowledges each entry soon after its commit.
+    is_caught_up: bool,
     healthy_since: Option<Instant>,
 }
 
@@ -118,8 +124,14 @@ impl PriorityPolicy {
     }
 
     pub(crate) fn is_active(&self) -> bool {
-        let mut priorities = self.peers.values().flatten().map(|peer| peer.priority).chain([self.priority]);
+        // The end of a backlog must be announced too.
+        let announcements = self.peers.values().flatten().chain(self.announced.iter().map(|(announcement, _)| announcement));
+        let mut priorities = announcements.map(|announcement| announcement.priority).chain([self.current_priority()]);
         priorities.any(|priority| priority != LeaderPriority::default())
+    }
+
+    fn current_priority(&self) -> LeaderPriority {
+        if self.readiness.is_behind { LeaderPriority::LOWEST } else { self.priority }
     }
 
     pub(crate) fn on_announcement(&mut self, peer: NodeId, announcement: Option<PriorityAnnouncement>) {
@@ -139,7 +151,7 @@ impl PriorityPolicy {
 
     /// Returns this member's announcement if it has changed or is due to be repeated.
     pub(crate) fn announce(&mut self, now: Instant, reachable_voters: Option<usize>) -> Option<PriorityAnnouncement> {
-        let announcement = PriorityAnnouncement { priority: self.priority, reachable_voters };
+        let announcement = PriorityAnnouncement { priority: self.current_priority(), reachable_voters };
         let is_current = |(last, at)| last == announcement && now.since(at) < self.interval * ANNOUNCEMENT_INTERVALS;
         if self.announced.is_some_and(is_current) {
             return None;
@@ -151,10 +163,13 @@ impl PriorityPolicy {
     /// Updates the health of the followers. `leader` is the serving leader, if any.
     pub(crate) fn observe(&mut self, now: Instant, leader: Option<NodeId>, view: &PriorityView<'_>) {
         self.probations.observe_leader(now, leader);
+
+        // After a pause of this process, it is unknown whether a follower stayed healthy meanwhile.
         let silence_max = self.interval * SILENCE_INTERVALS_MAX;
         let was_paused = now.since(core::mem::replace(&mut self.polled_at, now)) > silence_max;
         let responsive = view.successors.iter().filter(|&&(_, _, last_contact)| now.since(last_contact) <= silence_max);
         self.followers.retain(|id, _| !was_paused && responsive.clone().any(|(successor, ..)| successor == id));
+
         let voters = responsive.clone().count() + 1;
         for &(id, acked, last_contact) in responsive {
             let (priority, is_ready) = match self.peers.get(&id) {
@@ -162,12 +177,14 @@ impl PriorityPolicy {
                 Some(None) => (LeaderPriority::default(), true),
                 None => (LeaderPriority::default(), false),
             };
+
             let follower = self.followers.get_or_default(id);
             // Proposals are blocked while the target of a transfer catches up.
-            let is_caught_up = follower.ack_lag.update(now, view.committed, acked) <= self.interval / 2;
-            follower.healthy_since = (is_ready && is_caught_up).then(|| follower.healthy_since.unwrap_or(now));
+            follower.is_caught_up = follower.ack_lag.update(now, view.committed, acked) <= self.interval / 2;
+            follower.healthy_since = (is_ready && follower.is_caught_up).then(|| follower.healthy_since.unwrap_or(now));
             (follower.priority, follower.acked, follower.last_contact) = (priority, acked, last_contact);
         }
+
         self.preferred_successor = self.choose_successor(view.configuration);
     }
 
@@ -176,15 +193,18 @@ impl PriorityPolicy {
         let candidates = self.followers.iter().filter(|(_, follower)| follower.priority > self.priority);
         let candidates = candidates
             .filter_map(|(&id, follower)| Some((id, follower, follower.healthy_since? + self.probations.duration(now, id))));
+
         // Waiting briefly for a better candidate saves a second transfer.
         let wait_until = candidates.clone().map(|(.., eligible_at)| eligible_at).min()? + self.interval * PROBATION_INTERVALS;
         let (peer, follower, eligible_at) = candidates
             .filter(|&(.., eligible_at)| eligible_at <= wait_until)
             .max_by_key(|&(_, follower, eligible_at)| (follower.priority, Reverse(eligible_at)))?;
+
         // Start only right after a response: the target may have failed since an older one.
         if now < eligible_at || now.since(follower.last_contact) > self.interval / 10 {
             return None;
         }
+
         let transfer = PriorityTransfer { peer, peer_priority: follower.priority.get(), priority: self.priority.get() };
         self.probations.on_transfer(now, peer);
         self.followers.clear();
@@ -193,8 +213,13 @@ impl PriorityPolicy {
 
     /// A departing leader needs a successor at once, so there is no probation.
     fn choose_successor(&self, configuration: &Configuration) -> Option<NodeId> {
-        let healthy = self.followers.iter().filter(|(_, follower)| follower.healthy_since.is_some());
-        let (&id, best) = healthy.max_by_key(|(_, follower)| (follower.priority, follower.acked))?;
+        // Even a follower that is not ready, for example because it has just resigned, is better than one with a backlog.
+        let has_lowest = self.followers.values().any(|follower| follower.priority == LeaderPriority::LOWEST);
+        let candidates = self.followers.iter().filter(|(_, it)| it.healthy_since.is_some() || has_lowest && it.is_caught_up);
+        let rank =
+            |it: &FollowerHealth| (it.priority > LeaderPriority::LOWEST, it.healthy_since.is_some(), it.priority, it.acked);
+        let (&id, best) = candidates.max_by_key(|(_, follower)| rank(follower))?;
+
         let outranks_another = self.followers.values().any(|follower| follower.priority < best.priority);
         // If no quorum would remain, the protocol decides whether a transfer is useful.
         (outranks_another && configuration.is_quorum(|voter| self.followers.contains_key(&voter))).then_some(id)

@@ -3,8 +3,9 @@
 mod priority;
 
 use crate::batching::ReplicationRound;
+use crate::fork::NotCloned;
+use crate::overload::{BOOKKEEPING_BYTES, weight};
 use crate::priority::PriorityPolicy;
-use crate::request::{BOOKKEEPING_BYTES, weight};
 use crate::stall::{ApplyWait, ProbeAction, ReplicaProbes};
 use crate::{
     CallHandle, EncodedRequest, Options, OverloadPolicy, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolReport,
@@ -20,6 +21,7 @@ use consensus::{
 
 /// A replica command that is waiting for log capacity, for the previous [round](crate::batching), or behind another queued
 /// command.
+#[derive(Clone)]
 enum QueuedCommand {
     Propose(Vec<Bytes>, Vec<EncodedRequest>),
     Barrier,
@@ -28,6 +30,9 @@ enum QueuedCommand {
 type EffectOf<C> = ProtocolEffect<<C as Consensus>::Message, <C as Consensus>::Decision>;
 
 /// Runs a consensus protocol for a [`Replica`](crate::Replica), which may be on another thread.
+///
+/// A clone lacks the pending [`ProtocolCommand::SaveSnapshot`] and [`ProtocolCommand::AwaitSync`] commands.
+#[derive(Clone)]
 pub struct ProtocolRunner<C: Consensus> {
     me: NodeId,
     options: Options,
@@ -48,7 +53,7 @@ pub struct ProtocolRunner<C: Consensus> {
     /// changes.
     deferred: VecDeque<Option<(NodeId, C::Message)>>,
     /// Effects that store applied state, which must not get ahead of the log. Each waits until its position is synced.
-    awaiting_sync: VecDeque<(Position, EffectOf<C>)>,
+    awaiting_sync: NotCloned<VecDeque<(Position, EffectOf<C>)>>,
     detector: FailureDetector,
     priority: PriorityPolicy,
     probes: ReplicaProbes,
@@ -77,6 +82,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             consensus.enable_failure_detector();
         }
         consensus.enable_early_apply(options.early_apply_bytes_max);
+
         let binds_forwarded_writes = consensus.binds_forwarded_writes();
         let (epoch, committed) = (consensus.epoch(), consensus.committed());
         ProtocolRunner {
@@ -101,7 +107,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             queued: VecDeque::new(),
             round: ReplicationRound::NONE,
             deferred: VecDeque::new(),
-            awaiting_sync: VecDeque::new(),
+            awaiting_sync: NotCloned::default(),
             detector: FailureDetector::default(),
             probes: ReplicaProbes::default(),
             apply_wait: ApplyWait::default(),
@@ -123,6 +129,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             Input::Persisted { ticket } => self.priority.readiness.synced = ticket,
             _ => {}
         }
+
         self.step(now, input, effects);
         self.flush(now, effects);
     }
@@ -138,6 +145,37 @@ impl<C: Consensus> ProtocolRunner<C> {
     pub fn receive_in_order(&mut self, from: NodeId, message: C::Message, effects: &mut ProtocolEffects<C>) {
         self.deferred.push_back(Some((from, message)));
         effects.push(ProtocolEffect::Report(ProtocolReport::Barrier));
+    }
+
+    /// Proposes commands that `from` has forwarded in `epoch`, without waiting for a busy replica. They are dropped unless this
+    /// member leads that epoch.
+    ///
+    /// The driver may call this instead of [`Self::handle`] only if a request is its own log entry, the state machine ignores
+    /// the position in [`prepare`](consensus::StateMachine::prepare), and the transport repeats no message.
+    pub fn propose_forwarded(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        epoch: u64,
+        commands: Vec<(RequestId, Bytes)>,
+        effects: &mut ProtocolEffects<C>,
+    ) {
+        if self.role != Role::Leader || epoch != self.epoch {
+            return;
+        }
+
+        let kind = EntryKind::Command;
+        let request = |(id, encoded)| EncodedRequest { id, from, epoch, kind, encoded, call: CallHandle::default() };
+        let requests: Vec<EncodedRequest> = commands.into_iter().map(request).collect();
+        self.queued.push_back(QueuedCommand::Propose(requests.iter().map(|request| request.encoded.clone()).collect(), requests));
+        self.flush(now, effects);
+    }
+
+    /// Records that the replica has completed a command or a query. A driver whose commands may be slow calls this, so that a long
+    /// batch of them does not count as a hang.
+    pub fn on_replica_progress(&mut self, now: Instant) {
+        self.probes.on_progress(now, self.options.stall_timeout);
+        self.apply_wait.restart(now);
     }
 
     /// Notifies the replica that the leader requested its active sessions. ZooKeeper only.
@@ -161,6 +199,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             ProtocolCommand::Reconfigure { leadership, change, call } => {
                 self.reconfigure(now, leadership, change, &call, effects)
             }
+
             ProtocolCommand::SendSessionMessage { leadership, to, note } if self.is_current(leadership) => {
                 self.step(now, Input::Tell { to, note: SideMessage::Sessions(note) }, effects);
             }
@@ -170,6 +209,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.handle(now, Input::Disconnected { peer, link: LinkKind::Quorum, how: LinkLoss::Lost }, effects);
             }
             ProtocolCommand::SendSessionMessage { .. } | ProtocolCommand::CloseLink { .. } => {}
+
             ProtocolCommand::Read(id) => {
                 self.pending_reads += 1;
                 self.step(now, Input::Read { id }, effects);
@@ -178,6 +218,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.propose_without_delay(now, effects);
                 self.resign(now, to, effects);
             }
+
             ProtocolCommand::Applied(position) => {
                 self.applying = self.applying.filter(|&last| position < last);
                 self.apply_wait.restart(now);
@@ -187,6 +228,8 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.consensus.reconfigure(now, configuration, &mut self.outputs);
                 self.process_outputs(effects);
             }
+
+            // These refer to the state machine that the peer's snapshot is replacing.
             ProtocolCommand::SaveSnapshot(..)
             | ProtocolCommand::AwaitSync(_)
             | ProtocolCommand::Durable(_)
@@ -215,6 +258,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 (self.installing, self.applying) = (false, None);
                 self.step(now, Input::Installed { snapshot }, effects);
             }
+
             ProtocolCommand::CheckTimers => {
                 self.handle(now, Input::Timeout, effects);
                 return effects.push(ProtocolEffect::Report(ProtocolReport::TimersChecked));
@@ -223,6 +267,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             ProtocolCommand::BarrierPassed => self.queued.push_back(QueuedCommand::Barrier),
             ProtocolCommand::BacklogConsumed(bytes) => self.unconsumed_bytes -= bytes,
         }
+
         self.flush(now, effects);
     }
 
@@ -293,8 +338,11 @@ impl<C: Consensus> ProtocolRunner<C> {
         if link == LinkKind::Election {
             return;
         }
+
+        // A deferred message belongs to the old link. Its slot stays, because its barrier is still on the way.
         self.deferred.iter_mut().for_each(|message| drop(message.take_if(|(from, _)| *from == peer)));
         self.priority.on_link_changed(peer);
+
         if is_up {
             self.connected_peers.insert(peer);
         } else {
@@ -312,6 +360,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         effects: &mut ProtocolEffects<C>,
     ) {
         self.fire_expired_timers(now, effects);
+
         // Forward only over an established link: unsent requests can still go to the next leader.
         let is_as_expected = self.is_current(leadership) && is_bound == self.consensus.binds_forwarded_writes();
         let leader = self.role.leader(self.me).filter(|leader| is_as_expected && self.connected_peers.contains(leader));
@@ -355,9 +404,11 @@ impl<C: Consensus> ProtocolRunner<C> {
         if !self.queued.is_empty() {
             self.propose_queued(now, effects);
         }
+
         while self.awaiting_sync.front().is_some_and(|(position, _)| *position <= self.consensus.durable()) {
             effects.extend(self.awaiting_sync.pop_front().map(|(_, effect)| effect));
         }
+
         self.monitor_replica(now, effects);
         self.monitor_leader(now, effects);
         self.report_state(effects);
@@ -391,9 +442,11 @@ impl<C: Consensus> ProtocolRunner<C> {
                     effects.push(ProtocolEffect::ReplicaUnresponsive(unresponsive_for));
                     self.resign(now, None, effects);
                 }
+                Some(ProbeAction::RepeatTransfer) => self.resign(now, None, effects),
                 None => {}
             }
         }
+
         if self.role == Role::Leader || self.applying.is_none() {
             self.apply_wait.restart(now);
         } else {
@@ -407,6 +460,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         if self.round.delays_next(now, self.consensus.committed()) {
             return;
         }
+
         while let Some(command) = self.queued.pop_front() {
             match (command, self.consensus.next()) {
                 (command @ QueuedCommand::Propose(..), None) => return self.queued.push_front(command),
@@ -471,6 +525,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             keeps_sessions_alive: self.consensus.keeps_sessions_alive(),
             binds_forwarded_writes: self.consensus.binds_forwarded_writes(),
         };
+
         if state != self.reported {
             self.reported = state;
             effects.push(ProtocolEffect::Report(ProtocolReport::State(state)));
@@ -541,11 +596,14 @@ impl<C: Consensus> ProtocolRunner<C> {
             };
             effects.push(effect);
         }
+
         self.outputs = outputs;
     }
 
     fn on_persist(&mut self, persist: &Persist) {
         self.priority.readiness.written = persist.ticket;
+
+        // An idle replica has no backlog, so the count starts again.
         if self.applying.is_none() {
             self.undelivered_bytes = 0;
         }
@@ -557,14 +615,18 @@ impl<C: Consensus> ProtocolRunner<C> {
         let is_ordered = self.options.overload != OverloadPolicy::Shed;
         let reconnects = is_ordered && role != self.role;
         let leadership_changed = reconnects || epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
+
         (self.epoch, self.role) = (epoch, role);
         self.leadership += u64::from(leadership_changed);
         effects.push(ProtocolEffect::Report(ProtocolReport::Role { leadership: self.leadership, epoch, role }));
+
         if leadership_changed {
             // The replica resets its copy too.
             self.reported.accepts_from = None;
             self.reported.serving &= !is_ordered;
             self.round = ReplicationRound::NONE;
+
+            // Nothing that was queued under the old leadership may reach the protocol under the new one.
             self.deferred.iter_mut().for_each(|message| *message = None);
             for command in self.queued.drain(..) {
                 match command {

@@ -7,7 +7,7 @@
 //! - A leader's own proposal is bound by [`leadership`](crate::ProtocolCommand::Propose).
 //! - A Zab learner forwards over a connection that ends with the epoch. A Raft follower sends its term, if the leader supports that
 //!   (`raft/forward`). When a leadership ends, its replica discards or returns all forwarded writes that it has not proposed.
-//! - etcd's transport can fall back to HTTP requests, which a proxy may repeat. The leader drops such [duplicates](RecentIds).
+//! - etcd's transport can fall back to HTTP requests, which a proxy may repeat. The leader drops such [duplicates](crate::forwarded).
 //!
 //! Epochs never decrease along the committed log. So once a member has applied an entry of a later epoch, no entry of E can follow.
 //! The member has also seen the id of every entry since the submission, unless it has installed a snapshot. A bound write that is
@@ -26,66 +26,124 @@
 //! A client that has given up may have sent later writes elsewhere, so its write is [dropped](crate::call). Of ordered writes, the
 //! driver chooses the ones to submit.
 
-use crate::request::WriteRequest;
-use crate::respond::{Retry, Submission};
-use crate::{Codec, Effects, Replica, RequestId, RequestToken};
-use alloc::collections::{BTreeMap, BTreeSet};
+use crate::context::Context;
+use crate::request::Writes;
+use crate::respond::{PendingWrite, Retry, Submission, reject};
+use crate::unsent::WriteRequest;
+use crate::{Codec, Effects, EncodedRequest, Rejection, RequestId, RequestToken};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use consensus::{EntryKind, StateMachine};
+use consensus::{NodeId, StateMachine};
 
-/// Minimum number of ids that [`RecentIds`] remembers.
-const RECENT_IDS_MIN: usize = 1 << 15;
-
-/// The ids of the latest writes that were forwarded to this leader.
-#[derive(Default)]
-pub(crate) struct RecentIds {
-    newer: BTreeSet<RequestId>,
-    older: BTreeSet<RequestId>,
-}
-
-impl RecentIds {
-    /// Returns whether `id` is new.
-    pub(crate) fn insert(&mut self, id: RequestId) -> bool {
-        if self.newer.len() >= RECENT_IDS_MIN {
-            self.older = core::mem::take(&mut self.newer);
+impl<M: StateMachine> Writes<M> {
+    /// Called once the first entry of `epoch` is applied. Epochs are monotonic along the log, so unapplied proposals of earlier
+    /// leaders are lost, and those that were bound to their epoch can be submitted again.
+    pub(crate) fn on_epoch_applied(
+        &mut self,
+        ctx: &Context,
+        codec: &impl Codec<Machine = M>,
+        epoch: u64,
+        effects: &mut Effects<M>,
+    ) {
+        if ctx.is_ordered() {
+            return;
         }
-        !self.older.contains(&id) && self.newer.insert(id)
-    }
-}
-
-impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// The number of lost writes that were queued again.
-    pub fn resubmissions(&self) -> u64 {
-        self.resubmissions
+        for id in self.pending.settled_before_epoch(ctx, codec, epoch) {
+            self.resubmit(ctx, codec, id, effects);
+        }
     }
 
     /// Called when a member with ordered writes stops serving. Those that were not sent must stay behind those that were.
-    pub(crate) fn doubt_writes(&mut self) {
-        while let Some(WriteRequest { id, token, deadline, encoded, call, .. }) = self.unsent.pop() {
-            let deadline = self.response_deadline(deadline);
-            let submission = Submission { epoch: self.epoch, to: None, deadline, retry: Retry::IfLost, call };
-            self.waiting.insert(id, token, &encoded, submission);
+    pub(crate) fn doubt_all(&mut self, ctx: &Context) {
+        while let Some(WriteRequest { id, token, deadline, encoded, kind, call, .. }) = self.unsent.pop() {
+            let deadline = ctx.response_deadline(deadline);
+            let submission = Submission { epoch: ctx.epoch, to: None, kind, deadline, retry: Retry::IfLost, call };
+            self.pending.insert(id, token, &encoded, submission);
         }
-        self.waiting.doubt_all();
+        self.pending.doubt_all();
     }
 
     /// Handles [`Event::Resubmit`](crate::Event::Resubmit).
-    pub(crate) fn on_resubmit(&mut self, tokens: Vec<RequestToken>, effects: &mut Effects<M>) {
-        let mut lost: BTreeMap<RequestToken, RequestId> = self.waiting.in_doubt().collect();
-        let tokens = if self.serving() { tokens } else { Vec::new() };
+    pub(crate) fn on_resubmit(
+        &mut self,
+        ctx: &Context,
+        codec: &impl Codec<Machine = M>,
+        tokens: Vec<RequestToken>,
+        effects: &mut Effects<M>,
+    ) {
+        let mut lost: BTreeMap<RequestToken, RequestId> = self.pending.in_doubt().collect();
+        let tokens = if ctx.protocol.serving { tokens } else { Vec::new() };
         for id in tokens.iter().filter_map(|token| lost.remove(token)) {
-            self.resubmit(id, effects);
+            self.resubmit(ctx, codec, id, effects);
         }
-        lost.into_values().for_each(|id| self.reject_pending(id, effects));
+        lost.into_values().for_each(|id| self.pending.reject(id, effects));
+    }
+
+    /// Handles a forwarded request that the leader returned unproposed, unless its client already has a response.
+    pub(crate) fn on_returned(
+        &mut self,
+        ctx: &Context,
+        codec: &impl Codec<Machine = M>,
+        leader: NodeId,
+        id: RequestId,
+        effects: &mut Effects<M>,
+    ) {
+        let submission = self.pending.submission_mut(id).filter(|it| it.to == Some(leader) && it.retry == Retry::IfReturned);
+        let Some(submission) = submission else { return };
+        if submission.epoch < ctx.epoch {
+            return self.requeue(ctx, codec, id, effects);
+        }
+
+        // The request waits for the next epoch, because a member returns it only once. Other requests must not wait: a leader of
+        // release 0.3.0 also returns a membership change after a pause, and keeps leading.
+        submission.retry = Retry::IfLost;
+    }
+
+    /// Handles requests that the protocol neither proposed nor forwarded. Ordered ones are in doubt by now.
+    pub(crate) fn on_not_sent(
+        &mut self,
+        ctx: &Context,
+        codec: &impl Codec<Machine = M>,
+        requests: Vec<EncodedRequest>,
+        effects: &mut Effects<M>,
+    ) {
+        if ctx.is_ordered() {
+            return;
+        }
+
+        // This member may lead again, but the forwarded requests were meant for its earlier epoch.
+        let (local, remote): (Vec<_>, _) = requests.into_iter().partition(|request| request.from == ctx.me);
+        self.forwarded.send_back(ctx, codec, remote, effects);
+
+        for EncodedRequest { id, epoch, .. } in local {
+            // A timer's request is not pending. Another may have been found lost and submitted again before this report arrived.
+            if self.pending.submission(id).is_some_and(|submission| submission.epoch == epoch) {
+                self.requeue(ctx, codec, id, effects);
+            }
+        }
     }
 
     /// Queues a write of an ended epoch again if it is known to be lost, and rejects it otherwise.
-    pub(crate) fn resubmit(&mut self, id: RequestId, effects: &mut Effects<M>) {
-        if self.waiting.submission(id).is_some_and(|submission| submission.retry == Retry::IfLost) {
+    fn resubmit(&mut self, ctx: &Context, codec: &impl Codec<Machine = M>, id: RequestId, effects: &mut Effects<M>) {
+        if self.pending.submission(id).is_some_and(|submission| submission.retry == Retry::IfLost) {
             self.resubmissions += 1;
-            self.requeue(id, EntryKind::Command, effects);
+            self.requeue(ctx, codec, id, effects);
         } else {
-            self.reject_pending(id, effects);
+            self.pending.reject(id, effects);
         }
+    }
+
+    /// Moves a pending write that has had no effect back to the queue.
+    fn requeue(&mut self, ctx: &Context, codec: &impl Codec<Machine = M>, id: RequestId, effects: &mut Effects<M>) {
+        let PendingWrite { token, encoded, submission, .. } = self.pending.remove(id).expect("request is pending");
+        let token = Some(token);
+        let kind = submission.kind;
+        let Ok((_, request)) = codec.decode_request(kind, &encoded) else {
+            return reject(token, Rejection::LeaderChanged, effects);
+        };
+
+        // An ordered write never expires in the queue, where later ones would overtake it.
+        let deadline = if ctx.is_ordered() { ctx.queue_deadline() } else { submission.deadline };
+        self.unsent.push(WriteRequest { id, token, from: ctx.me, deadline, encoded, kind, request, call: submission.call });
     }
 }

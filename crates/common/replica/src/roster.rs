@@ -31,6 +31,8 @@ pub enum RosterChange {
     AddLearner { id: u64, address: String },
     Promote { id: u64, dir_id: Option<u64> },
     Remove { id: u64 },
+    // The member has moved already. This only frees its previous address.
+    Move { id: u64, address: String },
 }
 
 /// Why a change is invalid. Each variant names a member.
@@ -73,9 +75,12 @@ impl Roster {
                 }
             }
             RosterChange::Remove { id } if self.removed.contains(&id) => {}
-            RosterChange::Promote { id, .. } | RosterChange::Remove { id } if !self.addresses.contains_key(&id) => {
+            RosterChange::Promote { id, .. } | RosterChange::Remove { id } | RosterChange::Move { id, .. }
+                if !self.addresses.contains_key(&id) =>
+            {
                 return Err(RosterError::Unknown(id));
             }
+            RosterChange::Move { id, ref address } => drop(next.addresses.insert(id, address.clone())),
             RosterChange::Promote { id, dir_id } => {
                 if next.voters.insert(id) {
                     next.dir_ids.extend(dir_id.map(|dir_id| (id, dir_id)));
@@ -92,6 +97,19 @@ impl Roster {
             }
         }
         Ok(next)
+    }
+
+    /// The changes that make `survivor` the only member, after the loss of a majority.
+    pub fn recovery(&self, survivor: u64) -> impl Iterator<Item = RosterChange> {
+        let promotion = (!self.voters.contains(&survivor)).then_some(RosterChange::Promote { id: survivor, dir_id: None });
+        let others = self.addresses.keys().filter(move |&&id| id != survivor);
+        promotion.into_iter().chain(others.map(|&id| RosterChange::Remove { id }))
+    }
+
+    /// Whether a recovery of `survivor` would split a cluster that can continue: it has a quorum with these `running` peers.
+    pub fn needs_no_recovery(&self, survivor: u64, running: &BTreeSet<u64>) -> bool {
+        let has_running_voter = !self.voters.is_disjoint(running);
+        has_running_voter && self.configuration().is_quorum(|id| id.0 == survivor || running.contains(&id.0))
     }
 
     /// Whether a process on this data directory may act as `member`.

@@ -72,6 +72,7 @@ impl Shutdown {
         if !view.is_step_finished && self.step.is_some_and(|(step, start)| now < self.deadline(now, step, start, view)) {
             return None;
         }
+
         let next = match self.step() {
             None if view.is_leader && self.plan.transfer_timeout.is_some() => ShutdownStep::TransferLeadership,
             None | Some(ShutdownStep::TransferLeadership) => ShutdownStep::DrainClients,

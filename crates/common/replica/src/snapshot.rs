@@ -1,78 +1,91 @@
-//! Schedules snapshots and installs those received from the leader.
+//! Schedules snapshots of the state machine.
 
-use crate::apply::ApplyQueue;
-use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
-use consensus::{Entry, Snapshot, StateMachine};
+use crate::context::Context;
+use crate::{Effect, Effects, ProtocolCommand};
+use alloc::vec::Vec;
+use consensus::{Entry, Position, Snapshot, StateMachine};
+
+/// Tracks how much of the applied state is stored.
+#[derive(Clone)]
+pub(crate) struct Snapshots {
+    /// The snapshot that the driver is saving.
+    saving: Option<Snapshot>,
+    since_last: SinceSnapshot,
+    /// See [`Replica::durable`](crate::Replica::durable).
+    durable: Position,
+}
 
 /// The entries and bytes applied since the last snapshot began.
-#[derive(Default)]
-pub(crate) struct SinceSnapshot {
+#[derive(Clone, Default)]
+struct SinceSnapshot {
     entries: u64,
     bytes: u64,
 }
 
-impl SinceSnapshot {
-    pub(crate) fn add(&mut self, entry: &Entry) {
-        self.entries += 1;
-        self.bytes += entry.data.len() as u64;
+impl Snapshots {
+    /// Starts from a state machine that was restored at `position`.
+    pub(crate) fn new(position: Position) -> Snapshots {
+        Snapshots { saving: None, since_last: SinceSnapshot::default(), durable: position }
     }
-}
 
-impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    pub(crate) fn is_saving(&self) -> bool {
+        self.saving.is_some()
+    }
+
+    pub(crate) fn durable(&self) -> Position {
+        self.durable
+    }
+
+    pub(crate) fn on_synced(&mut self, position: Position) {
+        self.durable = self.durable.max(position);
+    }
+
+    pub(crate) fn on_applied(&mut self, entry: &Entry) {
+        self.since_last.entries += 1;
+        self.since_last.bytes += entry.data.len() as u64;
+    }
+
     /// Starts a snapshot once the entry or byte threshold is reached.
-    pub(crate) fn maybe_snapshot(&mut self, effects: &mut Effects<M>) {
-        let SinceSnapshot { entries, bytes } = self.since_snapshot;
-        let due = entries >= self.options.snapshot_entries || bytes >= self.options.snapshot_bytes;
-        if due {
-            self.begin_snapshot(effects);
+    pub(crate) fn begin_if_due<M: StateMachine>(&mut self, ctx: &Context, machine: &mut M, effects: &mut Effects<M>) {
+        let SinceSnapshot { entries, bytes } = self.since_last;
+        if entries >= ctx.options.snapshot_entries || bytes >= ctx.options.snapshot_bytes {
+            self.begin(ctx, machine, effects);
         }
     }
 
     /// Starts a snapshot unless one is in progress.
-    pub(crate) fn begin_snapshot(&mut self, effects: &mut Effects<M>) {
-        if self.saving_snapshot.is_some() {
+    pub(crate) fn begin<M: StateMachine>(&mut self, ctx: &Context, machine: &mut M, effects: &mut Effects<M>) {
+        if self.is_saving() {
             return;
         }
-        self.since_snapshot = SinceSnapshot::default();
-        let snapshot = self.snapshot_metadata();
-        self.saving_snapshot = Some(snapshot.clone());
-        let chunks = self.machine.detached_snapshot(self.options.snapshot_chunk_bytes);
+
+        let snapshot = metadata(ctx, machine);
+        self.saving = Some(snapshot.clone());
+        self.since_last = SinceSnapshot::default();
+
+        let chunks = machine.detached_snapshot(ctx.options.snapshot_chunk_bytes);
         effects.push(Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)));
     }
 
-    /// Declares that the driver could not save `snapshot`, so that another one can begin.
-    pub fn abandon_snapshot(&mut self, snapshot: &Snapshot) {
-        if self.saving_snapshot.as_ref() == Some(snapshot) {
-            self.saving_snapshot = None;
+    /// Lets the protocol compact the log up to the snapshot, except for a tail kept for lagging followers.
+    pub(crate) fn on_saved<T, E>(&mut self, snapshot: Snapshot, effects: &mut Vec<Effect<T, E>>) {
+        if self.saving.take_if(|saving| *saving == snapshot).is_some() {
+            effects.push(Effect::Command(ProtocolCommand::Durable(snapshot)));
         }
     }
 
-    /// Lets the protocol compact the log up to the snapshot, except for a tail kept for lagging followers.
-    pub(crate) fn on_snapshot_saved(&mut self, snapshot: Snapshot, effects: &mut Effects<M>) {
-        if self.saving_snapshot.as_ref() != Some(&snapshot) {
-            return;
-        }
-        self.saving_snapshot = None;
-        effects.push(Effect::Command(ProtocolCommand::Durable(snapshot)));
+    /// Lets another snapshot begin, because the driver could not save this one.
+    pub(crate) fn abandon(&mut self, snapshot: &Snapshot) {
+        self.saving.take_if(|saving| saving == snapshot);
     }
 
     /// The leader's snapshot supersedes all local state, including a snapshot in progress.
-    pub(crate) fn on_install(&mut self) {
-        self.saving_snapshot = None;
+    pub(crate) fn on_installing(&mut self) {
+        self.saving = None;
     }
+}
 
-    pub(crate) fn on_installed(&mut self, snapshot: Snapshot, machine: M, effects: &mut Effects<M>) {
-        assert_eq!(machine.applied(), snapshot.position, "snapshot data does not match its metadata");
-        self.abort_long_reads(effects);
-        self.machine = machine;
-        self.applying = ApplyQueue::default();
-        self.saving_snapshot = None;
-        self.configuration = snapshot.configuration.clone();
-        self.since_snapshot = SinceSnapshot::default();
-        // Requests submitted to earlier leaders are either in the snapshot or lost. This member cannot determine which.
-        self.reject_before_epoch(snapshot.position.epoch, effects);
-        self.waiting.forbid_retries(snapshot.position.epoch);
-        self.durable = snapshot.position;
-        effects.push(Effect::Command(ProtocolCommand::Installed(snapshot)));
-    }
+/// The metadata for a snapshot of the current state.
+pub(crate) fn metadata(ctx: &Context, machine: &impl StateMachine) -> Snapshot {
+    Snapshot { position: machine.applied(), configuration: ctx.configuration.clone() }
 }

@@ -5,7 +5,8 @@
 //!
 //! - A delayed probe shows that the replica was not processing client messages. Expiry is briefly suspended, and leases are
 //!   extended by the delay.
-//! - If a probe stays unacknowledged much longer, the leader transfers leadership, because a hung replica blocks all writes.
+//! - If a probe stays unacknowledged much longer, the leader transfers leadership, because a hung replica blocks all writes. It
+//!   repeats a transfer that fails.
 //!
 //! A non-leader can only warn the operator. It does so if its replica applies none of its pending entries within
 //! [`hang_timeout`].
@@ -13,8 +14,7 @@
 //! The hang timeout is 20 election timeouts (etcd) or 10 × `tickTime` (ZooKeeper), and at least 20 s. The transfer and the
 //! warning both require a thread for each loop.
 
-use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
-use consensus::{Instant, StateMachine};
+use consensus::Instant;
 use core::time::Duration;
 
 /// Number of probes per stall timeout.
@@ -28,21 +28,27 @@ const STALL_GAP_FACTOR: u32 = 2;
 const HANG_TIMEOUT_FACTOR: u32 = 20;
 /// Minimum hang timeout. Short configured timeouts do not make commands any faster.
 const HANG_TIMEOUT_MIN: Duration = Duration::from_secs(20);
+/// Time between two transfers of a leader with a hung replica, in stall timeouts. A transfer is aborted before that.
+const TRANSFER_RETRY_FACTOR: u32 = 2;
 
 /// The leader's probe state.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct ReplicaProbes {
     sent_at: Instant,
     /// Time of the leader's last step.
     polled_at: Instant,
     /// Deadline for the outstanding probe, after which leadership is transferred.
     hang_deadline: Option<Instant>,
+    /// The delay of the outstanding probe at the last warning.
+    reported: Duration,
 }
 
 pub(crate) enum ProbeAction {
     Send,
     /// The replica has been unresponsive for this duration.
     TransferLeadership(Duration),
+    /// The same, without another warning.
+    RepeatTransfer,
 }
 
 impl ReplicaProbes {
@@ -53,16 +59,29 @@ impl ReplicaProbes {
             // The whole process was paused, so do not count the gap against the replica.
             self.hang_deadline = self.hang_deadline.map(|at| at + gap);
         }
-        let action = match self.hang_deadline {
-            None if now.since(self.sent_at) >= stall_timeout / PROBES_PER_STALL => {
-                self.sent_at = now;
-                ProbeAction::Send
+
+        let waited = now.since(self.sent_at);
+        match self.hang_deadline {
+            None if waited >= stall_timeout / PROBES_PER_STALL => {
+                (self.sent_at, self.reported) = (now, Duration::ZERO);
+                self.hang_deadline = Some(now + hang_timeout(stall_timeout));
+                Some(ProbeAction::Send)
             }
-            Some(at) if at <= now => ProbeAction::TransferLeadership(now.since(self.sent_at)),
-            _ => return None,
-        };
-        self.hang_deadline = Some(now + hang_timeout(stall_timeout));
-        Some(action)
+            Some(at) if at <= now => {
+                self.hang_deadline = Some(now + stall_timeout * TRANSFER_RETRY_FACTOR);
+                if waited < self.reported + hang_timeout(stall_timeout) {
+                    return Some(ProbeAction::RepeatTransfer);
+                }
+                self.reported = waited;
+                Some(ProbeAction::TransferLeadership(waited))
+            }
+            _ => None,
+        }
+    }
+
+    /// The probe waits behind other work, so the hang timeout starts again.
+    pub(crate) fn on_progress(&mut self, now: Instant, stall_timeout: Duration) {
+        self.hang_deadline = self.hang_deadline.map(|_| now + hang_timeout(stall_timeout));
     }
 
     pub(crate) fn is_pending(&self) -> bool {
@@ -74,8 +93,30 @@ impl ReplicaProbes {
     }
 }
 
+/// The replica's record of the probes that reached it late.
+#[derive(Clone, Default)]
+pub(crate) struct LateProbes {
+    /// Arrival time of the last late probe.
+    last_at: Option<Instant>,
+}
+
+impl LateProbes {
+    /// Returns the duration of the stall, if the probe reveals a new one.
+    pub(crate) fn on_probe(&mut self, now: Instant, sent_at: Instant, stall_timeout: Duration) -> Option<Duration> {
+        let probe_interval = stall_timeout / PROBES_PER_STALL;
+        let delay = now.since(sent_at);
+        if delay < probe_interval {
+            return None;
+        }
+
+        let is_new_stall = self.last_at.replace(now).is_none_or(|at| at + stall_timeout * STALL_GAP_FACTOR <= sent_at);
+        // The stall may have begun right after the previous probe.
+        is_new_stall.then(|| delay + probe_interval)
+    }
+}
+
 /// Tracks how long a non-leader's replica has left entries unapplied.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct ApplyWait {
     /// Time of the member's last step.
     polled_at: Instant,
@@ -114,20 +155,4 @@ impl ApplyWait {
 /// Time after which a stalled replica is considered hung.
 fn hang_timeout(stall_timeout: Duration) -> Duration {
     (stall_timeout * HANG_TIMEOUT_FACTOR).max(HANG_TIMEOUT_MIN)
-}
-
-impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    pub(crate) fn on_probe(&mut self, sent_at: Instant, effects: &mut Effects<M>) {
-        let (delay, stall_timeout) = (self.now.since(sent_at), self.options.stall_timeout);
-        if self.leading && delay >= stall_timeout / PROBES_PER_STALL {
-            let previous_late_at = self.late_probe_at.replace(self.now);
-            if previous_late_at.is_none_or(|at| at + stall_timeout * STALL_GAP_FACTOR <= sent_at) {
-                // The stall may have begun right after the previous probe.
-                self.machine.stalled(delay + stall_timeout / PROBES_PER_STALL);
-                // After a slow command, the other members' reports of client activity are delayed too.
-                self.timers_suspended_until = self.now + stall_timeout;
-            }
-        }
-        effects.push(Effect::Command(ProtocolCommand::ProbeResponse));
-    }
 }

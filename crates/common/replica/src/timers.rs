@@ -7,40 +7,75 @@
 //! effect first. The replica then sends `CheckTimers` to the protocol, whose response is ordered after all messages received so
 //! far. Only timers that were due before that request fire.
 
-use crate::request::WriteRequest;
-use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
+use crate::context::Context;
+use crate::stall::LateProbes;
+use crate::unsent::WriteRequest;
+use crate::{Effect, Effects, ProtocolCommand};
 use alloc::collections::VecDeque;
 use consensus::{Instant, StateMachine};
 
 /// Commands from the machine's timers that the log has not accepted yet. Empty unless leading.
 pub(crate) type TimerCommands<R> = VecDeque<WriteRequest<R>>;
 
-impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+/// Decides when the state machine's timers fire.
+#[derive(Clone)]
+pub(crate) struct Timers<R> {
+    pub(crate) commands: TimerCommands<R>,
+    /// When the pending `CheckTimers` command was sent.
+    check_sent_at: Option<Instant>,
+    /// After a stall, no timer fires before this time.
+    suspended_until: Instant,
+    late_probes: LateProbes,
+}
+
+impl<R> Default for Timers<R> {
+    fn default() -> Self {
+        Timers {
+            commands: VecDeque::new(),
+            check_sent_at: None,
+            suspended_until: Instant::ZERO,
+            late_probes: LateProbes::default(),
+        }
+    }
+}
+
+impl<R> Timers<R> {
     /// When to check the state machine's timers. Never while earlier timer commands are still waiting to be proposed.
-    pub(crate) fn timer_deadline(&self) -> Instant {
-        let is_ready =
-            self.leading && self.timer_commands.is_empty() && self.timer_check_sent_at.is_none() && self.protocol.timers_enabled;
-        if is_ready { self.machine.deadline().max(self.timers_suspended_until) } else { Instant::NEVER }
+    pub(crate) fn deadline(&self, ctx: &Context, machine: &impl StateMachine) -> Instant {
+        let is_ready = ctx.is_leading && self.commands.is_empty() && self.check_sent_at.is_none() && ctx.protocol.timers_enabled;
+        if is_ready { machine.deadline().max(self.suspended_until) } else { Instant::NEVER }
     }
 
     /// Starts a timer check if one is due. The round trip lets a paused leader first see a lost leadership or queued keep-alives.
-    pub(crate) fn check_timers(&mut self, effects: &mut Effects<M>) {
-        if self.timer_deadline() <= self.now {
-            self.timer_check_sent_at = Some(self.now);
+    pub(crate) fn request_check<M: StateMachine>(&mut self, ctx: &Context, machine: &M, effects: &mut Effects<M>) {
+        if self.deadline(ctx, machine) <= ctx.now {
+            self.check_sent_at = Some(ctx.now);
             effects.push(Effect::Command(ProtocolCommand::CheckTimers));
         }
     }
 
-    /// Fires the timers that were due when the check started.
-    pub(crate) fn on_timers_checked(&mut self, effects: &mut Effects<M>) {
-        let Some(requested_at) = self.timer_check_sent_at.take().filter(|&requested_at| self.timer_deadline() <= requested_at)
-        else {
-            return;
-        };
-        self.keep_sessions_alive(effects);
-        for request in self.machine.due(requested_at) {
-            let request = self.begin_request(None, request);
-            self.timer_commands.push_back(request);
+    /// Ends the timer check. Returns the time at which it started, if the timers that were due then may still fire.
+    pub(crate) fn end_check(&mut self, ctx: &Context, machine: &impl StateMachine) -> Option<Instant> {
+        let requested_at = self.check_sent_at.take()?;
+        (self.deadline(ctx, machine) <= requested_at).then_some(requested_at)
+    }
+
+    /// Acknowledges a probe, and postpones the timers if it reveals a [stall](crate::stall).
+    pub(crate) fn on_probe<M: StateMachine>(
+        &mut self,
+        ctx: &Context,
+        machine: &mut M,
+        sent_at: Instant,
+        effects: &mut Effects<M>,
+    ) {
+        let stall_timeout = ctx.options.stall_timeout;
+        if ctx.is_leading
+            && let Some(stall) = self.late_probes.on_probe(ctx.now, sent_at, stall_timeout)
+        {
+            machine.stalled(stall);
+            // After a slow command, the other members' reports of client activity are delayed too.
+            self.suspended_until = ctx.now + stall_timeout;
         }
+        effects.push(Effect::Command(ProtocolCommand::ProbeResponse));
     }
 }

@@ -1,52 +1,73 @@
 //! Transfers leadership, and reports the outcome to the caller.
 
-use crate::{Codec, Effect, Effects, ProtocolCommand, Rejection, Replica, RequestResult, RequestToken};
-use consensus::{DropReason, Instant, NodeId, Role, StateMachine};
+use crate::context::Context;
+use crate::{Effect, ProtocolCommand, Rejection, RequestResult, RequestToken};
+use alloc::vec::Vec;
+use consensus::{DropReason, Instant, NodeId, Role};
 
-/// A leadership transfer in progress.
-pub(crate) struct LeaderTransfer {
+/// The leadership transfer in progress, if any.
+#[derive(Clone, Default)]
+pub(crate) struct LeaderTransfer(Option<TransferRequest>);
+
+#[derive(Clone)]
+struct TransferRequest {
     token: RequestToken,
     to: Option<NodeId>,
     /// The election that the target starts may never produce a leader, so the transfer needs a timeout.
-    pub(crate) deadline: Instant,
+    deadline: Instant,
 }
 
-impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    pub(crate) fn on_transfer(&mut self, token: RequestToken, to: Option<NodeId>, effects: &mut Effects<M>) {
-        let response = if self.role != Role::Leader {
-            RequestResult::Rejected(Rejection::NotLeader)
-        } else if to == Some(self.me) {
-            RequestResult::Transferred
-        } else {
-            // A new request supersedes the pending one, as in the protocol.
-            self.end_transfer(RequestResult::Rejected(Rejection::TimedOut), effects);
-            self.transfer = Some(LeaderTransfer { token, to, deadline: self.now + self.options.request_timeout });
-            effects.push(Effect::Command(ProtocolCommand::TransferLeadership(to)));
-            return;
+impl LeaderTransfer {
+    pub(crate) fn deadline(&self) -> Instant {
+        self.0.as_ref().map_or(Instant::NEVER, |request| request.deadline)
+    }
+
+    pub(crate) fn on_request<T, E>(
+        &mut self,
+        ctx: &Context,
+        token: RequestToken,
+        to: Option<NodeId>,
+        effects: &mut Vec<Effect<T, E>>,
+    ) {
+        if ctx.role != Role::Leader {
+            return effects.push(Effect::Respond { token, result: RequestResult::Rejected(Rejection::NotLeader) });
+        }
+        if to == Some(ctx.me) {
+            return effects.push(Effect::Respond { token, result: RequestResult::Transferred });
+        }
+
+        // A new request supersedes the pending one, as in the protocol.
+        self.end(RequestResult::Rejected(Rejection::TimedOut), effects);
+        self.0 = Some(TransferRequest { token, to, deadline: ctx.request_deadline() });
+        effects.push(Effect::Command(ProtocolCommand::TransferLeadership(to)));
+    }
+
+    /// The transfer ends once any leader is known, even if it is this member again.
+    pub(crate) fn on_role_changed<T, E>(&mut self, ctx: &Context, effects: &mut Vec<Effect<T, E>>) {
+        let (Some(request), Some(leader)) = (&self.0, ctx.leader()) else { return };
+        let succeeded = request.to.map_or(leader != ctx.me, |to| to == leader);
+        let result = if succeeded { RequestResult::Transferred } else { RequestResult::Rejected(Rejection::TimedOut) };
+        self.end(result, effects);
+    }
+
+    pub(crate) fn on_dropped<T, E>(&mut self, reason: DropReason, effects: &mut Vec<Effect<T, E>>) {
+        let rejection = match reason {
+            DropReason::BadTarget => Rejection::BadTransferee,
+            DropReason::NotLeader => Rejection::NotLeader,
+            _ => Rejection::TimedOut,
         };
-        effects.push(Effect::Respond { token, result: response });
+        self.end(RequestResult::Rejected(rejection), effects);
     }
 
-    /// Called on a role change. The transfer ends once any leader is known, even if it is this member again.
-    pub(crate) fn maybe_finish_transfer(&mut self, effects: &mut Effects<M>) {
-        let (Some(transfer), Some(leader)) = (&self.transfer, self.leader()) else { return };
-        let succeeded = transfer.to.map_or(leader != self.me, |to| to == leader);
-        let response = if succeeded { RequestResult::Transferred } else { RequestResult::Rejected(Rejection::TimedOut) };
-        self.end_transfer(response, effects);
-    }
-
-    pub(crate) fn end_transfer(&mut self, response: RequestResult<M::Response>, effects: &mut Effects<M>) {
-        if let Some(LeaderTransfer { token, .. }) = self.transfer.take() {
-            effects.push(Effect::Respond { token, result: response });
+    pub(crate) fn reject_expired<T, E>(&mut self, now: Instant, effects: &mut Vec<Effect<T, E>>) {
+        if self.deadline() <= now {
+            self.end(RequestResult::Rejected(Rejection::TimedOut), effects);
         }
     }
-}
 
-/// Maps the reason for a dropped transfer to the caller's response.
-pub(crate) fn rejection<R>(reason: DropReason) -> RequestResult<R> {
-    RequestResult::Rejected(match reason {
-        DropReason::BadTarget => Rejection::BadTransferee,
-        DropReason::NotLeader => Rejection::NotLeader,
-        _ => Rejection::TimedOut,
-    })
+    pub(crate) fn end<T, E>(&mut self, result: RequestResult<T>, effects: &mut Vec<Effect<T, E>>) {
+        if let Some(TransferRequest { token, .. }) = self.0.take() {
+            effects.push(Effect::Respond { token, result });
+        }
+    }
 }

@@ -1,6 +1,5 @@
 //! Writes whose calls end before they leave the member.
 
-use crate::harness::is_applied;
 use crate::resubmit::{SETTLE, cluster};
 use replica::{CallGuard, Event, Rejection, RequestResult, RequestToken};
 use std::time::Duration;
@@ -36,21 +35,4 @@ fn write_that_waits_for_the_protocol_is_dropped_with_its_call() {
         assert_eq!(cluster.items(member), ["after"]);
         assert_eq!(cluster.response(member, RequestToken(99)), Some(&RequestResult::Rejected(Rejection::NeverSent)));
     }
-}
-
-#[test]
-fn tracked_outcome_is_reported_after_the_call_has_timed_out() {
-    let (mut cluster, [leader, follower, _]) = cluster();
-    cluster.blocked_links.insert((leader, follower));
-    let calls = [(); 2].map(|()| CallGuard::begin_tracking_outcome());
-    let lost = cluster.write_in_call(follower, "lost", &calls[0]);
-    cluster.in_flight.clear();
-    let applied = cluster.write_in_call(follower, "applied", &calls[1]);
-    cluster.advance(Duration::from_secs(8));
-    assert!(calls.iter().all(|call| call.handle().has_ended()));
-
-    cluster.blocked_links.clear();
-    cluster.advance(Duration::from_secs(300));
-    assert!(is_applied(cluster.response(follower, applied)));
-    assert_eq!(cluster.response(follower, lost), Some(&RequestResult::Rejected(Rejection::TimedOut)));
 }

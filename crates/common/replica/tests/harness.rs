@@ -144,7 +144,7 @@ impl Restore for List {
     }
 }
 
-/// Encodes a 16-byte id followed by the item. Decoding the item "poison" fails.
+/// Encodes a 16-byte id followed by the item. Decoding the item "poison" fails. The item "change" is a membership change.
 pub(crate) struct ListCodec {
     pub(crate) next: u128,
 }
@@ -161,6 +161,9 @@ impl Codec for ListCodec {
     }
     fn is_repeatable(&self, request: &Bytes) -> bool {
         request == "login"
+    }
+    fn kind(&self, request: &Bytes) -> EntryKind {
+        if request == "change" { EntryKind::Configuration } else { EntryKind::Command }
     }
     fn encode_request(&self, id: RequestId, request: &Bytes) -> Bytes {
         [&id.0.to_be_bytes()[..], request].concat().into()

@@ -9,6 +9,7 @@ mod overload;
 mod priority;
 mod reads;
 mod resubmit;
+mod returned;
 mod roster;
 mod threads;
 

@@ -126,7 +126,7 @@ fn follower_announces_apply_lag_slow_disk_and_lost_links() {
     let mut member = Member::leader(100, [None, None]);
     member.follow(2);
     member.applied_max = 0;
-    assert_eq!(member.announcement_after(2), "100");
+    assert_eq!(member.announcement_after(2), "0");
     member.applied_max = u64::MAX;
     assert_eq!(member.announcement_after(1), "100 ready=3");
     for (ticket, seconds, announcement) in [(Ticket(1), 2, "100"), (Ticket(2), 1, "100 ready=3")] {
@@ -142,6 +142,37 @@ fn follower_announces_apply_lag_slow_disk_and_lost_links() {
 #[test]
 fn default_priorities_cause_no_announcements() {
     assert_eq!(Member::leader(50, [None, Some("50")]).announcement_after(60), "");
+}
+
+#[test]
+fn follower_announces_a_backlog_and_its_end_under_default_priorities() {
+    let mut member = Member::leader(50, [Some("50"), Some("50")]);
+    member.follow(2);
+    assert_eq!(member.announcement_after(2), "");
+    member.applied_max = 0;
+    assert_eq!(member.announcement_after(2), "0");
+    member.applied_max = u64::MAX;
+    assert!(member.announcement_after(1).starts_with("50"));
+}
+
+#[test]
+fn shutdown_passes_over_a_follower_with_a_backlog() {
+    for peers in [["0", "50 ready=3"], ["0", "50"], ["0 ready=3", "50"]] {
+        let mut member = Member::leader(50, peers.map(Some));
+        member.run(1);
+        member.command(ProtocolCommand::TransferLeadership(None));
+        assert_eq!(member.protocol.consensus().transfer, Some(Some(NodeId(3))), "{peers:?}");
+    }
+}
+
+#[test]
+fn replica_that_makes_progress_is_not_hung() {
+    let mut member = Member { is_hung: true, ..Member::leader(100, [None, Some("60 ready=3")]) };
+    for _ in 0..5 {
+        assert_eq!(member.run(15), None);
+        member.protocol.on_replica_progress(member.now);
+    }
+    assert_eq!(member.run(60), Some((3, 20)));
 }
 
 /// Member 1 of three. One entry is committed per step.

@@ -189,23 +189,6 @@ fn queued_read_times_out() {
 }
 
 #[test]
-fn load_shedding_allows_only_small_responses() {
-    let (mut cluster, follower) = cluster(&Options::default());
-    submit_reads(&mut cluster, follower, 6);
-    cluster.members.get_mut(&follower).expect("member exists").replica.shed_queries(true);
-    cluster.send_event(follower, Event::Timeout);
-    cluster.send_event(follower, Event::LocalQuery(RequestToken(2000), ListQuery::Items));
-    cluster.send_event(follower, Event::LocalQuery(RequestToken(2001), ListQuery::Ping));
-    let rejected = Err(Rejection::TooManyRequests);
-    let later: Vec<_> =
-        read_results(&cluster, follower).into_iter().skip(RESPONSES_PER_ITERATION).map(|(_, items)| items).collect();
-    assert_eq!(later, [rejected, rejected, rejected, Ok(0)]);
-    cluster.members.get_mut(&follower).expect("member exists").replica.shed_queries(false);
-    cluster.send_event(follower, Event::LocalQuery(RequestToken(3000), ListQuery::Items));
-    assert_eq!(read_results(&cluster, follower).last(), Some(&(RequestToken(3000), Ok(1))));
-}
-
-#[test]
 fn pending_query_memory_is_bounded() {
     let (mut cluster, follower) = cluster(&Options { waiting_bytes_max: 1000, ..Options::default() });
     let queries = |first: u64| {

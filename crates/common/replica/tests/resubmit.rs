@@ -149,3 +149,30 @@ fn write_waits_for_the_request_timeout_if_the_same_leader_returns() {
     cluster.advance(SETTLE);
     assert_eq!(cluster.response(follower, token), Some(&RequestResult::Rejected(Rejection::TimedOut)));
 }
+
+#[test]
+fn forwarded_write_bypasses_a_busy_replica_only_at_the_leader_of_its_term() {
+    let (mut cluster, [leader, follower, other]) = cluster();
+    cluster.member(leader).is_busy = true;
+    let token = cluster.write(follower, "a");
+    let Some((.., Message { term, body: Body::Propose { proposals } })) = cluster.in_flight.pop_back() else {
+        panic!("no write")
+    };
+
+    let now = cluster.now;
+    for (to, term) in [(other, term), (leader, term - 1), (leader, term)] {
+        let commands = proposals.iter().map(|(_, data)| (replica::RequestId(0), data.clone())).collect();
+        let mut effects = Vec::new();
+        cluster.member(to).protocol.propose_forwarded(now, follower, term, commands, &mut effects);
+        for effect in effects {
+            match effect {
+                replica::ProtocolEffect::Send { to: peer, message } => cluster.in_flight.push_back((to, peer, message)),
+                replica::ProtocolEffect::Persist(_) => {}
+                other => panic!("unexpected effect: {other:?}"),
+            }
+        }
+    }
+    cluster.advance(SETTLE);
+    assert!(is_applied(cluster.response(follower, token)));
+    assert_eq!(cluster.items(follower), ["a"]);
+}

@@ -59,3 +59,20 @@ fn only_an_established_leader_has_a_token() {
     assert_eq!(fencing_token(Role::Leader, 3, Some(3), true), None);
     assert_eq!(fencing_token(Role::Follower { leader: None }, 3, Some(3), false), None);
 }
+
+#[test]
+fn recovery_is_needed_only_without_a_quorum() {
+    let mut roster = Roster::new((1..=3).map(|id| (id, format!("host{id}:1"))).collect());
+    roster.addresses.insert(4, "host4:1".into());
+    let needs_none = |survivor, running: &[u64]| roster.needs_no_recovery(survivor, &running.iter().copied().collect());
+    assert!(needs_none(1, &[2]) && needs_none(4, &[1, 2]));
+    assert!(!needs_none(1, &[]) && !needs_none(1, &[4]) && !needs_none(4, &[1]));
+}
+
+#[test]
+fn term_after_a_recovery_rises_with_any_clock() {
+    let term = |known, seconds| replica::term_after_recovery(known, consensus::WallTime(std::time::Duration::from_secs(seconds)));
+    assert!(term(7, 0) > 7);
+    // An old backup is restored after a recovery.
+    assert!(term(3, 1_800_000_001) > term(7, 1_800_000_000) + 1000);
+}

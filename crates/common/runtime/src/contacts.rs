@@ -16,7 +16,6 @@ mod probe;
 pub use probe::PeerProbe;
 
 use consensus::{Instant, NodeId, Role};
-use health::TlsFailures;
 use journal::{Event, Reason, millis};
 use replica::{Notice, PriorityTransfer};
 use std::collections::BTreeMap;
@@ -117,7 +116,8 @@ impl ContactTracker {
     }
 
     /// Queues a record for each start or end of a TLS failure.
-    pub fn note_tls_failures(&mut self, failures: &TlsFailures) {
+    #[cfg(feature = "servers")]
+    pub fn note_tls_failures(&mut self, failures: &health::TlsFailures) {
         for (peer, reason) in failures.take_changes() {
             let peer = (self.name)(NodeId(peer));
             let (text, event) = match reason {
@@ -173,7 +173,8 @@ impl ContactTracker {
     }
 
     fn probe(&mut self, peer: NodeId, is_overdue: bool) {
-        self.actions.push(ContactAction::Probe(PeerProbe { peer, name: (self.name)(peer), is_overdue }));
+        let probe = PeerProbe { peer, name: (self.name)(peer), is_overdue, connect_timeout: self.silence_limit / 2 };
+        self.actions.push(ContactAction::Probe(probe));
     }
 }
 

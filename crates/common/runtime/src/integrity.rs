@@ -151,6 +151,12 @@ impl Integrity {
         StorageStatus { backup, ..self.lock().clone() }
     }
 
+    /// Returns the function with which a [`SpaceMonitor`](crate::space::SpaceMonitor) updates the status.
+    pub fn space_reporter(&self) -> impl Fn(SpaceLevel) + Send + use<> {
+        let integrity = self.clone();
+        move |level| integrity.lock().space_level = level as u64
+    }
+
     /// Adds the state of the continuous backup to the status.
     pub fn report_backup(&self, facts: impl Fn() -> BackupFacts + Send + Sync + 'static) {
         let _ = self.backup.set(BackupReporter(Box::new(facts)));

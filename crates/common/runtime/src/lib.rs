@@ -1,6 +1,7 @@
-//! Runtime support shared by the etcd and ZooKeeper servers: clocks, disk threads, the journal queue, slow-startup logging, panic
-//! detection, client and event loop threads, process metrics, disk space, the status page, peer sockets, DNS SRV lookups, and
-//! simulated network partitions.
+//! Runtime support for a member: clocks, disk threads, the journal queue, slow-startup logging, panic detection, client and event
+//! loop threads, process metrics, disk space, peer sockets, and simulated network partitions.
+//!
+//! The feature `servers` adds what only the etcd and ZooKeeper servers need, such as the status page, the scrub and DNS SRV lookups.
 
 pub mod busy;
 pub mod clock;
@@ -9,14 +10,17 @@ pub mod cuts;
 pub mod descriptors;
 pub mod disk_thread;
 pub mod host_probe;
-#[cfg(feature = "http")]
+#[cfg(feature = "servers")]
 pub mod http_client;
+#[cfg(feature = "servers")]
 pub mod integrity;
 pub mod journal_queue;
+#[cfg(feature = "servers")]
 pub mod management;
 pub mod memory_limit;
+#[cfg(feature = "servers")]
 pub mod own_pod;
-#[cfg(feature = "http")]
+#[cfg(feature = "servers")]
 pub mod page;
 pub mod panic_watch;
 pub mod peer_socket;
@@ -24,16 +28,20 @@ pub mod process_usage;
 pub mod protocol_queues;
 pub mod replica_queue;
 pub mod runtime_thread;
+#[cfg(feature = "servers")]
 pub mod scrub;
 pub mod second_loop;
+pub mod send_progress;
 pub mod shutdown;
 pub mod space;
+#[cfg(feature = "servers")]
 pub mod srv;
-#[cfg(feature = "http")]
+#[cfg(feature = "servers")]
 pub mod status_client;
 pub mod task;
 pub mod threads;
 pub mod timer;
-#[cfg(feature = "http")]
+#[cfg(feature = "servers")]
 pub mod web;
+#[cfg(feature = "servers")]
 pub mod withdrawal;

@@ -7,10 +7,13 @@ use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-/// Timeout for a quorum to confirm a leader.
-pub const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for an observation. A server that exceeds it is hung.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Timeout for a quorum to confirm a leader, given the election timeout or the tick. It ends before the server counts as hung.
+pub fn confirm_timeout(timer: Duration) -> Duration {
+    timer.clamp(Duration::from_secs(3), OBSERVE_TIMEOUT * 2 / 3)
+}
 
 pub fn channel() -> (ServerHandle, Management) {
     let (sender, receiver) = mpsc::channel(1);

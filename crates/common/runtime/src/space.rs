@@ -1,7 +1,5 @@
 //! The thread that watches the free space of a member's disks, and keeps their reserves filled.
 
-use crate::integrity::Integrity;
-use cli::units::size;
 use journal::Event;
 use replica::{SpaceLevel, SpaceLimits};
 use std::io;
@@ -10,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, Thread};
 use std::time::Duration;
-use storage::{Disk, Reserve};
+use storage::{Disk, Reserve, format_size};
 use tokio::sync::watch;
 
 /// Interval between checks if no file system reports its size.
@@ -56,10 +54,14 @@ impl SpaceMonitor {
         self.0.dirs[self.0.dirs.len() - 1].1.protect(disk)
     }
 
-    /// Ends startup, and starts the thread. `record` writes to the journal.
-    pub fn start(&self, integrity: Integrity, record: impl Fn(Event, String) + Send + 'static) -> io::Result<SpaceMonitorGuard> {
+    /// Ends startup, and starts the thread. `on_level` gets each new level, and `record` writes to the journal.
+    pub fn start(
+        &self,
+        on_level: impl Fn(SpaceLevel) + Send + 'static,
+        record: impl Fn(Event, String) + Send + 'static,
+    ) -> io::Result<SpaceMonitorGuard> {
         let monitor = self.clone();
-        let thread = thread::Builder::new().name("disk-space".to_owned()).spawn(move || monitor.run(&integrity, &record))?;
+        let thread = thread::Builder::new().name("disk-space".to_owned()).spawn(move || monitor.run(&on_level, &record))?;
         let thread = thread.thread().clone();
         for (_, reserve) in &self.0.dirs {
             let thread = thread.clone();
@@ -97,7 +99,7 @@ impl SpaceMonitor {
         self.0.is_stopped.load(Ordering::Relaxed)
     }
 
-    fn run(&self, integrity: &Integrity, record: &dyn Fn(Event, String)) {
+    fn run(&self, on_level: &dyn Fn(SpaceLevel), record: &dyn Fn(Event, String)) {
         let mut levels = vec![SpaceLevel::Enough; self.0.dirs.len()];
         while !self.is_stopped() {
             let (mut interval, mut fullest) = (IDLE_INTERVAL, None);
@@ -116,7 +118,7 @@ impl SpaceMonitor {
                 fullest = fullest.max(Some((*level, dir, available)));
             }
             if let Some((level, dir, available)) = fullest.filter(|&(level, ..)| level != self.level()) {
-                integrity.lock().space_level = level as u64;
+                on_level(level);
                 if let Some((event, text)) = describe(self.0.level.send_replace(level), level, dir, available) {
                     record(event, text);
                 }
@@ -136,7 +138,7 @@ impl Drop for SpaceMonitorGuard {
 
 /// The journal entry for a change of the level, if it needs one.
 fn describe(before: SpaceLevel, level: SpaceLevel, dir: &Path, available_bytes: u64) -> Option<(Event, String)> {
-    let left = format!("{} left for {}", size(available_bytes), dir.display());
+    let left = format!("{} left for {}", format_size(available_bytes), dir.display());
     if level >= SpaceLevel::Low {
         (before < SpaceLevel::Low).then(|| (Event::DiskFull { available_bytes }, format!("has a full disk: {left}")))
     } else if before >= SpaceLevel::Low {

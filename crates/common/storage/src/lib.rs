@@ -22,6 +22,7 @@ mod identity;
 mod pacing;
 pub mod repair;
 pub mod scrub;
+mod size;
 mod torn;
 mod wal;
 
@@ -33,6 +34,7 @@ pub use error::{DiskError, DiskOperation};
 pub use escape::{escape_controls, needs_escape};
 pub use identity::Identity;
 pub use pacing::{pace, paced};
+pub use size::format_size;
 pub use torn::has_unwritten_sector;
 pub use wal::{
     DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogScrub, LogStep, LogSurvey,

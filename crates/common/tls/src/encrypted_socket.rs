@@ -55,6 +55,12 @@ impl EncryptedSocket {
         &self.socket
     }
 
+    /// Starts a new record for every frame that is written from now on. A frame starts with its length, as a big-endian `u32`.
+    /// The records of one write are still sent in one system call.
+    pub fn align_records_with_frames(&self) {
+        self.session.borrow_mut().align_records_with_frames();
+    }
+
     /// Reads available plaintext without blocking.
     pub fn try_read(&self, buffer: &mut [u8]) -> Result<usize> {
         let mut session = self.session.borrow_mut();

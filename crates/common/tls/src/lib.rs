@@ -29,6 +29,7 @@ mod error;
 mod expiry;
 mod explain;
 mod ffi;
+mod frames;
 mod hosts;
 mod http;
 mod issue;

@@ -6,6 +6,7 @@
 use super::certificate::Certificate;
 use super::explain::explain;
 use super::ffi;
+use super::frames::FrameCursor;
 use super::stream::Socket;
 use super::verifier::VerificationResult;
 use openssl::error::ErrorStack;
@@ -50,6 +51,8 @@ pub(crate) struct Session {
     deferred_error: Option<Error>,
     /// OpenSSL must not be called after a fatal error.
     has_failed: bool,
+    /// Set if every frame of the output starts a new record.
+    frames: Option<FrameCursor>,
 }
 
 #[derive(Debug)]
@@ -78,7 +81,7 @@ impl Session {
             handshake_messages: 0,
             is_eof: false,
         };
-        let mut session = Session { ssl: SslStream::new(ssl, io)?, deferred_error: None, has_failed: false };
+        let mut session = Session { ssl: SslStream::new(ssl, io)?, deferred_error: None, has_failed: false, frames: None };
         let stalled = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out waiting for the peer");
         loop {
             let is_complete = match session.call(SslStream::do_handshake) {
@@ -114,6 +117,10 @@ impl Session {
 
     pub(crate) fn attach(&mut self, transport: Transport) {
         self.ssl.get_mut().transport = transport;
+    }
+
+    pub(crate) fn align_records_with_frames(&mut self) {
+        self.frames = Some(FrameCursor::default());
     }
 
     pub(crate) fn transport(&mut self) -> &mut Transport {
@@ -164,16 +171,29 @@ impl Session {
             slices.iter().for_each(|slice| joined.extend_from_slice(&slice[..slice.len().min(length - joined.len())]));
             &joined
         });
-        let written = self.call(|ssl| ssl.ssl_write(plaintext)).map_err(|error| {
+
+        // Limit the ciphertext too: the records of small frames are several times as large as their plaintext.
+        let mut written = 0;
+        while written < length && self.ssl.get_ref().outgoing.len() < MAX_WRITE_BYTES {
+            let rest = &plaintext[written..];
+            let chunk = &rest[..self.frames.as_mut().map_or(rest.len(), |frames| frames.advance(rest))];
+            self.encrypt(chunk)?;
+            written += chunk.len();
+        }
+        self.send()?;
+        Ok(written)
+    }
+
+    /// Buffers all of `plaintext` in new records.
+    fn encrypt(&mut self, plaintext: &[u8]) -> Result<()> {
+        self.call(|ssl| ssl.ssl_write(plaintext)).map(drop).map_err(|error| {
             self.has_failed = true;
             match error.kind() {
                 // OpenSSL waits for input. The caller would wait for the socket, which is writable, and spin.
                 ErrorKind::WouldBlock => Error::new(ErrorKind::InvalidData, "peer sent an incomplete TLS handshake message"),
                 _ => error,
             }
-        })?;
-        self.send()?;
-        Ok(written)
+        })
     }
 
     /// Sends buffered records. Returns false if the transport would block before all are sent.

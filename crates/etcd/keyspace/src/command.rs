@@ -51,8 +51,8 @@ pub enum Command {
     Auth(AuthRequest),
     /// A command on behalf of a user. Permissions are checked when it is applied. Never nested.
     AsUser(Caller, Box<Command>),
-    /// The name of a command that this version cannot apply. The codec rejects these, because skipping one would make members
-    /// diverge. If applied anyway, it fails with [`crate::KeyspaceError::Unsupported`] and has no effect.
+    /// Describes a Go member's request that changes none of this state, such as a v2 API write. It fails with
+    /// [`crate::KeyspaceError::Unsupported`] and has no effect.
     Unsupported(String),
 }
 

@@ -66,6 +66,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
     pub(crate) fn put(&mut self, request: &PutRequest) -> PutResult {
         self.keyspace.counts.puts += 1;
         let mut result = PutResult { revision: self.at.main, prev_kv: None };
+
         let (mut value, mut lease) = (&request.value, request.lease);
         let previous;
         if request.prev_kv || request.ignore_value || request.ignore_lease {
@@ -84,6 +85,8 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
                 result.prev_kv.clone_from(&previous);
             }
         }
+
+        // Copy a small value, so that it does not keep the whole buffer of its log entry alive.
         let value = if value.len() < SHARED_BYTES_MIN { Bytes::copy_from_slice(value) } else { value.clone() };
         self.put_value(&request.key, value, lease);
         result
@@ -168,6 +171,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
                 leases.attach(lease, put.key.clone());
             }
         }
+
         let kv = KeyValue {
             key: put.key,
             create_revision: put.key_rev.created,

@@ -1,16 +1,16 @@
 //! The transactions on the key of a Lock or Campaign call.
 //!
-//! The key of a call that fails or is canceled must be deleted, or it blocks the lock for as long as its lease lives. But the
-//! deletion can be arbitrarily late, and all calls with the same lease share one key, so the client may hold the lock by then.
+//! As in Go etcd, a call deletes its key only if it ends while it waits for an older key. A call that ends during a write deletes
+//! nothing: the write can land after a retry has adopted the key, and a retry at a Go member leaves no trace.
 //!
-//! Each call therefore *claims* the key by writing it, and its deletion applies only while that is the key's last write. A call
-//! succeeds only if it has the last claim while the key is the oldest. Calls that find the key in that position never delete it.
-//! So no deletion can follow a success, and a member that remembers one omits the claim, which Go etcd does not write.
+//! All calls with the same lease share one key, and the deletion can be late too. So a call that finds an existing key *claims* it
+//! by writing it, and a deletion applies only while its call has the key's last write. A call succeeds only if it has the last
+//! write while the key is the oldest. Calls that find the key in that position never wait. So no deletion can follow a success, and
+//! a member that remembers one omits the claim, which Go etcd does not write.
 
 use alloc::vec::Vec;
 use alloc::{format, vec};
 use bytes::Bytes;
-use core::time::Duration;
 use keyspace::{
     Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyValue, Op, OpResult, PutRequest, RangeRequest,
     TxnRequest, TxnResult,
@@ -21,86 +21,91 @@ use keyspace::{
 pub struct CandidateKey {
     pub key: Bytes,
     lease: i64,
+    /// A campaign's value. A lock leaves the value of an existing key as it is.
+    value: Option<Bytes>,
     /// Finds the current owner among all candidates.
     oldest: RangeRequest,
 }
 
-/// The result of [`CandidateKey::enqueue`].
+/// What a call knows of its key.
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate {
-    /// The revision of this call's claim, or the current one if it needed none.
-    pub claimed: i64,
-    /// The revision that Go etcd reports, which precedes a write to an existing key.
-    pub reported: i64,
     /// The key's create revision.
     pub created: i64,
+    /// The key's mod revision.
+    pub modified: i64,
+    /// The revision of the call's first transaction, which Go etcd reports.
+    pub enqueued: i64,
     /// Whether an older key exists.
     pub must_wait: bool,
-    is_new: bool,
-}
-
-/// The condition for deleting the key of an ended call.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Withdrawal {
-    /// No later call has claimed the key.
-    IfUnclaimed,
-    /// In addition, an older key exists.
-    IfWaiting,
+    /// Whether the call must [claim](CandidateKey::claim) the key before it waits or succeeds.
+    pub must_claim: bool,
+    /// Whether the claim replaces the value. Otherwise, a late claim could undo a Proclaim.
+    changes_value: bool,
 }
 
 impl CandidateKey {
     /// `oldest` requests the first key by create revision, from the prefix of the lock or election.
-    pub fn new(oldest: RangeRequest, lease: i64) -> CandidateKey {
+    pub fn new(oldest: RangeRequest, lease: i64, value: Option<Bytes>) -> CandidateKey {
         // Go's %x of a negative number has a sign.
         let sign = if lease < 0 { "-" } else { "" };
         let key = [&oldest.key[..], format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into();
-        CandidateKey { key, lease, oldest }
+        CandidateKey { key, lease, value, oldest }
     }
 
-    /// Creates or claims the key. Without a `value`, an existing key keeps its own. `granted` is the create revision of a key
-    /// with which a call has succeeded, or 0.
-    pub fn enqueue(&self, value: Option<Bytes>, granted: i64) -> TxnRequest {
-        let put = |value| Op::Put(PutRequest { key: self.key.clone(), value, lease: self.lease, ..PutRequest::default() });
-        let unchanged = [Some(CompareFieldAndValue::Create(granted)), value.clone().map(CompareFieldAndValue::Value)];
-        let claim = TxnRequest {
-            compare: unchanged.into_iter().flatten().map(|operand| self.equals(operand)).collect(),
-            success: Vec::new(),
-            failure: vec![value.clone().map_or_else(|| self.touch(), put)],
-        };
-
+    /// Creates the key. An existing key stays as it is, because this write may arrive after those of a retry.
+    pub fn enqueue(&self) -> TxnRequest {
         let oldest = Op::Range(self.oldest.clone());
         let own = Op::Range(RangeRequest { key: self.key.clone(), ..RangeRequest::default() });
         TxnRequest {
             compare: vec![self.equals(CompareFieldAndValue::Create(0))],
-            success: vec![put(value.unwrap_or_default()), oldest.clone()],
-            failure: vec![Op::Txn(claim), oldest, own],
+            success: vec![self.put(self.value.clone().unwrap_or_default()), oldest.clone()],
+            failure: vec![own, oldest],
         }
     }
 
-    /// Claims the key again, after another call has claimed it. Fails if it was deleted.
+    /// Interprets the result of [`Self::enqueue`]. `granted` is the create revision of a key with which a call has succeeded, or 0.
+    pub fn on_enqueued(&self, result: &TxnResult, granted: i64) -> Candidate {
+        let existing = first_kv(result, 0);
+        let created = existing.map_or(result.revision, |own| own.create_revision);
+        let changes_value = existing.zip(self.value.as_ref()).is_some_and(|(own, value)| own.value != *value);
+        Candidate {
+            created,
+            modified: existing.map_or(result.revision, |own| own.mod_revision),
+            enqueued: result.revision,
+            must_wait: has_older(result, created),
+            must_claim: changes_value || existing.is_some() && created != granted,
+            changes_value,
+        }
+    }
+
+    /// Writes an existing key, unless it was deleted since [`Self::enqueue`]. Concurrent claims all succeed.
+    pub fn claim(&self, candidate: Candidate) -> TxnRequest {
+        let write = self.value.clone().filter(|_| candidate.changes_value).map_or_else(|| self.touch(), |value| self.put(value));
+        TxnRequest {
+            compare: vec![self.equals(CompareFieldAndValue::Create(candidate.created))],
+            success: vec![write, Op::Range(self.oldest.clone())],
+            failure: Vec::new(),
+        }
+    }
+
+    /// Claims the key once it is the oldest, after another call has claimed it. Fails if it was deleted.
     pub fn reclaim(&self, candidate: Candidate) -> TxnRequest {
         let compare = vec![self.equals(CompareFieldAndValue::Create(candidate.created))];
         TxnRequest { compare, success: vec![self.touch()], failure: Vec::new() }
     }
 
-    /// Deletes the key. Repeating this is harmless.
-    pub fn withdraw(&self, candidate: Candidate, condition: Withdrawal) -> TxnRequest {
-        let delete = TxnRequest {
-            compare: vec![self.equals(CompareFieldAndValue::Mod(candidate.claimed))],
+    /// Deletes the key of a waiting call, unless another call has claimed it.
+    pub fn withdraw(&self, candidate: Candidate) -> TxnRequest {
+        TxnRequest {
+            compare: vec![self.equals(CompareFieldAndValue::Mod(candidate.modified))],
             success: vec![Op::DeleteRange(DeleteRangeRequest { key: self.key.clone(), ..DeleteRangeRequest::default() })],
             failure: Vec::new(),
-        };
-        if condition == Withdrawal::IfUnclaimed {
-            return delete;
         }
+    }
 
-        let none_is_older = Compare {
-            key: self.oldest.key.clone(),
-            range_end: self.oldest.range_end.clone(),
-            operator: CompareOperator::Greater,
-            operand: CompareFieldAndValue::Create(candidate.created - 1),
-        };
-        TxnRequest { compare: vec![none_is_older], success: Vec::new(), failure: vec![Op::Txn(delete)] }
+    fn put(&self, value: Bytes) -> Op {
+        Op::Put(PutRequest { key: self.key.clone(), value, lease: self.lease, ..PutRequest::default() })
     }
 
     fn touch(&self) -> Op {
@@ -113,28 +118,15 @@ impl CandidateKey {
 }
 
 impl Candidate {
-    /// Interprets the result of [`CandidateKey::enqueue`].
-    pub fn new(result: &TxnResult) -> Candidate {
-        let created = first_kv(result, 2).map_or(result.revision, |own| own.create_revision);
-        let must_wait = first_kv(result, 1).is_some_and(|owner| owner.create_revision != created);
-        let is_rewritten = matches!(result.responses.first(), Some(OpResult::Txn(claim)) if !claim.succeeded);
-        let reported = result.revision - i64::from(is_rewritten);
-        Candidate { claimed: result.revision, reported, created, must_wait, is_new: result.succeeded }
-    }
-
-    /// Whether the key is deleted unless the call succeeds. Otherwise, the client may hold the lock from an earlier call.
-    pub fn needs_withdrawal(&self) -> bool {
-        self.must_wait || self.is_new
+    /// Interprets the result of [`CandidateKey::claim`]. After a failure, the call must enqueue again.
+    pub fn on_claimed(self, result: &TxnResult) -> Option<Candidate> {
+        let must_wait = has_older(result, self.created);
+        result.succeeded.then_some(Candidate { modified: result.revision, must_wait, must_claim: false, ..self })
     }
 }
 
-impl Withdrawal {
-    /// The attempts, each with its timeout, if a peer grants locks without a claim, as Go etcd does. A key that has become the oldest
-    /// is then deleted only right after the end of its call, and no key later than Go etcd would delete it.
-    pub fn without_claims(is_prompt: bool, election_timeout: Duration, request_timeout: Duration) -> Vec<(Withdrawal, Duration)> {
-        let prompt = is_prompt.then_some((Withdrawal::IfUnclaimed, election_timeout));
-        prompt.into_iter().chain([(Withdrawal::IfWaiting, request_timeout.saturating_sub(election_timeout))]).collect()
-    }
+fn has_older(result: &TxnResult, created: i64) -> bool {
+    first_kv(result, 1).is_some_and(|owner| owner.create_revision != created)
 }
 
 /// The first key returned by the transaction's operation at `index`.
@@ -162,19 +154,31 @@ mod tests {
                 lock.apply(Command::LeaseGrant(LeaseGrantRequest { id, ttl: 60 }));
                 lock.enqueue(id)
             });
-            assert!(!holder.must_wait && waiter.must_wait && holder.needs_withdrawal() && waiter.needs_withdrawal());
+            assert!(!holder.must_wait && waiter.must_wait && !holder.must_claim && !waiter.must_claim);
             (lock, holder, waiter)
         }
 
         fn enqueue(&mut self, lease: i64) -> Candidate {
-            let KeyspaceResponse::Txn(result) = self.apply(Command::Txn(key(lease).enqueue(None, 0))) else { panic!() };
-            Candidate::new(&result)
+            key(lease, None).on_enqueued(&self.txn(key(lease, None).enqueue()), 0)
         }
 
-        fn deletes(&mut self, lease: i64, candidate: Candidate, condition: Withdrawal) -> bool {
-            let before = self.0.revision();
-            self.apply(Command::Txn(key(lease).withdraw(candidate, condition)));
-            self.0.revision() > before
+        fn claim(&mut self, lease: i64, candidate: Candidate) -> Option<Candidate> {
+            assert!(candidate.must_claim);
+            candidate.on_claimed(&self.txn(key(lease, None).claim(candidate)))
+        }
+
+        fn adopt(&mut self, lease: i64) -> Candidate {
+            let found = self.enqueue(lease);
+            self.claim(lease, found).unwrap()
+        }
+
+        fn deletes(&mut self, lease: i64, candidate: Candidate) -> bool {
+            self.txn(key(lease, None).withdraw(candidate)).succeeded
+        }
+
+        fn txn(&mut self, request: TxnRequest) -> TxnResult {
+            let KeyspaceResponse::Txn(result) = self.apply(Command::Txn(request)) else { panic!() };
+            result
         }
 
         fn apply(&mut self, command: Command) -> KeyspaceResponse {
@@ -182,41 +186,79 @@ mod tests {
         }
     }
 
-    fn key(lease: i64) -> CandidateKey {
+    fn key(lease: i64, value: Option<&'static str>) -> CandidateKey {
         let all = RangeRequest { key: "a/".into(), range_end: "a0".into(), ..RangeRequest::default() };
-        CandidateKey::new(RangeRequest { sort_order: SortOrder::Ascend, sort_target: SortTarget::Create, ..all }, lease)
+        let oldest = RangeRequest { sort_order: SortOrder::Ascend, sort_target: SortTarget::Create, ..all };
+        CandidateKey::new(oldest, lease, value.map(Bytes::from))
     }
 
     #[test]
-    fn known_holder_locks_again_without_a_write() {
-        let (mut lock, holder, waiter) = Lock::contended();
-        let KeyspaceResponse::Txn(result) = lock.apply(Command::Txn(key(1).enqueue(None, holder.created))) else { panic!() };
-        assert_eq!(result.revision, waiter.created);
-        assert!(!Candidate::new(&result).needs_withdrawal());
+    fn known_holder_writes_only_a_changed_value() {
+        let (mut lock, holder, _) = Lock::contended();
+        for (value, must_claim) in [(None, false), (Some(""), false), (Some("new"), true)] {
+            let result = lock.txn(key(1, value).enqueue());
+            assert_eq!(key(1, value).on_enqueued(&result, holder.created).must_claim, must_claim, "{value:?}");
+        }
     }
 
     #[test]
-    fn late_withdrawal_spares_a_lock_that_was_taken_again() {
-        let (mut lock, holder, canceled) = Lock::contended();
-        assert!(lock.deletes(1, holder, Withdrawal::IfUnclaimed));
+    fn late_write_of_an_ended_call_leaves_the_key_to_its_retry() {
+        let (mut lock, _, _) = Lock::contended();
+        let retry = lock.adopt(2);
+        assert_eq!(lock.txn(key(2, Some("old")).enqueue()).revision, retry.modified);
+        assert!(lock.deletes(2, retry));
+    }
+
+    /// If only one claim succeeded, the log entries would grow with the square of the calls that share a lease.
+    #[test]
+    fn concurrent_claims_succeed_and_only_the_last_can_withdraw() {
+        let (mut lock, _, _) = Lock::contended();
+        let found = [(); 2].map(|()| lock.enqueue(2));
+        let [first, last] = found.map(|candidate| lock.claim(2, candidate).unwrap());
+        assert!(!lock.deletes(2, first) && lock.deletes(2, last));
+    }
+
+    #[test]
+    fn late_withdrawal_spares_a_retry_that_waits_or_holds() {
+        let (mut lock, holder, first) = Lock::contended();
+        let second = lock.adopt(2);
+        assert!(second.must_wait && !lock.deletes(2, first));
+
+        assert!(lock.deletes(1, holder));
+        assert!(!lock.adopt(2).must_wait && !lock.deletes(2, second));
+    }
+
+    #[test]
+    fn late_claim_of_an_unchanged_campaign_keeps_a_later_value() {
+        let (mut lock, _, _) = Lock::contended();
+        let [first, second] = [key(1, Some("")), key(1, Some("proclaimed"))];
+        let candidates = [&first, &second].map(|key| key.on_enqueued(&lock.txn(key.enqueue()), 0));
+        lock.txn(second.claim(candidates[1]));
+        let late = lock.txn(first.claim(candidates[0]));
+        assert_eq!(first_kv(&late, 1).unwrap().value, "proclaimed");
+    }
+
+    #[test]
+    fn claim_fails_after_a_withdrawal() {
+        let (mut lock, _, canceled) = Lock::contended();
         let retry = lock.enqueue(2);
-        assert!(!retry.must_wait && !retry.needs_withdrawal());
-        assert!(!lock.deletes(2, canceled, Withdrawal::IfUnclaimed));
+        assert!(lock.deletes(2, canceled));
+        assert!(lock.claim(2, retry).is_none());
+    }
+
+    #[test]
+    fn call_that_claims_the_oldest_key_does_not_wait() {
+        let (mut lock, holder, _) = Lock::contended();
+        let found = lock.enqueue(2);
+        assert!(found.must_wait && lock.deletes(1, holder));
+        assert!(!lock.claim(2, found).unwrap().must_wait);
     }
 
     #[test]
     fn reclaim_protects_against_a_canceled_call_that_arrived_later() {
         let (mut lock, _, waiter) = Lock::contended();
-        let canceled = lock.enqueue(2);
-        assert_eq!(canceled.created, waiter.created);
-        lock.apply(Command::Txn(key(2).reclaim(waiter)));
-        assert!(!lock.deletes(2, canceled, Withdrawal::IfUnclaimed));
-    }
-
-    #[test]
-    fn without_claims_only_a_waiting_key_is_deleted_late() {
-        let (mut lock, holder, waiter) = Lock::contended();
-        assert!(!lock.deletes(1, holder, Withdrawal::IfWaiting));
-        assert!(lock.deletes(2, waiter, Withdrawal::IfWaiting));
+        let canceled = lock.adopt(2);
+        assert!(lock.txn(key(2, None).reclaim(waiter)).succeeded);
+        assert!(!lock.deletes(2, canceled));
     }
 }

@@ -1,18 +1,14 @@
 //! Finds out whether a member can serve, as the input of [`replica::Availability`].
 //!
-//! A slow sync or a snapshot transfer is only a suspicion, because a member applies entries before it has synced them. A
-//! linearizable read settles it: the member is impaired for as long as its own read does not complete.
+//! A member that ran out of disk space is impaired until its own linearizable read completes.
 
 use crate::StartupState;
 use core::time::Duration;
-use replica::{Impairment, SUSPECT_SYNC_AGE};
+use replica::Impairment;
 
 /// The grace period before a withdrawal, in election timeouts, and its minimum.
 const GRACE_TIMEOUTS: u32 = 3;
 const GRACE_MIN: Duration = Duration::from_secs(3);
-/// Age of a pending flush from which the disk counts as stalled even if reads succeed: the backlog blocks writes long before it
-/// blocks reads. It exceeds the largest flush on a slow disk.
-const HUNG_DATA_SYNC_AGE: Duration = Duration::from_secs(30);
 
 /// One sample of a member's state.
 #[derive(Clone, Copy, Debug)]
@@ -21,11 +17,8 @@ pub struct Symptoms {
     pub is_removed: bool,
     /// See [`crate::SpaceAction::Suspend`].
     pub is_suspended: bool,
-    /// The age of the pending sync of the log.
-    pub sync_age: Duration,
-    /// The age of the pending flush to the data file.
-    pub data_sync_age: Duration,
-    pub needs_snapshot: bool,
+    /// Whether the last snapshot did not fit on the disk. The member may since have caught up from the log.
+    pub has_failed_transfer: bool,
     /// Whether the member's own read has completed since the last sample.
     pub has_read: bool,
 }
@@ -33,7 +26,7 @@ pub struct Symptoms {
 /// The state between two samples.
 #[derive(Debug, Default)]
 pub struct ImpairmentDetector {
-    suspicion: Option<Impairment>,
+    may_be_behind: bool,
 }
 
 impl ImpairmentDetector {
@@ -43,58 +36,48 @@ impl ImpairmentDetector {
     }
 
     pub fn sample(&mut self, symptoms: Symptoms) -> Option<Impairment> {
-        let confirmed = self.suspicion.filter(|_| !symptoms.has_read);
-        let is_behind = symptoms.is_suspended || symptoms.needs_snapshot || confirmed.is_some();
-        self.suspicion = if symptoms.sync_age.max(symptoms.data_sync_age) >= SUSPECT_SYNC_AGE {
-            Some(Impairment::DiskStalled)
-        } else {
-            is_behind.then_some(Impairment::CatchingUp)
-        };
+        let is_behind = self.may_be_behind && !symptoms.has_read;
+        self.may_be_behind = is_behind || symptoms.is_suspended || symptoms.has_failed_transfer;
 
         match symptoms.phase {
             _ if symptoms.is_removed => Some(Impairment::Removed),
             _ if symptoms.is_suspended => Some(Impairment::DiskFull),
             StartupState::Repairing => Some(Impairment::Repairing),
-            StartupState::Serving if symptoms.data_sync_age >= HUNG_DATA_SYNC_AGE => Some(Impairment::DiskStalled),
-            StartupState::Serving => confirmed,
-            _ => Some(Impairment::CatchingUp),
+            _ => is_behind.then_some(Impairment::CatchingUp),
         }
     }
 
     /// Whether the driver must keep a linearizable read in flight.
     pub fn needs_read(&self) -> bool {
-        self.suspicion.is_some()
+        self.may_be_behind
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use replica::Impairment::{CatchingUp, DiskFull, DiskStalled};
+    use replica::Impairment::{CatchingUp, DiskFull};
 
     const HEALTHY: Symptoms = Symptoms {
         phase: StartupState::Serving,
         is_removed: false,
         is_suspended: false,
-        sync_age: Duration::ZERO,
-        data_sync_age: Duration::ZERO,
-        needs_snapshot: false,
+        has_failed_transfer: false,
         has_read: false,
     };
 
     #[test]
-    fn stalled_member_is_impaired_only_while_its_reads_hang() {
+    fn starting_member_is_not_impaired() {
         let mut detector = ImpairmentDetector::default();
-        let sample = |has_read| detector.sample(Symptoms { sync_age: SUSPECT_SYNC_AGE, has_read, ..HEALTHY });
-        assert_eq!([false, true, false, true].map(sample), [None, None, Some(DiskStalled), None]);
+        let phases = [StartupState::Replaying, StartupState::Joining, StartupState::Joining];
+        assert_eq!(phases.map(|phase| detector.sample(Symptoms { phase, ..HEALTHY })), [None; 3]);
     }
 
     #[test]
-    fn stalled_data_disk_impairs_a_member_if_its_reads_hang_or_the_stall_lasts() {
+    fn failed_transfer_impairs_a_member_only_while_its_reads_hang() {
         let mut detector = ImpairmentDetector::default();
-        let sample = |(age, has_read)| detector.sample(Symptoms { data_sync_age: Duration::from_secs(age), has_read, ..HEALTHY });
-        let samples = [(1, false), (2, false), (29, true), (30, true), (0, true)];
-        assert_eq!(samples.map(sample), [None, Some(DiskStalled), None, Some(DiskStalled), None]);
+        let sample = |has_read| detector.sample(Symptoms { has_failed_transfer: true, has_read, ..HEALTHY });
+        assert_eq!([false, true, false, true].map(sample), [None, None, Some(CatchingUp), None]);
     }
 
     #[test]

@@ -56,16 +56,19 @@ pub fn serve<Io: ReplicaIo>(io: &mut Io, now: Instant) -> Result<(), Io::Error> 
     if io.publisher().should_withdraw(now, was_requested) {
         io.withdraw_view();
     }
+
     // The protocol's reports can change where client requests are routed.
     [InputSource::Protocol, InputSource::Clients, InputSource::Timer]
         .into_iter()
         .try_for_each(|source| io.handle_inputs(source))?;
+
     // A response that was built from a failed read must never be sent.
     io.check_readable()?;
     io.publish(SharedState::Authentication);
     if io.publisher().should_publish_before_responses() {
         io.publish(SharedState::View);
     }
+
     io.execute_effects()?;
     io.publish(SharedState::Status);
     io.respond();
@@ -81,12 +84,12 @@ pub fn finish<Io: ReplicaIo>(io: &mut Io) -> Result<(), Io::Error> {
     Ok(())
 }
 
-/// Writes in flight get up to `write_timeout`, as in etcd: a client cannot repeat a write whose outcome is unknown. The WAL has
-/// everything, so the flush only speeds up the next start.
+/// The transfer and the writes in flight each get up to `write_timeout`, as in etcd: a client cannot repeat a write whose outcome is
+/// unknown. The WAL has everything, so the flush only speeds up the next start.
 pub fn shutdown_plan(write_timeout: Duration, flushes: bool) -> ShutdownPlan {
     ShutdownPlan {
-        transfer_timeout: Some(Duration::from_secs(2)),
-        successor_timeout: Duration::from_millis(300),
+        transfer_timeout: Some(write_timeout.max(Duration::from_secs(2))),
+        successor_timeout: (write_timeout / 20).max(Duration::from_millis(300)),
         drain_timeout: Duration::from_secs(1),
         pending_timeout: write_timeout,
         flush_timeout: flushes.then_some(Duration::from_secs(5)),

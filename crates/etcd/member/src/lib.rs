@@ -35,6 +35,7 @@ mod peers;
 mod promotion;
 mod publisher;
 mod read_index;
+mod rejected_appends;
 mod renewal;
 mod snapshot_search;
 mod space;
@@ -46,7 +47,7 @@ mod testing;
 mod token_grace;
 mod watchers;
 
-pub use candidate::{Candidate, CandidateKey, Withdrawal};
+pub use candidate::{Candidate, CandidateKey};
 pub use impairment::{ImpairmentDetector, Symptoms};
 pub use leaderless::{closes_require_leader_streams, leaderless_timeout};
 pub use learner_limit::LearnerLimit;
@@ -58,6 +59,7 @@ pub use peers::PeerKinds;
 pub use promotion::{AutoPromotion, LearnerProgress, PendingPromotion, PromotionAction};
 pub use publisher::Publisher;
 pub use read_index::{ReadIndexRequest, SharedReadIndex};
+pub use rejected_appends::RejectedAppends;
 pub use renewal::{RENEW_SEPARATELY, RenewedBatch};
 pub use snapshot_search::{SearchAction, SnapshotSearch};
 pub use space::{SpaceAction, SpaceView, StorageCondition, TransferBackoff};
@@ -206,9 +208,12 @@ impl<Proof: Copy> Housekeeping<Proof> {
             }
             self.unsynced_flush = Some(self.flusher.begin(snapshot, replica.machine_mut().keyspace_mut()));
         }
+
+        // The data file must not get ahead of the log, so a flush waits until the log has synced its entries.
         if let Some(flush) = self.unsynced_flush.take_if(|flush| flush.applied <= replica.durable()) {
             driver.execute(replica.machine().keyspace(), HousekeepingEffect::Flush(self.file, flush));
         }
+
         if !has_waiters {
             return;
         }

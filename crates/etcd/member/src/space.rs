@@ -41,7 +41,7 @@ pub struct StorageCondition {
     pub is_suspended: bool,
     /// Whether it lacks its data file or entries of its log.
     pub is_repairing: bool,
-    /// Whether it has an [impairment](replica::Impairment).
+    /// Whether it has an [impairment](replica::Impairment), is still starting, or is receiving a snapshot.
     pub is_impaired: bool,
     /// Whether it has closed its client ports.
     pub is_withdrawn: bool,

@@ -31,6 +31,7 @@ pub enum ExportError {
 /// The cluster's membership in the form that Go members receive.
 pub fn cluster(head: &SnapshotHead) -> Membership {
     Membership {
+        has_client_keys: false,
         position: head.applied,
         members: head.members.iter().map(|member| (member.id, member.clone())).collect(),
         removed: head.removed.clone(),

@@ -64,8 +64,17 @@ pub fn resume(data_dir: &Path) -> Result<(), DiskError> {
     Ok(())
 }
 
+/// How an import treats the keys that clients wrote through the v2 API. Quorate cannot store them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum V2Keys {
+    /// The import fails, as the start of etcd 3.6 does.
+    Reject,
+    /// The import omits them, with a warning.
+    Discard,
+}
+
 /// Imports the data of the Go member in the data directory.
-pub fn import_data_dir(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), ImportError> {
+pub fn import_data_dir(data_dir: &Path, wal_dir: Option<&Path>, v2_keys: V2Keys) -> Result<(), ImportError> {
     if wal_dir.is_some() || !data_dir.join(MEMBER).join("wal").is_dir() {
         return Err(ImportError::SeparateWalDir(data_dir.to_owned()));
     }
@@ -76,7 +85,7 @@ pub fn import_data_dir(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), Im
     let staging = Staging::import(data_dir);
     staging.clear()?;
     info!("importing Go etcd data from {}", data_dir.display());
-    let result = build_member(data_dir);
+    let result = build_member(data_dir, v2_keys);
     if result.is_err() {
         staging.clear()?;
     }
@@ -139,7 +148,7 @@ fn lock(data_dir: &Path) -> Result<FileLock, ImportError> {
 }
 
 /// Durably builds the new member in the staging directory. Returns its identity, last applied entry and last log entry.
-fn build_member(data_dir: &Path) -> Result<(Identity, Position, Position), ImportError> {
+fn build_member(data_dir: &Path, v2_keys: V2Keys) -> Result<(Identity, Position, Position), ImportError> {
     let incompatible = |detail: String| ImportError::Incompatible { dir: data_dir.to_owned(), detail };
     let member_dir = data_dir.join(MEMBER);
     let mut db = GoFile::open(&member_dir.join("snap/db"))?;
@@ -164,7 +173,7 @@ fn build_member(data_dir: &Path) -> Result<(Identity, Position, Position), Impor
         )));
     }
     contents.applied = applied;
-    membership::reconstruct(contents, &member_dir.join("snap"), &log, is_exact)?;
+    membership::reconstruct(contents, &member_dir.join("snap"), &log, is_exact, v2_keys)?;
 
     let target = Layout::current(&Staging::import(data_dir).path).disk(Disk::private);
     let opened = open_keyspace(target, LogOptions::default(), DataFileCacheSizes::default())?;

@@ -43,7 +43,8 @@ pub enum RecoverError {
     /// A recovery would split the cluster.
     #[error(
         "the cluster still has a quorum (running: {0}), and a recovery would split it. Start this member normally, or stop the others first. \
-         To make a separate cluster from a copy, use `quorate restore`"
+         If only a proxy accepts connections on their TLS ports, start this member with --force-new-cluster instead. To make a \
+         separate cluster from a copy, use `quorate restore`"
     )]
     HasQuorum(String),
     #[error(transparent)]

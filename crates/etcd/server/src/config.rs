@@ -19,8 +19,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tls::Settings;
 
-/// Limit on the total size of unsent responses. At the limit no more large responses are built, and at twice the limit none at
-/// all. The response to an applied write is exempt, because it is too late to reject the write.
+/// The default of [`Config::unsent_bytes_max`].
 pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 
 /// The settings of a member that runs under `quorate pod`.
@@ -77,6 +76,8 @@ pub struct Config {
     pub rebootstrap: bool,
     /// Remove all other members at startup, if this member has data.
     pub force_new_cluster: bool,
+    /// Import a Go member's data even if it has keys of the v2 API, which are lost.
+    pub discard_v2_keys: bool,
     /// Reject membership changes that would cause quorum loss.
     pub strict_reconfig_check: bool,
     /// Maximum number of learners. It must match the setting of any Go members.
@@ -155,9 +156,11 @@ pub struct Config {
     pub reported_feature_gates: Vec<(&'static str, &'static str, bool)>,
     /// Interval between progress notifications to idle watches that request them.
     pub watch_progress_notify_interval: Duration,
-    /// Limit on the total size of unsent responses. At the limit no more large responses are built, and at twice the limit none
-    /// at all.
+    /// Limit on the total size of unsent responses, which all connections share.
     pub unsent_bytes_max: usize,
+    /// Time that a client may take to receive a chunk of a large response before its view is released. The call then fails if its
+    /// revision is compacted before the client resumes.
+    pub response_stall_timeout: Duration,
     /// Lowers the overload budgets, including `unsent_bytes_max`.
     pub memory_limit: MemoryLimit,
     /// Number of threads that serve clients (`--threads`). With more than one, the state machine also gets a dedicated thread.
@@ -209,6 +212,7 @@ impl Config {
             initial_cluster_state: ClusterState::New,
             rebootstrap: false,
             force_new_cluster: false,
+            discard_v2_keys: false,
             strict_reconfig_check: true,
             max_learners: 1,
             heartbeat_interval: Duration::from_millis(100),
@@ -249,6 +253,7 @@ impl Config {
             reported_feature_gates: Vec::new(),
             watch_progress_notify_interval: Duration::from_secs(10 * 60),
             unsent_bytes_max: UNSENT_BYTES_MAX,
+            response_stall_timeout: Duration::from_secs(60),
             memory_limit: MemoryLimit::detect(),
             threads: runtime::threads::default_count(),
             alarm_clear_delay: Duration::from_secs(60),
@@ -294,6 +299,11 @@ impl Config {
     /// Timeout for connecting to a peer.
     pub fn dial_timeout(&self) -> Duration {
         Duration::from_secs(1) + self.election_timeout
+    }
+
+    /// Timeout for a peer's member list. It exceeds a connection plus a linearizable read, and Go etcd's 10 s.
+    pub(crate) fn member_list_timeout(&self) -> Duration {
+        Duration::from_secs(4) + self.dial_timeout() + self.request_timeout()
     }
 
     pub(crate) fn cache_sizes(&self) -> DataFileCacheSizes {

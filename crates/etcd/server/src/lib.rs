@@ -21,7 +21,7 @@
 //! | `config`, `metrics` | settings and Prometheus metrics |
 //! | `request_log` | slow request thresholds, administrative log lines and the audit log |
 //! | `auth` | tokens and password hashing |
-//! | `error`, `budget`, `priority` | error types, memory budgets and thread priority |
+//! | `error`, `budget`, `priority` | error types, the accounts of shared resources and thread priority |
 
 #![forbid(unsafe_code)]
 

@@ -29,8 +29,7 @@ use crate::peer_port::{self, PeerPortState, StartGate};
 use etcd_migrate::data_dir::inspect_data_dir;
 use etcd_storage::layout::Contents;
 use etcd_wire::url::{Address, Url};
-use limits::requests::RequestBudget;
-use limits::streams::StreamBudget;
+use limits::Budgets;
 use replica::Impairment;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
@@ -80,6 +79,7 @@ impl Listeners {
             (&config.listen_client_http_urls, ClientPortApis::HttpOnly),
             (&config.listen_metrics_urls, ClientPortApis::MetricsOnly),
         ];
+
         if let Some(address) = config.peer_source_address {
             runtime::peer_socket::set_source_address(address);
         }
@@ -89,15 +89,18 @@ impl Listeners {
             let listeners = listen_all(urls, config.reuse_port).await?;
             clients.extend(listeners.into_iter().map(|(listener, schemes)| ClientPortListener { listener, apis, schemes }));
         }
+
         let TlsAcceptorsAndConnector { clients: acceptor, peers: peer_acceptor, connector } =
             TlsAcceptorsAndConnector::open(config)?;
         for (urls, _) in url_groups {
             check_certificate(urls, &acceptor, "--cert-file, --key-file")?;
         }
         check_certificate(&config.listen_peer_urls, &peer_acceptor, "--peer-cert-file, --peer-key-file")?;
+
         for (listener, schemes) in peers {
             spawn(panic_watch.task(peer_port::serve(listener, schemes, peer_acceptor.clone(), gate.clone())));
         }
+
         let expiry = [acceptor.expiry(), peer_acceptor.expiry()];
         let (closing, closing_rx) = signal::channel(false);
         let (connected, drained) = mpsc::channel(1);
@@ -108,13 +111,14 @@ impl Listeners {
             closing: closing_rx,
             connected,
             slots: Arc::new(ClientSlots::new()),
-            request_budget: RequestBudget::new(config.max_request_bytes, config.memory_limit),
-            stream_budget: StreamBudget::new(config.memory_limit),
+            budgets: Arc::new(Budgets::new(config)),
         };
+
         let threads = Arc::new(ClientThreads::new(&config.name, config.threads));
         for port in clients.extract_if(.., |port| port.apis == ClientPortApis::MetricsOnly) {
             spawn(panic_watch.task(accept(port, server.clone(), threads.clone())));
         }
+
         Ok(Listeners {
             gate,
             panic_watch: panic_watch.clone(),
@@ -151,7 +155,7 @@ impl Listeners {
         clients.metrics.certificates.set_monitors(self.expiry.clone());
         let listeners = std::mem::take(&mut *self.clients.lock().expect("lock is not poisoned"));
         let Some(server) = self.server.lock().expect("lock is not poisoned").clone() else { return };
-        let _ = server.services.set(Services::new(Arc::new(clients), server.request_budget.clone()));
+        let _ = server.services.set(Services::new(Arc::new(clients)));
         for port in listeners {
             spawn(self.panic_watch.task(accept(port, server.clone(), self.threads.clone())));
         }
@@ -175,6 +179,7 @@ async fn listen_all(urls: &[Url], reuse_port: bool) -> Result<Vec<(Listener, Sch
     // Bind `0.0.0.0` last, so that it leaves an IPv6 address with the same port to that address's own URL.
     let mut urls = urls.to_vec();
     urls.sort_by_key(|url| matches!(url.address(), Address::Tcp { host, .. } if host == "0.0.0.0"));
+
     let mut listeners = Vec::new();
     for (index, url) in urls.iter().enumerate() {
         let same = |other: &&Url| other.address() == url.address();
@@ -218,6 +223,7 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
             management?.clients_dismissed().await;
             management
         };
+
         let accepted: io::Result<_> = tokio::select! {
             biased;
             () = closed(&mut closing) => return,
@@ -238,6 +244,7 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
             }
             accepted = accepting => accepted,
         };
+
         match accepted {
             Ok(((socket, from), slot)) => {
                 let server = server.clone();

@@ -11,7 +11,6 @@
 //!                 └────── peer_port ◀── POST
 //! ```
 
-mod address_check;
 pub(crate) mod blocks;
 pub(crate) mod caller;
 pub(crate) mod chunks;
@@ -51,7 +50,6 @@ pub(crate) mod watchdog;
 use self::identity::{Identity, PeerUrlsAtIndex};
 use crate::metrics::Metrics;
 use crate::net::address::{Endpoint, resolve};
-use address_check::AddressCheck;
 use consensus::{HostProbe, NodeId};
 use etcd_member::StorageCondition;
 use etcd_wire::peer::http::StreamType;
@@ -142,7 +140,6 @@ pub(crate) struct Peer {
     appends: Arc<Outbox>,
     messages: Arc<Outbox>,
     posts: HttpPostQueue,
-    address_check: AddressCheck,
     condition: watch::Sender<StorageCondition>,
     /// Held while a snapshot that the peer requested is being sent.
     snapshot_request: tokio::sync::Mutex<()>,
@@ -209,15 +206,11 @@ impl Transport {
         addresses
     }
 
-    /// Whether all peers claim the key of a repeated Lock or Campaign call ([`etcd_member::CandidateKey`]).
-    pub(crate) fn all_claim_lock_keys(&self) -> bool {
-        self.peers().iter().all(|peer| peer.link.claims_lock_keys())
-    }
-
     /// Sends a message over the best available channel. Delivery is not guaranteed.
     pub(crate) fn send(&self, to: NodeId, outgoing: OutgoingMessage) {
         let Some(peer) = self.peer(to) else { return };
         let heartbeat = matches!(outgoing.message.body, Body::Heartbeat { .. });
+
         // Appends prefer the msgapp stream. Everything else uses the message stream, and POST is the last resort (etcd's
         // peer.pick).
         let mut result =
@@ -225,6 +218,7 @@ impl Transport {
         if let PushResult::Detached(outgoing) = result {
             result = peer.messages.push(outgoing);
         }
+
         let dropped = match result {
             PushResult::Queued => false,
             PushResult::Full => true,
@@ -248,6 +242,7 @@ fn start_peer(
     shared.metrics.register_peer(id);
     let probing = spawn(shared.panic_watch.task(probe::probe_loop(shared.clone(), link.clone(), urls.clone())));
     let posts = HttpPostQueue::start(shared, id, &urls);
+
     let peer = Arc::new(Peer {
         id,
         urls,
@@ -257,10 +252,10 @@ fn start_peer(
         appends: Arc::default(),
         messages: Arc::default(),
         posts,
-        address_check: AddressCheck::default(),
         condition: watch::Sender::default(),
         snapshot_request: tokio::sync::Mutex::default(),
     });
+
     let reading = StreamType::ALL.map(|kind| {
         let reading = dial::read_loop(shared.clone(), peer.clone(), kind);
         spawn(shared.panic_watch.task(reading)).abort_handle()

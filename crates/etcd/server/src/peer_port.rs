@@ -6,7 +6,7 @@
 mod body;
 mod lease;
 
-use crate::budget::ByteBudget;
+use crate::budget::Budget;
 use crate::cluster::diagnosis::Diagnosis;
 use crate::cluster::handles::MemberHandles;
 use crate::cluster::lessor::LeaseQueryForwarder;
@@ -31,14 +31,15 @@ use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::error::KnownError;
 use etcd_wire::json::{self, Member, PeerProbeResponse};
 use etcd_wire::peer::http::{
-    CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_BATCH, LEASES_INTERNAL, MEMBERS, NO_CONTENT,
-    PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Rejection, SNAPSHOT, SNAPSHOT_REQUEST, STARTING, StreamType, VERSION, parse_id,
+    CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_BATCH, LEASES_INTERNAL, MEMBERS, MEMBERS_WAIT,
+    NO_CONTENT, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Rejection, SNAPSHOT, SNAPSHOT_REQUEST, STARTING, StreamType, VERSION,
+    parse_id,
 };
 use etcd_wire::peer::{ReceivedMessage, message};
 use etcd_wire::url::Url;
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -57,9 +58,8 @@ use tracing::{debug, warn};
 /// Idle connection timeout, as in etcd.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Timeout for a linearizable read of the member list. A Go caller waits one second, and must receive the failure within that
-/// time even over a high-latency link.
-const MEMBER_LIST_TIMEOUT: Duration = Duration::from_millis(400);
+/// Timeout for a linearizable read of the member list, unless the caller asks to wait. Go waits one second, whatever its timers.
+const QUICK_MEMBER_LIST_TIMEOUT: Duration = Duration::from_millis(400);
 
 type PeerResponse = Response<Either<Full<Chunks>, StreamBody>>;
 
@@ -72,7 +72,7 @@ pub(crate) struct PeerPortState {
     status: SharedStatus,
     lessor: LeaseQueryForwarder,
     diagnosis: Arc<Diagnosis>,
-    body_budget: ByteBudget,
+    body_budget: Budget,
 }
 
 impl PeerPortState {
@@ -208,8 +208,7 @@ async fn handle_request(
     let shared = &ctx.transport.shared;
     shared.log_request_mismatch(request.headers(), from);
     let stream = StreamType::parse(request.uri().path());
-    let leaderless_for = || ctx.status.leadership().borrow().leaderless_since.map(|since| since.elapsed()).unwrap_or_default();
-    let mut response = match caller::admit(&ctx.transport, request.headers(), from, leaderless_for).await {
+    let mut response = match caller::admit(&ctx.transport, request.headers(), from).await {
         Ok(()) => reply(request, ctx, timed_out).await,
         // The caller must learn nothing from a stranger.
         Err(error @ PeerIdentityError::Misdirected) => return text(error.status(), format!("{error}\n")),
@@ -251,7 +250,7 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
             with_identity(ctx, false, reject(Rejection::ClusterIdMismatch))
         }
         (LEASES | LEASES_BATCH | LEASES_INTERNAL, &Method::POST) => lease_query(request, ctx).await,
-        (MEMBERS, &Method::GET) => with_identity(ctx, false, members(ctx).await),
+        (MEMBERS, &Method::GET) => with_identity(ctx, false, members(&request, ctx).await),
         (VERSION, &Method::GET) => match ctx.version.peer_response().await {
             Ok(versions) => json_response(json::to_string(&versions)),
             Err(_) => text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: too many requests\n".to_owned()),
@@ -313,9 +312,9 @@ async fn deliver_posted(body: &[u8], incarnation: u64, ctx: &PeerPortState) -> R
     let peer = ctx.transport.peer(envelope.from).filter(|_| ctx.transport.shared.accepts(&envelope));
     let peer = peer.ok_or(Rejection::NotProcessed)?;
     ctx.transport.shared.metrics.peer_received(peer.id).inc_by(body.len() as u64);
-    if let Err(error) = validate::check(&envelope.message) {
+    if let Err(entry) = validate::check(&envelope.message) {
         ctx.transport.shared.metrics.peer_receive_failed(peer.id);
-        debug!(peer = %peer.id, %error, "rejected a log entry that this member cannot apply");
+        debug!(peer = %peer.id, reason = %entry.reason, "rejected a log entry that this member cannot apply");
         return Err(Rejection::Undecodable);
     }
     peer.link.deliver_posted(envelope, incarnation).await;
@@ -394,19 +393,32 @@ async fn lease_query(request: Request<Incoming>, ctx: &PeerPortState) -> PeerRes
 /// Returns the configured member list before the first election, and a linearizable one afterwards. A local read is not enough: a
 /// member that has just restarted may not have applied its whole log, and a peer that lost its disk could conclude from the stale
 /// list that it has never run.
-async fn members(ctx: &PeerPortState) -> PeerResponse {
-    let members = if ctx.status.status().epoch > FIRST_TERM {
-        tokio::time::timeout(MEMBER_LIST_TIMEOUT, ctx.membership.handle.linearizable_members()).await.ok().flatten()
+///
+/// Other callers than Quorate, which sends no user agent, do not retry. They get the local list instead of an error, as from Go etcd.
+async fn members(request: &Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
+    let (handle, mut leadership) = (&ctx.membership.handle, ctx.status.leadership());
+    let mut members = if ctx.status.status().epoch <= FIRST_TERM {
+        handle.members().await
+    } else if request.uri().path_and_query().is_some_and(|target| target == MEMBERS_WAIT) {
+        tokio::select! {
+            members = handle.linearizable_members() => members,
+            _ = leadership.wait_for(|current| current.leader.is_none()) => None,
+        }
     } else {
-        ctx.membership.handle.members().await
+        tokio::time::timeout(QUICK_MEMBER_LIST_TIMEOUT, handle.linearizable_members()).await.ok().flatten()
     };
+    if members.is_none() && request.headers().contains_key(USER_AGENT) && ctx.status.phase() != StartupState::Replaying {
+        members = handle.members().await.filter(|list| !list.members.is_empty());
+    }
+
     match members {
         Some(members) => {
             let members: Vec<Member> = members.members.into_iter().map(Member::from).collect();
             json_response(json::to_string(&members) + "\n")
         }
         None => {
-            let mut response = text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: no leader\n".to_owned());
+            let error = if leadership.borrow().leader.is_none() { KnownError::NoLeader } else { KnownError::Timeout };
+            let mut response = text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", error.text()));
             if ctx.transport.shared.has_data || ctx.status.status().applied.epoch > FIRST_TERM {
                 response.headers_mut().insert(HAS_DATA, HeaderValue::from_static("true"));
             }

@@ -60,6 +60,7 @@ impl Server {
         let (started_tx, started) = oneshot::channel();
         let runner = MemberRunner { config: Arc::new(config), started: started_tx, ready: ready_tx, commands: commands_rx };
         let thread = runner.spawn(exited_tx).map_err(StartError::Thread)?;
+
         match started.await {
             Ok(Ok(info)) => Ok(Server { commands, ready, exited: Some(exited), thread: Some(thread), info }),
             Ok(Err(error)) => {
@@ -176,6 +177,7 @@ impl MemberRunner {
             // The caller cancelled the start.
             () = started.closed() => return (Ok(()), DiskThreads::new()),
         };
+
         match initialized {
             Ok(parts) => {
                 let _ = started.send(Ok(StartInfo {
@@ -183,6 +185,7 @@ impl MemberRunner {
                     cluster: parts.cluster,
                     client_addresses: parts.client_addresses.clone(),
                 }));
+
                 let (integrity, journal) = (parts.status.integrity().clone(), parts.journal.clone());
                 spawn(integrity.monitor(parts.root.clone(), repairs, move |event, text| journal.warn(event, text)));
                 parts.run(config, ready, commands).await

@@ -4,7 +4,6 @@ pub(crate) mod handle;
 pub(crate) mod quota;
 pub(crate) mod status;
 pub(crate) mod top;
-pub(crate) mod unsent;
 pub(crate) mod views;
 pub(crate) mod watch;
 pub(crate) mod workers;

@@ -1,8 +1,7 @@
 //! Lease keep-alive streams from clients, and lease requests from peers.
 
-mod stalled_disk;
-
 use crate::membership::{add, until};
+use crate::support::stalled_disk::{SyncStall, stallable_disk};
 use crate::support::{Client, Cluster, free_port, local};
 use bytes::Bytes;
 use etcd_wire::grpc::Streaming;
@@ -18,7 +17,6 @@ use etcd_wire::pb::etcdserverpb::{
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use futures_util::future::{join_all, try_join_all};
 use prost::Message;
-use stalled_disk::{SyncStall, stallable_disk};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -272,7 +270,7 @@ async fn follower_that_cannot_apply_still_renews() {
     let revoked = grant(&follower, 0, 600).await.unwrap();
 
     // A member applies a membership change, and the entries after it, only once it has synced the change.
-    let _stall = SyncStall::begin();
+    let _stall = SyncStall::begin(&cluster.configs[STALLED].data_dir);
     add(&writer, local(free_port()).as_str(), true).await.unwrap();
     let granted = grant(&writer, 0, 600).await.unwrap();
     LeaseClient::new(writer.channel.clone()).lease_revoke(LeaseRevokeRequest { id: revoked }).await.unwrap();

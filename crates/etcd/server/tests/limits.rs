@@ -2,15 +2,12 @@
 
 use crate::support::Cluster;
 use crate::support::transports::{CLIENTV3, CLIENTV3_RETRY_MESSAGE, LOCK, Outcome, PUT, TRANSPORTS, TXN, Transport, WATCH};
-use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchRequest};
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
-use http_body_util::{BodyExt, StreamBody};
-use hyper::body::Frame;
+use http_body_util::BodyExt;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use std::convert::Infallible;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -20,6 +17,11 @@ use tonic::{Code, Status};
 const KEY: &str = r#"{"key":"YQ=="}"#;
 /// Ends a test that would otherwise hang.
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Starts a member with 32 MiB for open calls, of which one connection gets half.
+async fn small_member() -> Cluster {
+    Cluster::start(1, |config| config.memory_limit.bytes = Some(64 << 20)).await
+}
 
 /// `count` zero bytes in base64.
 fn zeros(count: usize) -> String {
@@ -90,35 +92,11 @@ async fn headers_are_limited_in_number_and_size() {
 }
 
 #[tokio::test]
-async fn incomplete_stream_messages_count_against_the_memory_limit() {
-    let watch = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, zeros(2_000_000));
-    for transport in [Transport::Grpc, Transport::JsonHttp2] {
-        let cluster = Cluster::start(1, |_| {}).await;
-        let socket = TokioIo::new(TcpStream::connect(cluster.address(0)).await.unwrap());
-        let (mut sender, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), socket).await.unwrap();
-        tokio::spawn(connection);
-        let (head, body) = transport.request(WATCH, &watch, &[]).into_parts();
-        let part: Bytes = body.collect().await.unwrap().to_bytes().slice(..2_000_000);
-        // One more call than fits in 128 MiB.
-        let mut calls = FuturesUnordered::from_iter((0..68).map(|_| {
-            let body = stream::iter([Ok::<_, Infallible>(Frame::data(part.clone()))]).chain(stream::pending());
-            let response = sender.send_request(hyper::Request::from_parts(head.clone(), StreamBody::new(body)));
-            async { response.await.unwrap().collect().await.unwrap() }
-        }));
-        let rejected = timeout(TIMEOUT, calls.next()).await.expect("one call is rejected").unwrap();
-        let rejected = format!("{rejected:?}").replace("%20", " ").replace('\\', "");
-        let is_unavailable = rejected.contains(r#""grpc-status": "14""#) || rejected.contains(r#""code":14"#);
-        assert!(is_unavailable && rejected.contains("too many requests"), "{rejected}");
-        cluster.client(0).put("small", "calls still work").await.unwrap();
-    }
-}
-
-#[tokio::test]
 async fn incomplete_websocket_messages_count_against_the_memory_limit() {
-    let cluster = Cluster::start(1, |_| {}).await;
+    let cluster = small_member().await;
     let part = [&[0x81, 0xff][..], &(3_u64 << 20).to_be_bytes(), &vec![0; 3 << 20]].concat();
-    // One more connection than fits in 128 MiB plus 16 MiB of headroom.
-    let mut connections = FuturesUnordered::from_iter((0..49).map(|_| async {
+    // More connections than fit in 32 MiB plus 16 MiB of headroom.
+    let mut connections = FuturesUnordered::from_iter((0..17).map(|_| async {
         let response = Transport::WebSocket.send(cluster.address(0), Transport::WebSocket.request(WATCH, "", &[])).await.unwrap();
         let mut socket = TokioIo::new(hyper::upgrade::on(response).await.unwrap());
         let _ = socket.write_all(&part).await;
@@ -130,11 +108,11 @@ async fn incomplete_websocket_messages_count_against_the_memory_limit() {
 
 #[tokio::test]
 async fn a_stream_releases_each_message_after_handling_it() {
-    let cluster = Cluster::start(1, |_| {}).await;
+    let cluster = small_member().await;
     let rejected = format!(r#"{{"create_request":{{"key":"{}","start_revision":-1}}}}"#, zeros(2_000_000));
     let request = Transport::GrpcGzip.request(WATCH, &rejected, &[]);
     let mut open = Vec::new();
-    for _ in 0..70 {
+    for _ in 0..20 {
         let mut response = Transport::GrpcGzip.send(cluster.address(0), request.clone()).await.unwrap();
         assert!(response.frame().await.unwrap().unwrap().is_data());
         open.push(response);
@@ -143,26 +121,30 @@ async fn a_stream_releases_each_message_after_handling_it() {
 
 #[tokio::test]
 async fn one_connection_cannot_exhaust_the_stream_memory() {
-    // Including its stream and watcher overhead, each call is charged exactly 1 MiB.
-    let watch = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, zeros((1 << 20) - (12 << 10) - 512));
+    let watch = format!(r#"{{"create_request":{KEY}}}"#);
     for transport in TRANSPORTS.into_iter().filter(|transport| transport.is_http2()) {
-        let cluster = Cluster::start(1, |_| {}).await;
+        let cluster = Cluster::start(1, |config| config.memory_limit.bytes = Some(24 << 20)).await;
         let socket = TcpStream::connect(cluster.address(0)).await.unwrap();
         socket.set_nodelay(true).unwrap();
         let (mut sender, connection) =
             hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
         tokio::spawn(connection);
         let (request, mut open) = (transport.request(WATCH, &watch, &[]), Vec::new());
-        for _ in 0..128 {
+        let is_rejected = |response: &hyper::Response<_>| {
+            response.status() == 503 || response.headers().get("grpc-status").is_some_and(|code| code == "14")
+        };
+        loop {
             let mut response = sender.send_request(request.clone()).await.unwrap();
-            let created = response.frame().await.unwrap().unwrap().into_data().unwrap();
-            assert!(!String::from_utf8_lossy(&created).contains("too many"), "{transport:?}");
+            if is_rejected(&response) {
+                break;
+            }
+            response.frame().await.unwrap().unwrap();
             open.push(response);
+            assert!(open.len() <= 512, "{transport:?}: the connection has more than half of 12 MiB");
         }
-        let small = format!(r#"{{"create_request":{KEY}}}"#);
-        for (rpc, json) in [(WATCH, &small[..]), (LOCK, r#"{"name":"bA=="}"#)] {
-            let rejected = sender.send_request(transport.request(rpc, json, &[])).await.unwrap();
-            assert!(rejected.status() == 503 || rejected.headers()["grpc-status"] == "14", "{transport:?}");
+        assert!(open.len() > 400, "{transport:?}: {}", open.len());
+        for (rpc, json) in [(WATCH, &watch[..]), (LOCK, r#"{"name":"bA=="}"#)] {
+            assert!(is_rejected(&sender.send_request(transport.request(rpc, json, &[])).await.unwrap()), "{transport:?}");
             assert_eq!(transport.call(cluster.address(0), rpc, json, &[]).await, Outcome::Served);
         }
         if transport.is_grpc() {
@@ -177,7 +159,7 @@ async fn one_connection_cannot_exhaust_the_stream_memory() {
 
 #[tokio::test]
 async fn a_watcher_waits_for_stream_memory() {
-    let cluster = Cluster::start(1, |_| {}).await;
+    let cluster = small_member().await;
     let (requests, mut queue) = tokio::sync::mpsc::unbounded_channel();
     let mut client = WatchClient::new(cluster.client(0).channel);
     let mut responses = client.watch(stream::poll_fn(move |cx| queue.poll_recv(cx))).await.unwrap().into_inner();
@@ -190,11 +172,11 @@ async fn a_watcher_waits_for_stream_memory() {
     let create = |watch_id, bytes: usize| {
         RequestUnion::CreateRequest(WatchCreateRequest { watch_id, key: vec![7; bytes - 512].into(), ..Default::default() })
     };
-    for id in 1..128 {
+    for id in 1..15 {
         send(create(id, 1 << 20));
         assert_eq!(next().await, (id, true, false));
     }
-    let remaining = (1 << 20) - (12 << 10);
+    let remaining = 900 << 10;
     // Neither a rejected nor a canceled watcher keeps its memory.
     send(create(1, remaining));
     assert_eq!(next().await, (-1, true, true));
@@ -205,7 +187,7 @@ async fn a_watcher_waits_for_stream_memory() {
         assert_eq!(next().await, (128, false, true));
     }
     // Only the cancellation of another watcher overtakes the one that waits.
-    for request in [create(128, remaining + 1), cancel(1), cancel(128)] {
+    for request in [create(128, 1100 << 10), cancel(1), cancel(128)] {
         send(request);
     }
     for expected in [(1, false, true), (128, true, false), (128, false, true)] {

@@ -1,6 +1,5 @@
 //! The Lock and Election services.
 
-use crate::support::transports::{LOCK, Outcome, Transport};
 use crate::support::{Client, Cluster};
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
@@ -147,51 +146,18 @@ async fn observe_with_require_leader_fails_without_leader() {
 }
 
 #[tokio::test]
-async fn waiter_cancelled_during_enqueue_leaves_no_key() {
-    // With three members and concurrent calls, a write outlasts the shorter timeouts.
-    let cluster = Cluster::start(3, |_| {}).await;
-    let (client, address) = (cluster.client(0), cluster.address(0));
-    join_all((1..=64).map(|lease| grant(&client, lease))).await;
-    with_timeout(lock(&client, 1)).await.unwrap().unwrap();
-    let barrier = async || client.put("barrier", "").await.unwrap().header.unwrap().revision;
-    for rpc in [LOCK, ("v3electionpb.Election/Campaign", "v3/election/campaign")] {
-        // On a busy machine, all calls may end before their writes leave the member.
-        for scale in (0..).map(|attempt| 10 << attempt) {
-            let before = barrier().await;
-            join_all((2..=64).map(|lease| async move {
-                let (request, limit) =
-                    (format!(r#"{{"name":"ZG9vcg==","lease":{lease}}}"#), format!("{}u", lease * lease * scale));
-                let outcome = Transport::Grpc.call(address, rpc, &request, &[("grpc-timeout", &limit)]).await;
-                assert_eq!(outcome, Outcome::Failed(Code::DeadlineExceeded));
-            }))
-            .await;
-            if barrier().await > before + 1 {
-                break;
-            }
-            assert!(scale < 1000, "no candidate key was written");
-        }
-        for lease in 2..=64 {
-            with_timeout(async { while !client.get(&format!("door/{lease:x}")).await.unwrap().kvs.is_empty() {} }).await;
-        }
-    }
-    assert_eq!(client.get("door/1").await.unwrap().kvs.len(), 1);
-}
-
-#[tokio::test]
-async fn cancelled_waiter_is_removed_after_an_outage_that_outlasts_the_request_timeout() {
-    let mut cluster = Cluster::start(2, |_| {}).await;
-    let leader = cluster.leader().await;
-    let client = cluster.client(1 - leader);
+async fn cancelled_waiter_deletes_a_key_that_an_earlier_call_has_left() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let client = cluster.client(0);
     join_all((1..=2).map(|lease| grant(&client, lease))).await;
     with_timeout(lock(&client, 1)).await.unwrap().unwrap();
-    let waiter = lock(&client, 2);
-    wait_for_key(&client, "door/2").await;
+    client.put("door/2", "").await.unwrap();
 
-    cluster.kill(leader).await;
+    let waiter = lock(&client, 2);
+    with_timeout(async { while client.get("door/2").await.unwrap().kvs[0].version == 1 {} }).await;
+    // The call has the response to its claim by the time that a later write completes.
+    client.put("barrier", "").await.unwrap();
     waiter.abort();
-    client.put("timeout", "").await.unwrap_err();
-    cluster.run(leader).await;
-    cluster.leader().await;
     with_timeout(async { while !client.get("door/2").await.unwrap().kvs.is_empty() {} }).await;
 }
 

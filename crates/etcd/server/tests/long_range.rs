@@ -50,7 +50,10 @@ fn seed_txns() -> impl Iterator<Item = TxnRequest> {
 }
 
 async fn seeded_cluster() -> Cluster {
-    let cluster = Cluster::start(1, |_| {}).await;
+    seeded(Cluster::start(1, |_| {}).await).await
+}
+
+async fn seeded(cluster: Cluster) -> Cluster {
     let mut kv = KvClient::new(cluster.client(0).channel);
     for request in seed_txns() {
         kv.txn(request).await.unwrap();
@@ -189,7 +192,7 @@ async fn streamed_range_matches_reference() {
 
 #[tokio::test]
 async fn stalled_client_does_not_block_compaction_and_gets_error() {
-    let cluster = seeded_cluster().await;
+    let cluster = seeded(Cluster::start(1, |config| config.response_stall_timeout = Duration::from_secs(1)).await).await;
     let (first, second) = (start_stalled_range(&cluster, false).await, start_stalled_range(&cluster, false).await);
     let compressed = start_stalled_range(&cluster, true).await;
     let (mut early_socket, mut late_socket) = (start_websocket_range(&cluster).await, start_websocket_range(&cluster).await);

@@ -318,6 +318,12 @@ async fn concurrent_removals_are_validated_serially() {
     // Wait until the peer connections count as healthy.
     tokio::time::sleep(Duration::from_secs(5)).await;
     cluster.kill((leader + 1) % 4).await;
+    until("the leader did not notice the killed member", async || {
+        let (_, metrics) = cluster.http(leader, "/metrics").await;
+        metrics.lines().filter(|line| line.starts_with("etcd_network_active_peers{") && line.ends_with(" 1")).count() == 2
+    })
+    .await;
+
     let client = cluster.client(leader);
     let (one, other) = tokio::join!(remove(&client, ids[(leader + 2) % 4]), remove(&client, ids[(leader + 3) % 4]));
     assert!(one.is_ok() != other.is_ok(), "exactly one removal must succeed to preserve the quorum: {one:?} {other:?}");

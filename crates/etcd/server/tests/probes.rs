@@ -1,5 +1,6 @@
 //! The HTTP endpoints used by load balancers, probes and metrics collectors.
 
+use crate::support::stalled_disk::{SyncStall, stallable_disk};
 use crate::support::{Cluster, free_port, local};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -36,6 +37,31 @@ async fn options_and_head_probes_succeed() {
     assert!(ready.contains("[+]non_learner ok\n"), "{ready}");
     let metrics = send(address, "GET", "/metrics").await;
     assert!(metrics.contains("etcd_cluster_version{cluster_version=\"3.6\"} 1\n"), "{metrics}");
+}
+
+#[tokio::test]
+async fn member_whose_writes_time_out_is_live_but_not_ready() {
+    let cluster = Cluster::start(1, |config| config.test_disk = Some(stallable_disk)).await;
+    cluster.client(0).put("a", "1").await.unwrap();
+    let stall = SyncStall::begin(&cluster.configs[0].data_dir);
+    cluster.client(0).put("a", "2").await.unwrap_err();
+    assert_eq!(cluster.client(0).value("a").await, "1", "reads must still work");
+
+    let (health, ready) = tokio::join!(cluster.http(0, "/health"), cluster.http(0, "/readyz"));
+    for (status, body) in [health, ready] {
+        assert!(status == 503 && body.contains("writes time out"), "{status}: {body}");
+    }
+    let (_, facts) = cluster.http(0, "/quorate/facts").await;
+    assert!(facts.contains("\"has_stalled_writes\":true"), "{facts}");
+    for path in ["/livez", "/health?serializable=true"] {
+        assert_eq!(cluster.http(0, path).await.0, 200, "{path}");
+    }
+
+    // A load balancer sends no more writes, so the checks must recover by themselves.
+    drop(stall);
+    for path in ["/readyz", "/health"] {
+        assert_eq!(cluster.http(0, path).await.0, 200, "{path}");
+    }
 }
 
 #[tokio::test]

@@ -38,6 +38,8 @@ async fn merged_chunks_equal_range_response() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     fill(&client, 100, 20_000).await;
+    // Make the order by version, modification and value differ from the key order.
+    client.put("k/003", &"w".repeat(20_000)).await.unwrap();
     let mut kv = KvClient::new(client.channel);
     let mut requests = vec![
         RangeRequest { keys_only: true, ..all() },
@@ -49,6 +51,9 @@ async fn merged_chunks_equal_range_response() {
         RangeRequest { key: "none".into(), ..RangeRequest::default() },
     ];
     requests.extend([-1, 0, 1, 8, 9, 99, 100, 101].map(|limit| RangeRequest { limit, ..all() }));
+    for sort_target in 1..=4 {
+        requests.extend([0, 50].map(|limit| RangeRequest { sort_target, limit, ..all() }));
+    }
     for request in requests {
         let (response, largest) = merged(kv.range_stream(request.clone()).await.unwrap().into_inner()).await.unwrap();
         assert!(response == kv.range(request.clone()).await.unwrap().into_inner(), "{request:?}");

@@ -206,13 +206,10 @@ async fn cloned_cluster_does_not_disrupt_original() {
     let status = wait_for_rejected_peers(&cluster, leader, 2).await;
     assert!(status.contains("another process claims to be m") && status.contains("listening on http://127.0.0.1:"), "{status}");
 
-    // A clone cannot replace a member that is down, and the original is accepted when it restarts.
+    // A clone may replace a member that is down, as in Go etcd. The original takes its place back when it restarts.
     let down = (leader + 1) % 3;
     cluster.kill(down).await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    let (_, metrics) = cluster.http(leader, "/metrics").await;
-    let peers = metrics.lines().filter(|line| line.starts_with("etcd_network_active_peers{") && line.ends_with(" 1")).count();
-    assert_eq!(peers, 1, "{metrics}");
+    assert!(timeout(Duration::from_secs(30), clones[down].ready()).await.expect("clone joins"));
     cluster.run(down).await;
     assert!(
         timeout(Duration::from_secs(30), cluster.members[down].as_ref().unwrap().ready()).await.expect("original member rejoins")
@@ -220,6 +217,20 @@ async fn cloned_cluster_does_not_disrupt_original() {
     for copy in clones {
         copy.kill().await;
     }
+}
+
+#[tokio::test]
+async fn member_that_cannot_be_dialed_restores_the_quorum() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    cluster.client(0).put("key", "before").await.unwrap();
+    for index in [1, 2] {
+        cluster.kill(index).await;
+    }
+
+    cluster.configs[1].listen_peer_urls = vec![local(free_port())];
+    cluster.run(1).await;
+    assert!(timeout(Duration::from_secs(30), cluster.members[1].as_ref().unwrap().ready()).await.expect("moved member joins"));
+    assert_eq!(cluster.client(1).value("key").await, "before");
 }
 
 #[tokio::test]

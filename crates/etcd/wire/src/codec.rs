@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | normal | empty | no-op: a new leader's first entry |
 //! | normal | InternalRaftRequest | a request, with its id in the header |
-//! | normal | v2 Request | member attributes or the cluster version, as written by 3.5 |
+//! | normal | v2 Request | member attributes or the cluster version, as written by 3.5; or a v2 client's write |
 //! | configuration | raftpb.ConfChange | a membership change ([`crate::conf_change`]) |
 //!
 //! A request *is* the command, so a follower forwards exactly the bytes that the leader appends.
@@ -109,7 +109,8 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
 
 /// Decodes a log entry.
 ///
-/// An error is fatal: a member that skips an entry which the others apply diverges from them.
+/// An error is fatal: a member that skips an entry which the others apply diverges from them. A request that is safe to skip,
+/// because it changes no v3 state at any Go member, decodes to [`Command::Unsupported`].
 pub fn decode(entry: &Entry) -> Result<DecodedEntry, Malformed> {
     decode_data(entry.kind, &entry.data)
 }
@@ -132,30 +133,30 @@ fn decode_request(data: &Bytes) -> Result<DecodedEntry, Malformed> {
     }
     // As in etcd, fall back to a v2 request. A v2 request never parses as an InternalRaftRequest (see its definition).
     match InternalRaftRequest::decode(data.clone()) {
-        Ok(InternalRaftRequest { v2: Some(request), .. }) => decode_v2(request),
+        Ok(InternalRaftRequest { v2: Some(request), .. }) => {
+            decode_v2(&v2::Request::parse(request.encode_to_vec().into()).ok_or(Malformed::UnknownRequest)?)
+        }
         Ok(request) => {
             let id = match request.id {
                 0 => request.header.as_ref().map_or(0, |header| header.id),
                 id => id,
             };
             let caller = auth::caller(request.header.as_ref());
-            Ok(DecodedEntry { id: nonzero_id(id), command: command(request)?.map(|command| with_caller(caller, command)) })
+            Ok(DecodedEntry { id: nonzero_id(id), command: command(id, request)?.map(|command| with_caller(caller, command)) })
         }
         Err(source) => {
             if let Ok(Some((header, txn))) = deep::decode(data) {
                 let command = with_caller(auth::caller(Some(&header)), Command::Txn(txn));
                 return Ok(DecodedEntry { id: nonzero_id(header.id), command: Some(command) });
             }
-            match pb::Request::decode(data.clone()) {
-                Ok(request) => decode_v2(request),
-                Err(_) => Err(Malformed::Protobuf { message_type: "InternalRaftRequest", source }),
-            }
+            let malformed = Malformed::Protobuf { message_type: "InternalRaftRequest", source };
+            decode_v2(&v2::Request::parse(data.clone()).ok_or(malformed)?)
         }
     }
 }
 
-fn decode_v2(request: pb::Request) -> Result<DecodedEntry, Malformed> {
-    Ok(DecodedEntry { id: nonzero_id(request.id()), command: v2::command(request)? })
+fn decode_v2(request: &v2::Request) -> Result<DecodedEntry, Malformed> {
+    Ok(DecodedEntry { id: nonzero_id(request.id), command: request.command()? })
 }
 
 /// Request id 0 means none.
@@ -164,7 +165,7 @@ fn nonzero_id(id: u64) -> Option<u64> {
 }
 
 /// Extracts the command from a request. Returns `None` for a no-op.
-fn command(mut request: InternalRaftRequest) -> Result<Option<Command>, Malformed> {
+fn command(id: u64, mut request: InternalRaftRequest) -> Result<Option<Command>, Malformed> {
     Ok(Some(if let Some(put) = request.put.take() {
         Command::Put(put.into())
     } else if let Some(txn) = request.txn.take() {
@@ -184,7 +185,9 @@ fn command(mut request: InternalRaftRequest) -> Result<Option<Command>, Malforme
             checkpoints.into_iter().map(|pb::LeaseCheckpoint { id, remaining_ttl }| LeaseCheckpoint { id, remaining_ttl });
         Command::LeaseCheckpoint(checkpoints.collect())
     } else if let Some(alarm) = request.alarm.take() {
-        Command::Alarm(alarm_command(alarm)?)
+        // Go members do not validate an alarm request before they propose it.
+        let unknown = || Command::Unsupported(format!("alarm request with action {} and type {}", alarm.action, alarm.alarm));
+        alarm_command(&alarm).map_or_else(unknown, Command::Alarm)
     } else if let Some(membershippb::ClusterVersionSetRequest { ver }) = request.cluster_version_set.take() {
         Command::ClusterVersion(ver)
     } else if let Some(set) = request.cluster_member_attr_set.take() {
@@ -192,7 +195,7 @@ fn command(mut request: InternalRaftRequest) -> Result<Option<Command>, Malforme
         Command::MemberAttributes { id: set.member_id, name, client_urls }
     } else if let Some(membershippb::DowngradeInfoSetRequest { enabled, ver }) = request.downgrade_info_set.take() {
         Command::Downgrade(DowngradeState { enabled, version: ver })
-    } else if let Some(auth_request) = auth::decode(&mut request)? {
+    } else if let Some(auth_request) = auth::decode(id, &mut request) {
         Command::Auth(auth_request)
     } else if request.downgrade_version_test.is_some() {
         return Ok(None);
@@ -208,21 +211,19 @@ fn with_caller(caller: Option<Caller>, command: Command) -> Command {
     }
 }
 
-fn alarm_command(request: pb::AlarmRequest) -> Result<AlarmRequest, Malformed> {
-    let unknown = || Malformed::Unsupported(format!("alarm {} {}", request.action, request.alarm));
-    Ok(AlarmRequest {
-        action: match request.action.try_into() {
-            Ok(alarm_request::AlarmAction::Get) => AlarmAction::Get,
-            Ok(alarm_request::AlarmAction::Activate) => AlarmAction::Activate,
-            Ok(alarm_request::AlarmAction::Deactivate) => AlarmAction::Deactivate,
-            Err(_) => return Err(unknown()),
+/// Returns `None` if the action or the type is unknown.
+fn alarm_command(request: &pb::AlarmRequest) -> Option<AlarmRequest> {
+    Some(AlarmRequest {
+        action: match request.action.try_into().ok()? {
+            alarm_request::AlarmAction::Get => AlarmAction::Get,
+            alarm_request::AlarmAction::Activate => AlarmAction::Activate,
+            alarm_request::AlarmAction::Deactivate => AlarmAction::Deactivate,
         },
         member: request.member_id,
-        alarm: match request.alarm.try_into() {
-            Ok(AlarmType::None) => AlarmKind::None,
-            Ok(AlarmType::Nospace) => AlarmKind::NoSpace,
-            Ok(AlarmType::Corrupt) => AlarmKind::Corrupt,
-            Err(_) => return Err(unknown()),
+        alarm: match request.alarm.try_into().ok()? {
+            AlarmType::None => AlarmKind::None,
+            AlarmType::Nospace => AlarmKind::NoSpace,
+            AlarmType::Corrupt => AlarmKind::Corrupt,
         },
     })
 }

@@ -98,10 +98,6 @@ pub enum Malformed {
         context: u64,
     },
 
-    /// A command that modifies state which Quorate does not store.
-    #[error("{0}: not supported, and skipping it would make members diverge")]
-    Unsupported(String),
-
     /// A logged request with no known field, possibly from a newer etcd.
     #[error("unknown request type")]
     UnknownRequest,

@@ -1,20 +1,44 @@
-//! The two requests of etcd's v2 API that 3.5 still writes to the log.
+//! Requests of etcd's v2 API. etcd 3.5 writes these two to the log itself:
 //!
 //! | method, path | value |
 //! |---|---|
 //! | PUT `/0/members/<hex>/attributes` | `{"name":…,"clientURLs":[…]}` |
 //! | PUT `/0/version` | `3.5.0` |
+//!
+//! Any other write comes from a v2 client. It changes only the v2 store of Go members, which has no effect on keys, revisions,
+//! leases or v3 users, so Quorate skips it.
 
 use crate::Malformed;
 use crate::json::{self, Attributes};
-use crate::pb::etcdserverpb::Request;
 use crate::peer::http::parse_id;
 use crate::peer::raftpb::{put_delimited_header, put_varint_field};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::NodeId;
 use keyspace::Command;
+use prost::Message;
 
 const VERSION_PATH: &str = "/0/version";
+/// Maximum length of a path in a log message.
+const LOGGED_PATH_BYTES_MAX: usize = 256;
+
+/// The fields of a v2 request that matter here. Its strings are bytes, because a client may send invalid UTF-8.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Request {
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    method: Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    path: Bytes,
+    #[prost(bytes = "bytes", tag = "4")]
+    value: Bytes,
+    #[prost(bytes = "bytes", tag = "6")]
+    prev_value: Bytes,
+    #[prost(uint64, tag = "7")]
+    prev_index: u64,
+    #[prost(bool, optional, tag = "8")]
+    prev_exist: Option<bool>,
+}
 
 /// Encodes an entry that publishes a member's name and client URLs.
 pub(crate) fn attributes(id: u64, member: NodeId, attributes: &Attributes) -> Bytes {
@@ -48,24 +72,37 @@ fn put(id: u64, path: &str, value: &str) -> Bytes {
     out.freeze()
 }
 
-/// Converts a request to a command. Returns `None` for a no-op.
-pub(crate) fn command(request: Request) -> Result<Option<Command>, Malformed> {
-    match request.method() {
-        // QGET is a read. SYNC removes expired keys, which cannot exist without v2 writes.
-        "QGET" | "SYNC" => return Ok(None),
-        "PUT" if !is_conditional(&request) => {}
-        _ => return Err(unsupported(&request)),
+impl Request {
+    /// Returns `None` unless `data` is a request with a known method. A malformed v3 request may otherwise parse as a v2 request,
+    /// and must not be skipped like one.
+    pub(crate) fn parse(data: Bytes) -> Option<Request> {
+        Request::decode(data)
+            .ok()
+            .filter(|request| matches!(&request.method[..], b"PUT" | b"POST" | b"DELETE" | b"QGET" | b"SYNC"))
     }
-    if request.path() == VERSION_PATH {
-        return Ok(Some(Command::ClusterVersion(request.val().into())));
-    }
-    let Some(NodeId(id)) = member(request.path()) else { return Err(unsupported(&request)) };
-    let Attributes { name, client_urls } = json::from_slice("a member's attributes", request.val().as_bytes())?;
-    Ok(Some(Command::MemberAttributes { id, name, client_urls }))
-}
 
-fn is_conditional(request: &Request) -> bool {
-    request.prev_exist.is_some() || request.prev_index() != 0 || !request.prev_value().is_empty()
+    /// Converts the request to a command. Returns `None` for a no-op.
+    pub(crate) fn command(&self) -> Result<Option<Command>, Malformed> {
+        let is_conditional = self.prev_exist.is_some() || self.prev_index != 0 || !self.prev_value.is_empty();
+        match &self.method[..] {
+            // QGET is a read, and SYNC removes expired v2 keys.
+            b"QGET" | b"SYNC" => return Ok(None),
+            b"PUT" if !is_conditional => {}
+            _ => return Ok(Some(self.unsupported())),
+        }
+
+        if self.path == VERSION_PATH {
+            return Ok(Some(Command::ClusterVersion(String::from_utf8_lossy(&self.value).into_owned())));
+        }
+        let Some(NodeId(id)) = str::from_utf8(&self.path).ok().and_then(member) else { return Ok(Some(self.unsupported())) };
+        let Attributes { name, client_urls } = json::from_slice("a member's attributes", &self.value)?;
+        Ok(Some(Command::MemberAttributes { id, name, client_urls }))
+    }
+
+    fn unsupported(&self) -> Command {
+        let path = &self.path[..self.path.len().min(LOGGED_PATH_BYTES_MAX)];
+        Command::Unsupported(format!("v2 API write {} {}", self.method.escape_ascii(), path.escape_ascii()))
+    }
 }
 
 /// Extracts the member id from an attributes path.
@@ -74,17 +111,12 @@ fn member(path: &str) -> Option<NodeId> {
     if id.len() <= 16 { parse_id(id) } else { None }
 }
 
-fn unsupported(request: &Request) -> Malformed {
-    Malformed::Unsupported(format!("v2 request {} {}", request.method(), request.path()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use prost::Message as _;
 
-    fn request(method: &str, path: &str, val: &str) -> Request {
-        Request { method: Some(method.into()), path: Some(path.into()), val: Some(val.into()), ..Request::default() }
+    fn request(method: &'static str, path: &'static [u8], value: &'static [u8]) -> Request {
+        Request { method: method.into(), path: path.into(), value: value.into(), ..Request::default() }
     }
 
     #[test]
@@ -97,7 +129,7 @@ mod tests {
 
     #[test]
     fn version_and_attributes_round_trip() {
-        let decode = |data: Bytes| command(Request::decode(data).unwrap());
+        let decode = |data: Bytes| Request::parse(data).unwrap().command();
         assert_eq!(decode(version(7, "3.5.0")), Ok(Some(Command::ClusterVersion("3.5.0".into()))));
         let published = Attributes { name: "m<1>".into(), client_urls: vec!["http://a:2".into()] };
         let (id, name, client_urls) = (0xabc, published.name.clone(), published.client_urls.clone());
@@ -106,22 +138,29 @@ mod tests {
     }
 
     #[test]
-    fn other_writes_are_rejected() {
+    fn other_writes_have_no_effect() {
         for (method, path) in [
-            ("PUT", "/1/user/data"),
-            ("DELETE", "/0/version"),
-            ("POST", "/1/queue"),
-            ("PUT", "/0/members//attributes"),
-            ("PUT", "/0/members/xyz/attributes"),
-            ("PUT", "/0/members/11111111111111111/attributes"),
-            ("", ""),
+            ("PUT", &b"/1/user/data"[..]),
+            ("PUT", b"/1/\xff"),
+            ("PUT", b"/2/users/root"),
+            ("DELETE", b"/0/version"),
+            ("POST", b"/1/queue"),
+            ("PUT", b"/0/members//attributes"),
+            ("PUT", b"/0/members/xyz/attributes"),
+            ("PUT", b"/0/members/11111111111111111/attributes"),
         ] {
-            let error = command(request(method, path, "{}")).unwrap_err().to_string();
-            assert!(error.starts_with(&format!("v2 request {method} {path}: not supported")), "{error}");
+            let parsed = Request::parse(request(method, path, b"\xfe").encode_to_vec().into()).unwrap();
+            let expected = Command::Unsupported(format!("v2 API write {method} {}", path.escape_ascii()));
+            assert_eq!(parsed.command(), Ok(Some(expected)));
         }
-        let conditional = Request { prev_exist: Some(false), ..request("PUT", "/0/version", "3.5.0") };
-        assert!(command(conditional).is_err());
-        assert_eq!(command(request("SYNC", "", "")), Ok(None));
-        assert!(matches!(command(request("PUT", "/0/members/1/attributes", "nonsense")), Err(Malformed::Json { .. })));
+        let conditional = Request { prev_exist: Some(false), ..request("PUT", b"/0/version", b"3.5.0") };
+        assert!(matches!(conditional.command(), Ok(Some(Command::Unsupported(_)))));
+        assert_eq!(request("SYNC", b"", b"").command(), Ok(None));
+        assert!(matches!(request("PUT", b"/0/members/1/attributes", b"nonsense").command(), Err(Malformed::Json { .. })));
+    }
+
+    #[test]
+    fn request_without_a_known_method_is_not_a_v2_request() {
+        assert_eq!(Request::parse(request("", b"", b"a malformed v3 put").encode_to_vec().into()), None);
     }
 }

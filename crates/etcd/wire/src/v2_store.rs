@@ -10,6 +10,10 @@
 //!     /0/version                         3.5.0
 //!     /1/…                               client data written through the v2 API
 //! ```
+//!
+//! The metadata lists Raft's voters and learners, which take precedence. Several etcd bugs make the v2 store disagree with them: a
+//! `member update` marks a learner as a voter (fixed in 3.5.31), and 3.6 builds the store from a database that may have missed a
+//! promotion or a removal (fixed in 3.5.20 and 3.5.26).
 
 use crate::Malformed;
 use crate::json::{self, Attributes};
@@ -18,6 +22,7 @@ use crate::peer::message::{self, Envelope};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Position, SmallMap, SmallSet};
 use prost::Message;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -32,6 +37,8 @@ pub struct Membership {
     pub removed: SmallSet<u64>,
     /// The negotiated cluster version.
     pub cluster_version: Option<String>,
+    /// Whether the v2 store also has keys that clients wrote. They are not decoded.
+    pub has_client_keys: bool,
 }
 
 impl Membership {
@@ -65,8 +72,24 @@ struct Node {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Store {
-    root: Node,
+struct Store<Root> {
+    root: Root,
+}
+
+/// A node of which only the children are decoded.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Directory<Children> {
+    children: Option<Children>,
+}
+
+/// The children of the root. The clients' keys may be nested more deeply than a recursive parser allows.
+#[derive(Deserialize)]
+struct Namespaces {
+    #[serde(rename = "0")]
+    cluster: Option<Node>,
+    #[serde(rename = "1")]
+    clients: Option<Directory<BTreeMap<String, IgnoredAny>>>,
 }
 
 #[derive(Serialize, Deserialize, Default)]
@@ -167,18 +190,26 @@ fn members(snapshot: raftpb::Snapshot) -> Result<Membership, Malformed> {
     let invalid = |reason: &str| Malformed::Json { expected: "a snapshot of the v2 store", reason: reason.to_owned() };
     let raftpb::Snapshot { data, metadata } = snapshot;
     let metadata = metadata.unwrap_or_default();
-    let store: Store = json::from_slice("a snapshot of the v2 store", &data.unwrap_or_default())?;
-    if store.root.child("1").is_some_and(|users| users.children().next().is_some()) {
-        return Err(Malformed::Unsupported("data that clients wrote through etcd's v2 interface".to_owned()));
-    }
+    let store: Store<Directory<Namespaces>> = json::from_slice("a snapshot of the v2 store", &data.unwrap_or_default())?;
+    let Some(Namespaces { cluster: Some(cluster_dir), clients }) = store.root.children else {
+        return Err(invalid("no membership data"));
+    };
+    let mut decoded = Membership {
+        position: Position::new(metadata.term(), metadata.index()),
+        has_client_keys: clients.and_then(|clients| clients.children).is_some_and(|keys| !keys.is_empty()),
+        ..Membership::default()
+    };
+
     let id = |hex: &str| u64::from_str_radix(hex, 16).map_err(|_| invalid(&format!("invalid member id {hex:?}")));
-    let mut decoded =
-        Membership { position: Position::new(metadata.term.unwrap_or(0), metadata.index.unwrap_or(0)), ..Membership::default() };
-    let cluster_dir = store.root.child("0").ok_or_else(|| invalid("no membership data"))?;
+    let raftpb::ConfState { voters, learners, .. } = metadata.conf_state.unwrap_or_default();
     for (hex, node) in cluster_dir.child("members").into_iter().flat_map(Node::children) {
         let id = id(hex)?;
+        let is_learner = learners.contains(&id);
+        if !is_learner && !voters.contains(&id) {
+            continue;
+        }
         let raft = node.child("raftAttributes").ok_or_else(|| invalid(&format!("member {hex} has no URLs")))?;
-        let RaftAttributes { peer_urls, is_learner } = json::from_slice("a member's URLs", raft.value.as_bytes())?;
+        let RaftAttributes { peer_urls, .. } = json::from_slice("a member's URLs", raft.value.as_bytes())?;
         let Attributes { name, client_urls } = match node.child("attributes") {
             Some(node) if !node.value.is_empty() => json::from_slice("a member's attributes", node.value.as_bytes())?,
             _ => Attributes::default(),
@@ -199,7 +230,8 @@ mod tests {
     use consensus::{Configuration, NodeId};
 
     fn file(json: &str) -> Bytes {
-        let metadata = raftpb::SnapshotMetadata { index: Some(9), term: Some(3), ..raftpb::SnapshotMetadata::default() };
+        let conf_state = raftpb::ConfState { voters: vec![0xc3], learners: vec![0xa1], ..raftpb::ConfState::default() };
+        let metadata = raftpb::SnapshotMetadata { index: Some(9), term: Some(3), conf_state: Some(conf_state) };
         let snapshot = raftpb::Snapshot { data: Some(json.to_owned().into()), metadata: Some(metadata) };
         let data = Bytes::from(snapshot.encode_to_vec());
         SnapFileRecord { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec().into()
@@ -222,11 +254,21 @@ mod tests {
             (&["http://a:2".to_owned()][..], &["http://a:1".to_owned()][..])
         );
         assert_eq!((decoded.removed, decoded.cluster_version), (SmallSet::from([0xb2]), Some("3.5.0".to_owned())));
-        let with_client_data = text.replace(r#""1":{"Path":"/1","Children":{}}"#, r#""1":{"Children":{"key":{"Value":"x"}}}"#);
-        assert!(membership(file(&with_client_data)).unwrap_err().to_string().contains("v2 interface"));
+        assert!(!decoded.has_client_keys);
+        let deep_key = format!(r#""1":{}{{}}{}"#, r#"{"Children":{"dir":"#.repeat(500), "}}".repeat(500));
+        let with_client_keys = membership(file(&text.replace(r#""1":{"Path":"/1","Children":{}}"#, &deep_key))).unwrap();
+        assert!(with_client_keys.has_client_keys && with_client_keys.members == decoded.members);
         let mut corrupt = file(text).to_vec();
         corrupt[40] ^= 1;
         assert!(membership(corrupt.into()).is_err());
+    }
+
+    #[test]
+    fn raft_configuration_overrides_the_store() {
+        let member = |id, is_learner| (id, keyspace::Member { id, is_learner, ..keyspace::Member::default() });
+        let members = [member(0xa1, false), member(0xb2, false), member(0xc3, true)].into();
+        let decoded = membership(file(&store(&Membership { members, ..Membership::default() }))).unwrap();
+        assert_eq!(decoded.members, [member(0xa1, true), member(0xc3, false)].into());
     }
 
     #[test]
@@ -244,6 +286,7 @@ mod tests {
             members: [member(1, "m<1>", false), member(0xab, "", true)].map(|member| (member.id, member)).into(),
             removed: SmallSet::from([7, 0xcd]),
             cluster_version: Some("3.5.0".to_owned()),
+            has_client_keys: false,
         };
         let configuration = Configuration { learners: [NodeId(0xab)].into(), ..Configuration::of([NodeId(1)]) };
         let snapshot = consensus::Snapshot { position: cluster.position, configuration };

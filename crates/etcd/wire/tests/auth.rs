@@ -76,7 +76,7 @@ fn decoded(request: &InternalRaftRequest) -> Result<Option<Command>, String> {
 
 /// Covers the entry that Go etcd writes for `etcdctl user add alice:secret --user root:…`, and the 3.4 form.
 #[test]
-fn logged_password_must_be_hashed() {
+fn logged_password_decodes_to_a_hash() {
     let add = |password: &'static str, hashed_password: &'static str| {
         let (name, options) = ("alice".into(), Some(UserAddOptions { no_password: false }));
         let add = pb::LoggedUserAdd { name, password: password.into(), options, hashed_password: hashed_password.into() };
@@ -89,5 +89,11 @@ fn logged_password_must_be_hashed() {
     };
     assert_eq!(decoded(&add("", "JDJhJDEw")), command(Some(PasswordHash("$2a$10".into()))));
     assert_eq!(decoded(&add("", "no base64")), command(None), "invalid base64 decodes to no hash, which all members reject");
-    assert!(decoded(&add("secret", "")).unwrap_err().contains("etcd 3.4 or older"));
+
+    let from_plaintext = decoded(&add("secret", "")).unwrap().unwrap();
+    let Command::Auth(AuthRequest::UserAdd { password: Some(hash), .. }) = from_plaintext.inner() else {
+        panic!("{from_plaintext:?}")
+    };
+    assert!(bcrypt::verify("secret", str::from_utf8(&hash.0).unwrap()).unwrap());
+    assert_eq!(decoded(&add("secret", "")), command(Some(hash.clone())), "every member computes the same hash");
 }

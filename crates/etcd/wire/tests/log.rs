@@ -216,6 +216,15 @@ fn unknown_request_is_rejected() {
 }
 
 #[test]
+fn unknown_alarm_has_no_effect() {
+    for (action, alarm) in [(7, 1), (0, 9), (1, 9), (2, -1)] {
+        let alarm = Some(pb::AlarmRequest { action, member_id: 1, alarm });
+        let command = request(InternalRaftRequest { alarm, ..InternalRaftRequest::default() });
+        assert!(matches!(command, Ok(Some(Command::Unsupported(_)))), "{command:?}");
+    }
+}
+
+#[test]
 fn v2_request_never_parses_as_internal_request() {
     // Field 2 distinguishes the two: it is the method in a v2 request and a message in an InternalRaftRequest.
     for method in ["PUT", "POST", "DELETE", "QGET", "SYNC"] {

@@ -1,6 +1,6 @@
 //! The command line of `quorate backup`.
 
-use crate::RecoverArgs;
+use crate::{PruneArgs, RecoverArgs, VerifyArgs};
 use archive::{Product, Result, Target};
 use clap::{Args, Subcommand};
 use etcd_client::OutputArgs;
@@ -25,7 +25,7 @@ pub enum BackupCommand {
     Snapshot(SnapshotArgs),
     /// Give the archive to a cluster that it rejects. The previous owner stops writing to it
     Adopt(AdoptArgs),
-    /// Apply the members' shorter retention now. This deletes the older points
+    /// Apply a shorter retention now, and delete the older points. The archive may be full, and the cluster stopped
     Prune(PruneArgs),
 }
 
@@ -46,15 +46,6 @@ pub struct RestoreArgs {
     /// The snapshot file to create [default: snapshot-REVISION.db for etcd, snapshot.ZXID for ZooKeeper]
     #[arg(short, long, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
-}
-
-#[derive(Args, Clone, Debug)]
-pub struct VerifyArgs {
-    #[command(flatten)]
-    pub(crate) archive: ArchiveArgs,
-    /// Fail if the last restorable time is older than this, such as 5m. That time advances even while the cluster is idle
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
-    pub(crate) max_age: Option<Duration>,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -79,19 +70,10 @@ pub struct AdoptArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct PruneArgs {
-    #[command(flatten)]
-    pub(crate) archive: ArchiveArgs,
-    /// Shorten the retention. Without this flag, only print the plan
-    #[arg(long)]
-    pub(crate) yes: bool,
-}
-
-#[derive(Args, Clone, Debug)]
 pub(crate) struct TargetArgs {
     #[command(flatten)]
     point: PointArgs,
-    /// Use only this timeline [default: the newest that has the point]
+    /// Use only this timeline. Required if several have the revision or zxid
     #[arg(long, value_name = "NUMBER")]
     pub(crate) timeline: Option<u64>,
 }
@@ -147,7 +129,7 @@ fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
     })
 }
 
-fn duration(text: &str) -> Result<Duration> {
+pub(crate) fn duration(text: &str) -> Result<Duration> {
     archive::parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m or 1d".to_owned())
 }
 

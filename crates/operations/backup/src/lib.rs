@@ -1,4 +1,4 @@
-//! `quorate backup`: the commands for the archive of a continuous backup. Only those in `requests` write to it.
+//! `quorate backup`: the commands for the archive of a continuous backup. Only those in `requests` and `prune` write to it.
 
 #![forbid(unsafe_code)]
 
@@ -10,24 +10,28 @@ mod etcd;
 mod list;
 mod opened;
 mod output;
+mod prune;
 mod recover;
 mod requests;
 mod restore;
 mod verify;
 mod zookeeper;
 
-pub use args::{
-    AdoptArgs, ArchiveArgs, BackupCommand, PruneArgs, RestoreArgs, SnapshotArgs, VerifyArgs, parse_point, parse_time,
-};
+pub use args::{AdoptArgs, ArchiveArgs, BackupCommand, RestoreArgs, SnapshotArgs, parse_point, parse_time};
+pub use prune::PruneArgs;
 pub use recover::RecoverArgs;
 pub use restore::restore_file;
+pub use verify::VerifyArgs;
 
 use archive::Result;
+use recover::RecoverError;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// The exit code of `verify` if it could not check the archive.
 const EXIT_UNCHECKED: u8 = 2;
+/// The exit code of `recover` if it has executed its plan, but the cluster still differs from the archive.
+const EXIT_NOT_BACK: u8 = 3;
 
 /// A restored state that can become a snapshot file.
 trait Export {
@@ -40,16 +44,19 @@ pub fn run(command: &BackupCommand) -> ExitCode {
         BackupCommand::List(args) => list::run(args).map(|()| true),
         BackupCommand::Verify(args) => verify::run(args),
         BackupCommand::Restore(args) => restore::run(args).map(|()| true),
-        BackupCommand::Recover(args) => recover::run(args).map(|()| true).map_err(|error| error.to_string()),
+        BackupCommand::Recover(args) => match recover::run(args) {
+            Err(error @ RecoverError::NotBack(_)) => return fail(&error.to_string(), EXIT_NOT_BACK),
+            result => result.map(|()| true).map_err(|error| error.to_string()),
+        },
         BackupCommand::Snapshot(args) => requests::snapshot(args).map(|()| true),
         BackupCommand::Adopt(args) => requests::adopt(args).map(|()| true),
-        BackupCommand::Prune(args) => requests::prune(args).map(|()| true),
+        BackupCommand::Prune(args) => prune::run(args).map(|()| true),
     };
-    result.map_or_else(
-        |error| {
-            eprintln!("quorate backup: {}", storage::escape_controls(&error.replace('\n', " "), &[]));
-            if matches!(command, BackupCommand::Verify(_)) { EXIT_UNCHECKED.into() } else { ExitCode::FAILURE }
-        },
-        |is_success| u8::from(!is_success).into(),
-    )
+    let error_code = if matches!(command, BackupCommand::Verify(_)) { EXIT_UNCHECKED } else { 1 };
+    result.map_or_else(|error| fail(&error, error_code), |is_success| u8::from(!is_success).into())
+}
+
+fn fail(error: &str, code: u8) -> ExitCode {
+    eprintln!("quorate backup: {}", storage::escape_controls(&error.replace('\n', " "), &[]));
+    code.into()
 }

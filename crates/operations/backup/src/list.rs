@@ -2,7 +2,7 @@
 
 use crate::args::ArchiveArgs;
 use crate::opened::Archive;
-use crate::output::{moment_json, print};
+use crate::output::{describe_point, moment_json, point_json, print};
 use archive::{Moment, Origin, Product, Range, Result};
 use serde_json::{Value, json};
 
@@ -20,13 +20,14 @@ pub(crate) fn run(args: &ArchiveArgs) -> Result<()> {
     let ranges = catalog.ranges();
     for (number, range) in ranges.iter().enumerate() {
         if number > 0 && !ranges.iter().any(|other| bridges(other, range)) {
-            output.add_gap(Some(ranges[number - 1].last), range.first, gap_reason(range));
+            output.add_gap(Some(&ranges[number - 1]), Some(range.timeline), range.first, gap_reason(range));
         }
         output.add_range(range);
     }
-    if let Some(end) = catalog.unrestorable_end() {
+    if let Some((run, end)) = catalog.runs().last().zip(catalog.unrestorable_end()) {
         let reason = "an object is missing, or the base snapshot is still being uploaded";
-        output.add_gap(ranges.last().map(|range| range.last), end, reason);
+        // An end beyond the last run may be on a timeline that a copy lacks.
+        output.add_gap(ranges.last(), run.bases.is_empty().then_some(run.timeline), end, reason);
     }
 
     print(args, &output.lines, &json!({"product": output.product.name(), "ranges": output.ranges, "gaps": output.gaps}));
@@ -58,12 +59,14 @@ impl Output {
         self.ranges.push(json!({"from": from, "to": to, "base_snapshots": base_snapshots, "timeline": timeline}));
     }
 
-    fn add_gap(&mut self, after: Option<Moment>, until: Moment, reason: &str) {
+    fn add_gap(&mut self, after: Option<&Range>, timeline: Option<u64>, until: Moment, reason: &str) {
         let product = self.product;
-        let from = after.map_or_else(|| "the start".to_owned(), |after| product.describe(after));
-        self.lines.push(format!("gap         from {from} to {}: {reason}", product.describe(until)));
+        let from = after.map_or_else(|| "the start".to_owned(), |after| describe_point(product, after.timeline, after.last));
+        let to = timeline.map_or_else(|| product.describe(until), |timeline| describe_point(product, timeline, until));
+        self.lines.push(format!("gap         from {from} to {to}: {reason}"));
 
-        let from = after.map(|after| moment_json(product, after));
-        self.gaps.push(json!({"from": from, "to": moment_json(product, until), "reason": reason}));
+        let from = after.map(|after| point_json(product, after.timeline, after.last));
+        let to = timeline.map_or_else(|| moment_json(product, until), |timeline| point_json(product, timeline, until));
+        self.gaps.push(json!({"from": from, "to": to, "reason": reason}));
     }
 }

@@ -1,14 +1,15 @@
 //! An archive that a command reads while the members may write to it and delete from it.
 
-use crate::args::TargetArgs;
-use archive::{Contents, Loader, Location, Moment, Product, Restored, Result, Store, Target};
+use archive::{Contents, Loader, Location, Product, Restored, Result, Store, Target, read_manifest};
 use cli::progress::with_progress;
 use std::sync::Arc;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// Maximum number of times that a command starts again because its objects have expired meanwhile.
 pub(crate) const REPEATS_MAX: usize = 5;
-pub(crate) const MANIFEST_LOST: &str =
-    "the manifest is missing, corrupt or outdated, so only revisions and zxids can be restored";
+pub(crate) const MANIFEST_LOST: &str = "the manifest is missing, corrupt or outdated, so some times may not be restorable";
+/// The pause between two reads of the manifest of an idle cluster.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) struct Archive {
     location: Location,
@@ -35,13 +36,31 @@ impl Archive {
         self.contents.catalog.product()
     }
 
-    pub(crate) fn read_again(&self) -> Result<Contents> {
-        read(&self.location, &*self.store)
+    /// An idle cluster extends the archive only every few minutes. Waits for that if the archive ends before `time_ms`, and
+    /// returns the new contents.
+    pub(crate) fn wait_for_time(&self, time_ms: u64) -> Result<Option<Contents>> {
+        let mut extended: Option<Contents> = None;
+        for _ in 0..REPEATS_MAX {
+            let catalog = &extended.as_ref().unwrap_or(&self.contents).catalog;
+            let wait = Duration::from_millis(catalog.renewal_wait_ms(time_ms, wall_ms()));
+            if wait.is_zero() || self.contents.is_manifest_lost {
+                break;
+            }
+
+            let started = Instant::now();
+            with_progress("waiting for the cluster to archive that time", || {
+                while started.elapsed() < wait && read_manifest(&*self.store)?.generation() <= catalog.generation() {
+                    std::thread::sleep(POLL_INTERVAL);
+                }
+                Ok::<(), String>(())
+            })?;
+            extended = Some(self.read_again()?);
+        }
+        Ok(extended)
     }
 
-    pub(crate) fn replay<L: Loader>(&self, args: &TargetArgs, loader: L) -> Result<(L::Machine, Moment)> {
-        let restored = self.restore(args.target(self.product())?, args.timeline, loader)?;
-        Ok((restored.machine, restored.moment))
+    pub(crate) fn read_again(&self) -> Result<Contents> {
+        read(&self.location, &*self.store)
     }
 
     pub(crate) fn restore<L: Loader>(
@@ -50,7 +69,8 @@ impl Archive {
         timeline: Option<u64>,
         mut loader: L,
     ) -> Result<Restored<L::Machine>> {
-        let mut catalog = self.contents.catalog.clone();
+        let extended = if let Target::Time(time_ms) = target { self.wait_for_time(time_ms)? } else { None };
+        let mut catalog = extended.map_or_else(|| self.contents.catalog.clone(), |contents| contents.catalog);
         let mut repeats = 0;
         loop {
             let oldest = catalog.ranges().first().map(|range| range.first);
@@ -81,4 +101,8 @@ impl Archive {
 fn read(location: &Location, store: &dyn Store) -> Result<Contents> {
     let contents = with_progress("listing the archive", || Contents::read(store))?;
     contents.ok_or_else(|| format!("{location} contains no archive; pass the backup URL of the members"))
+}
+
+fn wall_ms() -> u64 {
+    u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,4 +1,4 @@
-//! `quorate backup recover`: writes a prefix or subtree of the archive into a running cluster, as an ordinary client.
+//! `quorate backup recover`: writes prefixes or subtrees of the archive into a running cluster, as an ordinary client.
 //!
 //! ```text
 //!   connect ──▶ replay the archive ──▶ plan: compare with the cluster ──▶ execute, with --yes
@@ -7,47 +7,59 @@
 //! Each write is conditional on the state that the plan has seen, so a concurrent write takes precedence. The command keeps no
 //! state of its own, and can be repeated after an interruption.
 
+mod command;
 mod connection;
 mod error;
 mod keys;
 mod nodes;
 mod report;
+mod selection;
+
+pub(crate) use error::RecoverError;
 
 use crate::args::{ArchiveArgs, TargetArgs};
 use crate::etcd::EtcdLoader;
 use crate::opened::Archive;
-use crate::output::{moment_json, print};
+use crate::output::{describe_point, point_json, print};
 use crate::zookeeper::TreeLoader;
-use archive::{Moment, Product};
+use archive::{Loader, Moment, Product, Restored};
 use clap::Args;
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
+use command::PlanCommand;
 use connection::ClusterArgs;
-use error::{RecoverError, Result};
+use error::Result;
 use keys::KeyRecovery;
 use nodes::NodeRecovery;
 use report::{Category, Report, printable_name};
+use selection::{Selection, SelectionArgs};
 use serde_json::Value;
-use std::ffi::OsString;
 
 /// Maximum number of keys or nodes with a request in flight.
 const PIPELINE_DEPTH: usize = 128;
 
 #[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Exit status with --yes: 0 if everything is back, except for leased keys and ephemeral nodes; 1 after an \
+                        error; 3 if other keys or nodes were kept or skipped."
+)]
 pub struct RecoverArgs {
     #[command(flatten)]
     archive: ArchiveArgs,
-    /// An etcd key prefix, or the path of a ZooKeeper subtree, including any chroot
-    #[arg(value_name = "PREFIX_OR_PATH")]
-    selection: OsString,
+    #[command(flatten)]
+    selection: SelectionArgs,
     #[command(flatten)]
     target: TargetArgs,
-    /// Also replace values that differ from the archive, which destroys newer data. Leased keys and ephemeral nodes are kept
+    /// Also replace values that differ from the archive, which destroys newer data. Leased keys, ephemeral nodes and
+    /// recreated sequential nodes are kept
     #[arg(long)]
     overwrite: bool,
     /// Write to the cluster. Without this flag, only print the plan
     #[arg(long)]
     yes: bool,
+    /// Also name the identical keys or nodes, and the written ones in the result. JSON always names them
+    #[arg(long)]
+    list_all: bool,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -58,6 +70,8 @@ trait Recovery {
 
     /// The addresses of the cluster.
     fn destination(&self) -> String;
+    /// Whether the archive has this key or node, or with `is_prefix` any key that starts with `name`.
+    fn is_archived(&self, name: &[u8], is_prefix: bool) -> Result<bool>;
     /// Compares the archive with the cluster, and stores the necessary writes.
     fn plan(&mut self, overwrite: bool) -> Result<Report>;
     /// Performs the planned writes. After an error, `done` has the confirmed ones.
@@ -67,50 +81,64 @@ trait Recovery {
 pub(crate) fn run(args: &RecoverArgs) -> Result<()> {
     let archive = Archive::open(&args.archive.url).map_err(RecoverError::Archive)?;
     let arguments = args.cluster.arguments(archive.product())?;
+    let selection = Selection::parse(&args.selection, archive.product())?;
     match archive.product() {
-        Product::Etcd => recover_keys(args, &archive, &arguments),
-        Product::ZooKeeper => recover_nodes(args, &archive, &arguments),
+        Product::Etcd => recover_keys(args, &archive, &selection, &arguments),
+        Product::ZooKeeper => recover_nodes(args, &archive, &selection, &arguments),
     }
 }
 
-fn recover_keys(args: &RecoverArgs, archive: &Archive, arguments: &[String]) -> Result<()> {
-    let (key, range_end) = etcd_client::prefix_range(args.selection.as_encoded_bytes());
+fn recover_keys(args: &RecoverArgs, archive: &Archive, selection: &Selection, arguments: &[String]) -> Result<()> {
     let client = etcd_client::BatchClient::connect(arguments).map_err(RecoverError::Connect)?;
     // Detect a missing permission before the replay.
-    client.count(key.clone(), range_end.clone()).map_err(RecoverError::Read)?;
+    for range in keys::ranges(selection) {
+        client.count(range.key, range.range_end).map_err(RecoverError::Read)?;
+    }
 
     let scratch = ScratchDir::inside(&std::env::temp_dir()).map_err(RecoverError::Archive)?;
-    let loader = EtcdLoader(scratch.path().join("member"));
-    let (machine, moment) = archive.replay(&args.target, loader).map_err(RecoverError::Archive)?;
-    let mut recovery = KeyRecovery::new(client, machine, key, range_end);
-    recover(args, moment, &mut recovery)
+    let Restored { machine, moment, timeline, .. } = replay(args, archive, EtcdLoader(scratch.path().join("member")))?;
+    recover(args, selection, timeline, moment, &mut KeyRecovery::new(client, machine, selection))
 }
 
-fn recover_nodes(args: &RecoverArgs, archive: &Archive, arguments: &[String]) -> Result<()> {
-    let root = nodes::parse_root(&args.selection.to_string_lossy())?;
+fn recover_nodes(args: &RecoverArgs, archive: &Archive, selection: &Selection, arguments: &[String]) -> Result<()> {
     let mut client = zookeeper_client::BatchClient::connect(arguments).map_err(RecoverError::Connect)?;
 
-    let (machine, moment) = archive.replay(&args.target, TreeLoader).map_err(RecoverError::Archive)?;
-    let result = recover(args, moment, &mut NodeRecovery::new(&mut client, machine.into_tree(), root));
+    let Restored { machine, moment, timeline, .. } = replay(args, archive, TreeLoader)?;
+    let result = recover(args, selection, timeline, moment, &mut NodeRecovery::new(&mut client, machine.into_tree(), selection));
     client.close();
     result
 }
 
-fn recover<R: Recovery>(args: &RecoverArgs, moment: Moment, recovery: &mut R) -> Result<()> {
-    let selection = printable_name(args.selection.as_encoded_bytes());
-    let point = R::PRODUCT.describe(moment);
-    let plan = with_progress("comparing with the cluster", || recovery.plan(args.overwrite))?;
-    if plan.is_empty() {
-        return Err(RecoverError::EmptySelection { selection, point });
-    }
+fn replay<L: Loader>(args: &RecoverArgs, archive: &Archive, loader: L) -> Result<Restored<L::Machine>> {
+    let target = args.target.target(archive.product()).map_err(RecoverError::Archive)?;
+    archive.restore(target, args.target.timeline, loader).map_err(RecoverError::Archive)
+}
 
-    let mut lines = plan.lines(format!("Plan to recover \"{selection}\" as of {point} into {}:", recovery.destination()));
-    let mut json = moment_json(R::PRODUCT, moment);
+fn recover<R: Recovery>(
+    args: &RecoverArgs,
+    selection: &Selection,
+    timeline: u64,
+    moment: Moment,
+    recovery: &mut R,
+) -> Result<()> {
+    let point = describe_point(R::PRODUCT, timeline, moment);
+    check_archived(selection, recovery, &point)?;
+    let plan = with_progress("comparing with the cluster", || recovery.plan(args.overwrite))?;
+    let command = PlanCommand::new(args, selection, R::PRODUCT, timeline, moment.point);
+
+    let mut lines = plan.lines(format!("Plan to recover from {point} into {}:", recovery.destination()), args.list_all);
+    let mut json = point_json(R::PRODUCT, timeline, moment);
     json["product"] = R::PRODUCT.name().into();
+    json["command"] = command.line.as_str().into();
     json["plan"] = plan.json();
     json["result"] = Value::Null;
+    json["complete"] = Value::Null;
     if !args.yes {
-        lines.push("Nothing was written. To execute this plan, add --yes.".to_owned());
+        lines.push(match command.variables.as_slice() {
+            [] => "Nothing was written. To execute this plan, run:".to_owned(),
+            variables => format!("Nothing was written. To execute this plan, set {}, and run:", variables.join(" and ")),
+        });
+        lines.push(format!("  {}", command.line));
         print(&args.archive, &lines, &json);
         return Ok(());
     }
@@ -122,16 +150,43 @@ fn recover<R: Recovery>(args: &RecoverArgs, moment: Moment, recovery: &mut R) ->
     let mut done = Report::default();
     let result = with_progress("writing to the cluster", || recovery.execute(&mut done));
     let heading = if done.is_empty() && result.is_ok() { "Nothing to write." } else { "Result:" };
+    let outcome = outcome(&plan, &done, result);
     json["result"] = done.json();
-    print(&args.archive, &done.lines(heading.to_owned()), &json);
+    json["complete"] = outcome.is_ok().into();
+    print(&args.archive, &done.lines(heading.to_owned(), args.list_all), &json);
+    outcome
+}
 
-    let cause = match (result, done.first(Category::Failed).or(plan.first(Category::Failed))) {
-        (Err(error), _) => error.to_string(),
-        (Ok(()), Some(failure)) => format!("cannot recover {failure}"),
-        (Ok(()), None) => match plan.first(Category::NeedsCredentials) {
-            Some(path) => format!("cannot recover {path} without a digest or SASL: its archived ACL denies CREATE"),
-            None => return Ok(()),
-        },
-    };
-    Err(RecoverError::Incomplete { cause, written: done.writes(), planned: plan.writes() })
+/// A misspelled prefix would leave keys missing, and a misspelled exclusion would bring unwanted ones back.
+fn check_archived(selection: &Selection, recovery: &impl Recovery, point: &str) -> Result<()> {
+    for (names, is_prefix) in [(&selection.prefixes, true), (&selection.exact_keys, false)] {
+        for name in names {
+            if !recovery.is_archived(name, is_prefix)? {
+                return Err(RecoverError::EmptySelection { selection: printable_name(name), point: point.to_owned() });
+            }
+        }
+    }
+    for name in &selection.exclusions {
+        if !recovery.is_archived(name, true)? {
+            return Err(RecoverError::EmptyExclusion { exclusion: printable_name(name), point: point.to_owned() });
+        }
+    }
+    Ok(())
+}
+
+/// Succeeds only if everything is back. `result` is that of the execution.
+fn outcome(plan: &Report, done: &Report, result: Result<()>) -> Result<()> {
+    let incomplete = |cause: String| Err(RecoverError::Incomplete { cause, written: done.writes(), planned: plan.writes() });
+    if let Err(error) = result {
+        return incomplete(error.to_string());
+    }
+    if let Some(failure) = done.first(Category::Failed).or(plan.first(Category::Failed)) {
+        return incomplete(format!("cannot recover {failure}"));
+    }
+    if let Some(path) = plan.first(Category::NeedsCredentials) {
+        return incomplete(format!("cannot recover {path} without a digest or SASL: its archived ACL denies CREATE"));
+    }
+
+    let shortfalls: Vec<String> = plan.shortfalls().chain(done.shortfalls()).collect();
+    if shortfalls.is_empty() { Ok(()) } else { Err(RecoverError::NotBack(shortfalls.join(". "))) }
 }

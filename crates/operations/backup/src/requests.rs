@@ -1,9 +1,9 @@
-//! `quorate backup snapshot`, `adopt` and `prune`. They leave a request in the manifest, so they need no access to the cluster.
+//! `quorate backup snapshot` and `adopt`. They leave a request in the manifest, so they need no access to the cluster.
 
-use crate::args::{AdoptArgs, PruneArgs, SnapshotArgs};
+use crate::args::{AdoptArgs, SnapshotArgs};
 use crate::opened::{Archive, parse_location};
-use crate::output::{moment_json, print};
-use archive::{Manifest, Result, Store, edit_manifest, format_duration, read_manifest};
+use crate::output::{describe_point, point_json, print};
+use archive::{Manifest, Result, Store, edit_manifest, read_manifest};
 use cli::progress::with_progress;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -36,12 +36,13 @@ pub(crate) fn snapshot(args: &SnapshotArgs) -> Result<()> {
         if !manifest.has_requested_base(generation) {
             request()?;
         }
-        Ok(manifest.base_since(generation))
+        Ok(manifest.base_since(generation).zip(manifest.head()))
     })?;
-    let base = base.ok_or("the base snapshot is not complete yet; check the members' logs, or raise --timeout")?;
+    let (base, head) = base.ok_or("the base snapshot is not complete yet; check the members' logs, or raise --timeout")?;
 
     let product = archive.product();
-    print(&args.archive, &[format!("Archived a base snapshot of {}", product.describe(base))], &moment_json(product, base));
+    let line = format!("Archived a base snapshot of {}", describe_point(product, head.timeline, base));
+    print(&args.archive, &[line], &point_json(product, head.timeline, base));
     Ok(())
 }
 
@@ -63,27 +64,6 @@ pub(crate) fn adopt(args: &AdoptArgs) -> Result<()> {
 
     let line = format!("The member's cluster continues the archive on timeline {}", head.timeline);
     print(&args.archive, &[line], &json!({"timeline": head.timeline}));
-    Ok(())
-}
-
-pub(crate) fn prune(args: &PruneArgs) -> Result<()> {
-    let store = parse_location(&args.archive.url)?.open()?;
-    let manifest = read_manifest(&*store)?;
-    let duration = |millis| format_duration(Duration::from_millis(millis));
-    let current = duration(manifest.retention_ms());
-
-    let pending = manifest.pending_retention_ms().map(duration);
-    let line = match &pending {
-        None => format!("The retention is {current}. To shorten it, first change the setting of every member."),
-        Some(pending) if !args.yes => {
-            format!("The retention would drop from {current} to {pending}, which deletes the older points. To do so, add --yes.")
-        }
-        Some(_) => {
-            let retention = duration(edit_manifest(&*store, Manifest::shorten_retention)?.retention_ms());
-            format!("The retention is now {retention}. The members delete the older points.")
-        }
-    };
-    print(&args.archive, &[line], &json!({"retention": current, "pending": pending, "applied": args.yes && pending.is_some()}));
     Ok(())
 }
 

@@ -4,23 +4,31 @@ use crate::Export;
 use crate::args::RestoreArgs;
 use crate::etcd::EtcdLoader;
 use crate::opened::Archive;
-use crate::output::{moment_json, print};
+use crate::output::{point_json, print};
 use crate::zookeeper::TreeLoader;
 use archive::{Product, Restored, Result, Target};
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 /// Writes the snapshot of `url` at `target` to `output`. Fails if the archive is another product's.
-pub fn restore_file(url: &str, product: Product, target: Target, timeline: Option<u64>, output: &Path) -> Result<()> {
+pub fn restore_file(
+    url: &str,
+    product: Product,
+    target: Target,
+    timeline: Option<u64>,
+    output: &Path,
+) -> Result<Restored<PathBuf>> {
     let archive = Archive::open(url)?;
     if archive.product() != product {
         return Err(format!("the archive is a backup of {}, not of {}", archive.product().name(), product.name()));
     }
 
     let scratch = ScratchDir::beside(output)?;
-    let built = build(&archive, target, timeline, &scratch)?.machine;
-    scratch.publish(&built, output)
+    let restored = build(&archive, target, timeline, &scratch)?;
+    scratch.publish(&restored.machine, output)?;
+    Ok(Restored { machine: output.to_owned(), ..restored })
 }
 
 pub(crate) fn run(args: &RestoreArgs) -> Result<()> {
@@ -35,35 +43,51 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<()> {
     args.output.as_deref().map_or(Ok(()), check_absent)?;
     let scratch = args.output.as_deref().map_or_else(|| ScratchDir::inside(Path::new(".")), ScratchDir::beside)?;
 
-    let Restored { machine: built, moment, timeline, .. } = build(&archive, target, args.target.timeline, &scratch)?;
+    let restored = build(&archive, target, args.target.timeline, &scratch)?;
     let output = args.output.clone().unwrap_or_else(|| match product {
-        Product::Etcd => format!("snapshot-{}.db", moment.point).into(),
-        Product::ZooKeeper => format!("snapshot.{:x}", moment.point).into(),
+        Product::Etcd => format!("snapshot-{}.db", restored.moment.point).into(),
+        Product::ZooKeeper => format!("snapshot.{:x}", restored.moment.point).into(),
     });
     check_absent(&output)?;
-    scratch.publish(&built, &output)?;
+    scratch.publish(&restored.machine, &output)?;
 
-    let file = output.to_string_lossy();
-    let quoted = cli::text::shell_word(&file);
-    let mut lines = vec![format!("Restored {} to {file}", product.describe(moment))];
-    lines.extend(match product {
-        Product::Etcd => [
-            "Create each member of the new cluster from it. The revision bump makes Kubernetes and other watchers list their keys again:"
-                .to_owned(),
-            format!("  quorate snapshot restore {quoted} --bump-revision 1000000000 --mark-compacted --name NAME --initial-cluster ..."),
-        ],
-        Product::ZooKeeper => [
-            "Create each server's dataDir from it, or replace the data of a running ensemble with --servers instead:".to_owned(),
-            format!("  quorate zk snapshot restore {quoted} --data-dir DIR"),
-        ],
-    });
-
-    let mut json = moment_json(product, moment);
-    json["product"] = product.name().into();
-    json["timeline"] = timeline.into();
-    json["file"] = file.as_ref().into();
+    let (lines, json) = report(product, &restored, &output.to_string_lossy());
     print(&args.archive, &lines, &json);
     Ok(())
+}
+
+/// Names the result, and the commands that create a cluster from it.
+fn report(product: Product, restored: &Restored<PathBuf>, file: &str) -> (Vec<String>, Value) {
+    let mut lines = vec![format!("Restored {} to {file}", restored.describe(product))];
+    let mut json = point_json(product, restored.timeline, restored.moment);
+    json["product"] = product.name().into();
+    json["file"] = file.into();
+    json["warnings"] = restored.warnings.clone().into();
+
+    let file = cli::text::shell_word(file);
+    let highest = product.point(restored.highest_point);
+    match product {
+        Product::Etcd => {
+            let bump = restored.revision_bump();
+            json["bump_revision"] = bump.into();
+            lines.extend([
+                "Create each member of the new cluster from it:".to_owned(),
+                format!("  quorate snapshot restore {file} --bump-revision {bump} --mark-compacted --name NAME --initial-cluster ..."),
+                format!("The bump skips past {highest}, the archive's highest, so Kubernetes and other watchers list their keys again."),
+            ]);
+        }
+        Product::ZooKeeper => {
+            let epoch = restored.accepted_epoch();
+            json["accepted_epoch"] = epoch.into();
+            lines.extend([
+                "Create each server's dataDir from it:".to_owned(),
+                format!("  quorate zk snapshot restore {file} --data-dir DIR && echo {epoch} > DIR/version-2/acceptedEpoch"),
+                format!("The epoch skips past {highest}, the archive's highest, so no zxid is reused."),
+                "To replace the data of a running ensemble instead, run only the restore, with --servers.".to_owned(),
+            ]);
+        }
+    }
+    (lines, json)
 }
 
 /// The result has the state as a file in `scratch`.
@@ -75,7 +99,7 @@ fn build(archive: &Archive, target: Target, timeline: Option<u64>, scratch: &Scr
 }
 
 fn export(restored: Restored<impl Export>, scratch: &ScratchDir) -> Result<Restored<PathBuf>> {
-    let Restored { machine, moment, timeline, warnings } = restored;
+    let Restored { machine, moment, timeline, highest_point, warnings } = restored;
     let file = with_progress("writing the snapshot", || machine.export(scratch.path()))?;
-    Ok(Restored { machine: file, moment, timeline, warnings })
+    Ok(Restored { machine: file, moment, timeline, highest_point, warnings })
 }

@@ -1,24 +1,42 @@
 //! `quorate backup verify`.
 
-use crate::args::VerifyArgs;
+use crate::args::{ArchiveArgs, duration};
 use crate::etcd::EtcdLoader;
 use crate::opened::{Archive, MANIFEST_LOST, REPEATS_MAX};
-use crate::output::{moment_json, print};
+use crate::output::{describe_point, moment_json, print};
 use crate::zookeeper::TreeLoader;
-use archive::{Product, Result, VerifiedRange, format_duration};
+use archive::{Product, Range, Result, VerifiedRange, format_duration};
+use clap::Args;
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
 use serde_json::{Value, json};
 use std::time::{Duration, UNIX_EPOCH};
+
+#[derive(Args, Clone, Debug)]
+pub struct VerifyArgs {
+    #[command(flatten)]
+    pub(crate) archive: ArchiveArgs,
+    /// Fail if the last restorable time is older than this, such as 5m. That time advances even while the cluster is idle,
+    /// but a limit below 30 backup intervals may then have to wait for it
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) max_age: Option<Duration>,
+    /// Do not replay the archive. Only check that no object is missing, and that a sample of the latest state is readable
+    #[arg(long)]
+    pub(crate) no_replay: bool,
+}
 
 /// Returns whether the archive is intact and recent enough.
 pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
     let started = UNIX_EPOCH.elapsed().unwrap_or_default();
     let mut archive = Archive::open(&args.archive.url)?;
     let product = archive.product();
+    let oldest = args.max_age.and_then(|max_age| started.checked_sub(max_age)).unwrap_or_default();
+    if let Some(extended) = archive.wait_for_time(oldest.as_millis() as u64)? {
+        archive.contents = extended;
+    }
     let outdated = args.max_age.and_then(|max_age| check_age(&archive, started, max_age));
 
-    let verified = verify_retained(&mut archive)?;
+    let verified = if args.no_replay { check_latest(&archive) } else { verify_retained(&mut archive)? };
     let mut missing: Vec<String> = archive.contents.catalog.missing_objects().iter().map(ToString::to_string).collect();
     missing.extend(archive.contents.is_manifest_lost.then(|| MANIFEST_LOST.to_owned()));
     let is_intact = missing.is_empty() && verified.iter().all(|range| range.result.is_ok());
@@ -26,7 +44,8 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
         return Err("the archive has no base snapshot yet for its latest writes; try again when it is uploaded".to_owned());
     }
 
-    let (mut lines, ranges): (Vec<String>, Vec<Value>) = verified.iter().map(|range| describe(product, range)).unzip();
+    let (mut lines, ranges): (Vec<String>, Vec<Value>) =
+        verified.iter().map(|range| describe(product, range, !args.no_replay)).unzip();
     lines.extend(missing.iter().map(|problem| format!("damaged  {problem}")));
     lines.extend(outdated.iter().map(|problem| format!("stale    {problem}")));
     let is_latest_lost =
@@ -38,6 +57,17 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
     let json = json!({"product": product.name(), "intact": is_intact, "ranges": ranges, "missing": missing, "stale": outdated});
     print(&args.archive, &lines, &json);
     Ok(is_intact && outdated.is_none())
+}
+
+/// Reads a sample of the objects from the newest base snapshot on.
+fn check_latest(archive: &Archive) -> Vec<VerifiedRange> {
+    let catalog = &archive.contents.catalog;
+    let latest = catalog.runs().last().and_then(|run| Some((run.bases.last()?.moment, run.range()?)));
+    let check = |(first, Range { timeline, last, .. })| {
+        let result = catalog.sample_of_latest().iter().try_for_each(|name| archive.store.check_readable(name));
+        VerifiedRange { timeline, first, last, result: result.map(|()| None) }
+    };
+    latest.map(check).into_iter().collect()
 }
 
 /// Omits the ranges that retention deletes meanwhile.
@@ -65,7 +95,7 @@ fn verify_retained(archive: &mut Archive) -> Result<Vec<VerifiedRange>> {
 
 /// Returns the problem, if there is one. `started` is the time before the archive was read.
 fn check_age(archive: &Archive, started: Duration, max_age: Duration) -> Option<String> {
-    let Some(end) = archive.contents.catalog.ranges().last().map(|range| range.last) else {
+    let Some(Range { timeline, last: end, .. }) = archive.contents.catalog.ranges().pop() else {
         return Some("nothing can be restored".to_owned());
     };
 
@@ -74,18 +104,20 @@ fn check_age(archive: &Archive, started: Duration, max_age: Duration) -> Option<
         Some(age) => (age, "ago; check the members' logs"),
         None => (end_time.saturating_sub(UNIX_EPOCH.elapsed().unwrap_or_default()), "in the future; check the clocks"),
     };
-    let end = archive.product().describe(end);
+    let end = describe_point(archive.product(), timeline, end);
     (distance > max_age).then(|| format!("the archive ends with {end}, more than {} {advice}", format_duration(max_age)))
 }
 
-fn describe(product: Product, range: &VerifiedRange) -> (String, Value) {
+fn describe(product: Product, range: &VerifiedRange, is_replayed: bool) -> (String, Value) {
     let (state, detail) = match &range.result {
         Ok(Some(point)) => ("ok", format!("the hash at {} matches the cluster's", product.point(*point))),
+        Ok(None) if !is_replayed => ("ok", "the objects exist, and a sample is readable".to_owned()),
         Ok(None) => ("ok", "the checksums match; the cluster recorded no hash in this range".to_owned()),
         Err(error) => ("damaged", error.clone()),
     };
 
-    let line = format!("{state:7}  from {} to {}: {detail}", product.describe(range.first), product.describe(range.last));
+    let last = describe_point(product, range.timeline, range.last);
+    let line = format!("{state:7}  from {} to {last}: {detail}", product.describe(range.first));
     let json = json!({
         "timeline": range.timeline,
         "from": moment_json(product, range.first),

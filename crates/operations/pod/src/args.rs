@@ -116,7 +116,7 @@ pub struct MemberArgs {
     #[arg(long, env = "QUORATE_POD_RESTORE_TO_POINT", value_name = "REVISION_OR_ZXID", value_parser = backup::parse_point)]
     #[arg(requires = "restore_from", conflicts_with = "restore_to_time")]
     restore_to_point: Option<u64>,
-    /// Restore only from this timeline [default: the newest that has the point]
+    /// Restore only from this timeline. Required if several have the revision or zxid
     #[arg(long, env = "QUORATE_POD_RESTORE_TIMELINE", value_name = "NUMBER", requires = "restore_from")]
     pub(crate) restore_timeline: Option<u64>,
 }

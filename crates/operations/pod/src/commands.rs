@@ -29,10 +29,15 @@ pub(crate) fn status(args: &SetArgs) -> Result<ExitCode, String> {
         sleep(3 * POLL_INTERVAL);
         ready_leaders(&pods.poll()) > 1
     };
-    if has_two_leaders || lineages.iter().any(|lineage| !lineage.is_compatible(lineages[0])) {
+    if lineages.iter().any(|lineage| !lineage.is_compatible(lineages[0])) {
         return Err(
             "the ready pods form more than one cluster; stop the clients, and delete the volume claims and pods of all but one"
                 .to_owned(),
+        );
+    }
+    if has_two_leaders {
+        return Err(
+            "two ready pods report that they lead, so they may form more than one cluster; compare their members".to_owned()
         );
     }
     Ok(ExitCode::from(u8::from(!is_ready)))

@@ -14,8 +14,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 pub(crate) const REPORT_PATH: &str = "/pod";
-/// Timeout for a pod's DNS lookup, and again for its report.
-const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Minimum timeout for a pod's DNS lookup, and again for its report.
+const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 /// Timeout for a lookup through the search domains. Some of those lead to a server that never responds.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of a report.
@@ -26,6 +26,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 pub(crate) struct Poller {
     names: PodNames,
     args: SetArgs,
+    step_timeout: Duration,
     /// Argo CD runs `wait` before the CA file exists, so an error matters only once a pod does.
     tls: Result<Option<Connector>, String>,
 }
@@ -34,7 +35,11 @@ impl Poller {
     pub(crate) fn new(args: &SetArgs) -> Result<Poller, String> {
         let settings = args.ca_file.clone().map(|ca_file| Settings { ca_file: Some(ca_file), ..Settings::default() });
         let tls = settings.map(|settings| Connector::new(settings, None)).transpose().map_err(|error| error.to_string());
-        Ok(Poller { names: args.names()?.0, args: args.clone(), tls })
+        Ok(Poller { names: args.names()?.0, args: args.clone(), step_timeout: STEP_TIMEOUT_MIN, tls })
+    }
+
+    pub(crate) fn raise_timeout(&mut self, step_timeout: Duration) {
+        self.step_timeout = self.step_timeout.max(step_timeout);
     }
 
     pub(crate) fn check_tls(&self) -> Result<(), String> {
@@ -49,13 +54,13 @@ impl Poller {
             if let Some(own) = own.filter(|own| own.host == host) {
                 return Probe::Responded(own.clone());
             }
-            let addresses = match in_time(self.resolve(&host)).await {
+            let addresses = match in_time(self.step_timeout, self.resolve(&host)).await {
                 Ok(addresses) if addresses.is_empty() => return Probe::Absent,
                 Ok(addresses) => addresses,
                 Err(reason) if ordinal < pods => return Probe::Unreachable(format!("cannot resolve its name: {reason}")),
                 Err(_) => return Probe::Absent,
             };
-            in_time(self.fetch(&host, addresses)).await.map_or_else(Probe::Unreachable, Probe::Responded)
+            in_time(self.step_timeout, self.fetch(&host, addresses)).await.map_or_else(Probe::Unreachable, Probe::Responded)
         });
         Poll::new(&self.names, join_all(probes).await)
     }
@@ -94,7 +99,7 @@ impl Poller {
     }
 }
 
-async fn in_time<T>(step: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
-    let result = timeout(STEP_TIMEOUT, step).await.map_err(|_| format!("no response within {} s", STEP_TIMEOUT.as_secs()))?;
+async fn in_time<T>(limit: Duration, step: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
+    let result = timeout(limit, step).await.map_err(|_| format!("no response within {} s", limit.as_secs()))?;
     result.map_err(|error| error.to_string())
 }

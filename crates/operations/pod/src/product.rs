@@ -2,6 +2,7 @@
 
 use crate::run::{restart_after, set_aside};
 use crate::volume::PodDir;
+use archive::Restored;
 use etcd_migrate::restore::{RestoreOptions, RestoreTarget};
 use etcd_server::ManagedSettings;
 use etcd_server::command::pod::{self as etcd, Rejoin};
@@ -10,10 +11,9 @@ use reconciler::{Joining, PodNames, Start};
 use runtime::management::Management;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 use zookeeper_server::command::pod as zookeeper;
 
-/// Added to a restored revision, so that watchers that have seen later revisions list their keys again.
-const REVISION_BUMP: i64 = 1_000_000_000;
 /// bcrypt's limit.
 const PASSWORD_BYTES_MAX: usize = 72;
 
@@ -24,13 +24,15 @@ pub(crate) trait Product {
     const DATA: &str;
 
     fn data_dir(&self) -> &Path;
+    /// The election timeout or the tick, which the operator raises for distant peers.
+    fn timer(&self) -> Duration;
     fn has_peer_tls(&self) -> bool;
     fn has_data(&self) -> Result<bool, String>;
     /// Makes the stopped member the only one. Safe to repeat.
     fn recover(&self) -> Result<(), String>;
     fn configure(&mut self, start: &Start) -> Result<(), String>;
-    /// Creates the data directory of a new cluster's only member.
-    fn restore(&self, snapshot: &Path, data_dir: &Path) -> Result<(), String>;
+    /// Creates the data directory of a new cluster's only member, which reuses no revision or zxid of the archive.
+    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<(), String>;
     fn serve(self, management: Management, dir: &PodDir) -> ExitCode;
 
     fn data(&self) -> PathBuf {
@@ -68,6 +70,10 @@ impl Product for Etcd {
         &self.config.data_dir
     }
 
+    fn timer(&self) -> Duration {
+        self.config.election_timeout
+    }
+
     fn has_peer_tls(&self) -> bool {
         self.config.initial_advertise_peer_urls.iter().any(|url| url.is_secure())
     }
@@ -88,7 +94,7 @@ impl Product for Etcd {
         etcd::configure(&mut self.config, start)
     }
 
-    fn restore(&self, snapshot: &Path, data_dir: &Path) -> Result<(), String> {
+    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<(), String> {
         let member = RestoreTarget {
             name: self.config.name.clone(),
             data_dir: data_dir.to_owned(),
@@ -97,7 +103,8 @@ impl Product for Etcd {
             initial_cluster_token: self.config.initial_cluster_token.clone(),
             initial_advertise_peer_urls: self.config.initial_advertise_peer_urls.clone(),
         };
-        let (copies, bump_revision) = (vec![snapshot.to_owned()], Some(REVISION_BUMP));
+        let copies = vec![snapshot.machine.clone()];
+        let bump_revision = Some(snapshot.revision_bump().try_into().unwrap_or(i64::MAX));
         let options = RestoreOptions { copies, skip_hash_check: false, without_logs: false, member, bump_revision };
         etcd_migrate::restore::restore(&options).map(drop).map_err(|error| error.to_string())
     }
@@ -132,6 +139,10 @@ impl Product for ZooKeeper {
         &self.config.data_dir
     }
 
+    fn timer(&self) -> Duration {
+        self.config.tick
+    }
+
     fn has_peer_tls(&self) -> bool {
         self.config.peer_tls.is_some()
     }
@@ -149,8 +160,9 @@ impl Product for ZooKeeper {
         Ok(())
     }
 
-    fn restore(&self, snapshot: &Path, data_dir: &Path) -> Result<(), String> {
-        zookeeper_client::create_data_dir(snapshot, data_dir)?;
+    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<(), String> {
+        zookeeper_client::create_data_dir(&snapshot.machine, data_dir)?;
+        zookeeper::store_accepted_epoch(data_dir, snapshot.accepted_epoch())?;
         zookeeper::store_initial_membership(&self.config, data_dir)
     }
 

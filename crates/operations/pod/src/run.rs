@@ -19,19 +19,24 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
+/// The archive's errors name the options of `quorate backup restore`.
+const RESTORE_HINT: &str = "A pod selects the point with --restore-to-time, --restore-to-point and --restore-timeline, and the \
+                            Helm chart with restore.toTime, restore.toPoint and restore.timeline";
+
 /// `load` gets the pods' names, this pod's ordinal and the desired size.
 pub(crate) fn run<P: Product + Send + 'static>(
     args: &MemberArgs,
     load: impl FnOnce(&PodNames, u8, u8) -> Result<P, ExitCode>,
 ) -> Result<ExitCode, String> {
     let ((names, ordinal), sizes) = (args.set.names()?, sizes::read(&args.set)?);
-    let (poller, dir) = (Poller::new(&args.set)?, PodDir::create(&args.dir.path)?);
+    let (mut poller, dir) = (Poller::new(&args.set)?, PodDir::create(&args.dir.path)?);
     poller.check_tls()?;
     let mut product = match load(&names, ordinal, sizes.desired) {
         Ok(product) => product,
         Err(code) => return Ok(code),
     };
     check(args, &product)?;
+    poller.raise_timeout(product.timer());
     if dir.is_recovery_requested() {
         let result = product.recover();
         match &result {
@@ -152,7 +157,8 @@ fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: 
             info!("all pods have empty volumes: bootstrapping a new cluster");
             dir.set_lineage(*lineage)?;
             if let Some(url) = &args.restore_from {
-                restore(url, args, dir, product).map_err(|error| format!("cannot restore the backup: {error}"))?;
+                restore(url, args, dir, product)
+                    .map_err(|error| format!("cannot restore the backup: {error}. {RESTORE_HINT}"))?;
                 // A restore installs signal handlers that exit at once, which would prevent a graceful shutdown.
                 return Ok(Next::Restart);
             }
@@ -165,9 +171,10 @@ fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: 
 fn restore<P: Product>(url: &str, args: &MemberArgs, dir: &PodDir, product: &P) -> Result<(), String> {
     info!("restoring the backup");
     let scratch = dir.create_scratch()?;
-    let (snapshot, restored, data) = (scratch.join("snapshot"), scratch.join("data"), product.data());
-    backup::restore_file(url, P::ARCHIVE, args.restore_target()?, args.restore_timeline, &snapshot)?;
+    let (file, restored, data) = (scratch.join("snapshot"), scratch.join("data"), product.data());
+    let snapshot = backup::restore_file(url, P::ARCHIVE, args.restore_target()?, args.restore_timeline, &file)?;
     product.restore(&snapshot, &restored)?;
+
     storage::Disk::private(product.data_dir())
         .create_dir("")
         .map_err(|error| format!("cannot create the data directory: {error}"))?;
@@ -176,6 +183,7 @@ fn restore<P: Product>(url: &str, args: &MemberArgs, dir: &PodDir, product: &P) 
         volume::rename(&data, &scratch.join("incomplete"))?;
     }
     volume::rename(&restored.join(P::DATA), &data)?;
+    info!("restored {}", snapshot.describe(P::ARCHIVE));
     dir.remove_scratch()
 }
 

@@ -22,7 +22,6 @@ const LINEAGE: &str = "cluster";
 const FORMING: &str = "forming";
 const FOREIGN: &str = "foreign";
 const OUTDATED: &str = "outdated";
-const NEW: &str = "new";
 const RECOVERY: &str = "recover";
 const RECOVERY_FAILURE: &str = "recover-failed";
 const PREVIOUS_DATA: &str = "previous-data";
@@ -51,7 +50,6 @@ impl PodDir {
             is_forming: self.0.join(FORMING).exists(),
             is_foreign: self.0.join(FOREIGN).exists(),
             outdated_by: fs::read_to_string(self.0.join(OUTDATED)).ok().and_then(|text| text.trim().parse().ok()),
-            is_new: self.0.join(NEW).exists(),
         }
     }
 
@@ -59,8 +57,7 @@ impl PodDir {
         let files = [
             (FORMING, marks.is_forming.then(String::new)),
             (FOREIGN, marks.is_foreign.then(String::new)),
-            (OUTDATED, marks.outdated_by.map(|witness| witness.to_string())),
-            (NEW, marks.is_new.then(String::new)),
+            (OUTDATED, marks.outdated_by.map(|ordinal| ordinal.to_string())),
         ];
         files.into_iter().try_for_each(|(name, text)| {
             let path = self.0.join(name);
@@ -84,9 +81,7 @@ impl PodDir {
     pub(crate) fn finish_recovery(&self, result: &Result<(), String>) -> Result<(), String> {
         let request = self.0.join(RECOVERY);
         match result {
-            Ok(()) => {
-                self.set_marks(Marks { is_new: true, ..Marks::default() }).and_then(|()| rename(&request, &self.0.join(LINEAGE)))
-            }
+            Ok(()) => self.set_marks(Marks::default()).and_then(|()| rename(&request, &self.0.join(LINEAGE))),
             Err(reason) => {
                 self.write(RECOVERY_FAILURE, reason)?;
                 fs::remove_file(&request).and_then(|()| sync(&self.0)).map_err(failed("remove", &request))

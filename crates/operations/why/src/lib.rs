@@ -28,7 +28,7 @@ use entry::Entry;
 use jiff::{SignedDuration, Timestamp};
 use journal::Event;
 use journals::Journals;
-use leader_period::{LeaderPeriod, LeadershipWitnessRole};
+use leader_period::{LeaderEvidence, LeaderPeriod};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -220,7 +220,7 @@ fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&Lead
         None => format!("{leader} has been leader since {since} ({term})."),
         Some(_) => format!("{leader} became leader at {since} ({term})."),
     };
-    if period.witness != LeadershipWitnessRole::Leader {
+    if period.evidence != LeaderEvidence::Leader {
         output += " This is inferred from other members; its journal was not provided.";
     }
     // Every majority includes a member that voted for the latest leader.

@@ -20,7 +20,7 @@ const INNER_QUOTE: &str = "systemd keeps the quotes inside the value, but a shel
 const OPEN_QUOTE: &str = "a quote is not closed, so the value includes the rest of the file; close it";
 const NO_VALUE: &str = "ignored, because the line has no `=`";
 
-/// The etcd variables of a file.
+/// The variables of a file that configure etcd or its backup.
 #[derive(Default)]
 pub(super) struct EnvironmentFile {
     pub(super) variables: BTreeMap<String, String>,
@@ -98,7 +98,7 @@ impl EnvironmentFile {
         for ambiguity in value.ambiguities.into_iter().filter(|&ambiguity| is_etcd_variable(name) || ambiguity == OPEN_QUOTE) {
             self.warn(name, ambiguity);
         }
-        if !is_etcd_variable(name) {
+        if !is_etcd_variable(name) && !name.starts_with("AWS_") {
             return;
         }
 

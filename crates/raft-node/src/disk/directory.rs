@@ -1,6 +1,6 @@
 //! Creates, recovers and replaces the files of a locked data directory.
 
-use super::{Metadata, SnapshotFile};
+use super::{Metadata, SnapshotFile, SnapshotHeader, SnapshotWriter};
 use crate::NodeError;
 use consensus::{DirId, HardState, NodeId, Persist, Position, Ticket};
 use runtime::space::SpaceMonitor;
@@ -16,6 +16,7 @@ const METADATA_TEMP: &str = "raft-node.tmp";
 const METADATA_INITIAL: &str = "raft-node.new";
 pub(crate) const DATA_LOST: &str = "data-lost";
 pub(crate) const REMOVED: &str = "removed";
+pub(crate) const SUPERSEDED: &str = "superseded";
 const MARKER_TEMP: &str = "marker.tmp";
 const SNAPSHOT: &str = "snapshot";
 pub(super) const SAVED_SNAPSHOT: &str = "snapshot.new";
@@ -37,6 +38,10 @@ impl Directory {
         NodeError::DataLost(path.join(marker_name(DATA_LOST, id)))
     }
 
+    pub(crate) fn superseded(path: &Path, id: u64) -> NodeError {
+        NodeError::Superseded(path.join(marker_name(SUPERSEDED, id)))
+    }
+
     /// Locks the directory. Returns no metadata if the member is new.
     pub(crate) fn open(path: &Path, id: u64) -> Result<(Directory, Option<Metadata>), NodeError> {
         let space = SpaceMonitor::new(path, None);
@@ -52,6 +57,9 @@ impl Directory {
         let exists = |name: &str| names.iter().any(|existing| existing == name);
         if exists(&marker_name(REMOVED, id)) {
             return Err(NodeError::Removed);
+        }
+        if exists(&marker_name(SUPERSEDED, id)) {
+            return Err(Directory::superseded(path, id));
         }
 
         let metadata = exists(METADATA).then(|| directory.read_metadata()).transpose()?;
@@ -76,11 +84,29 @@ impl Directory {
     }
 
     pub(crate) fn create_log(&self, metadata: &Metadata) -> Result<Log, DiskError> {
-        replace_file(&self.disk, METADATA_TEMP, METADATA_INITIAL, metadata.encode().as_bytes())?;
-        storage::remove_segments(&self.disk)?;
-        let log = Log::create(&self.disk, LogOptions::default(), identity(metadata), Position::ZERO, HardState::default())?;
-        self.rename(METADATA_INITIAL, METADATA)?;
-        Ok(log)
+        self.begin_creation(metadata)?;
+        self.finish_creation(metadata, Position::ZERO, HardState::default())
+    }
+
+    /// Creates a member in `term` whose snapshot has the data of `backup`.
+    pub(crate) fn create_from_backup(&self, metadata: &Metadata, backup: &SnapshotFile, term: u64) -> Result<(), NodeError> {
+        self.begin_creation(metadata).map_err(NodeError::disk)?;
+
+        let base = backup.header.position();
+        let header = SnapshotHeader { term: base.epoch, index: base.index, roster: metadata.roster.clone() };
+        let mut writer = SnapshotWriter::create(&self.disk, SNAPSHOT, metadata.cluster(), header)?;
+        let mut reader = backup.reader();
+        loop {
+            let chunk = reader.next_chunk().map_err(NodeError::backup)?;
+            if chunk.is_empty() {
+                break;
+            }
+            writer.append(&chunk)?;
+        }
+        writer.finish()?;
+
+        let hard_state = HardState { epoch: term, committed: base.index, ..HardState::default() };
+        self.finish_creation(metadata, base, hard_state).and_then(Log::close).map_err(NodeError::disk)
     }
 
     pub(crate) fn recover_log(&self, metadata: &Metadata) -> Result<Log, NodeError> {
@@ -136,6 +162,19 @@ impl Directory {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             result => result.map_err(disk_error(&self.disk, DiskOperation::Remove, name)),
         }
+    }
+
+    /// Also removes what an interrupted creation has left.
+    fn begin_creation(&self, metadata: &Metadata) -> Result<(), DiskError> {
+        replace_file(&self.disk, METADATA_TEMP, METADATA_INITIAL, metadata.encode().as_bytes())?;
+        self.remove(SNAPSHOT)?;
+        storage::remove_segments(&self.disk)
+    }
+
+    fn finish_creation(&self, metadata: &Metadata, base: Position, hard_state: HardState) -> Result<Log, DiskError> {
+        let log = Log::create(&self.disk, LogOptions::default(), identity(metadata), base, hard_state)?;
+        self.rename(METADATA_INITIAL, METADATA)?;
+        Ok(log)
     }
 
     fn finish_interrupted_work(&self, log: &mut Log, metadata: &Metadata) -> Result<(), DiskError> {

@@ -5,10 +5,12 @@
 //!   {"id":1,"founders":{"1":"10.0.0.1:7000",…},"dir_ids":"1=9c1f,…","roster":{…}}
 //!   1f2e3d4c                                     CRC-32C of the lines above
 //! ```
+//!
+//! A recovery, a restore or a move raises the format to 2, because version 0.3.0 would ignore and then drop their fields.
 
 use crate::NodeError;
 use consensus::{DirId, DirIds, NodeId};
-use identity::{Claim, History, Identity, Stranger};
+use identity::{Claim, History, Identity, Lineage, Moves, Stranger};
 use replica::Roster;
 use runtime::clock::random_u64;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -16,8 +18,9 @@ use std::collections::BTreeMap;
 use twox_hash::XxHash3_128;
 
 const TITLE: &str = "raft-node format ";
-/// The version of the whole directory.
-const FORMAT: &str = "1";
+/// The versions of the whole directory.
+const FORMAT_1: &str = "1";
+const FORMAT_2: &str = "2";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Metadata {
@@ -28,12 +31,46 @@ pub(crate) struct Metadata {
     pub(crate) dir_ids: DirIds,
     /// The newest committed membership, which may come from a peer. It decides the connections, but never a quorum.
     pub(crate) roster: Roster,
+    /// Changes with each recovery or restore. Members of different lineages never communicate.
+    #[serde(default = "bootstrap_lineage")]
+    pub(crate) lineage: Lineage,
+    /// Takes precedence over the roster's addresses.
+    #[serde(default)]
+    pub(crate) moves: Moves,
+    /// The operator's addresses for peers that have moved together with this member. Each is used until there is news of that peer.
+    #[serde(default)]
+    pub(crate) address_hints: BTreeMap<u64, String>,
 }
 
 impl Metadata {
     pub(crate) fn new(id: u64, founders: BTreeMap<u64, String>) -> Metadata {
         let dir_id = DirId::new(random_u64()).expect("random_u64 is not 0");
-        Metadata { id, roster: Roster::new(founders.clone()), founders, dir_ids: DirIds::of(NodeId(id), dir_id) }
+        Metadata {
+            id,
+            roster: Roster::new(founders.clone()),
+            founders,
+            dir_ids: DirIds::of(NodeId(id), dir_id),
+            lineage: bootstrap_lineage(),
+            moves: Moves::default(),
+            address_hints: BTreeMap::new(),
+        }
+    }
+
+    /// The metadata of a new member of the cluster of `peer`.
+    pub(crate) fn joining(id: u64, peer: &Metadata) -> Metadata {
+        let moves = peer.moves.merge(&Moves::default(), |member| member != id);
+        Metadata { lineage: peer.lineage, moves, ..Metadata::new(id, peer.founders.clone()) }
+    }
+
+    /// The current address of a member.
+    pub(crate) fn address(&self, id: u64) -> Option<&str> {
+        let registered = self.roster.addresses.get(&id)?;
+        Some(self.address_hints.get(&id).map(String::as_str).or(self.moves.address(id)).unwrap_or(registered))
+    }
+
+    /// All members, with their current addresses.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (u64, &str)> {
+        self.roster.addresses.keys().filter_map(|&id| Some((id, self.address(id)?)))
     }
 
     pub(crate) fn cluster(&self) -> u64 {
@@ -52,7 +89,23 @@ impl Metadata {
         self.founders.contains_key(&id.0)
     }
 
+    /// Whether this is an initial member that has never accepted a peer, and so has never voted or stored an entry.
+    pub(crate) fn is_empty_founder(&self) -> bool {
+        self.is_founder(NodeId(self.id)) && self.dir_ids.iter().count() == 1
+    }
+
+    /// Whether the cluster continues without this directory, after a recovery or a move.
+    pub(crate) fn is_superseded(&self, peer: &Metadata) -> bool {
+        let is_left_behind = self.moves.is_behind(&peer.moves, self.id) && self.verify(peer, NodeId(peer.id)).is_ok();
+        is_left_behind || self.identity().is_abandoned_for(&peer.identity())
+    }
+
     pub(crate) fn has_lost_data(&self, peer: &Metadata) -> bool {
+        // A restored cluster may have the ids and addresses of its predecessor, whose members know other directories.
+        if self.lineage != bootstrap_lineage() && self.lineage != peer.lineage {
+            return false;
+        }
+
         let own = self.identity();
         let theirs = peer.identity();
         own.has_lost_data(&theirs) || own.is_displaced(&theirs, &peer.roster.committed_dir_ids(), |id| self.is_founder(id))
@@ -60,17 +113,31 @@ impl Metadata {
 
     /// Checks that `peer` is the member `expected` of this cluster. Returns the metadata with everything that it adds.
     pub(crate) fn merge(&self, peer: &Metadata, expected: NodeId) -> Result<Metadata, String> {
-        let mut merged = self.with_roster(&peer.roster);
-        let committed = merged.roster.committed_dir_ids();
-        let own = self.identity().with_committed(&committed);
-        let is_founder = |id| self.is_founder(id);
-        let mut claim = Claim::new(peer.identity().with_committed(&committed));
-        claim.sender.history.dir_ids = own.relevant_dir_ids(&claim.sender, is_founder);
-        own.verify(&claim, expected, &[]).map_err(|stranger| self.explain(&stranger, peer))?;
+        let dir_ids = self.verify(peer, expected)?;
+        if peer.moves.is_behind(&self.moves, peer.id) {
+            return Err(format!("it runs on a copy of the directory from before member {} moved; stop it", peer.id));
+        }
+        if self.moves.is_behind(&peer.moves, self.id) {
+            return Err("it knows that this member has moved to another address".to_owned());
+        }
 
-        let dir_ids = own.history.dir_ids.merge(&claim.sender.history.dir_ids).expect("the histories are verified");
-        merged.dir_ids = dir_ids.filtered(|id| is_founder(id) || id == own.member || !merged.roster.removed.contains(&id.0));
+        let mut merged = self.with_roster(&peer.roster);
+        let is_needed = |id| id == self.id || !merged.roster.removed.contains(&id);
+        merged.dir_ids = dir_ids.filtered(|id| self.is_founder(id) || is_needed(id.0));
+        merged.moves = self.moves.merge(&peer.moves, is_needed);
+        merged.address_hints.retain(|&id, _| id != peer.id && !self.moves.is_behind(&peer.moves, id));
         Ok(merged)
+    }
+
+    /// Compares the histories, and returns the directory ids of both.
+    fn verify(&self, peer: &Metadata, expected: NodeId) -> Result<DirIds, String> {
+        let committed = self.with_roster(&peer.roster).roster.committed_dir_ids();
+        let own = self.identity().with_committed(&committed);
+        let mut claim = Claim::new(peer.identity().with_committed(&committed));
+        claim.sender.history.dir_ids = own.relevant_dir_ids(&claim.sender, |id| self.is_founder(id));
+
+        own.verify(&claim, expected, &[]).map_err(|stranger| self.explain(&stranger, peer))?;
+        Ok(own.history.dir_ids.merge(&claim.sender.history.dir_ids).expect("the histories are verified"))
     }
 
     pub(crate) fn with_roster(&self, roster: &Roster) -> Metadata {
@@ -79,7 +146,9 @@ impl Metadata {
     }
 
     pub(super) fn encode(&self) -> String {
-        let lines = format!("{TITLE}{FORMAT}\n{}", serde_json::to_string(self).expect("metadata is valid JSON"));
+        let fits_format_1 = self.lineage == bootstrap_lineage() && self.moves.is_empty() && self.address_hints.is_empty();
+        let format = if fits_format_1 { FORMAT_1 } else { FORMAT_2 };
+        let lines = format!("{TITLE}{format}\n{}", serde_json::to_string(self).expect("metadata is valid JSON"));
         format!("{lines}\n{}\n", checksum(&lines))
     }
 
@@ -88,15 +157,20 @@ impl Metadata {
         let text = String::from_utf8_lossy(bytes);
         let (lines, _) = text.trim_end().rsplit_once('\n').filter(|(lines, sum)| checksum(lines) == *sum).ok_or_else(corrupt)?;
         match lines.strip_prefix(TITLE).and_then(|rest| rest.split_once('\n')).ok_or_else(corrupt)? {
-            (FORMAT, json) => serde_json::from_str(json).map_err(|_| corrupt()),
+            (FORMAT_1 | FORMAT_2, json) => serde_json::from_str(json).map_err(|_| corrupt()),
             (format, _) => {
-                Err(NodeError::Unsupported(format!("{path} has format {format}, but this release reads format {FORMAT}")))
+                Err(NodeError::Unsupported(format!("{path} has format {format}, but this release reads up to format {FORMAT_2}")))
             }
         }
     }
 
     fn identity(&self) -> Identity {
-        let history = History { cluster: Some(self.cluster()), dir_ids: self.dir_ids.clone(), ..History::default() };
+        let history = History {
+            cluster: Some(self.cluster()),
+            dir_ids: self.dir_ids.clone(),
+            lineage: Some(self.lineage),
+            ..History::default()
+        };
         Identity { member: NodeId(self.id), history, pod: None }
     }
 
@@ -106,6 +180,10 @@ impl Metadata {
 
     fn explain(&self, stranger: &Stranger, peer: &Metadata) -> String {
         match stranger {
+            _ if self.founders == peer.founders && self.lineage != peer.lineage => {
+                "it has another history, because one side was recovered or restored; stop the members of the abandoned side"
+                    .to_owned()
+            }
             Stranger::OtherCluster => format!(
                 "it belongs to another cluster, bootstrapped with {:.500} instead of {}; give all initial members the same peers, \
                  and start later members with the join option",
@@ -120,6 +198,11 @@ impl Metadata {
             _ => stranger.to_string(),
         }
     }
+}
+
+/// The lineage of every cluster until its first recovery. The id is not 0, which would match any other.
+fn bootstrap_lineage() -> Lineage {
+    Lineage::new(1)
 }
 
 fn checksum(lines: &str) -> String {
@@ -185,7 +268,7 @@ mod tests {
 
     #[test]
     fn later_format_is_not_reported_as_corruption() {
-        let lines = "raft-node format 2\nanything";
+        let lines = "raft-node format 3\nanything";
         let file = format!("{lines}\n{}\n", checksum(lines));
         assert!(matches!(Metadata::decode(file.as_bytes(), "file"), Err(NodeError::Unsupported(_))));
     }

@@ -115,15 +115,15 @@ async fn handshake(
         return Err(invalid(format!("member {id} expects member {to} at this address")));
     }
 
-    // A member that was away learns the address of a newer member from that member.
-    let known_address = own.roster.addresses.get(&id);
-    let Some(address) = known_address.or(merged.roster.addresses.get(&id)) else {
+    // The caller may be newer than this member's roster, or may have moved. Its address is stored only once it is verified.
+    let known_address = own.address(id);
+    let Some(address) = merged.address(id).or(known_address) else {
         return Err(invalid(format!("member {id} was removed from the cluster")));
     };
     let not_the_member = || invalid(format!("it claims to be member {id}, but is not the process at {address}; stop the copy"));
     match purpose {
         Purpose::Inquire => Ok(None),
-        Purpose::Invite if known_address.is_some() => Ok(Some((peer, Incoming::Invitation))),
+        Purpose::Invite if known_address == Some(address) => Ok(Some((peer, Incoming::Invitation))),
         Purpose::Invite | Purpose::Link => {
             let (_, found) = transport.dial_at(address, peer, Purpose::Inquire).await.map_err(|error| {
                 invalid(format!("it claims to be member {id}, which cannot be verified at {address}: {error}"))

@@ -1,9 +1,10 @@
 //! A follower's ReadIndex requests in flight, and the responses to their polls.
 //!
-//! Only the newest request is retried, because its response also serves the earlier ones. A retry reuses the context, so a
-//! response to any attempt is accepted, regardless of latency.
+//! Only the newest request is retried, because its response also serves the earlier ones. A retry [extends](retry_context) the
+//! context, so a response to any attempt is accepted, regardless of latency.
 
 use crate::Config;
+use alloc::format;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Instant, NodeId, ReadId, RoundPacer, SmallSet};
@@ -45,6 +46,7 @@ pub(super) struct Confirmation {
 
 #[derive(Clone, Debug)]
 struct SentRequest {
+    /// The context of the first attempt, which is a prefix of the context of every response.
     context: Bytes,
     /// Time of the latest attempt.
     sent_at: Instant,
@@ -90,11 +92,11 @@ impl ReadIndexRequests {
         self.in_flight.start(now, SentRequest { context, sent_at: now, reads, responders: SmallSet::new(), polled_index: None });
     }
 
-    /// Returns the context to send again, if a retry is due.
+    /// Returns the context of a retry, if one is due.
     pub(super) fn retry(&mut self, now: Instant, config: &Config) -> Option<Bytes> {
         let newest = self.in_flight.rounds_mut().next_back().filter(|newest| newest.retry_at(config) <= now)?;
         newest.sent_at = now;
-        Some(newest.context.clone())
+        Some(retry_context(&newest.context, now))
     }
 
     /// The time of the next retry, or of a request that the pacer delays.
@@ -106,16 +108,16 @@ impl ReadIndexRequests {
 
     /// Handles a response to a request or a poll. One with an unknown context is stale: its reads were served or resubmitted.
     pub(super) fn on_response(&mut self, now: Instant, from: NodeId, context: &Bytes, index: u64) -> Option<Confirmation> {
-        let polled_context = context.strip_suffix(POLL_RESPONSE_SUFFIX);
-        let is_answered = |request: &SentRequest| request.context == *context || polled_context == Some(&request.context[..]);
-        let (older, request) = self.in_flight.rounds_mut().enumerate().find(|(_, request)| is_answered(request))?;
+        let (older, request) =
+            self.in_flight.rounds_mut().enumerate().find(|(_, request)| context.starts_with(&request.context))?;
+        let is_poll_response = context[request.context.len()..].ends_with(POLL_RESPONSE_SUFFIX);
 
         // Members that do not lead respond to a poll with index 0.
         let is_from_leader = index > 0;
         if is_from_leader && now.since(request.sent_at) < NEAR_RESPONSE_TIME {
             self.leader_near_until = now + NEAR_PERIOD;
         }
-        if request.context == *context {
+        if !is_poll_response {
             return Some(Confirmation { requests: older + 1, index });
         }
 
@@ -145,6 +147,14 @@ impl SentRequest {
     fn retry_at(&self, config: &Config) -> Instant {
         self.sent_at + config.heartbeat_interval * READ_INDEX_RETRY_HEARTBEATS
     }
+}
+
+/// The context with which the request `context` is retried at `now`.
+///
+/// No context may be sent twice. A Go leader uses it for its heartbeats, so a late response to the first attempt's heartbeat
+/// would confirm the retry, and every read that the leader has queued before it (etcd issue 20418).
+pub(crate) fn retry_context(context: &[u8], now: Instant) -> Bytes {
+    [context, format!("@{}", now.as_nanos()).as_bytes()].concat().into()
 }
 
 /// The context with which a member responds to the poll for the request `context`.

@@ -11,6 +11,8 @@ pub(crate) struct Peers {
     snapshots_in_flight: SmallSet<NodeId>,
     /// Log retention for peers that are receiving, or have just received, a snapshot.
     log_pins: SmallMap<NodeId, SnapshotLogPin>,
+    /// See [`Raft::set_disk_low`](crate::Raft::set_disk_low).
+    pub(crate) is_disk_low: bool,
 }
 
 /// Keeps the log entries that follow a snapshot sent to a peer.
@@ -47,6 +49,14 @@ impl Peers {
         self.snapshots_in_flight.remove(&to);
         if let Some(pin) = self.log_pins.get_mut(&to) {
             pin.until = pinned_until;
+        }
+    }
+
+    /// Extends the pin of a busy peer, unless it has already acknowledged its snapshot.
+    pub(crate) fn extend_pin(&mut self, peer: NodeId, matched: u64, now: Instant, until: Instant) {
+        let pin = self.log_pins.get_mut(&peer).filter(|pin| pin.until > now && matched < pin.after);
+        if let Some(pin) = pin.filter(|_| !self.is_disk_low) {
+            pin.until = pin.until.max(until);
         }
     }
 

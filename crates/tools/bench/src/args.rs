@@ -25,6 +25,8 @@ pub enum BenchCommand {
     },
     /// Measure the latency at the leader and at a follower, with a delay between members
     Latency(latency::LatencyArgs),
+    /// Measure the latency of a quiet client, alone and beside a misbehaving one
+    Fairness(latency::FairnessArgs),
 }
 
 /// The request mix of a ZooKeeper benchmark.

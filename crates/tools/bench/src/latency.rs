@@ -3,11 +3,15 @@
 //! One cluster runs at a time, and is mostly idle, so that round trips and syncs decide the results.
 
 mod etcd;
+pub(crate) mod fairness;
+mod noise;
 mod report;
 mod sampler;
 mod zookeeper;
 
-use crate::args::latency::LatencyArgs;
+pub(crate) use noise::Noise;
+
+use crate::args::latency::{LatencyArgs, ServerArgs};
 use crate::args::{FailoverServerKind, ZooKeeperServerKind, value_name};
 use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use crate::delay;
@@ -27,8 +31,7 @@ const PROBES: usize = 15;
 const VALUE: &[u8] = &[b'x'; 256];
 
 pub(super) async fn measure(options: &LatencyArgs) -> Result<String, String> {
-    validate(options)?;
-    let programs = options.peer.iter().map(|&server| Program::find(server, options)).collect::<Result<Vec<_>, _>>()?;
+    let programs = Program::find_all(&options.servers, options.seconds)?;
     let with_members = |&round_trip_ms| options.members.iter().map(move |&members| Topology { round_trip_ms, members });
     let topologies: BTreeSet<Topology> = options.round_trip.iter().flat_map(with_members).collect();
 
@@ -38,24 +41,24 @@ pub(super) async fn measure(options: &LatencyArgs) -> Result<String, String> {
             let probes = delay::probe(topology.round_trip(), PROBES).await;
             report.add_probes(topology, probes.map_err(|error| format!("cannot measure the delaying proxy: {error}"))?);
 
-            for (&server, program) in options.peer.iter().zip(&programs) {
+            for (&server, program) in options.servers.peer.iter().zip(&programs) {
                 let name = format!("{}, {topology}", value_name(&server));
                 eprintln!("round {round} of {}: {name}", options.rounds);
 
                 let layout =
-                    ClusterLayout::delayed(topology.members, options.dir.as_deref(), false, Some(topology.round_trip_ms));
-                let cluster = program.start(layout.await?).await?;
+                    ClusterLayout::delayed(topology.members, options.servers.dir.as_deref(), false, Some(topology.round_trip_ms));
+                let cluster = program.start(layout.await?, &[]).await?;
                 let result = measure_cluster(&cluster, server, topology, options, &mut report).await;
                 cluster.shutdown().await;
                 result.map_err(|error| format!("{name}: {error}"))?;
             }
         }
     }
-    Ok(if options.output.is_json() { report.json() } else { report.markdown() })
+    Ok(if options.servers.output.is_json() { report.json() } else { report.markdown() })
 }
 
-fn validate(options: &LatencyArgs) -> Result<(), String> {
-    if options.seconds.is_zero() {
+fn validate(options: &ServerArgs, seconds: Duration) -> Result<(), String> {
+    if seconds.is_zero() {
         return Err("invalid --seconds 0: expected a positive duration, such as 1.5".to_owned());
     }
     if options.binary.is_some() && !options.peer.iter().any(|server| server.is_quorate()) {
@@ -80,13 +83,8 @@ async fn measure_cluster(
     report: &mut Report,
 ) -> Result<(), String> {
     let addresses = cluster.client_addresses();
-    if server == FailoverServerKind::Zookeeper {
-        zookeeper::warm_up(&addresses).await.map_err(|error| format!("the warm-up failed: {error}"))?;
-    }
-    tokio::time::sleep(SETTLE_TIME).await;
-
     let sampler = Sampler { clients: options.clients, duration: options.seconds, round_trip: topology.round_trip() };
-    let leader = cluster.wait_healthy().await?;
+    let leader = settle(cluster, server).await?;
     for (role, member) in [(Role::Leader, leader), (Role::Follower, (leader + 1) % addresses.len())] {
         let results = match cluster {
             FailoverTestCluster::Etcd(cluster) => etcd::measure(&cluster.endpoints()[member], &sampler).await,
@@ -102,6 +100,15 @@ async fn measure_cluster(
     Ok(())
 }
 
+/// Waits until a new cluster runs at its usual speed, and returns the leader's index.
+async fn settle(cluster: &FailoverTestCluster, server: FailoverServerKind) -> Result<usize, String> {
+    if server == FailoverServerKind::Zookeeper {
+        zookeeper::warm_up(&cluster.client_addresses()).await.map_err(|error| format!("the warm-up failed: {error}"))?;
+    }
+    tokio::time::sleep(SETTLE_TIME).await;
+    cluster.wait_healthy().await
+}
+
 /// An installed server.
 #[derive(Clone)]
 enum Program {
@@ -110,7 +117,12 @@ enum Program {
 }
 
 impl Program {
-    fn find(server: FailoverServerKind, options: &LatencyArgs) -> Result<Program, String> {
+    fn find_all(options: &ServerArgs, seconds: Duration) -> Result<Vec<Program>, String> {
+        validate(options, seconds)?;
+        options.peer.iter().map(|&server| Program::find(server, options)).collect()
+    }
+
+    fn find(server: FailoverServerKind, options: &ServerArgs) -> Result<Program, String> {
         let binary = options.binary.as_deref();
         match server {
             FailoverServerKind::Quorate => Ok(Program::Etcd(EtcdServerProgram::quorate(binary))),
@@ -122,9 +134,9 @@ impl Program {
         }
     }
 
-    async fn start(&self, layout: ClusterLayout) -> Result<FailoverTestCluster, String> {
+    async fn start(&self, layout: ClusterLayout, etcd_flags: &[String]) -> Result<FailoverTestCluster, String> {
         match self.clone() {
-            Program::Etcd(program) => LocalEtcdCluster::start(program, layout, &[]).await.map(FailoverTestCluster::Etcd),
+            Program::Etcd(program) => LocalEtcdCluster::start(program, layout, etcd_flags).await.map(FailoverTestCluster::Etcd),
             Program::ZooKeeper(program) => {
                 Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, &[]).await.map(FailoverTestCluster::ZooKeeper)
             }

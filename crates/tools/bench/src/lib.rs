@@ -56,6 +56,11 @@ pub fn latency(options: &args::latency::LatencyArgs) -> ExitCode {
     report(latency::measure(options))
 }
 
+/// Reports the p99 of a quiet client, alone and beside a misbehaving one.
+pub fn fairness(options: &args::latency::FairnessArgs) -> ExitCode {
+    report(latency::fairness::measure(options))
+}
+
 /// Runs a benchmark and prints its report or error.
 fn report(measurement: impl Future<Output = Result<String, String>>) -> ExitCode {
     // Use one thread, because member processes are killed when the thread that spawned them exits.

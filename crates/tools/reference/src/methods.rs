@@ -9,7 +9,7 @@ const METHODS: [(&str, &str); 51] = [
     ("KV.DeleteRange", ""),
     ("KV.Txn", "[differences](../../COMPATIBILITY.md#transactions)"),
     ("KV.Compact", "[differences](../../COMPATIBILITY.md#storage-and-alarms)"),
-    ("KV.RangeStream", "as in etcd 3.7: key order only, no revision filters"),
+    ("KV.RangeStream", "as in etcd 3.7: no sort order except ascending by key, no revision filters"),
     ("Watch.Watch", "[differences](../../COMPATIBILITY.md#watches)"),
     ("Lease.LeaseGrant", "[differences](../../COMPATIBILITY.md#leases)"),
     ("Lease.LeaseRevoke", ""),

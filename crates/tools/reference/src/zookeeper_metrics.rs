@@ -3,7 +3,7 @@
 use super::table::{code, table};
 
 /// Name, type and description.
-const METRICS: [(&str, &str, &str); 83] = [
+const METRICS: [(&str, &str, &str); 86] = [
     ("avg_latency", "gauge", "average request latency, in ms"),
     ("max_latency", "gauge", "maximum request latency, in ms"),
     ("min_latency", "gauge", "minimum request latency, in ms"),
@@ -88,6 +88,7 @@ const METRICS: [(&str, &str, &str); 83] = [
     ("restore_time", "summary", "duration of the `restore` admin command, in ms"),
     ("election_time", "summary", "election duration, in ms"),
     ("unavailable_time", "summary", "time during which this server was not serving, in ms"),
+    ("leader_unavailable_time", "summary", "the same, for the periods after which this server was the leader"),
     ("node_created_watch_count", "summary", "watchers notified per node creation"),
     ("node_deleted_watch_count", "summary", "watchers notified per node deletion"),
     ("node_changed_watch_count", "summary", "watchers notified per data change"),
@@ -95,6 +96,8 @@ const METRICS: [(&str, &str, &str); 83] = [
     ("sync_processor_batch_size", "summary", "transactions per log fsync"),
     ("readlatency", "summary", "read latency, in ms"),
     ("updatelatency", "summary", "write latency, in ms"),
+    ("read_per_namespace", "summary", "by top-level node: bytes of path, Stat, and data or child names per successful read"),
+    ("write_per_namespace", "summary", "by top-level node: bytes of path and data per created, changed or deleted node"),
 ];
 
 pub(super) fn page() -> String {

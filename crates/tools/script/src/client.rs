@@ -2,7 +2,7 @@
 
 use consensus::{NodeId, Position, ReadId, SmallMap};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct PendingRequests {
     /// Writes, keyed by the client's member and the assigned log position.
     pub(crate) writes: SmallMap<(NodeId, Position), String>,

@@ -5,7 +5,7 @@ use consensus::{Configuration, Entry, HardState, Persist, Position, Snapshot};
 use std::collections::VecDeque;
 
 /// A disk that syncs either immediately or on the `sync` command.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Disk {
     /// State that survives power loss.
     pub(crate) synced: DiskImage,
@@ -31,7 +31,10 @@ pub(crate) struct SavedSnapshot {
 impl SavedSnapshot {
     /// Returns a snapshot of an empty state machine.
     pub(crate) fn empty(configuration: Configuration) -> SavedSnapshot {
-        SavedSnapshot { metadata: Snapshot { position: Position::ZERO, configuration }, machine: StateMachine::default() }
+        SavedSnapshot {
+            machine: StateMachine::new(&configuration),
+            metadata: Snapshot { position: Position::ZERO, configuration },
+        }
     }
 }
 
@@ -68,6 +71,13 @@ impl Disk {
     pub(crate) fn lose_power(&mut self) {
         self.pending.clear();
         self.written = self.synced.clone();
+    }
+
+    /// Discards the snapshot and the log, as a ZooKeeper server does at each start until its repair has ended.
+    pub(crate) fn discard_history(&mut self) {
+        self.snapshot = None;
+        self.synced = DiskImage { base: Position::ZERO, entries: Vec::new(), ..self.synced };
+        self.lose_power();
     }
 
     /// Saves a snapshot and compacts the log up to and including `compact_index`.
@@ -121,6 +131,8 @@ impl DiskImage {
             assert!(append.after == self.base || self.contains(append.after), "log gap before {:?}", append.after);
             self.entries.truncate(self.prefix_len(append.after));
             self.entries.extend(append.entries.iter().cloned());
+            let last = self.last();
+            self.lost.take_if(|bound| *bound <= last);
         }
     }
 

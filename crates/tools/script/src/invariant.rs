@@ -8,7 +8,7 @@ use core::fmt;
 use std::error::Error;
 
 /// Global history of the cluster, which no single member can observe.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct InvariantChecker {
     /// Every committed entry, in order.
     committed: Vec<Entry>,
@@ -56,6 +56,10 @@ pub enum Violation {
     },
     /// A linearizable read missed an entry that was committed before the read arrived.
     StaleRead { member: NodeId, entry: Entry },
+    /// One of the simulator's invariants.
+    Checked { invariant: checker::Invariant, detail: String },
+    /// Members that [must recover](checker::must_recover) did not.
+    NoRecovery { detail: String },
 }
 
 impl fmt::Display for Violation {
@@ -81,6 +85,8 @@ impl fmt::Display for Violation {
             Violation::StaleRead { member, entry } => {
                 write!(f, "{member} served a stale read that misses committed entry {}", one(entry))
             }
+            Violation::Checked { invariant, detail } => write!(f, "invariant {invariant} violated: {detail}"),
+            Violation::NoRecovery { detail } => write!(f, "a healthy quorum did not recover: {detail}"),
         }
     }
 }

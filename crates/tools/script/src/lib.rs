@@ -27,6 +27,7 @@
 //! | Setup | |
 //! |---|---|
 //! | `cluster 3 [key=value…]` | creates followers 1 to 3. `1=150ms` fixes the election timer of 1; by default, higher ids wait longer. `detector=on` enables `suspect`; `detector=probes` also runs the failure detectors. Raft: `election=1000ms heartbeat=100ms prevote=off checkquorum=off lease=off early=off leasereads=on boundreads=on inflight=2 bytes=64 cache=64`. Zab: `observers=1 masters=on tick=2000ms init=10 sync=5 finalize=200ms early=off history=64 group.1="1:2:3" weight.1=0` |
+//! | `cluster 3 replica=on [seed=7] [originals="2 3"]` | see [below](#clusters-with-replicas). `seed` selects the production's random timers |
 //! | `log 1 1x3 4x2 [term=5]` (Zab: `epoch=5`) | sets the initial log of 1: three entries of term 1, then two of term 4 |
 //! | `java 3` | Zab: 3 opens its quorum port only while it leads, and its running peers recognize it as a Java server |
 //! | `disk 1 manual` / `instant` | selects whether writes on 1 wait for the `sync` command |
@@ -40,6 +41,7 @@
 //! | `deliver [from=1] [to=2] [Name] [count=1]` | delivers the messages now in flight, but not those that they trigger |
 //! | `drop [from=1] [to=2] [Name] [count=1]` | drops in-flight messages |
 //! | `copy [from=1] [to=2] [Name] [count=1]` | duplicates in-flight messages; the copies are queued last |
+//! | `step [5]` | delivers the oldest message or, if there is none, fires the next timer; optionally several times |
 //! | `stabilize` | delivers messages until none are in flight |
 //! | `sync 1 [count=1]` | syncs all pending writes of 1, or the oldest `count` |
 //!
@@ -74,6 +76,22 @@
 //! | `members [1…]` | each member's view of the membership |
 //! | `pending` | in-flight messages |
 //! | `table 1` | Raft: follower progress tracked by leader 1 |
+//!
+//! # Clusters with replicas
+//!
+//! With `replica=on`, each member also runs the production replica, and every step is checked against the simulator's invariants
+//! (the `checker` crate). `cargo xtask explore` searches such clusters, and prints its findings as scripts. Each write gets a number,
+//! as in `"x #21"`. `change` takes one member: `learn` adds it, `add` promotes it. `log`, `wipe`, `slow-install` and Zab's `join`
+//! are unavailable.
+//!
+//! The `originals` lack Quorate's extensions, and have the bugs that `raft/go` and `zab/java` describe.
+//!
+//! | Command | |
+//! |---|---|
+//! | `replica 1 pause` / `resume` | delays the reports and committed entries that the protocol of 1 passes to its replica |
+//! | `cancel 1` | Raft: the client of the oldest pending write on 1 gives up |
+//! | `gap 3` | Zab: the original 3 omits a transaction from its DIFFs |
+//! | `recover 1 2 [others=isolated]` | repairs 1 and 2, and fails unless each completes a write and a read, or they are no quorum. The others are `isolated`, `send-only`, `receive-only`, `paused`, have `stalled` disks, or have a `partial` connection to the first member; or one is `blocked` on the paths that carry the log |
 //!
 //! # Output
 //!
@@ -119,10 +137,13 @@ mod protocol;
 mod raft;
 mod recorded_step;
 mod recorder;
+mod replicated;
+mod reports;
 mod requests;
 mod runner;
 mod step;
 mod transcript;
+mod view;
 mod world;
 mod zab;
 
@@ -136,5 +157,6 @@ pub use protocol::{CommandResult, Protocol, RecoveredState};
 pub use raft::Raft;
 pub use recorded_step::{DisplayEntry, DisplayRole, FollowerProgress, MemberState, RecordedEvent, RecordedStep, SentMessage};
 pub use runner::Runner;
-pub use world::World;
+pub use view::{ClusterView, MemberView, MessageView, ProcessState};
+pub use world::{BusyLoop, World};
 pub use zab::Zab;

@@ -6,9 +6,10 @@ use consensus::{Input, LinkKind, LinkLoss, NodeId, SmallMap};
 use std::collections::VecDeque;
 
 /// The open links, keyed by the member that opened each and its peer.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Links(SmallMap<(NodeId, NodeId), OpenLink>);
 
+#[derive(Clone)]
 struct OpenLink {
     link: LinkKind,
     /// Whether the peer has accepted the connection, which happens on the first message.
@@ -21,6 +22,10 @@ impl<P: Protocol> World<P> {
         link == P::LINK || is_open(from, to) || is_open(to, from)
     }
 
+    pub(crate) fn has_opened_link(&self, id: NodeId, peer: NodeId) -> bool {
+        self.links.0.contains_key(&(id, peer))
+    }
+
     /// Handles a request from member `id` to connect to `peer`.
     pub(crate) fn open_link(
         &mut self,
@@ -30,14 +35,15 @@ impl<P: Protocol> World<P> {
         inputs: &mut VecDeque<Input<P::Message>>,
     ) -> CommandResult {
         let listening = self.member(peer)?.is_listening();
-        let reachable = self.network.can_reach(id, peer) && self.network.can_reach(peer, id);
+        let reachable =
+            self.network.can_reach(id, peer) && self.network.can_reach(peer, id) && !self.network.is_blocked(id, peer);
         if !(listening && reachable) {
             let loss = if reachable { LinkLoss::Refused } else { LinkLoss::Lost };
             self.emit(format!("{id} cannot connect to {peer}: {}", if reachable { "connection refused" } else { "unreachable" }));
             inputs.push_back(Input::Disconnected { peer, link, how: loss });
             return Ok(());
         }
-        self.emit(format!("{id} connects to {peer}"));
+        self.emit_with(|| format!("{id} connects to {peer}"));
         self.links.0.insert((id, peer), OpenLink { link, accepted: false });
         let incarnation = self.member(peer)?.incarnation;
         inputs.push_back(Input::Connected { peer, link, incarnation });
@@ -58,8 +64,12 @@ impl<P: Protocol> World<P> {
     pub(crate) fn close_link(&mut self, id: NodeId, peer: NodeId, link: LinkKind) -> CommandResult {
         let Some(accepted) = self.remove_link(id, peer)? else { return Ok(()) };
         self.emit(format!("{id} closes its connection to {peer}"));
-        // A paused peer is not notified. It detects the loss through a timeout.
-        if accepted && self.member(peer)?.is_running() && self.network.can_reach(id, peer) {
+        // A paused peer without a replica is not notified. It detects the loss through a timeout.
+        if accepted
+            && self.member(peer)?.accepts_input()
+            && self.network.can_reach(id, peer)
+            && !self.network.is_blocked(id, peer)
+        {
             self.step(peer, Input::Disconnected { peer: id, link, how: LinkLoss::Lost })?;
         }
         Ok(())
@@ -85,18 +95,18 @@ impl<P: Protocol> World<P> {
 
     /// Restores delivery from `from` to `to`. A connection that was open during the cut has lost messages, so it breaks.
     pub(crate) fn heal(&mut self, from: NodeId, to: NodeId) -> CommandResult {
-        let was_cut = !self.network.can_reach(from, to);
+        let was_cut = !self.network.can_reach(from, to) || self.network.is_blocked(from, to);
         self.network.heal(from, to);
         if was_cut { self.break_link(from, to) } else { Ok(()) }
     }
 
-    fn break_link(&mut self, one: NodeId, other: NodeId) -> CommandResult {
+    pub(crate) fn break_link(&mut self, one: NodeId, other: NodeId) -> CommandResult {
         let Some(link) = self.established(one, other) else { return Ok(()) };
         let opened_by_one = self.links.0.contains_key(&(one, other));
         let Some(accepted) = self.remove_link(one, other)? else { return Ok(()) };
         self.emit(format!("connection between {one} and {other} is lost"));
         for (id, peer, opener) in [(one, other, opened_by_one), (other, one, !opened_by_one)] {
-            if (accepted || opener) && self.member(id)?.is_running() {
+            if (accepted || opener) && self.member(id)?.accepts_input() {
                 self.step(id, Input::Disconnected { peer, link, how: LinkLoss::Lost })?;
             }
         }

@@ -1,17 +1,28 @@
 //! A simulated member: protocol core, disk and state machine.
 
-use crate::disk::{Disk, SavedSnapshot};
+use crate::disk::{Disk, DiskImage, SavedSnapshot};
 use crate::machine::StateMachine;
-use crate::members::ClusterMembership;
 use crate::probes::Prober;
 use crate::protocol::{Protocol, RecoveredState};
-use consensus::{Configuration, Consensus, Instant, NodeId, Position, Role};
+use crate::replicated::Host;
+use crate::reports;
+use checker::{CheckedCore, SharedChecker, Standing};
+use consensus::{Configuration, Consensus, EntryKind, Instant, NodeId, Position, Role};
+use core::ops::{Deref, DerefMut};
 use core::time::Duration;
+use replica::Options;
 
+#[derive(Clone)]
 pub(crate) struct Member<P: Protocol> {
     pub(crate) id: NodeId,
     /// `None` while the process is down.
-    pub(crate) core: Option<P::Core>,
+    pub(crate) process: Option<Process<P>>,
+    /// Whether the member behaves like Go etcd or Java ZooKeeper.
+    pub(crate) is_original: bool,
+    /// The state of that behavior, since the process started.
+    pub(crate) imitation: Option<P::Imitation>,
+    /// Number of writes that clients have sent to this member's replicas.
+    pub(crate) write_count: u64,
     /// A paused process is alive but takes no steps.
     pub(crate) paused: bool,
     /// Whether the host is down too, so that it answers no probe.
@@ -43,12 +54,53 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) committed: Position,
 }
 
+/// A running protocol core.
+#[derive(Clone)]
+pub(crate) enum Process<P: Protocol> {
+    Bare(P::Core),
+    Replicated(Box<Host<P>>),
+}
+
+impl<P: Protocol> Deref for Process<P> {
+    type Target = P::Core;
+
+    fn deref(&self) -> &P::Core {
+        match self {
+            Process::Bare(core) => core,
+            Process::Replicated(host) => host.runner.consensus().core(),
+        }
+    }
+}
+
+impl<P: Protocol> DerefMut for Process<P> {
+    fn deref_mut(&mut self) -> &mut P::Core {
+        match self {
+            Process::Bare(core) => core,
+            Process::Replicated(host) => host.runner.consensus_mut().core_mut(),
+        }
+    }
+}
+
+/// The settings of a cluster that a starting process needs.
+pub(crate) struct StartContext<'a, P: Protocol> {
+    pub(crate) now: Instant,
+    /// The initial membership.
+    pub(crate) configuration: &'a Configuration,
+    pub(crate) seed: Option<u64>,
+    pub(crate) sends_probes: bool,
+    /// Selects a process with a replica.
+    pub(crate) checker: Option<&'a SharedChecker<P::Rules>>,
+}
+
 impl<P: Protocol> Member<P> {
     /// Creates a member without starting it.
     pub(crate) fn new(id: NodeId, settings: P::Settings, has_detector: bool, timer: Duration) -> Member<P> {
         Member {
             id,
-            core: None,
+            process: None,
+            is_original: false,
+            imitation: None,
+            write_count: 0,
             paused: false,
             is_powered_off: false,
             listens_only_as_leader: false,
@@ -71,15 +123,25 @@ impl<P: Protocol> Member<P> {
 
     /// Starts the process from its disk. The state machine is restored from the last snapshot, or starts empty with the initial
     /// membership.
-    pub(crate) fn start(&mut self, now: Instant, configuration: &Configuration) {
-        let empty = || StateMachine { members: ClusterMembership::initial(configuration), ..StateMachine::default() };
-        self.machine = self.disk.snapshot.as_ref().map_or_else(empty, |saved| saved.machine.clone());
+    pub(crate) fn start(&mut self, context: &StartContext<'_, P>) {
+        if self.disk.synced.repair_bound.is_some() {
+            self.disk.discard_history();
+        }
+        self.machine = self.saved_machine(context.configuration);
+        self.incarnation += 1;
+
+        // A replica's reads need other contexts after each start.
+        let is_seeded = context.seed.is_some() || context.checker.is_some();
+        let seed = checker::mix(checker::mix(context.seed.unwrap_or(0), self.id.0), self.incarnation);
         let mut core = P::start(
             &self.settings,
             RecoveredState {
                 id: self.id,
-                now,
-                timer: self.timer,
+                now: context.now,
+                timer: context.seed.is_none().then_some(self.timer),
+                seed: if is_seeded { seed } else { self.id.0 },
+                is_original: self.is_original,
+                has_replica: context.checker.is_some(),
                 disk: &self.disk.synced,
                 applied: self.machine.applied,
                 extra_state: &self.extra_state,
@@ -89,37 +151,113 @@ impl<P: Protocol> Member<P> {
         if self.has_detector {
             core.enable_failure_detector();
         }
+
+        self.imitation = self.is_original.then(P::Imitation::default);
         self.paused = false;
         self.unreported_install = None;
         self.is_powered_off = false;
         self.prober = Prober::default();
-        self.incarnation += 1;
         self.role = Role::Follower { leader: None };
         self.epoch = self.disk.synced.hard_state.epoch;
         self.committed = core.committed();
-        self.core = Some(core);
+        self.process = Some(match context.checker {
+            Some(checker) => self.add_replica(core, checker, context.sends_probes),
+            None => Process::Bare(core),
+        });
+    }
+
+    fn add_replica(&self, core: P::Core, shared: &SharedChecker<P::Rules>, sends_probes: bool) -> Process<P> {
+        let (index, mut checker) = (checker::member_index(self.id), shared.borrow_mut());
+        P::on_start(&mut checker, self.id, &self.disk.synced, self.is_original);
+        checker.restored(index, self.machine.applied, None);
+        checker.on_started(index, &reports::recovered_state(&self.disk.synced, self.machine.applied));
+        drop(checker);
+
+        let core = CheckedCore::new(core, index, shared.clone());
+        let options = Options { failure_detector: self.has_detector && sends_probes, ..P::replica_options(&self.settings) };
+        Process::Replicated(Box::new(Host::new(self.id, core, self.machine.clone(), options, self.is_original)))
+    }
+
+    /// The state machine in the last snapshot.
+    fn saved_machine(&self, initial: &Configuration) -> StateMachine {
+        self.disk.snapshot.as_ref().map_or_else(|| StateMachine::new(initial), |saved| saved.machine.clone())
+    }
+
+    /// What this member contributes to a recovery. If it is down, that is what its disk holds.
+    pub(crate) fn standing(&self, initial: &Configuration) -> Standing {
+        let DiskImage { hard_state, lost, repair_bound, .. } = self.disk.written;
+        let last = self.disk.written.last();
+        let lost = lost.filter(|&bound| bound > last).or(repair_bound);
+        Standing {
+            id: self.id,
+            rank: (hard_state.current, last),
+            lost_rank: lost.map(|bound| (hard_state.current, bound)),
+            memberships: P::saved_memberships(&self.extra_state).unwrap_or_else(|| self.logged_memberships(initial)),
+            shares_commits: !self.is_original || P::ORDERS_WRITES,
+        }
+    }
+
+    fn logged_memberships(&self, initial: &Configuration) -> Vec<(Position, Configuration)> {
+        let log = &self.disk.written;
+        let committed = if self.process.is_some() { self.committed.index } else { log.hard_state.committed };
+        let mut machine = self.saved_machine(initial);
+        let mut memberships = vec![(machine.changed_at, machine.members.configuration())];
+
+        let saved = machine.applied;
+        for entry in log.entries.iter().filter(|entry| entry.kind == EntryKind::Configuration && entry.position > saved) {
+            machine.apply(entry).expect("the change was validated");
+            if entry.position.index <= committed {
+                memberships.clear();
+            }
+            memberships.push((entry.position, machine.members.configuration()));
+        }
+        memberships
+    }
+
+    pub(crate) fn host(&self) -> Option<&Host<P>> {
+        match &self.process {
+            Some(Process::Replicated(host)) => Some(host),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn host_mut(&mut self) -> Option<&mut Host<P>> {
+        match &mut self.process {
+            Some(Process::Replicated(host)) => Some(host),
+            _ => None,
+        }
+    }
+
+    /// The time at which the process needs a step. Panics if it is down.
+    pub(crate) fn deadline(&self) -> Instant {
+        self.host().map_or_else(|| self.core().deadline(), Host::deadline)
+    }
+
+    /// Whether an input reaches the process. One with a replica queues its inputs while it is paused.
+    pub(crate) fn accepts_input(&self) -> bool {
+        self.is_running() || self.host().is_some()
     }
 
     /// Whether the process is alive and not paused.
     pub(crate) fn is_running(&self) -> bool {
-        self.core.is_some() && !self.paused
+        self.process.is_some() && !self.paused
     }
 
     /// Whether the process accepts connection-oriented links.
     pub(crate) fn is_listening(&self) -> bool {
-        self.core.is_some() && (!self.listens_only_as_leader || self.role == Role::Leader)
+        self.process.is_some() && (!self.listens_only_as_leader || self.role == Role::Leader)
     }
 
     /// Returns the protocol core. Panics if the process is down, which callers check first.
     pub(crate) fn core(&self) -> &P::Core {
-        self.core.as_ref().expect("member is running")
+        self.process.as_deref().expect("member is running")
     }
 
     /// Describes the member's role, as a phrase that follows its id.
     pub(crate) fn describe_role(&self) -> String {
         let (epoch, epoch_label) = (self.epoch, P::EPOCH);
         match self.role {
-            _ if self.core.is_none() => "is down".into(),
+            _ if self.process.is_none() => "is down".into(),
             Role::Leader => format!("is leader in {epoch_label} {epoch}"),
             Role::Follower { leader: Some(leader) } => format!("follows {leader} in {epoch_label} {epoch}"),
             Role::Follower { leader: None } => format!("is a follower with no leader in {epoch_label} {epoch}"),

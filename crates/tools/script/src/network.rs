@@ -7,11 +7,14 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 /// A simulated network that delivers messages only on script commands.
+#[derive(Clone)]
 pub(crate) struct Network<P: Protocol> {
     /// In-flight messages, oldest first.
     in_flight: VecDeque<InFlight<P>>,
     /// Directed links that drop all messages.
     cut: SmallSet<(NodeId, NodeId)>,
+    /// Directed links that drop the messages that replicate the log, as a firewall on one port or a broken stream would.
+    blocked: SmallSet<(NodeId, NodeId)>,
 }
 
 /// A message in flight.
@@ -38,14 +41,23 @@ impl<P: Protocol> Clone for InFlight<P> {
 impl<P: Protocol> Network<P> {
     /// Creates a fully connected network.
     pub(crate) fn new() -> Network<P> {
-        Network { in_flight: VecDeque::new(), cut: SmallSet::new() }
+        Network { in_flight: VecDeque::new(), cut: SmallSet::new(), blocked: SmallSet::new() }
     }
 
     pub(crate) fn can_reach(&self, from: NodeId, to: NodeId) -> bool {
         !self.cut.contains(&(from, to))
     }
 
-    /// Queues a message. The caller must have checked `can_reach`.
+    pub(crate) fn is_blocked(&self, from: NodeId, to: NodeId) -> bool {
+        self.blocked.contains(&(from, to))
+    }
+
+    /// Whether the link from `from` to `to` carries `message`.
+    pub(crate) fn passes(&self, from: NodeId, to: NodeId, message: &P::Message) -> bool {
+        self.can_reach(from, to) && !(self.is_blocked(from, to) && P::replicates_log(message))
+    }
+
+    /// Queues a message. The caller must have checked `passes`.
     pub(crate) fn send(&mut self, envelope: InFlight<P>) {
         self.in_flight.push_back(envelope);
     }
@@ -80,8 +92,14 @@ impl<P: Protocol> Network<P> {
         self.cut.insert((from, to));
     }
 
+    /// Blocks one direction of a link. The messages in flight still arrive.
+    pub(crate) fn block(&mut self, from: NodeId, to: NodeId) {
+        self.blocked.insert((from, to));
+    }
+
     /// Restores one direction of a link.
     pub(crate) fn heal(&mut self, from: NodeId, to: NodeId) {
+        self.blocked.remove(&(from, to));
         self.cut.remove(&(from, to));
     }
 }

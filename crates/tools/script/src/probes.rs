@@ -10,12 +10,13 @@ use consensus::{Consensus, DetectorAction, FailureDetector, HostProbe, Instant, 
 use core::time::Duration;
 use journal::Event;
 use std::collections::VecDeque;
+use std::error::Error;
 
 /// The name under which a probe appears among the messages.
 const PROBE: &str = "Probe";
 
 /// A member's failure detector and its pending probes.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Prober {
     detector: FailureDetector,
     /// Lost probes with the times at which they expire, oldest first.
@@ -35,7 +36,11 @@ impl<P: Protocol> World<P> {
     /// The time of the next [`poll_detector`](Self::poll_detector) for member `id`.
     pub(crate) fn detector_deadline(&self, id: NodeId) -> Instant {
         let member = &self.members[&id];
-        if self.sends_probes && member.has_detector { member.prober.deadline(self.now) } else { Instant::NEVER }
+        if self.sends_probes && member.has_detector && member.host().is_none() {
+            member.prober.deadline(self.now)
+        } else {
+            Instant::NEVER
+        }
     }
 
     /// Executes the detector's next action, in a frame of its own.
@@ -66,22 +71,30 @@ impl<P: Protocol> World<P> {
         }
     }
 
+    /// The outcome of a probe that member `id` sends to the host of `peer` now.
+    pub(crate) fn probe_outcome(&self, id: NodeId, peer: NodeId) -> Result<ProbeOutcome, Box<dyn Error>> {
+        let host = self.member(peer)?;
+        Ok(if host.is_powered_off || !self.network.can_reach(id, peer) || !self.network.can_reach(peer, id) {
+            ProbeOutcome::Unanswered
+        } else if host.process.is_some() {
+            ProbeOutcome::Accepted(Duration::ZERO)
+        } else {
+            ProbeOutcome::Refused
+        })
+    }
+
     /// A routine probe only measures the round-trip time, and is counted instead of printed.
     fn probe(&mut self, id: NodeId, probe: HostProbe, is_routine: bool) -> CommandResult {
         let (now, peer) = (self.now, probe.peer);
-        let host = self.member(peer)?;
-        if host.is_powered_off || !self.network.can_reach(id, peer) || !self.network.can_reach(peer, id) {
+        let outcome = self.probe_outcome(id, peer)?;
+        if outcome == ProbeOutcome::Unanswered {
             self.member_mut(id)?.prober.unanswered.push_back((now + probe.timeout, probe));
             self.begin_frame()?;
             self.emit_lost(id, peer, PROBE);
             self.end_frame(None, false);
             return Ok(());
         }
-        let (outcome, verb) = if host.core.is_some() {
-            (ProbeOutcome::Accepted(Duration::ZERO), "accepted")
-        } else {
-            (ProbeOutcome::Refused, "refused")
-        };
+        let verb = if outcome == ProbeOutcome::Refused { "refused" } else { "accepted" };
         let prober = &mut self.member_mut(id)?.prober;
         prober.detector.on_probe(now, probe, outcome);
         prober.needs_poll = true;

@@ -4,7 +4,8 @@ use crate::args::Args;
 use crate::disk::DiskImage;
 use crate::members::ClusterMembership;
 use crate::world::World;
-use consensus::{Configuration, Consensus, Entry, HardState, Instant, LinkKind, NodeId, Output, Position};
+use checker::{Checker, Rules, SharedChecker};
+use consensus::{Configuration, Consensus, Entry, HardState, Instant, LinkKind, NodeId, Output, Position, Role};
 use core::fmt;
 use core::time::Duration;
 use std::error::Error;
@@ -12,13 +13,17 @@ use std::error::Error;
 pub type CommandResult = Result<(), Box<dyn Error>>;
 
 /// A protocol that scripts can be written for.
-pub trait Protocol: Sized + 'static {
+pub trait Protocol: Clone + 'static {
     /// A message between members.
     type Message: Clone;
     /// A member's decision, with its reason.
-    type Decision: fmt::Display;
+    type Decision: fmt::Display + Clone;
     /// The consensus implementation.
-    type Core: Consensus<Message = Self::Message, Decision = Self::Decision>;
+    type Core: Consensus<Message = Self::Message, Decision = Self::Decision> + Clone;
+    /// The simulator's invariants.
+    type Rules: Rules<Core = Self::Core>;
+    /// The behavior of the original implementation.
+    type Imitation: Imitation<Self::Message>;
     /// Settings of the `cluster` command, shared by all members.
     type Settings: Clone + Default;
     /// Short labels for opaque message fields, assigned in order of appearance.
@@ -39,6 +44,10 @@ pub trait Protocol: Sized + 'static {
     const HAS_INITIAL_SNAPSHOT: bool = false;
     /// Whether snapshots include the membership. Zab sends it separately.
     const SNAPSHOT_HAS_MEMBERSHIP: bool = true;
+    /// Whether a client's writes keep their order, as in ZooKeeper. Otherwise they are independent and can be canceled.
+    const ORDERS_WRITES: bool = false;
+    /// Whether the original accepts connection-oriented links only while it leads.
+    const ORIGINAL_LISTENS_ONLY_AS_LEADER: bool = false;
 
     /// Splits `count` members into voters and learners.
     fn configuration(_settings: &Self::Settings, count: u64) -> Configuration {
@@ -111,9 +120,45 @@ pub trait Protocol: Sized + 'static {
     /// Passes the attachment of the next message to the core.
     fn receive_attachment(_core: &mut Self::Core, _attachment: Self::Attachment) {}
 
-    /// Returns the extra state to restore after a restart.
-    fn extra_state(_core: &Self::Core) -> Self::ExtraState {
-        Self::ExtraState::default()
+    /// Updates the extra state to restore after a restart.
+    fn save_extra_state(_core: &Self::Core, _state: &mut Self::ExtraState, _checker: Option<&SharedChecker<Self::Rules>>) {}
+
+    /// The protocol's part of the simulator's checker, for a new cluster.
+    fn checker_record(settings: &Self::Settings, configuration: &Configuration) -> <Self::Rules as Rules>::ProtocolRecord;
+
+    /// The options of a member's replica.
+    fn replica_options(settings: &Self::Settings) -> replica::Options {
+        let timeout = Self::election_timeout(settings);
+        // Messages take no time, so the hang timeout would always expire in the same instant as a timer of which it is a multiple.
+        let stall_timeout = Duration::from_millis(1013);
+        replica::Options { request_timeout: timeout * 7, stall_timeout, ..replica::Options::default() }
+    }
+
+    /// Reports the damage that a starting member finds on its disk.
+    fn on_start(checker: &mut Checker<Self::Rules>, id: NodeId, disk: &DiskImage, is_original: bool);
+
+    /// Reports a client's write and its operation number.
+    fn on_write(_checker: &mut Checker<Self::Rules>, _text: &str, _op: u64) {}
+
+    /// Checks the other members when member `id` becomes leader.
+    fn check_election(_world: &World<Self>, _id: NodeId, _epoch: u64) {}
+
+    /// Tells a core with a replica whether a peer that has just connected is an original, as the handshake would.
+    fn identify_peer(settings: &Self::Settings, core: &mut Self::Core, peer: NodeId, is_peer_original: bool, is_original: bool);
+
+    /// Whether a leader must handle `message` after the writes that its sender has forwarded before.
+    fn follows_forwarded_writes(_message: &Self::Message) -> bool {
+        false
+    }
+
+    /// Whether a server submits its ordered writes again after it has lost its leader.
+    fn resubmits_writes(_settings: &Self::Settings) -> bool {
+        true
+    }
+
+    /// The memberships in a member's extra state: the active one, followed by the pending ones. `None` if only its log has them.
+    fn saved_memberships(_state: &Self::ExtraState) -> Option<Vec<(Position, Configuration)>> {
+        None
     }
 
     /// Describes the membership, if it is part of the extra state rather than of the state machine.
@@ -130,6 +175,9 @@ pub trait Protocol: Sized + 'static {
     /// Formats a message, starting with its name.
     fn describe(names: &mut Self::Names, message: &Self::Message) -> String;
 
+    /// Whether the message needs the path that carries the log: etcd's append stream, or Zab's quorum port.
+    fn replicates_log(message: &Self::Message) -> bool;
+
     /// Whether the message is periodic background traffic, such as a heartbeat.
     fn is_routine(settings: &Self::Settings, message: &Self::Message) -> bool;
 
@@ -137,12 +185,35 @@ pub trait Protocol: Sized + 'static {
     fn command(world: &mut World<Self>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>>;
 }
 
+/// Rewrites the messages of a member, so that its peers see the original implementation.
+pub trait Imitation<M>: Clone + Default {
+    /// Returns the message that the original would send instead, if any.
+    fn send(&mut self, to: NodeId, message: M) -> Option<M>;
+
+    /// Decides what the original would do with a message.
+    fn receive(&mut self, _role: Role, message: M) -> Reception<M> {
+        Reception::Deliver(message)
+    }
+}
+
+/// The original's reaction to a message.
+pub enum Reception<M> {
+    Deliver(M),
+    Forward { to: NodeId, message: M },
+    Ignore,
+}
+
 /// The state that a member recovers when it starts.
 pub struct RecoveredState<'a, K> {
     pub id: NodeId,
     pub now: Instant,
-    /// Fixed election timeout, without randomization.
-    pub timer: Duration,
+    /// Fixed election timeout. `None` selects the random one.
+    pub timer: Option<Duration>,
+    pub seed: u64,
+    /// Whether the member imitates the original.
+    pub is_original: bool,
+    /// Whether a replica runs around the core.
+    pub has_replica: bool,
     /// The synced contents of the disk.
     pub disk: &'a DiskImage,
     /// The state machine's applied position.

@@ -22,6 +22,7 @@ const IN_FLIGHT_MAX: usize = 60;
 const REPEATS_MAX: u32 = 3;
 
 /// The frames recorded so far and the resource limits.
+#[derive(Clone)]
 pub(crate) struct Recorder {
     limits: ScriptLimits,
     frames: Vec<RecordedStep>,
@@ -214,7 +215,7 @@ fn size(frame: &RecordedStep) -> usize {
 
 fn member_state<P: Protocol>(member: &Member<P>, now: Instant) -> MemberState {
     let DiskImage { hard_state, entries, .. } = &member.disk.written;
-    let core = member.core.as_ref();
+    let core = member.process.as_deref();
     let members = &member.machine.members;
     let has_weight = members.new.hierarchy.as_ref().is_none_or(|hierarchy| hierarchy.weights.get(&member.id) != Some(&0));
     let deadline = core.filter(|_| !member.paused).map(Consensus::deadline).filter(|deadline| *deadline < Instant::NEVER);

@@ -13,6 +13,9 @@ use std::error::Error;
 impl<P: Protocol> World<P> {
     /// Handles a client write on member `id`. A follower forwards it to its leader.
     pub(crate) fn write(&mut self, id: NodeId, commands: Vec<Bytes>) -> CommandResult {
+        if self.is_replicated() {
+            return commands.iter().try_for_each(|command| self.call_write(id, &String::from_utf8_lossy(command)).map(drop));
+        }
         let member = self.running(id)?;
         let leader = member.role.leader(id).filter(|&leader| leader != id);
         match (member.core().next(), leader) {
@@ -55,6 +58,9 @@ impl<P: Protocol> World<P> {
     /// Starts a linearizable read on member `id`.
     pub(crate) fn read(&mut self, id: NodeId) -> CommandResult {
         self.running(id)?;
+        if self.is_replicated() {
+            return self.call_read(id).map(drop);
+        }
         let read = self.clients.new_read();
         self.clients.reads.insert((id, read), self.pending_read());
         self.step(id, Input::Read { id: read })

@@ -3,10 +3,11 @@
 use crate::disk::SavedSnapshot;
 use crate::display;
 use crate::network::InFlight;
-use crate::protocol::{CommandResult, Protocol};
+use crate::protocol::{CommandResult, Imitation, Protocol, Reception};
 use crate::transcript::MessageOutcome;
 use crate::world::World;
 use bytes::Bytes;
+use checker::member_index;
 use consensus::{
     Append, Consensus, Dropped, Entry, EntryKind, Fetch, FetchRecipient, Input, NodeId, Output, Persist, Position, Role,
     SideMessage, Ticket,
@@ -15,7 +16,7 @@ use std::collections::VecDeque;
 use std::error::Error;
 
 /// Queue of local inputs that a member's step generates.
-type FollowUpInputs<P> = VecDeque<Input<<P as Protocol>::Message>>;
+pub(crate) type FollowUpInputs<P> = VecDeque<Input<<P as Protocol>::Message>>;
 
 /// Identical messages to several peers, printed as one line.
 #[derive(Default)]
@@ -32,8 +33,12 @@ impl<P: Protocol> World<P> {
 
     /// Like [`step`](Self::step), for a report of the failure detector.
     pub(crate) fn suspect_leader(&mut self, id: NodeId) -> CommandResult {
+        if let Some(host) = self.member_mut(id)?.host_mut() {
+            host.runner.consensus_mut().suspect_after_next_step();
+            return self.step(id, Input::Timeout);
+        }
         let (now, mut outputs, mut inputs) = (self.now, Vec::new(), FollowUpInputs::<P>::new());
-        let Some(core) = &mut self.member_mut(id)?.core else { return Ok(()) };
+        let Some(core) = &mut self.member_mut(id)?.process else { return Ok(()) };
         core.suspect_leader(now, &mut outputs);
         let committed = core.committed();
         self.execute_outputs(id, committed, outputs, &mut inputs)?;
@@ -41,11 +46,14 @@ impl<P: Protocol> World<P> {
     }
 
     fn step_all(&mut self, id: NodeId, mut inputs: FollowUpInputs<P>) -> CommandResult {
+        if self.is_replicated() {
+            return self.queue_inputs(id, inputs);
+        }
         while let Some(input) = inputs.pop_front() {
             let now = self.now;
             let member = self.member_mut(id)?;
             let members = member.machine.members.clone();
-            let Some(core) = &mut member.core else { return Ok(()) };
+            let Some(core) = &mut member.process else { return Ok(()) };
             let mut outputs = Vec::new();
             let is_install = matches!(input, Input::Installed { .. });
             core.step(now, input, &mut outputs);
@@ -53,14 +61,14 @@ impl<P: Protocol> World<P> {
                 P::resume(core, &members);
             }
             let committed = core.committed();
-            member.extra_state = P::extra_state(core);
+            P::save_extra_state(core, &mut member.extra_state, None);
             member.prober.needs_poll = true;
             self.execute_outputs(id, committed, outputs, &mut inputs)?;
         }
         Ok(())
     }
 
-    fn execute_outputs(
+    pub(crate) fn execute_outputs(
         &mut self,
         id: NodeId,
         committed: Position,
@@ -75,7 +83,13 @@ impl<P: Protocol> World<P> {
             }
             match output {
                 Output::Persist(persist) => self.persist(id, persist, inputs)?,
-                Output::Send { to, message } => self.send(id, to, message, &mut broadcast)?,
+                Output::Send { to, message } => {
+                    let message = match &mut self.member_mut(id)?.imitation {
+                        Some(imitation) => imitation.send(to, message),
+                        None => Some(message),
+                    };
+                    message.map_or(Ok(()), |message| self.send(id, to, message, &mut broadcast))?;
+                }
                 Output::Apply { entries } => {
                     let new_commit = new_commit.take_if(|position| entries.last().is_some_and(|last| last.position == *position));
                     self.apply(id, &entries, new_commit.is_some(), inputs)?;
@@ -87,6 +101,7 @@ impl<P: Protocol> World<P> {
                 Output::InstallSnapshot { snapshot, entries } => self.install(id, snapshot, &entries, inputs)?,
                 Output::Told { from, note: side_message } => self.handle_forwarded(id, from, side_message)?,
                 Output::ChangeRole { epoch, role } => self.change_role(id, epoch, role)?,
+                Output::Explain(_) if self.transcript.is_muted => {}
                 Output::Explain(decision) => self.transcript.decision(self.now, id, P::event(&decision), decision.to_string()),
                 Output::Connect { peer, link } => self.open_link(id, peer, link, inputs)?,
                 Output::Disconnect { peer, link, .. } => self.close_link(id, peer, link)?,
@@ -95,14 +110,18 @@ impl<P: Protocol> World<P> {
         self.flush_broadcast(id, &mut broadcast);
         self.check_leader(id)?;
         if let Some(position) = new_commit {
-            self.emit(format!("{id} commits up to {position}"));
+            self.emit_with(|| format!("{id} commits up to {position}"));
         }
         Ok(())
     }
 
     /// Checks and records the commit position of member `id`, and returns it if it advanced.
     fn update_commit(&mut self, id: NodeId, committed: Position) -> Result<Option<Position>, Box<dyn Error>> {
+        let is_replicated = self.is_replicated();
         let member = self.member_mut(id)?;
+        if is_replicated {
+            return Ok((core::mem::replace(&mut member.committed, committed) < committed).then_some(committed));
+        }
         if committed < member.committed {
             return Err(crate::invariant::Violation::CommitRegressed { member: id }.into());
         }
@@ -117,7 +136,7 @@ impl<P: Protocol> World<P> {
     }
 
     fn persist(&mut self, id: NodeId, persist: Persist, inputs: &mut FollowUpInputs<P>) -> CommandResult {
-        let description = self.describe_persist(id, &persist)?;
+        let description = if self.transcript.is_muted { None } else { self.describe_persist(id, &persist)? };
         let ticket = persist.ticket;
         let disk = &mut self.member_mut(id)?.disk;
         let manual = disk.manual;
@@ -137,10 +156,15 @@ impl<P: Protocol> World<P> {
     /// Syncs the `count` oldest writes of member `id`, and returns the last one's ticket.
     pub(crate) fn sync(&mut self, id: NodeId, count: usize) -> Result<Option<Ticket>, Box<dyn Error>> {
         let synced = self.member_mut(id)?.disk.sync(count);
+        let ticket = synced.last().map(|persist| persist.ticket);
+        if let Some(ticket) = ticket.filter(|_| self.is_replicated()) {
+            self.reports.report(|checker| checker.synced(member_index(id), ticket));
+            return Ok(Some(ticket));
+        }
         for hard_state in synced.iter().filter_map(|persist| persist.promise.as_ref()) {
             self.checker.check_hard_state(id, hard_state)?;
         }
-        Ok(synced.last().map(|persist| persist.ticket))
+        Ok(ticket)
     }
 
     /// Describes a write. Returns `None` if it changes only hints.
@@ -172,11 +196,11 @@ impl<P: Protocol> World<P> {
     fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, broadcast: &mut Broadcast) -> CommandResult {
         assert!(from != to, "{from} sent a message to itself");
         let text = self.text_for_recording(&message);
-        let attachment = self.member(from)?.core.as_ref().map(|core| P::attachment(core, &message)).unwrap_or_default();
+        let attachment = self.member(from)?.process.as_deref().map(|core| P::attachment(core, &message)).unwrap_or_default();
         let envelope = InFlight { from, to, message, attachment, snapshot: None, text };
         // The receiver may be a new member whose process has never run.
         if !self.members.contains_key(&to)
-            || !self.network.can_reach(from, to)
+            || !self.network.passes(from, to, &envelope.message)
             || !self.is_link_open(from, to, P::link(&envelope.message))
         {
             self.flush_broadcast(from, broadcast);
@@ -186,7 +210,7 @@ impl<P: Protocol> World<P> {
         self.non_routine_sent += u64::from(!routine);
         if self.summarize_routine && routine {
             self.transcript.count(from, to, P::name(&envelope.message), MessageOutcome::Sent);
-        } else if !self.auto_deliver {
+        } else if !self.auto_deliver && !self.transcript.is_muted {
             let description = P::describe(&mut self.names, &envelope.message);
             if broadcast.description != description {
                 self.flush_broadcast(from, broadcast);
@@ -223,7 +247,7 @@ impl<P: Protocol> World<P> {
         }
         for members in changes {
             let (now, mut outputs) = (self.now, Vec::new());
-            let Some(core) = &mut self.member_mut(id)?.core else { return Ok(()) };
+            let Some(core) = &mut self.member_mut(id)?.process else { return Ok(()) };
             P::reconfigure(core, now, &members, &mut outputs);
             let committed = core.committed();
             self.execute_outputs(id, committed, outputs, inputs)?;
@@ -250,7 +274,7 @@ impl<P: Protocol> World<P> {
             FetchRecipient::Machine => "its state machine".into(),
             FetchRecipient::Peer(peer) => format!("{peer}"),
         };
-        self.emit(format!("{id} reads from its disk for {reader}: {}", display::entries(&entries)));
+        self.emit_with(|| format!("{id} reads from its disk for {reader}: {}", display::entries(&entries)));
         inputs.push_back(Input::Fetched { reader: fetch.reader, entries });
         Ok(())
     }
@@ -258,7 +282,7 @@ impl<P: Protocol> World<P> {
     fn send_snapshot(&mut self, from: NodeId, to: NodeId, message: P::Message, inputs: &mut FollowUpInputs<P>) -> CommandResult {
         let empty = || P::HAS_INITIAL_SNAPSHOT.then(|| SavedSnapshot::empty(self.configuration.clone()));
         let snapshot = self.member(from)?.disk.snapshot.clone().or_else(empty);
-        let reachable = self.network.can_reach(from, to) && self.is_link_open(from, to, P::link(&message));
+        let reachable = self.network.passes(from, to, &message) && self.is_link_open(from, to, P::link(&message));
         let Some(snapshot) = snapshot.filter(|_| reachable) else {
             let description = P::describe(&mut self.names, &message);
             self.emit(format!("{from} ✗ {to} {description}"));
@@ -277,8 +301,24 @@ impl<P: Protocol> World<P> {
     /// Passes a message to its receiver. For a snapshot, also notifies the sender.
     pub(crate) fn receive(&mut self, envelope: InFlight<P>) -> CommandResult {
         let InFlight { from, to, message, attachment, snapshot, .. } = envelope;
+        let receiver = self.member_mut(to)?;
+        let reception = match &mut receiver.imitation {
+            Some(imitation) => imitation.receive(receiver.role, message),
+            None => Reception::Deliver(message),
+        };
+        let message = match reception {
+            Reception::Deliver(message) => message,
+            Reception::Forward { to: leader, message } => {
+                let mut broadcast = Broadcast::default();
+                self.send(to, leader, message, &mut broadcast)?;
+                self.flush_broadcast(to, &mut broadcast);
+                return Ok(());
+            }
+            Reception::Ignore => return Ok(()),
+        };
+
         self.accept_link(to, from, P::link(&message))?;
-        if let Some(core) = &mut self.member_mut(to)?.core {
+        if let Some(core) = &mut self.member_mut(to)?.process {
             P::receive_attachment(core, attachment);
         }
         let Some(snapshot) = snapshot else { return self.step(to, Input::Receive { from, message }) };
@@ -289,7 +329,7 @@ impl<P: Protocol> World<P> {
 
     /// Reports the result of a snapshot transfer to the sender.
     pub(crate) fn snapshot_sent(&mut self, from: NodeId, to: NodeId, delivered: bool) -> CommandResult {
-        if !self.member(from)?.is_running() {
+        if !self.member(from)?.accepts_input() {
             return Ok(());
         }
         self.step(from, Input::SnapshotSent { to, delivered })
@@ -302,6 +342,9 @@ impl<P: Protocol> World<P> {
         entries: &[Entry],
         inputs: &mut FollowUpInputs<P>,
     ) -> CommandResult {
+        if self.is_replicated() {
+            inputs.extend(self.sync(id, usize::MAX)?.map(|ticket| Input::Persisted { ticket }));
+        }
         let member = self.member_mut(id)?;
         let mut received = member.received_snapshot.take().expect("snapshot was received before install");
         let is_same = received.metadata.position == snapshot.position
@@ -313,12 +356,20 @@ impl<P: Protocol> World<P> {
             received.metadata.position = entry.position;
         }
         let snapshot = received.metadata.clone();
-        member.machine = received.machine.clone();
+        match member.host_mut() {
+            Some(host) => {
+                let machine = Box::new(received.machine.clone());
+                host.events.push_back(replica::Event::Installed { snapshot: snapshot.clone(), machine });
+            }
+            None => member.machine = received.machine.clone(),
+        }
         member.disk.install(received);
         let suffix = if entries.is_empty() { String::new() } else { format!(" and {}", display::entries(entries)) };
         self.emit(format!("{id} installs the snapshot at {position}{suffix}, replacing its log and state machine"));
         let member = self.member_mut(id)?;
-        if member.disk.delays_installs {
+        if member.host().is_some() {
+            // The replica reports it.
+        } else if member.disk.delays_installs {
             member.unreported_install = Some(snapshot);
         } else {
             inputs.push_back(Input::Installed { snapshot });
@@ -327,7 +378,12 @@ impl<P: Protocol> World<P> {
     }
 
     fn change_role(&mut self, id: NodeId, epoch: u64, role: Role) -> CommandResult {
+        let is_muted = self.transcript.is_muted;
         let member = self.member_mut(id)?;
+        if is_muted {
+            (member.epoch, member.role) = (epoch, role);
+            return Ok(());
+        }
         let before = member.describe_role();
         (member.epoch, member.role) = (epoch, role);
         let after = member.describe_role();
@@ -340,8 +396,8 @@ impl<P: Protocol> World<P> {
     /// Checks the leader invariants once per epoch, when the member starts serving as leader.
     fn check_leader(&mut self, id: NodeId) -> CommandResult {
         let member = self.member_mut(id)?;
-        let check_leader = member.role == Role::Leader && member.core.as_ref().is_some_and(Consensus::serving);
-        if !check_leader || member.last_leader_epoch == Some(member.epoch) {
+        let check_leader = member.role == Role::Leader && member.process.as_deref().is_some_and(Consensus::serving);
+        if !check_leader || member.host().is_some() || member.last_leader_epoch == Some(member.epoch) {
             return Ok(());
         }
         member.last_leader_epoch = Some(member.epoch);

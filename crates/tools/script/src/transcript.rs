@@ -6,8 +6,10 @@ use consensus::{Instant, NodeId, SmallMap};
 use journal::Event;
 
 /// The lines that a command prints.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Transcript {
+    /// Whether all output is discarded. Frequent callers check this before they format a line.
+    pub(crate) is_muted: bool,
     lines: Vec<(String, LineKind)>,
     /// Time of the last line. A line with a later time gets a new heading.
     last_time: Instant,
@@ -40,6 +42,9 @@ type MessageCountsByLink = SmallMap<(NodeId, NodeId), usize>;
 impl Transcript {
     /// Adds a line for an event at `now`.
     pub(crate) fn emit(&mut self, now: Instant, line: String) {
+        if self.is_muted {
+            return;
+        }
         self.advance_to(now);
         self.emit_untimed(line);
     }
@@ -84,7 +89,9 @@ impl Transcript {
 
     /// Counts a message instead of printing it.
     pub(crate) fn count(&mut self, from: NodeId, to: NodeId, name: &'static str, outcome: MessageOutcome) {
-        *self.routine.get_or_default((name, outcome)).get_or_default((from, to)) += 1;
+        if !self.is_muted {
+            *self.routine.get_or_default((name, outcome)).get_or_default((from, to)) += 1;
+        }
     }
 
     /// Returns the lines from index `at`, without time headings.

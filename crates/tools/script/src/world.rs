@@ -7,19 +7,26 @@ use crate::member::Member;
 use crate::network::{InFlight, Network};
 use crate::protocol::{CommandResult, Protocol};
 use crate::recorder::Recorder;
+use crate::reports::Reports;
 use crate::transcript::{MessageOutcome, Transcript};
-use consensus::{Configuration, Consensus, Instant, NodeId, SmallMap};
+use consensus::{Configuration, Instant, NodeId, SmallMap};
 use core::fmt;
 use core::time::Duration;
 use std::error::Error;
 
-/// The whole state of a running script.
+/// Maximum number of steps of one command at the same time.
+const SPIN_COUNT_MAX: u32 = 20_000;
+
+/// The whole state of a running script. Use [`World::fork`] for a copy.
+#[derive(Clone)]
 pub struct World<P: Protocol> {
     pub(crate) settings: P::Settings,
     /// Whether new members enable the failure detector.
     pub(crate) has_detector: bool,
     /// Whether failure detectors run. Otherwise only the `suspect` command raises a suspicion.
     pub(crate) sends_probes: bool,
+    /// Selects random election timers.
+    pub(crate) seed: Option<u64>,
     pub(crate) names: P::Names,
     pub(crate) configuration: Configuration,
     pub(crate) members: SmallMap<NodeId, Member<P>>,
@@ -27,7 +34,12 @@ pub struct World<P: Protocol> {
     pub(crate) links: Links,
     pub(crate) clients: PendingRequests,
     pub(crate) now: Instant,
+    /// Checks a cluster without replicas.
     pub(crate) checker: InvariantChecker,
+    /// Checks a cluster with replicas.
+    pub(crate) reports: Reports<P::Rules>,
+    /// Whether [`World::drain_queues`] is running.
+    pub(crate) is_draining: bool,
     pub(crate) transcript: Transcript,
     /// Whether messages are delivered immediately, in which case sends are not printed.
     pub(crate) auto_deliver: bool,
@@ -35,7 +47,7 @@ pub struct World<P: Protocol> {
     pub(crate) summarize_routine: bool,
     /// Number of non-routine messages sent.
     pub(crate) non_routine_sent: u64,
-    /// Number of consecutive wakeups that did not advance the clock.
+    /// Number of steps of this command since the clock last advanced.
     pub(crate) spin_count: u32,
     /// Records the steps of the run, if recording is on.
     pub(crate) recorder: Option<Recorder>,
@@ -46,6 +58,7 @@ pub struct World<P: Protocol> {
 pub(crate) enum UnavailableMember {
     Unknown(NodeId),
     NotRunning(NodeId),
+    NoReplica(NodeId),
 }
 
 impl fmt::Display for UnavailableMember {
@@ -53,19 +66,20 @@ impl fmt::Display for UnavailableMember {
         match self {
             UnavailableMember::Unknown(id) => write!(f, "unknown member {id}"),
             UnavailableMember::NotRunning(id) => write!(f, "member {id} is not running"),
+            UnavailableMember::NoReplica(id) => write!(f, "member {id} has no replica: create the cluster with replica=on"),
         }
     }
 }
 
 impl Error for UnavailableMember {}
 
-/// A protocol core keeps returning a deadline that has already passed.
+/// The members keep taking steps, but the clock does not advance.
 #[derive(Debug)]
-pub(crate) struct BusyLoop(pub(crate) NodeId);
+pub struct BusyLoop(pub(crate) NodeId);
 
 impl fmt::Display for BusyLoop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "member {} is in a busy loop: its deadline does not advance", self.0)
+        write!(f, "member {} is in a busy loop: the clock does not advance", self.0)
     }
 }
 
@@ -78,6 +92,7 @@ impl<P: Protocol> World<P> {
             settings: P::Settings::default(),
             has_detector: false,
             sends_probes: false,
+            seed: None,
             names: P::Names::default(),
             configuration: Configuration::default(),
             members: SmallMap::new(),
@@ -86,6 +101,8 @@ impl<P: Protocol> World<P> {
             clients: PendingRequests::default(),
             now: Instant::ZERO,
             checker: InvariantChecker::default(),
+            reports: Reports::new(None),
+            is_draining: false,
             transcript: Transcript::default(),
             auto_deliver: false,
             summarize_routine: false,
@@ -98,6 +115,28 @@ impl<P: Protocol> World<P> {
     /// Adds a line to the command's output.
     pub(crate) fn emit(&mut self, line: String) {
         self.transcript.emit(self.now, line);
+    }
+
+    /// Like [`emit`](Self::emit), but formats the line only if it is needed.
+    pub(crate) fn emit_with(&mut self, line: impl FnOnce() -> String) {
+        if !self.transcript.is_muted {
+            self.emit(line());
+        }
+    }
+
+    /// Returns an independent copy.
+    pub(crate) fn fork(&self) -> World<P> {
+        let mut fork = self.clone();
+        let Some(checker) = fork.reports.checker() else { return fork };
+        for host in fork.members.values_mut().filter_map(Member::host_mut) {
+            host.runner.consensus_mut().attach(checker.clone());
+        }
+        fork
+    }
+
+    /// Whether the members run replicas.
+    pub(crate) fn is_replicated(&self) -> bool {
+        self.reports.checker().is_some()
     }
 
     pub(crate) fn member(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
@@ -122,6 +161,10 @@ impl<P: Protocol> World<P> {
     /// Delivers one message and prints it with its effects.
     pub(crate) fn deliver(&mut self, envelope: InFlight<P>) -> CommandResult {
         let (from, to) = (envelope.from, envelope.to);
+        self.count_step(to)?;
+        if self.transcript.is_muted && self.member(to)?.is_running() {
+            return self.receive(envelope);
+        }
         let (name, description) = (P::name(&envelope.message), P::describe(&mut self.names, &envelope.message));
         let routine = self.auto_deliver && P::is_routine(&self.settings, &envelope.message);
         if !self.member(to)?.is_running() {
@@ -151,7 +194,7 @@ impl<P: Protocol> World<P> {
         let (from, to) = (envelope.from, envelope.to);
         let quiet = (self.auto_deliver || self.summarize_routine) && P::is_routine(&self.settings, &envelope.message);
         self.record_drop(&envelope, quiet);
-        if quiet {
+        if quiet || self.transcript.is_muted {
             self.transcript.count(from, to, P::name(&envelope.message), MessageOutcome::Lost);
         } else {
             let description = P::describe(&mut self.names, &envelope.message);
@@ -164,11 +207,7 @@ impl<P: Protocol> World<P> {
     pub(crate) fn stabilize(&mut self) -> CommandResult {
         let previous = core::mem::replace(&mut self.auto_deliver, true);
         let mut outcome = Ok(());
-        loop {
-            // Messages to a paused member stay queued.
-            let members = &self.members;
-            let is_unpaused = |id: &NodeId| members.get(id).is_none_or(|member| !member.paused);
-            let Some(envelope) = self.network.take(|envelope| is_unpaused(&envelope.to)) else { break };
+        while let Some(envelope) = self.take_deliverable() {
             outcome = self.deliver(envelope);
             if outcome.is_err() {
                 break;
@@ -176,6 +215,26 @@ impl<P: Protocol> World<P> {
         }
         self.auto_deliver = previous;
         outcome
+    }
+
+    /// Removes the oldest message, except that those to a paused member stay queued.
+    fn take_deliverable(&mut self) -> Option<InFlight<P>> {
+        let members = &self.members;
+        self.network.take(|envelope| members.get(&envelope.to).is_none_or(|member| !member.paused))
+    }
+
+    /// Delivers the oldest message, or else fires the next timer. If none is due by `until`, advances the clock to that time and
+    /// returns false.
+    pub(crate) fn next_step(&mut self, until: Instant) -> Result<bool, Box<dyn Error>> {
+        if let Some(envelope) = self.take_deliverable() {
+            self.deliver(envelope)?;
+        } else if let Some(id) = self.wake(until)? {
+            self.timeout(id, false)?;
+        } else {
+            self.now = self.now.max(until);
+            return Ok(false);
+        }
+        Ok(true)
     }
 
     /// Advances the clock by `duration`, firing timers in order. With `auto_deliver`, messages are delivered immediately.
@@ -193,7 +252,7 @@ impl<P: Protocol> World<P> {
 
     /// Steps member `id`, or its failure detector, after its deadline has expired.
     pub(crate) fn timeout(&mut self, id: NodeId, auto_deliver: bool) -> CommandResult {
-        let is_detector_due = self.detector_deadline(id) < self.member(id)?.core().deadline();
+        let is_detector_due = self.detector_deadline(id) < self.member(id)?.deadline();
         let previous = core::mem::replace(&mut self.auto_deliver, auto_deliver);
         let outcome = if is_detector_due { self.poll_detector(id) } else { self.fire_timer(id) };
         self.auto_deliver = previous;
@@ -212,7 +271,7 @@ impl<P: Protocol> World<P> {
     /// Advances the clock to the earliest deadline, unless it is after `until`, and returns the member that is due.
     pub(crate) fn wake(&mut self, until: Instant) -> Result<Option<NodeId>, Box<dyn Error>> {
         let running = self.members.values().filter(|member| member.is_running());
-        let deadlines = running.map(|member| (member.core().deadline().min(self.detector_deadline(member.id)), member.id));
+        let deadlines = running.map(|member| (member.deadline().min(self.detector_deadline(member.id)), member.id));
         let Some((deadline, id)) = deadlines.min() else { return Ok(None) };
         if deadline > until {
             return Ok(None);
@@ -220,18 +279,33 @@ impl<P: Protocol> World<P> {
         if deadline > self.now {
             self.now = deadline;
             self.spin_count = 0;
-        } else {
-            // An overdue deadline is expected once after a pause, but not repeatedly.
-            self.spin_count += 1;
-            if self.spin_count > 1_000 {
-                return Err(BusyLoop(id).into());
-            }
         }
+        self.count_step(id)?;
         Ok(Some(id))
     }
 
-    /// Checks the cross-member invariants after a command.
-    pub(crate) fn check(&self) -> CommandResult {
+    /// Counts a step of member `id` at the current time.
+    pub(crate) fn count_step(&mut self, id: NodeId) -> Result<(), BusyLoop> {
+        self.spin_count += 1;
+        if self.spin_count > SPIN_COUNT_MAX { Err(BusyLoop(id)) } else { Ok(()) }
+    }
+
+    /// Fails if the simulator's checker has found a violation.
+    pub(crate) fn check_reported(&self) -> CommandResult {
+        Ok(self.reports.check()?)
+    }
+
+    /// Prepares for a command.
+    pub(crate) fn begin_command(&mut self) {
+        self.spin_count = 0;
+        self.members.values().filter_map(Member::host).for_each(|host| host.calls.restore_flags());
+    }
+
+    /// Completes a command, and checks the cross-member invariants.
+    pub(crate) fn end_command(&mut self) -> CommandResult {
+        if self.is_replicated() {
+            return self.reconnect();
+        }
         let logs: SmallMap<_, _> = self.members.iter().map(|(&id, member)| (id, &member.disk.written)).collect();
         Ok(invariant::logs_match(&logs)?)
     }

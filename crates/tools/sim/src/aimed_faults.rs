@@ -8,12 +8,12 @@ use crate::disk::{DiskFault, SimDisk};
 use crate::fault::Fault;
 use crate::options::SimOptions;
 use crate::plan::{Focus, Plan};
-use crate::rare_state::{RareState, StateSet};
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths, shuffle};
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id, member_index};
 use crate::{chaos, compound_faults, liveness};
+use checker::{RareState, StateSet};
 use consensus::{Configuration, Instant, Rng};
 use std::time::Duration;
 
@@ -106,7 +106,7 @@ impl AimPlan {
 
 /// Reacts to the states that members entered during the last event.
 pub(crate) fn aim_faults<P: SystemUnderTest>(world: &mut World<P>) {
-    let entered = std::mem::take(&mut world.checker.borrow_mut().entered_states);
+    let entered = world.checker.borrow_mut().take_entered_states();
     for (member, state) in entered {
         let holds = world.checker.borrow().members[member].states.current.contains(state);
         if !world.faults.is_active() || !holds || world.members[member].paused {

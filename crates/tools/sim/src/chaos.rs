@@ -1,7 +1,6 @@
 //! Fault injection: chooses the kind, time and target of each fault.
 
 use crate::aimed_faults::AimPlan;
-use crate::checker::SharedChecker;
 use crate::disk::DiskFault;
 use crate::fault::Fault;
 use crate::members::Members;
@@ -13,6 +12,7 @@ use crate::topology::{self, BlockedPaths};
 use crate::trace::{Trace, TraceLine};
 use crate::world::{FaultEnd, SimEvent, World, id};
 use crate::{compound_faults, hosts, liveness, member, shutdown, wal_corruption};
+use checker::SharedChecker;
 use consensus::{Instant, Rng};
 use replica::Event;
 use std::time::Duration;
@@ -396,7 +396,7 @@ pub(crate) fn format_paths(paths: &BlockedPaths) -> String {
 }
 
 impl<P: SystemUnderTest> Members<P> {
-    pub(crate) fn pick_member(&self, checker: &SharedChecker<P>, rng: &mut Rng) -> usize {
+    pub(crate) fn pick_member(&self, checker: &SharedChecker<P::Rules>, rng: &mut Rng) -> usize {
         // Faults at the leader find the most bugs.
         match checker.leader() {
             Some(leader) if rng.one_in(1, 3) => leader,
@@ -407,7 +407,7 @@ impl<P: SystemUnderTest> Members<P> {
         }
     }
 
-    pub(crate) fn pick_running_member(&self, checker: &SharedChecker<P>, rng: &mut Rng) -> Option<usize> {
+    pub(crate) fn pick_running_member(&self, checker: &SharedChecker<P::Rules>, rng: &mut Rng) -> Option<usize> {
         let member = self.pick_member(checker, rng);
         self[member].process.is_some().then_some(member)
     }

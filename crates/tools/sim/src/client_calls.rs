@@ -1,6 +1,5 @@
 //! Delivery and timeouts of the register clients' calls.
 
-use crate::checker::SharedChecker;
 use crate::members::Members;
 use crate::pacing::PACED_THINK_TIME_MAX;
 use crate::registers::RegisterMachine;
@@ -8,8 +7,9 @@ use crate::system_under_test::{Machine, SystemUnderTest};
 use crate::timeline::Timeline;
 use crate::workload::{ClientCall, Workload};
 use crate::world::{SimEvent, World};
+use checker::SharedChecker;
 use consensus::Rng;
-use replica::{CallHandle, Event, RequestToken};
+use replica::{CallGuard, CallHandle, Event, RequestToken};
 use std::time::Duration;
 
 /// The tokens of leadership transfers and membership changes. They count down from `u64::MAX`, and so never meet a client's.
@@ -92,19 +92,23 @@ pub(crate) fn on_calls_arrive<P: SystemUnderTest>(world: &mut World<P>, member: 
 }
 
 fn begin_calls<P: SystemUnderTest, R>(
-    world: &World<P>,
+    world: &mut World<P>,
     member: usize,
     writes: Vec<(RequestToken, R)>,
 ) -> Vec<(RequestToken, R, CallHandle)> {
-    let mut checker = world.checker.borrow_mut();
-    let calls = &mut checker.members[member].write_calls;
-    writes.into_iter().map(|(token, write)| (token, write, calls.begin(token.0))).collect()
+    let calls = &mut world.members[member].write_calls;
+    writes
+        .into_iter()
+        .map(|(token, write)| (token, write, calls.entry(token.0).or_insert_with(CallGuard::begin).handle()))
+        .collect()
 }
 
 /// Ends a call. A client that was still waiting continues on another member.
 pub(crate) fn on_client_timeout<P: SystemUnderTest>(world: &mut World<P>, op: u64) {
-    for member in &mut world.checker.borrow_mut().members {
-        member.write_calls.end(op, world.workload.succeeded(op));
+    for member in 0..world.members.len() {
+        if world.members[member].write_calls.remove(&op).is_some() && !world.workload.succeeded(op) {
+            world.checker.borrow_mut().on_write_abandoned(member, op);
+        }
     }
     if let Some(client) = world.workload.time_out(op) {
         world.workload.choose_other_member(client, world.members.len());
@@ -148,7 +152,7 @@ impl Workload {
     fn accepts_calls<P: SystemUnderTest>(
         &self,
         members: &Members<P>,
-        checker: &SharedChecker<P>,
+        checker: &SharedChecker<P::Rules>,
         member: usize,
         calls: &[ClientCall],
     ) -> bool {

@@ -1,8 +1,8 @@
 //! Encodes the commands of the register map.
 
-use crate::member_change::MemberChange;
 use crate::registers::{Change, Command, PlainFormat, RegisterMap, ServerList};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use checker::MemberChange;
 use consensus::{Entry, EntryKind, NodeId, Position};
 use replica::{Codec, DecodedEntry, RequestId, Undecodable};
 

@@ -1,12 +1,12 @@
 //! Feeds inputs and timers to a member's protocol and replica, and executes the replica's effects.
 
-use crate::invariant::Invariant;
 use crate::member::{DiskEvent, LogJob, LogThreadState, Member};
 use crate::protocol_io::{Exited, PeerEvent, run_protocol};
 use crate::system_under_test::{FIRST_CLIENT_TOKEN, Machine, Message, ResponseOf, SystemUnderTest};
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World};
 use crate::{client_calls, recording};
+use checker::Invariant;
 use consensus::{Input, Instant, StateMachine, WallTime};
 use replica::{Effect, Event, RequestResult};
 use std::time::Duration;
@@ -100,7 +100,8 @@ impl<P: SystemUnderTest> World<P> {
         if token >= FIRST_CLIENT_TOKEN {
             return P::respond_to_client(self, member, token, response);
         }
-        let idle_client = self.workload.on_response(member, self.time.now(), token, &response, &mut self.checker.borrow_mut());
+        let idle_client =
+            self.workload.on_response::<P>(member, self.time.now(), token, &response, &mut self.checker.borrow_mut());
         if let Some(client) = idle_client {
             let think_time = client_calls::think_time(self);
             self.schedule_after(think_time, SimEvent::ClientActs { client });

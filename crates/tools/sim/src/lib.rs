@@ -25,8 +25,8 @@
 //! The `World` consists of parts, such as the `Timeline`, the `Members` and the `FaultInjector`. A function borrows only the parts
 //! that it uses. It takes the whole world if it runs a member's code, calls the `SystemUnderTest` or coordinates many parts.
 //!
-//! The `SystemUnderTest` trait covers everything protocol-specific: settings, links, storage and some invariants. It is
-//! implemented in `on_raft` and `on_zab`.
+//! The `SystemUnderTest` trait covers everything protocol-specific: settings, links and storage. It is implemented in `on_raft`
+//! and `on_zab`. The [`checker`] crate has the protocols' invariants.
 //!
 //! See docs/VERIFICATION.md for the invariants and the faults.
 
@@ -34,8 +34,6 @@
 
 mod aimed_faults;
 mod chaos;
-mod checked_core;
-mod checker;
 pub mod cli;
 mod client_calls;
 mod clock;
@@ -48,15 +46,13 @@ mod driver;
 mod event_queue;
 mod fault;
 mod feature;
-mod history;
+mod healed_core;
 mod hosts;
-mod invariant;
 mod lifecycle;
 mod linear;
 mod liveness;
 mod log_thread;
 mod member;
-mod member_change;
 mod member_copy;
 mod member_queues;
 mod members;
@@ -68,7 +64,6 @@ mod pacing;
 mod plan;
 mod priority;
 mod protocol_io;
-mod rare_state;
 mod recording;
 mod recovery;
 mod registers;
@@ -85,10 +80,9 @@ mod wal_corruption;
 mod workload;
 mod world;
 
+pub use checker::{Coverage, Invariant, RareState, Violation};
 pub use fault::{Fault, FaultCounts};
-pub use invariant::{Invariant, Violation};
 pub use options::{Scenario, SimOptions, SimTarget, SwitchableMechanism, UnknownName};
-pub use rare_state::{Coverage, RareState};
 pub use recording::record;
 pub use run::{Outcome, run};
 pub use search::{Summary, search};

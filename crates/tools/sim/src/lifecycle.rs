@@ -1,18 +1,17 @@
 //! Starts, stops, pauses and crashes the members' processes.
 
-use crate::checked_core::CheckedCore;
 use crate::disk::FailureCause;
 use crate::fault::Fault;
-use crate::invariant::Invariant;
-use crate::invariant::durable::RecoveredState;
 use crate::member::{self, LogThreadState, Process};
 use crate::member_queues::MemberQueues;
 use crate::registers::RegisterMachine;
 use crate::system_under_test::{LinkEvent, Machine, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
-use consensus::{Consensus, Instant, StateMachine};
+use checker::{CheckedCore, Invariant, RecoveredState};
+use consensus::{Instant, StateMachine};
 use replica::{ProtocolLoop, ProtocolRunner, Replica};
 use std::collections::VecDeque;
+use std::rc::Rc;
 use std::time::Duration;
 use storage::LogSchedule;
 
@@ -51,7 +50,6 @@ impl<P: SystemUnderTest> World<P> {
         machine.set_members(&configuration);
         let now = self.members[member].clock.read(self.time.now());
         let core = P::new_core(self, member, &recovered, &mut store, &configuration, now);
-        self.checker.borrow_mut().check_commit(member, core.committed());
         let checked = CheckedCore::new(core, member, self.checker.clone());
         let options = replica::Options {
             failure_detector: self.plan.hosts.has_detector(member),
@@ -90,7 +88,7 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Registers the checker to observe every entry that `machine` applies.
     pub(crate) fn with_listener(&self, member: usize, mut machine: Machine<P>) -> Machine<P> {
-        machine.set_listener(member, self.checker.listener());
+        machine.set_listener(member, Rc::new(self.checker.clone()));
         machine
     }
 

@@ -5,21 +5,23 @@
 //! Raft does not guarantee.
 
 use crate::chaos::Phase;
-use crate::checker::SharedChecker;
-use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
 use crate::members::Members;
 use crate::plan::Plan;
 use crate::registers::RegisterMachine;
 use crate::system_under_test::SystemUnderTest;
-use crate::topology::shuffle;
 use crate::trace::TraceLine;
 use crate::workload::ClientCall;
-use crate::world::{SimEvent, World, id};
-use crate::{chaos, priority, trials};
+use crate::world::{SimEvent, World};
+use crate::{chaos, healed_core, priority, trials};
+use checker::{Invariant, Rules, SharedChecker};
 use consensus::{Consensus, Position, Role};
 use std::time::Duration;
 
+/// Maximum duration of an election, in election timeouts.
+const ELECTION_TIMEOUTS_MAX: u32 = 10;
+/// Maximum time, in election timeouts, that ZooKeeper's register clients keep writing to a core without a leader.
+const LOADED_TIMEOUTS_MAX: u32 = 6;
 /// Maximum rounds of final probes. A round is retried after a legitimate leader change.
 const PROBE_ROUNDS_MAX: usize = 4;
 
@@ -54,27 +56,8 @@ enum Connectivity {
 /// Heals a core and checks that it recovers. Returns false if an invariant was violated.
 pub(crate) fn check_liveness<P: SystemUnderTest>(world: &mut World<P>) -> bool {
     let timeout = world.plan.liveness_timeout();
-    let core = choose_core(world);
-    let mut connectivity = choose_connectivity(world, &core);
     let terms_before: Vec<u64> = world.checker.borrow().members.iter().map(|record| record.term).collect();
-    heal(world, &core, &connectivity);
-    world.workload.is_stopped = P::load_changes_leaders(&world.plan.config);
-    // Raft gets ten election timeouts to elect a leader, and one more to start the last member of the core.
-    let (end, rest) = if P::SESSIONS { (6, 5) } else { (11, 0) };
-    if !world.run_until(world.time.now() + timeout * end) {
-        return false;
-    }
-    // Stop the clients: a learner that needs a snapshot may never catch up while the leader keeps taking new ones and
-    // compacting its log.
-    if rest > 0 && world.members.agreed_leader(&world.checker, &core).is_none() {
-        world.workload.is_stopped = true;
-    }
-    if rest > 0 && !world.run_until(world.time.now() + timeout * rest) {
-        return false;
-    }
-    if !await_leader(world, &core) {
-        return false;
-    }
+    let Some((core, mut connectivity)) = heal_core(world) else { return false };
     let Some(leader) = world.members.agreed_leader(&world.checker, &core) else {
         let roles: Vec<String> = core.iter().map(|&member| world.checker.describe(member)).collect();
         world.violate(Invariant::Liveness, format!("healed core did not elect a leader in time: {}", roles.join("; ")));
@@ -87,7 +70,9 @@ pub(crate) fn check_liveness<P: SystemUnderTest>(world: &mut World<P>) -> bool {
     for (member, (mode, term_before)) in connectivity.iter_mut().zip(terms_before).enumerate() {
         let checker = world.checker.borrow();
         let term = if P::is_in_transfer_term(&checker, member) { checker.members[member].term } else { term_before };
-        if *mode == Connectivity::Rejoining && term > checker.members[leader].term {
+        if *mode == Connectivity::Rejoining
+            && (term > checker.members[leader].term || !healed_core::may_join(world, &core, member))
+        {
             *mode = Connectivity::Isolated;
         }
     }
@@ -125,6 +110,59 @@ pub(crate) fn check_liveness<P: SystemUnderTest>(world: &mut World<P>) -> bool {
     }
     check_responses(world, &core, &last);
     check_convergence(world, &core) && trials::run_trials(world, &core) && priority::settle_by_priority(world, &core)
+}
+
+/// Heals a core, and runs until it must have a leader. Returns the core and each member's connectivity, or `None` if the run has ended.
+fn heal_core<P: SystemUnderTest>(world: &mut World<P>) -> Option<(Vec<usize>, Vec<Connectivity>)> {
+    (0..world.members.len()).for_each(|member| world.update_corrupt(member));
+    let healthy: Vec<usize> = (0..world.members.len()).filter(|&member| world.members[member].is_healthy()).collect();
+    let mut core = healed_core::choose(world, &healthy);
+    loop {
+        let cases = healed_core::rare_cases(world, &core, &healthy);
+        let connectivity = choose_connectivity(world, &core);
+        heal(world, &core, &connectivity);
+        world.workload.is_stopped = P::load_changes_leaders(&world.plan.config);
+        await_election(world, &core).then_some(())?;
+        if core == healthy || healed_core::must_recover(world, &core) {
+            world.calm_cases.extend(cases);
+            return Some((core, connectivity));
+        }
+
+        // The core has since learned of a membership change, or a startup has found lost entries.
+        core.clone_from(&healthy);
+        core.iter().for_each(|&member| world.members[member].restart_policy = RestartPolicy::Restart);
+    }
+}
+
+/// Runs until the deadline by which a core that was just healed must have a leader.
+fn await_election<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
+    let timeout = world.plan.liveness_timeout();
+    let has_leader = |world: &World<P>| world.members.agreed_leader(&world.checker, core).is_some();
+    let legitimate_changes = |world: &World<P>| P::legitimate_leader_changes(&world.checker.borrow());
+
+    // One more timeout allows for starting the last member of the core.
+    let mut changes_at_agreement = None;
+    for waited in 1..=ELECTION_TIMEOUTS_MAX + 1 {
+        if !world.run_until(world.time.now() + timeout) {
+            return false;
+        }
+        if has_leader(world) {
+            changes_at_agreement = Some(legitimate_changes(world));
+        } else if P::SESSIONS && waited == LOADED_TIMEOUTS_MAX {
+            // A learner that needs a snapshot may never catch up while the leader keeps taking new ones and compacting its log.
+            world.workload.is_stopped = true;
+        }
+    }
+
+    // The whole core had a leader in time, which has since run out of zxids. The next election has its own deadline.
+    if changes_at_agreement.is_some_and(|changes| legitimate_changes(world) > changes) {
+        for _ in 0..ELECTION_TIMEOUTS_MAX {
+            if !has_leader(world) && !world.run_until(world.time.now() + timeout) {
+                return false;
+            }
+        }
+    }
+    await_leader(world, core)
 }
 
 /// Waits for a leader. Allows extra time on a slow network, where votes split repeatedly, and while a member is replaying its
@@ -214,12 +252,12 @@ struct CatchUp {
 }
 
 impl CatchUp {
-    fn new<P: SystemUnderTest>(checker: &SharedChecker<P>, member: usize) -> CatchUp {
+    fn new<R: Rules>(checker: &SharedChecker<R>, member: usize) -> CatchUp {
         let record = &checker.borrow().members[member];
         CatchUp { member, installs: record.installs, applied: record.applied, snapshots: 0, follows_log: false }
     }
 
-    fn sample<P: SystemUnderTest>(&mut self, checker: &SharedChecker<P>, goal: u64) {
+    fn sample<R: Rules>(&mut self, checker: &SharedChecker<R>, goal: u64) {
         if self.follows_log {
             return;
         }
@@ -262,38 +300,6 @@ pub(crate) fn check_convergence<P: SystemUnderTest>(world: &mut World<P>, core: 
         world.violate(Invariant::Liveness, difference);
     }
     world.checker.violation().is_none()
-}
-
-fn choose_core<P: SystemUnderTest>(world: &mut World<P>) -> Vec<usize> {
-    (0..world.members.len()).for_each(|member| world.update_corrupt(member));
-    let configuration = P::final_configuration(world);
-    let is_voter = |member: usize| configuration.voters.contains(&id(member));
-    let all_members = 0..world.members.len();
-    let mut members: Vec<usize> =
-        all_members.clone().filter(|&member| is_voter(member) && world.members[member].is_healthy()).collect();
-    shuffle(&mut members, &mut world.rng);
-    let majority = configuration.majority();
-    assert!(members.len() >= majority, "more than a minority was wiped or corrupted");
-    // A leader outside the core is the hardest case.
-    if let Some(leader) = world.checker.leader()
-        && world.rng.one_in(1, 2)
-    {
-        members.sort_by_key(|&member| member == leader);
-    }
-    let changing = P::is_changing(world);
-    if !changing {
-        members.truncate(majority + world.rng.below((members.len() - majority) as u64 + 1) as usize);
-    }
-    // A Raft member that is recovering lost entries must converge too, but the quorum does not depend on it.
-    let is_recovering = |member: usize| world.members[member].corrupt && world.members[member].process.is_some();
-    members.extend(all_members.clone().filter(|&member| !P::SESSIONS && is_voter(member) && is_recovering(member)));
-    for observer in all_members.filter(|&member| !is_voter(member)) {
-        if world.members[observer].is_healthy() && (changing || world.rng.one_in(2, 3)) {
-            members.push(observer);
-        }
-    }
-    members.sort_unstable();
-    members
 }
 
 /// Heals all members that can be healed.
@@ -434,13 +440,18 @@ pub(crate) fn probe_core<P: SystemUnderTest>(world: &mut World<P>, core: &[usize
     operations
 }
 
-pub(crate) fn check_responses<P: SystemUnderTest>(world: &mut World<P>, core: &[usize], last: &[u64]) {
-    for &op in last {
+pub(crate) fn check_succeeded<P: SystemUnderTest>(world: &mut World<P>, operations: &[u64]) {
+    for &op in operations {
         if !world.workload.succeeded(op) {
             let detail = format!("request to the healed core failed: {}", world.workload.describe(op));
             world.violate(Invariant::Liveness, detail);
         }
     }
+}
+
+/// Checks that the operations have succeeded, and that no other is pending in the core.
+pub(crate) fn check_responses<P: SystemUnderTest>(world: &mut World<P>, core: &[usize], last: &[u64]) {
+    check_succeeded(world, last);
     for &member in core {
         let pending = world.members[member].process.as_ref().map_or(0, |process| process.replica.status().pending);
         if pending > 0 {
@@ -468,7 +479,7 @@ impl<P: SystemUnderTest> Members<P> {
     }
 
     /// A member with a higher term than the core must not rejoin, because it would legitimately depose the leader.
-    fn may_rejoin(&self, checker: &SharedChecker<P>, member: usize, core: &[usize]) -> bool {
+    fn may_rejoin(&self, checker: &SharedChecker<P::Rules>, member: usize, core: &[usize]) -> bool {
         let checker = checker.borrow();
         let core_term = core.iter().map(|&member| checker.members[member].term).max().unwrap_or(0);
         let node = &self[member];
@@ -476,7 +487,7 @@ impl<P: SystemUnderTest> Members<P> {
     }
 
     /// The leader, if all members of the core follow it and serve.
-    pub(crate) fn agreed_leader(&self, checker: &SharedChecker<P>, core: &[usize]) -> Option<usize> {
+    pub(crate) fn agreed_leader(&self, checker: &SharedChecker<P::Rules>, core: &[usize]) -> Option<usize> {
         let checker = checker.borrow();
         let leader = core.iter().copied().find(|&member| checker.members[member].alive && checker.members[member].is_leader())?;
         let leader_id = Some(checker.members[leader].id);
@@ -499,7 +510,7 @@ impl<P: SystemUnderTest> Members<P> {
         core.iter().all(|member| follow(member) && serves(member)).then_some(leader)
     }
 
-    pub(crate) fn check_leader_stable(&self, checker: &SharedChecker<P>, core: &[usize], leader: usize, changes: u64) {
+    pub(crate) fn check_leader_stable(&self, checker: &SharedChecker<P::Rules>, core: &[usize], leader: usize, changes: u64) {
         let now = checker.borrow().leader_changes;
         if now != changes || self.agreed_leader(checker, core) != Some(leader) {
             let roles: Vec<String> = core.iter().map(|&member| checker.describe(member)).collect();
@@ -514,7 +525,7 @@ impl<P: SystemUnderTest> Members<P> {
     }
 
     /// Describes how the members of the core differ from each other or from the committed log, if they do.
-    fn describe_difference(&self, checker: &SharedChecker<P>, core: &[usize]) -> Option<String> {
+    fn describe_difference(&self, checker: &SharedChecker<P::Rules>, core: &[usize]) -> Option<String> {
         let states: Vec<(Position, Option<u64>)> = core
             .iter()
             .filter_map(|&member| self[member].process.as_ref())
@@ -533,21 +544,5 @@ impl<P: SystemUnderTest> Members<P> {
         let ends: Vec<Position> = core.iter().map(|&member| checker.members[member].last()).collect();
         (!P::SESSIONS && ends.iter().any(|&end| end != committed))
             .then(|| format!("{committed} is committed, but the logs of the healed core end at {ends:?}"))
-    }
-}
-
-impl<P: SystemUnderTest> SharedChecker<P> {
-    pub(crate) fn describe(&self, member: usize) -> String {
-        let checker = self.borrow();
-        let record = &checker.members[member];
-        let state = if record.alive { "alive" } else { "down" };
-        format!(
-            "m{} is {state}, {:?} in {} {} with a log up to {}",
-            member + 1,
-            record.role,
-            P::EPOCH,
-            record.term,
-            record.last()
-        )
     }
 }

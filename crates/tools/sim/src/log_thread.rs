@@ -2,13 +2,13 @@
 
 use crate::disk_space::SAMPLE_INTERVAL;
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::member::{DiskEvent, LogJob, LogThreadState, Process};
 use crate::members::Members;
 use crate::registers::RegisterMachine;
 use crate::system_under_test::{Machine, Store, SystemUnderTest};
 use crate::world::World;
 use bytes::Bytes;
+use checker::Invariant;
 use consensus::{DetachedSnapshot, Entry, Input, Persist, Restore, Snapshot, StateMachine, Ticket};
 use replica::Event;
 use std::time::Duration;

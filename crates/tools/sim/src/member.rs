@@ -1,15 +1,15 @@
 //! A simulated member: its process and the state that outlives it.
 
-use crate::checked_core::CheckedCore;
 use crate::clock::Clock;
 use crate::disk::SimDisk;
 use crate::disk_space::DiskSpace;
 use crate::member_queues::MemberQueues;
 use crate::system_under_test::{Machine, ReceivedSnapshot, SystemUnderTest};
 use crate::world::SimEvent;
+use checker::CheckedCore;
 use consensus::{Entry, FetchRecipient, Instant, Position, Rng, Snapshot, Ticket};
 use replica::{ProtocolLoop, Replica, Shutdown};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use storage::LogSchedule;
 
@@ -50,6 +50,8 @@ pub(crate) struct Member<P: SystemUnderTest> {
     pub(crate) out_of_service: bool,
     /// Number of back-to-back timeouts handled.
     pub(crate) spins: u32,
+    /// The clients' write calls whose timeout has not expired yet, by operation number.
+    pub(crate) write_calls: BTreeMap<u64, replica::CallGuard>,
 }
 
 impl<P: SystemUnderTest> Member<P> {
@@ -73,7 +75,7 @@ pub(crate) enum RestartPolicy {
 
 /// A running process: the protocol, the replica and their storage, as in the server.
 pub(crate) struct Process<P: SystemUnderTest> {
-    pub(crate) protocol: ProtocolLoop<CheckedCore<P>>,
+    pub(crate) protocol: ProtocolLoop<CheckedCore<P::Rules>>,
     /// While the protocol reads nothing from its peers, their events wait in `unread`.
     pub(crate) has_backpressure: bool,
     pub(crate) unread: VecDeque<SimEvent<P>>,

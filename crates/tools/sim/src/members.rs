@@ -70,6 +70,7 @@ fn new_member<P: SystemUnderTest>(plan: &Plan<P>, rng: &mut Rng) -> Member<P> {
         interrupt_recovery: false,
         rng: rng.fork(),
         spins: 0,
+        write_calls: std::collections::BTreeMap::new(),
         corrupt: false,
         silently_corrupt: false,
         wiped: false,

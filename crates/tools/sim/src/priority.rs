@@ -3,13 +3,13 @@
 //! Priority transfers run during the chaos phase. They are suspended for the liveness checks, which expect a stable leader, and
 //! resume for a final trial.
 
-use crate::invariant::Invariant;
 use crate::liveness;
 use crate::members::Members;
 use crate::network::Network;
 use crate::options::SimOptions;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::{World, id};
+use checker::Invariant;
 use consensus::{LinkKind, Rng};
 use replica::{LeaderPriority, PriorityAnnouncement, PriorityView};
 use std::time::Duration;

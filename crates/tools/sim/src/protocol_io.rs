@@ -1,12 +1,11 @@
 //! The simulated I/O of the [event loop](replica::event_loop::run_iteration) that the servers run.
 
-use crate::checked_core::CheckedCore;
 use crate::member::{DiskEvent, LogJob};
-use crate::rare_state::RareState;
 use crate::system_under_test::{Decision, Message, Store, SystemUnderTest};
 use crate::trace::TraceLine;
 use crate::world::{World, member_index};
 use crate::{hosts, log_thread, priority};
+use checker::{CheckedCore, RareState, Rules};
 use consensus::{HostProbe, Input, ProbeOutcome, Role};
 use replica::{Diagnostic, InputBatch, NetworkOp, Notice, ProtocolCommand, ProtocolIo, ProtocolLoop, ProtocolReport, StorageOp};
 use std::time::Duration;
@@ -58,13 +57,13 @@ impl<P: SystemUnderTest> SimProtocolIo<'_, P> {
 }
 
 impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
-    type Core = CheckedCore<P>;
+    type Core = CheckedCore<P::Rules>;
     type PeerEvent = PeerEvent<Message<P>>;
     type DiskEvent = Input<Message<P>>;
     type ReplicaMessage = ProtocolCommand;
     type Error = Exited;
 
-    fn protocol(&mut self) -> &mut ProtocolLoop<CheckedCore<P>> {
+    fn protocol(&mut self) -> &mut ProtocolLoop<CheckedCore<P::Rules>> {
         &mut self.world.process(self.member).protocol
     }
 
@@ -139,7 +138,7 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
                 }
                 let hash_input = (member as u64) << 8 | role_number(role);
                 world.trace.record(now, hash_input ^ epoch << 16, || {
-                    format!("m{} is {role} in {} {epoch}{}", member + 1, P::EPOCH, leader_suffix(role))
+                    format!("m{} is {role} in {} {epoch}{}", member + 1, P::Rules::EPOCH, leader_suffix(role))
                 });
             }
             Diagnostic::Decision(decision) => world.trace.record(now, 7, || TraceLine::Decision {

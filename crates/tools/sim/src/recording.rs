@@ -3,14 +3,13 @@
 //! Runs are deterministic, so the recording is made in a second run, once the end is known. The first run has no recording
 //! overhead.
 
-use crate::checker::SharedChecker;
-use crate::invariant::Violation;
 use crate::members::Members;
 use crate::options::SimOptions;
 use crate::run::{Outcome, run};
 use crate::system_under_test::{Message, SystemUnderTest};
 use crate::trace::TraceLine;
 use crate::world::World;
+use checker::{SharedChecker, Violation};
 use consensus::{Instant, Role};
 use script::{DisplayEntry, DisplayRole, MemberState, Protocol, RecordedEvent, RecordedStep, SentMessage};
 use std::collections::{BTreeSet, VecDeque};
@@ -106,9 +105,9 @@ fn capture_step<P: SystemUnderTest>(world: &mut World<P>, last: Option<String>) 
     world.recording = Some(recording);
 }
 
-fn visible_states<P: SystemUnderTest>(members: &Members<P>, checker: &SharedChecker<P>) -> Vec<VisibleState> {
+fn visible_states<P: SystemUnderTest>(members: &Members<P>, checker: &SharedChecker<P::Rules>) -> Vec<VisibleState> {
     let checker = checker.borrow();
-    let visible_states = |(member, record): (&crate::member::Member<P>, &crate::checker::MemberRecord<P>)| {
+    let visible_states = |(member, record): (&crate::member::Member<P>, &checker::MemberRecord<P::Rules>)| {
         let counts = [record.synced, record.commit, record.applied, record.hard_state.vote.map_or(0, |vote| vote.0)];
         VisibleState(record.role, record.term, record.last(), counts, record.alive, member.paused)
     };
@@ -146,7 +145,7 @@ fn recorded_step<P: SystemUnderTest>(world: &World<P>, trace: Vec<TraceLine>, de
 
 fn member_state<P: SystemUnderTest>(
     members: &Members<P>,
-    checker: &SharedChecker<P>,
+    checker: &SharedChecker<P::Rules>,
     now: Instant,
     member: usize,
 ) -> MemberState {

@@ -5,7 +5,6 @@
 
 use crate::chaos::format_paths;
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
 use crate::members::Members;
 use crate::network::Network;
@@ -14,7 +13,8 @@ use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths, shuffle};
 use crate::world::World;
 use crate::{chaos, hosts, liveness};
-use consensus::{Instant, Role};
+use checker::Invariant;
+use consensus::Instant;
 use std::time::Duration;
 
 /// Maximum time to replace a dead or unreachable leader if all members run the failure detector.
@@ -156,7 +156,6 @@ pub(crate) fn await_writes<P: SystemUnderTest>(
     bound: Duration,
     cause: &str,
 ) -> Option<()> {
-    let is_fast_failover = bound == FAILOVER_MAX;
     let (started, bound) = (world.time.now(), bound + world.plan.round() * ROUNDS_MAX);
     let mut waiting: Vec<(usize, Vec<u64>)> = (0..world.members.len()).map(|member| (member, Vec::new())).collect();
     for attempt in 0.. {
@@ -176,9 +175,6 @@ pub(crate) fn await_writes<P: SystemUnderTest>(
             return Some(());
         }
     }
-    if is_fast_failover && is_vote_split(world) {
-        return await_writes(world, required, SLOW_FAILOVER_MAX, "a split vote");
-    }
     let states: Vec<String> = waiting.iter().map(|&(member, _)| world.checker.describe(member)).collect();
     let detail = format!("no write succeeded within {} ms after {cause}: {}", bound.as_millis(), states.join("; "));
     world.violate(Invariant::RecoveryTime, detail);
@@ -189,14 +185,6 @@ pub(crate) fn await_writes<P: SystemUnderTest>(
 fn is_delayed_by_snapshot<P: SystemUnderTest>(world: &World<P>, member: usize, started: Instant, bound: Duration) -> bool {
     let transfer = world.checker.borrow().members[member].snapshot_transfer;
     transfer.is_some_and(|(sent_at, latency)| sent_at >= started && world.time.now() < started + bound + latency)
-}
-
-/// Two Raft members can win their pre-votes within one message delay. The next election then waits for a timeout, as in Go etcd.
-fn is_vote_split<P: SystemUnderTest>(world: &World<P>) -> bool {
-    let checker = world.checker.borrow();
-    let candidates = checker.members.iter().filter(|member| member.alive && member.role == Role::Candidate);
-    let terms: Vec<u64> = candidates.map(|member| member.term).collect();
-    !P::SESSIONS && terms.len() > 1 && terms.iter().all(|&term| term == terms[0])
 }
 
 fn idle<P: SystemUnderTest>(world: &mut World<P>, duration_max: Duration) -> Option<()> {

@@ -1,7 +1,7 @@
 //! A minimal register map state machine, and the traits that let the simulator use any state machine as a set of registers.
 
-use crate::member_change::MemberChange;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use checker::{MemberChange, Rules, SharedChecker, mix};
 use consensus::{Configuration, Instant, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, WallTime};
 use std::convert::Infallible;
 use std::marker::PhantomData;
@@ -150,6 +150,20 @@ pub(crate) trait ApplyListener {
     fn epoch(&self, member: usize) -> u64;
     /// The simulated time.
     fn time(&self) -> Instant;
+}
+
+impl<R: Rules> ApplyListener for SharedChecker<R> {
+    fn applied(&self, member: usize, position: Position, op: u64, digest: Option<u64>) {
+        self.borrow_mut().machine_applied(member, position, op, digest);
+    }
+
+    fn epoch(&self, member: usize) -> u64 {
+        self.borrow().members[member].term
+    }
+
+    fn time(&self) -> Instant {
+        self.borrow().now
+    }
 }
 
 /// A snapshot in progress: the registers at its start, and the next key to write.
@@ -345,11 +359,6 @@ impl<F: SnapshotFormat> Restore for RegisterMap<F> {
         let SnapshotContent { applied, digest, registers } = F::decode(bytes.freeze())?;
         Ok(RegisterMap { registers: Rc::new(registers), applied, digest, members: None, listener: None, format: PhantomData })
     }
-}
-
-/// Mixes `value` into `hash` with a multiply and a rotate: fast, and strong enough to distinguish runs.
-pub(crate) fn mix(hash: u64, value: u64) -> u64 {
-    (hash ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29) ^ value
 }
 
 #[cfg(test)]

@@ -1,16 +1,14 @@
 //! Runs one seed from start to end.
 
 use crate::fault::FaultCounts;
-use crate::invariant::{Invariant, Violation};
 use crate::on_raft::{self, EtcdStack, Raft};
 use crate::on_zab::{Zab, ZabRegisterStack, ZooKeeperStack};
 use crate::options::{Scenario, SimOptions, SimTarget};
 use crate::plan::Focus;
-use crate::rare_state::Coverage;
-use crate::registers::mix;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::World;
 use crate::{liveness, recording, recovery};
+use checker::{Coverage, Invariant, RareState, StateSet, Violation, mix};
 use consensus::SmallMap;
 use script::RecordedStep;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -112,6 +110,9 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     if world.priorities.transfers > 0 {
         checks.insert("priority transfers", world.priorities.transfers);
     }
+    for &case in &world.calm_cases {
+        checks.insert(case, 1);
+    }
     if world.driver.resubmissions > 0 {
         checks.insert("resubmissions", world.driver.resubmissions);
     }
@@ -121,7 +122,7 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
         world.trace.record(now, 19, || violation.to_string());
     }
     let mut coverage = checker.coverage.clone();
-    coverage.target = Some(options.protocol);
+    coverage.retain(|state| can_occur(state, options.protocol));
     Outcome {
         seed: options.seed,
         violation,
@@ -142,4 +143,13 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
 fn check_history<P: SystemUnderTest>(world: &World<P>) -> u64 {
     let other_operations = P::completed_operations(world);
     world.workload.check(&mut world.checker.borrow_mut(), other_operations)
+}
+
+fn can_occur(state: RareState, target: SimTarget) -> bool {
+    let is_raft = matches!(target, SimTarget::Raft | SimTarget::Etcd);
+    match state {
+        RareState::UnappliedChange | RareState::Learner | RareState::Candidate => is_raft,
+        RareState::Restore => target == SimTarget::Zab,
+        state => !is_raft || !StateSet::ZAB_SYNC.contains(state),
+    }
 }

@@ -1,10 +1,9 @@
 //! Runs many seeds on all available cores.
 
 use crate::fault::{Fault, FaultCounts};
-use crate::invariant::Violation;
 use crate::options::{SimOptions, is_past_deadline};
-use crate::rare_state::Coverage;
 use crate::run::{Outcome, run};
+use checker::{Coverage, Violation};
 use consensus::SmallMap;
 use std::fmt;
 use std::ops::RangeInclusive;

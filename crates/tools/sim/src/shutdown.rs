@@ -1,8 +1,8 @@
 //! Graceful shutdowns, in the order of the servers' [`Shutdown`].
 
-use crate::rare_state::RareState;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::{SimEvent, World, id};
+use checker::RareState;
 use consensus::Role;
 use replica::{Event, Shutdown, ShutdownStep, ShutdownView};
 

@@ -3,23 +3,19 @@
 //! The other modules are protocol-independent: time, disks, processes, clients, and most faults and invariants.
 
 use crate::chaos;
-use crate::checked_core::CheckedCore;
-use crate::checker::Checker;
 use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::fault::Fault;
-use crate::history::EntryRecord;
-use crate::invariant::durable::RecoveredState;
 use crate::linear::ClientOperationRecord;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::protocol_io::Exited;
-use crate::rare_state::StateSet;
 use crate::registers::RegisterMachine;
 use crate::world::World;
 use bytes::Bytes;
+use checker::{CheckedCore, Checker, RecoveredState, Rules, Standing};
 use consensus::{
-    Configuration, Consensus, Entry, Fetch, HardState, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Rng,
-    SessionMessage, SmallMap, Snapshot, StateMachine,
+    Configuration, Consensus, Entry, Fetch, Input, Instant, LinkKind, Output, Persist, Position, Rng, SessionMessage, SmallMap,
+    Snapshot, StateMachine,
 };
 use replica::{ProtocolEffects, ProtocolRunner, RequestResult, ShutdownPlan};
 use std::fmt;
@@ -28,7 +24,9 @@ use std::time::Duration;
 /// A protocol with its state machine, links and storage.
 pub(crate) trait SystemUnderTest: Sized + 'static {
     /// The protocol core.
-    type Core: Consensus<Message: Clone + fmt::Debug>;
+    type Core: Consensus<Message: Clone + fmt::Debug> + Clone;
+    /// The protocol's invariants.
+    type Rules: Rules<Core = Self::Core>;
     /// The protocol's script adapter, which provides message names.
     type Script: script::Protocol<Message = <Self::Core as Consensus>::Message, Decision = <Self::Core as Consensus>::Decision>;
     /// The state machine.
@@ -39,12 +37,6 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     type Clients: Default;
     /// The members' settings.
     type Config: Clone + fmt::Debug;
-    /// The parts of an input that the checker needs after the step has consumed it.
-    type InputSummary;
-    /// Protocol-specific checker state for the cluster.
-    type ProtocolRecord;
-    /// Protocol-specific checker state for a member.
-    type ProtocolMemberRecord;
     /// The links between the members.
     type Links;
     /// An event on a link.
@@ -52,17 +44,11 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// A member's log and snapshots.
     type Store: Store;
 
-    /// The protocol's name for an epoch.
-    const EPOCH: &str;
     /// Whether clients are bound to one server at a time (ZooKeeper). Such a server serves only in the broadcast phase, rejects
     /// clients that have seen more than it has applied, and serves reads locally.
     const SESSIONS: bool;
-    /// Maximum outputs per step. More indicate an unbounded queue.
-    const OUTPUTS_MAX: usize;
     /// Maximum time to recover by timeouts alone, with the default settings.
     const TIMEOUT_FAILOVER_MAX: Duration;
-    /// A snapshot holds only committed entries.
-    const SNAPSHOTS_ARE_COMMITTED: bool;
     /// Whether the state machine is backed by a data file that is read continuously.
     const HAS_DATA_FILE: bool = false;
 
@@ -211,10 +197,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn change_membership(_world: &mut World<Self>) {}
     /// Requests a membership change through the log, if the run has such changes, even if the leader is not ready for it.
     fn request_change(world: &mut World<Self>, leader: usize);
-    /// Whether a membership change is in progress, in which case all members are needed.
-    fn is_changing(_world: &World<Self>) -> bool {
-        false
-    }
+    /// What a member contributes to a recovery. `None` if the liveness rule cannot express that, so that all members are needed.
+    fn standing(world: &World<Self>, member: usize) -> Option<Standing>;
     /// Completes any membership change immediately.
     fn finish_membership_change(_world: &mut World<Self>) {}
 
@@ -237,10 +221,10 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     }
     /// Passes an input to the protocol the way the real server does.
     fn pass_to_protocol(
-        protocol: &mut ProtocolRunner<CheckedCore<Self>>,
+        protocol: &mut ProtocolRunner<CheckedCore<Self::Rules>>,
         now: Instant,
         input: Input<Message<Self>>,
-        effects: &mut ProtocolEffects<CheckedCore<Self>>,
+        effects: &mut ProtocolEffects<CheckedCore<Self::Rules>>,
     ) {
         protocol.handle(now, input, effects);
     }
@@ -290,38 +274,13 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     // ---- checker state ----
 
     /// Creates the initial cluster-wide checker state.
-    fn protocol_record(plan: &Plan<Self>) -> Self::ProtocolRecord;
-    /// Creates the initial checker state for one of `members` members.
-    fn protocol_member_record(members: usize) -> Self::ProtocolMemberRecord;
-    /// Summarizes an input for the checker.
-    fn input_record(input: &Input<Message<Self>>) -> Self::InputSummary;
-    /// Called after each protocol step. `now` is the member's local time.
-    fn after_step(
-        checker: &mut Checker<Self>,
-        member: usize,
-        now: Instant,
-        input_record: Self::InputSummary,
-        outputs: &[CoreOutput<Self>],
-        core: &Self::Core,
-    );
-    /// Updates a member's protocol-specific rare states after a step.
-    fn track_states(
-        checker: &Checker<Self>,
-        member: usize,
-        outputs: &[CoreOutput<Self>],
-        core: &Self::Core,
-        states: &mut StateSet,
-    );
-    /// Called when a member requests to persist a new hard state.
-    fn on_hard_state(checker: &mut Checker<Self>, member: usize, before: HardState, hard_state: HardState);
-    /// Called when the hard state is synced.
-    fn on_hard_state_synced(checker: &mut Checker<Self>, member: usize, hard_state: HardState);
+    fn protocol_record(plan: &Plan<Self>) -> <Self::Rules as Rules>::ProtocolRecord;
     /// Whether the member entered its current term because a leader told it to campaign, which skips Pre-Vote.
-    fn is_in_transfer_term(_checker: &Checker<Self>, _member: usize) -> bool {
+    fn is_in_transfer_term(_checker: &Checker<Self::Rules>, _member: usize) -> bool {
         false
     }
     /// Number of leader changes with a legitimate cause.
-    fn legitimate_leader_changes(_checker: &Checker<Self>) -> u64 {
+    fn legitimate_leader_changes(_checker: &Checker<Self::Rules>) -> u64 {
         0
     }
     /// Whether client load alone causes repeated legitimate leader changes.
@@ -332,28 +291,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn replaces_stuck_leaders(_config: &Self::Config) -> bool {
         false
     }
-    /// Whether recovery may yield this hard state even though a different one was synced last.
-    fn accepts_recovered_hard_state(_synced: HardState, _recovered: HardState, _last: Position) -> bool {
-        false
-    }
-    /// Called when a process starts.
-    fn on_start(checker: &mut Checker<Self>, member: usize, recovered: &RecoveredState);
-    /// Called when the protocol is notified of a new configuration.
-    fn on_reconfigured(_checker: &mut Checker<Self>, _member: usize, _now: Instant) {}
-    /// Whether the members that satisfy `holds` form a quorum in a configuration that this member may use.
-    fn is_quorum_for(checker: &Checker<Self>, _member: usize, holds: impl Fn(NodeId) -> bool) -> bool {
-        checker.is_quorum(holds)
-    }
-    /// Called when the checker first sees an entry committed.
-    fn on_committed(_checker: &mut Checker<Self>, _ordinal: u64, _logged: EntryRecord) {}
-    /// Checks the member that was first to commit new entries.
-    fn check_commit_decision(_checker: &mut Checker<Self>, _member: usize) {}
-    /// Called when a member's commit position advances to `logged`.
-    fn on_commit_advanced(checker: &mut Checker<Self>, member: usize, logged: EntryRecord);
     /// The entry's operation number, or 0 if it has none.
     fn op_of(entry: &Entry) -> u64;
-    /// Whether an entry at `next` may directly follow one at `before`.
-    fn follows(before: Position, next: Position) -> bool;
     /// Called when a member becomes leader. No other member may still act as leader of an older epoch.
     fn on_leadership(world: &mut World<Self>, member: usize, epoch: u64);
 }

@@ -1,7 +1,7 @@
 //! The trace of a run, as text and as a hash.
 
 use crate::fault::{Fault, FaultCounts};
-use crate::registers::mix;
+use checker::mix;
 use consensus::Instant;
 use journal::Event;
 use std::fmt::{self, Write as _};

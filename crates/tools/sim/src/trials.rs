@@ -1,11 +1,11 @@
 //! Runs a sequence of disruptions against the healed core. Only one of them requires a leader change.
 
-use crate::invariant::Invariant;
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{BlockedPaths, shuffle};
 use crate::trace::TraceLine;
 use crate::world::{World, id};
 use crate::{chaos, liveness};
+use checker::Invariant;
 use std::time::Duration;
 
 /// Duration of the pause that simulates a busy leader.
@@ -115,16 +115,22 @@ fn check_serving<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bo
     liveness::check_convergence(world, core)
 }
 
-/// Like [`check_serving`], where the requests may fill the backlog of a stalled leader, which then transfers its leadership. A write
-/// that is forwarded without a term, as to Go etcd, has an unknown outcome after that. The next leader must serve all requests.
-fn check_serving_through_transfer<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
+/// Like [`check_serving`], where the requests may fill the backlog of the `stalled` leader, which then transfers its leadership. Only
+/// a write that was forwarded to it without a term, as to Go etcd, may fail (docs/failover.md). The next leader must serve all requests.
+fn check_serving_through_transfer<P: SystemUnderTest>(world: &mut World<P>, core: &[usize], stalled: usize) -> bool {
     if !liveness::await_convergence(world, core) {
         return false;
     }
     let changes = world.checker.borrow().leader_changes;
     let Some(last) = liveness::probe_and_wait(world, core) else { return false };
 
-    if world.checker.borrow().leader_changes != changes && !last.iter().all(|&op| world.workload.succeeded(op)) {
+    let has_transferred = world.checker.borrow().leader_changes != changes;
+    let is_excused =
+        |op: u64| has_transferred && !world.workload.succeeded(op) && world.workload.unbound_writes.contains(&(op, stalled));
+    let (excused, required): (Vec<u64>, Vec<u64>) = last.iter().partition(|&&op| is_excused(op));
+    if !excused.is_empty() {
+        world.calm_cases.push("transfers that lost an unbound write");
+        liveness::check_succeeded(world, &required);
         return world.run_until(world.time.now() + world.plan.replica.request_timeout) && check_serving(world, core);
     }
     liveness::check_responses(world, core, &last);
@@ -188,7 +194,7 @@ fn stall_leader_disk<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -
     world.trace.record(world.time.now(), 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
     world.members[leader].next_sync_delay = timeout * 20;
     liveness::probe_core(world, core);
-    if !world.run_until(world.time.now() + timeout * 8) || !check_serving_through_transfer(world, &rest) {
+    if !world.run_until(world.time.now() + timeout * 8) || !check_serving_through_transfer(world, &rest, leader) {
         return false;
     }
     if !world.run_until(world.time.now() + timeout * 8) {

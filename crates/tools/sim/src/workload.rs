@@ -1,14 +1,14 @@
 //! The register workload: client operations and their responses.
 
-use crate::checker::Checker;
-use crate::invariant::Invariant;
 use crate::linear::{self, ClientOperationRecord};
 use crate::pacing::LoadPacer;
 use crate::plan::WorkloadOptions;
 use crate::registers::{Change, Command, RegisterMachine, RegisterObservation};
 use crate::system_under_test::{Machine, ResponseOf, SystemUnderTest};
+use checker::{Checker, Invariant, Rules};
 use consensus::{Instant, Position, Rng};
 use replica::{Rejection, RequestResult};
+use std::collections::BTreeSet;
 
 /// All clients and their operations.
 #[derive(Debug)]
@@ -32,6 +32,8 @@ pub(crate) struct Workload {
     pub(crate) pacer: LoadPacer,
     /// Whether the clients have stopped. Probes are still sent.
     pub(crate) is_stopped: bool,
+    /// The writes that were forwarded without a term in the calm phase, each with its recipient.
+    pub(crate) unbound_writes: BTreeSet<(u64, usize)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -110,6 +112,7 @@ impl Workload {
             success_count: 0,
             pacer: LoadPacer::default(),
             is_stopped: false,
+            unbound_writes: BTreeSet::new(),
             rng,
         }
     }
@@ -238,12 +241,12 @@ impl Workload {
         now: Instant,
         op: u64,
         outcome: &RequestResult<ResponseOf<P>>,
-        checker: &mut Checker<P>,
+        checker: &mut Checker<P::Rules>,
     ) -> Option<usize> {
         let operation = &mut self.operations[op as usize];
         let client = operation.client;
         // The position is validated below.
-        let to_succeeded = |position: &Position, response: &ResponseOf<P>, checker: &mut Checker<P>| {
+        let to_succeeded = |position: &Position, response: &ResponseOf<P>, checker: &mut Checker<P::Rules>| {
             let ordinal = checker.histories.ordinal(*position).unwrap_or(0);
             let register = Machine::<P>::observe_register(response).unwrap_or_else(|message| {
                 checker.violate(Invariant::ResponsesAreDurable, format!("operation {op} at {position} failed: {message}"));
@@ -325,11 +328,7 @@ impl Workload {
     }
 
     /// Checks after the run that the history is linearizable. Returns the number of operations checked.
-    pub(crate) fn check<P: SystemUnderTest>(
-        &self,
-        checker: &mut Checker<P>,
-        other_operations: Vec<ClientOperationRecord>,
-    ) -> u64 {
+    pub(crate) fn check<R: Rules>(&self, checker: &mut Checker<R>, other_operations: Vec<ClientOperationRecord>) -> u64 {
         for (op, operation) in (0..).zip(&self.operations) {
             check_rejection(op, operation, checker);
         }
@@ -346,7 +345,7 @@ impl Workload {
 
 /// `TooManyRequests` and `NeverSent` guarantee that the operation had no effect. A rejection after a leader change does not: the
 /// forwarded operation may still reach a later leader.
-fn check_rejection<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &mut Checker<P>) {
+fn check_rejection<R: Rules>(op: u64, operation: &Operation, checker: &mut Checker<R>) {
     let OperationState::Rejected(reason @ (Rejection::TooManyRequests | Rejection::NeverSent)) = operation.state else { return };
     if let Some(ordinal) = checker.committed_at(op) {
         let message = format!("operation {op} was rejected ({reason:?}) but committed at ordinal {ordinal}");
@@ -355,7 +354,7 @@ fn check_rejection<P: SystemUnderTest>(op: u64, operation: &Operation, checker: 
 }
 
 /// Returns the record of an operation that took effect. The checker supplies the outcome if the client never learned it.
-fn completed<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &Checker<P>) -> Option<ClientOperationRecord> {
+fn completed<R: Rules>(op: u64, operation: &Operation, checker: &Checker<R>) -> Option<ClientOperationRecord> {
     let Operation { key, change, mut called, is_local, state, .. } = *operation;
     if is_local {
         // A local read may be stale but must be valid, so treat it as concurrent with the whole run.

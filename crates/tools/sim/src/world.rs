@@ -2,10 +2,8 @@
 
 use crate::aimed_faults::AimedFault;
 use crate::chaos::{FaultInjector, Phase};
-use crate::checker::{Checker, SharedChecker};
 use crate::client_calls::OperatorTokens;
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::member::DiskEvent;
 use crate::member_copy::{CopyEvent, MemberCopyInjector};
 use crate::member_queues::{MemberThread, thread_delay_rng};
@@ -22,7 +20,9 @@ use crate::topology::BlockedPaths;
 use crate::trace::Trace;
 use crate::workload::{ClientCall, Workload};
 use crate::{aimed_faults, chaos, client_calls, hosts, log_thread, member_copy, recording, shutdown};
-use consensus::{HostProbe, Instant, NodeId, ProbeOutcome, Rng};
+use checker::{Checker, Invariant, SharedChecker};
+pub(crate) use checker::{id, member_index};
+use consensus::{HostProbe, Instant, ProbeOutcome, Rng};
 use std::time::Duration;
 
 /// The state of a simulation.
@@ -32,6 +32,8 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) rng: Rng,
     pub(crate) members: Members<P>,
     pub(crate) driver: DriverState<P>,
+    /// The rare cases that the calm phase has checked, for [`Outcome::checks`](crate::Outcome::checks).
+    pub(crate) calm_cases: Vec<&'static str>,
     pub(crate) priorities: Priorities,
     pub(crate) network: Network,
     pub(crate) links: P::Links,
@@ -40,7 +42,7 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) operator_tokens: OperatorTokens,
     pub(crate) faults: FaultInjector,
     pub(crate) copies: MemberCopyInjector<P>,
-    pub(crate) checker: SharedChecker<P>,
+    pub(crate) checker: SharedChecker<P::Rules>,
     pub(crate) trace: Trace,
     /// A recording of the end of the run, if requested.
     pub(crate) recording: Option<Recording>,
@@ -115,7 +117,8 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn new(options: &SimOptions) -> World<P> {
         let mut rng = Rng::new(options.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5eed);
         let plan = Plan::new(options, &mut rng);
-        let checker = SharedChecker::new(Checker::new(options.seed, &plan));
+        let checker = Checker::new(plan.members, plan.members_max(), plan.configuration(), P::protocol_record(&plan), P::op_of);
+        let checker = SharedChecker::new(checker.with_seed(options.seed));
         let network = Network::new(plan.members_max(), plan.healthy_conditions, plan.hosts, rng.fork());
         let mut workload = Workload::new(plan.workload, plan.members, rng.fork());
         workload.is_stopped = options.measures_recovery();
@@ -124,6 +127,7 @@ impl<P: SystemUnderTest> World<P> {
             time: Timeline::new(options.deadline),
             rng,
             members,
+            calm_cases: Vec::new(),
             driver: DriverState {
                 effects: Vec::new(),
                 batch: ProtocolBatch::<P>::default(),
@@ -182,7 +186,7 @@ impl<P: SystemUnderTest> World<P> {
         self.time.schedule_at(end, SimEvent::FaultEnds(FaultEnd::Reconnect(Vec::new())));
         while let Some(event) = self.time.advance() {
             let time = self.time.now();
-            self.checker.borrow_mut().now = time;
+            self.checker.borrow_mut().set_time(time);
             self.handle(event);
             if !self.checker.borrow().entered_states.is_empty() {
                 aimed_faults::aim_faults(self);
@@ -249,7 +253,7 @@ impl<P: SystemUnderTest> World<P> {
     /// Adds a stopped member with an empty disk.
     pub(crate) fn add_member(&mut self, rng: &mut Rng) -> usize {
         let member = self.members.add(&self.plan, rng);
-        self.checker.borrow_mut().add_member(id(member), self.plan.members_max());
+        self.checker.borrow_mut().add_member();
         member
     }
 
@@ -292,12 +296,4 @@ impl<P: SystemUnderTest> SimEvent<P> {
             | SimEvent::Crash { .. } => None,
         }
     }
-}
-
-pub(crate) fn id(member: usize) -> NodeId {
-    NodeId(member as u64 + 1)
-}
-
-pub(crate) fn member_index(id: NodeId) -> usize {
-    id.0 as usize - 1
 }

@@ -97,6 +97,21 @@ fn ensembles_of_any_size_survive() {
 }
 
 #[test]
+fn part_of_an_ensemble_recovers_during_a_reconfig_or_a_repair() {
+    let cases = [
+        ("partial cores during a reconfig", true, vec![Fault::Partition]),
+        ("partial cores during a repair", false, vec![Fault::CorruptLog, Fault::Partition]),
+    ];
+    for (case, reconfigures, faults) in cases {
+        let options =
+            SimOptions { faults, member_changes: Some(reconfigures), seconds: 4, scenario: Some(Scenario::Chaos), ..zab(1) };
+        let summary = search(1..=200, &options, 1, |outcome| !outcome.checks.contains_key(case));
+        assert_eq!(summary.violations, [], "{case}");
+        assert!(summary.checks.contains_key(case), "{case}");
+    }
+}
+
+#[test]
 fn faults_hit_every_rare_state() {
     for protocol in [SimTarget::Raft, SimTarget::Zab] {
         let mut coverage = Coverage::default();

@@ -44,6 +44,8 @@ impl Reachability {
     }
 
     pub(crate) fn on_left_leader(&mut self, following: &Following, reason: LeaveReason) {
+        // A failed leader counts as a poll. Those whose history is behind this server's can fail faster than the poll interval.
+        self.withdrawn_polls = self.withdrawn_polls.saturating_sub(1);
         self.has_failed_to_connect |= match reason {
             LeaveReason::Unreachable { .. } => true,
             // Only a proxy had accepted the connection when the leader gave up.
@@ -74,13 +76,16 @@ impl Reachability {
         if has_seen_failure || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS / 2 {
             return Ok(());
         }
+
         let me = ensemble.id();
         if !ensemble.lists.is_quorum(|id| id == me || follows(polls, id, me)) {
             return Ok(());
         }
+
         for voter in ensemble.lists.voters().filter(|&id| follows(polls, id, me) && !leading.learners.contains_key(&id)) {
             self.stalled_voters.insert(voter);
         }
+
         if polls.count < CONNECT_POLLS {
             return Ok(());
         }
@@ -98,6 +103,7 @@ impl Reachability {
             StepDownReason::VoterLooksElsewhere { voter, .. } => self.was_unreached || stalled_voters.contains(voter),
             _ => return,
         };
+
         if !self.has_withdrawn {
             self.stalled_voters = stalled_voters;
         }

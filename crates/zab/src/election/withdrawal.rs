@@ -1,4 +1,4 @@
-//! Withdraws a candidate that cannot reach a quorum, or whose disk is slow.
+//! Withdraws a candidate that cannot reach a quorum, or whose disk or state machine is slow.
 //!
 //! In a partial partition, the best vote can spread to servers that cannot reach its candidate, and Java elects that candidate
 //! again and again. Here only a server that is connected to a quorum campaigns (Ng, Haridi and Carbone, "Omni-Paxos", 2023). A
@@ -12,7 +12,7 @@
 //!
 //! So does a voter with a slow disk, because an epoch waits for several syncs of its leader. Java has a similar effect by flushing
 //! its log before it votes (`SyncRequestProcessor.shutdown`). The withdrawal lasts about as long as one sync, so if all disks are
-//! slow, the fastest campaigns first.
+//! slow, the fastest campaigns first. A voter whose state machine hangs could never serve its epoch, and stays withdrawn meanwhile.
 //!
 //! These rules only choose which server attempts discovery. That server still needs a quorum in which no history is newer, so
 //! there is no leader while the only connected server is behind.
@@ -37,7 +37,8 @@ impl Election<'_> {
 
     fn yields_to_faster_disks(&self) -> bool {
         let me = self.ensemble.id();
-        if self.log.disk.stalled_since().is_some_and(|since| self.now.since(since) >= SLOW_SYNC) {
+        let is_disk_stalled = self.log.disk.stalled_since().is_some_and(|since| self.now.since(since) >= SLOW_SYNC);
+        if is_disk_stalled || self.applier.is_stalled(&self.ensemble.config, self.now) {
             return self.ensemble.lists.is_local_quorum(|id| id != me);
         }
 
@@ -61,6 +62,7 @@ impl Election<'_> {
         if !self.must_withdraw(election.initial) || self.ensemble.lists.voters().all(|id| self.polls.latest(id).is_none()) {
             return self.resume_campaign();
         }
+
         let Some(election) = &mut self.looking.election else { return };
         election.is_withdrawn = true;
         if election.proposal.leader == self.ensemble.config.id.0 as i64 {

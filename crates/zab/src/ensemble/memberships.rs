@@ -19,7 +19,7 @@ use crate::follow::Following;
 use crate::lead::Leading;
 use crate::log::Log;
 use crate::outputs::Outputs;
-use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Packet, Vote};
+use crate::{Decision, EPOCH_JUMP_MAX, LeaveReason, Message, Notification, Packet, State, Vote};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Configuration, Entry, HardState, Instant, NodeId, Position, SmallMap};
@@ -75,6 +75,8 @@ pub(crate) struct Memberships {
     announced_after: Position,
     /// Pending configurations that other voters reported during the election.
     peer_pending: SmallMap<NodeId, Vec<Configuration>>,
+    /// The candidate of each other voter that is LOOKING. It may know that candidate from a report that this server has missed.
+    peer_candidates: SmallMap<NodeId, NodeId>,
     /// The last reconfig that this server committed or relayed to observers, and its designated leader.
     designated: Option<(Position, NodeId)>,
 }
@@ -101,8 +103,10 @@ impl Memberships {
             announced_in: 0,
             announced_after: Position::ZERO,
             peer_pending: SmallMap::new(),
+            peer_candidates: SmallMap::new(),
             designated: None,
         };
+
         for membership in pending.into_iter().filter(|pending| !is_lost(pending.version, last, epochs.current, epochs.epoch)) {
             memberships.add(membership, false);
         }
@@ -163,6 +167,7 @@ impl Ensemble {
         let Some(memberships) = &self.memberships else { return ReconfigInfo::default() };
         let designated =
             |at: Position| memberships.designated.filter(|(change, _)| *change == at).map(|(_, successor)| successor);
+
         match message {
             Message::Notification(_) => {
                 let pending = memberships.pending.iter().map(|pending| pending.membership.configuration.clone());
@@ -241,7 +246,10 @@ impl Ensemble {
         for pending in memberships.pending.iter_mut().filter(|pending| is_buffered(pending.membership.version)) {
             pending.is_logged = false;
         }
-        let (last, current, accepted) = (log.repair_bound().unwrap_or(log.last()), log.current(), log.accepted());
+
+        // During a repair, an interrupted install may have extended the log beyond the lost history.
+        let last = log.last().max(log.repair_bound().unwrap_or(Position::ZERO));
+        let (current, accepted) = (log.current(), log.accepted());
         memberships.pending.retain(|pending| {
             let version = pending.membership.version;
             !is_buffered(version) || !is_lost(version, last, current, accepted)
@@ -265,10 +273,12 @@ impl Ensemble {
         let Some(memberships) = self.memberships.as_mut().filter(|memberships| memberships.announced != Position::ZERO) else {
             return;
         };
+
         let (announced, epoch) = (memberships.announced, epoch.min(memberships.announced_in));
         // An initial version is not a transaction, and may be newer than the leader's whole history.
         let newest_kept = if announced.index == 0 { announced.min(memberships.announced_after) } else { announced };
         let is_replaced = |version: Position| version.index > 0 && version > newest_kept && version.epoch < epoch;
+
         memberships.pending.retain(|pending| !is_replaced(pending.membership.version) || !is_selected(pending));
         self.update_quorum_config(log);
     }
@@ -283,6 +293,7 @@ impl Ensemble {
     /// Recomputes the quorum configuration from the active and pending memberships.
     pub(super) fn update_quorum_config(&mut self, log: &Log) {
         let Some(memberships) = &self.memberships else { return };
+
         // After a restore the membership is newer than the log, and a reconfig with a zxid below its version would be ignored
         // (`QuorumPeer.setQuorumVerifier`). So the next epoch must exceed the version's epoch, unless learners would reject the
         // jump.
@@ -290,6 +301,7 @@ impl Ensemble {
         if epoch < log.accepted() + EPOCH_JUMP_MAX / 2 {
             self.epoch_floor = self.epoch_floor.max(epoch);
         }
+
         let present = memberships.present.configuration.clone();
         self.config.configuration_version = memberships.present.version.zxid();
         self.config.configuration = present.clone();
@@ -324,9 +336,11 @@ impl Ensemble {
         let should_activate =
             |pending: &&PendingReconfig| pending.membership.version == announced && announced <= epoch_start.max(committed);
         let to_activate = memberships.pending.iter().find(should_activate).map(|pending| pending.membership.clone());
+
         // A version from a later epoch is left over from before a restore.
         let is_of_this_epoch = |version: Position| version > epoch_start && version.epoch == epoch;
         memberships.pending.retain(|pending| pending.is_logged || is_of_this_epoch(pending.membership.version));
+
         match to_activate {
             Some(membership) => self.adopt(log, out, membership),
             None => self.update_quorum_config(log),
@@ -338,6 +352,7 @@ impl Ensemble {
         let (version, voters) = (membership.version, membership.configuration.voters.len());
         memberships.pending.retain(|pending| pending.membership.version > version);
         memberships.present = membership;
+        memberships.peer_candidates.clear();
         self.update_quorum_config(log);
         out.explain(Decision::Reconfigured { version, voters });
     }
@@ -370,11 +385,23 @@ impl Ensemble {
     pub(crate) fn learn_membership(&mut self, log: &Log, out: &mut Outputs, from: NodeId, is_looking: bool) -> bool {
         let restarted = self.adopt_newer_membership(log, out, is_looking);
         let Some(memberships) = &mut self.memberships else { return false };
+
         // A candidate that is only on a pending list can be elected if one of our voters needs it (see `may_lead`). So keep only the lists of voters,
         // and only the latest that each one sent.
         memberships.peer_pending.insert(from, core::mem::take(&mut memberships.received.pending));
         memberships.peer_pending.retain(|&other, pending| !pending.is_empty() && self.lists.is_voter(other));
         restarted
+    }
+
+    /// Records the candidate in a voter's notification.
+    pub(crate) fn learn_candidate(&mut self, from: NodeId, notification: Notification) {
+        let Some(memberships) = self.memberships.as_mut().filter(|_| !notification.is_poll()) else { return };
+        match u64::try_from(notification.vote.leader) {
+            Ok(candidate) if notification.state == State::Looking && self.lists.weight(from) > 0 => {
+                memberships.peer_candidates.insert(from, NodeId(candidate));
+            }
+            _ => _ = memberships.peer_candidates.remove(&from),
+        }
     }
 
     /// While LOOKING, adopts a newer active membership from any peer (`FastLeaderElection`, `WorkerReceiver`). Returns whether
@@ -386,18 +413,28 @@ impl Ensemble {
         if !is_later || !is_looking {
             return false;
         }
+
+        // A newer version of the same membership changes no quorum, so the votes so far stay valid.
         let differs = membership.configuration != memberships.present.configuration || !memberships.pending.is_empty();
         self.adopt(log, out, membership);
         differs
     }
 
     /// Whether a server is eligible as leader. This includes a voter known only from another voter's pending configuration: it
-    /// may have data that no other server has, and must then win the election.
+    /// may have data that no other server has, and must then win the election. A vote never gets worse within a round, so the
+    /// candidate of another voter is eligible too.
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
         let peer_pending = self.memberships.iter().flat_map(|memberships| &memberships.peer_pending);
         // The voter set may have changed since these reports.
         let mut pending = peer_pending.filter(|&(&other, _)| self.lists.is_voter(other)).flat_map(|(_, lists)| lists);
-        self.lists.may_lead(id) || pending.any(|list| list.weight(id) > 0)
+        let mut candidates = self.memberships.iter().flat_map(|memberships| memberships.peer_candidates.values());
+        self.lists.may_lead(id) || pending.any(|list| list.weight(id) > 0) || candidates.any(|&candidate| candidate == id)
+    }
+
+    /// Whether every voter of the pending configurations that peers have reported is a voter here too.
+    pub(crate) fn knows_pending_voters(&self) -> bool {
+        let peer_pending = self.memberships.iter().flat_map(|memberships| memberships.peer_pending.values()).flatten();
+        peer_pending.flat_map(|list| &list.voters).all(|&id| self.lists.is_voter(id))
     }
 
     /// Compares votes. For equal data, prefers a voter of the active membership, because Java votes only for those
@@ -429,6 +466,7 @@ impl Ensemble {
             }
             _ => me,
         };
+
         memberships.designated = Some((position, successor));
         if successor != me {
             leading.successor = Some(successor);
@@ -456,9 +494,11 @@ impl Ensemble {
         if let Some(to) = successor.filter(|&next| next != following.elected) {
             return Err(LeaveReason::HandsOver { to });
         }
+
         if self.joins_as_participant() != self.is_participant {
             return Err(LeaveReason::ROLE_CHANGED);
         }
+
         // The voter status may still have changed.
         self.update_voter_status();
         Ok(())

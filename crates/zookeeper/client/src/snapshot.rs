@@ -121,6 +121,11 @@ fn load(file: &Path) -> Result<Tree, String> {
 
 fn describe(file: &Path, tree: &Tree, prefix: &str) -> (String, serde_json::Value) {
     let (zxid, bytes) = (format!("{:#x}", tree.applied().zxid()), fs::metadata(file).map_or(0, |metadata| metadata.len()));
+    let without_acl: Vec<&str> = tree.nodes_without_acl().collect();
+    for path in &without_acl {
+        eprintln!("warning: node {} has no ACL, and denies all access", storage::escape_controls(path, &[]));
+    }
+
     // Without `extendedTypesEnabled`, TTL nodes look like ephemeral nodes without a session.
     let ephemerals: usize = tree.sessions().keys().filter_map(|id| tree.ephemerals().get(id)).map(|paths| paths.len()).sum();
     let (nodes, sessions, digest) = (tree.paths("/").len(), tree.sessions().len(), tree.digest());
@@ -131,6 +136,7 @@ fn describe(file: &Path, tree: &Tree, prefix: &str) -> (String, serde_json::Valu
     );
     let json = serde_json::json!({
         "zxid": zxid, "nodes": nodes, "ephemerals": ephemerals, "sessions": sessions, "digest": digest.to_string(), "bytes": bytes,
+        "nodesWithoutAcl": without_acl,
     });
     (text, json)
 }

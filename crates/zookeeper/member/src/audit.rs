@@ -159,8 +159,10 @@ impl AuditTrail {
 }
 
 fn describe_write(settings: &Settings, connection: &Connection, write: &WriteOp) -> Option<PendingWrite> {
-    let client =
-        Arc::new(AuditedClient { users: user_names(settings, connection.ids.iter().collect()), ip: host(connection.address) });
+    let client = Arc::new(AuditedClient {
+        users: user_names(settings, connection.ids_without_aliases().collect()),
+        ip: host(connection.address),
+    });
     let event = |write: &WriteOp| {
         Some(AuditEvent { session: Some(connection.session), client: Some(client.clone()), ..describe(write)? })
     };

@@ -4,7 +4,7 @@ use crate::connection::{Connection, host};
 use crate::counters::Counters;
 use crate::event::EventLog;
 use crate::reply::EncodedReply;
-use crate::{ConnectionEventKind, Settings};
+use crate::{ConnectionEventKind, Settings, ascii_credentials};
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 use alloc::{vec, vec::Vec};
@@ -33,9 +33,10 @@ impl Authenticator<'_> {
             return self.check_ensemble_name(now, credentials.unwrap_or_default()).then(success);
         }
         let ids = identify(self.settings, self.connection.address, scheme, credentials);
+        let aliases = ascii_credentials::aliases(self.settings, scheme, credentials.unwrap_or_default());
         let failure = if ids.is_empty() {
             Some("unsupported scheme or missing credentials")
-        } else if !self.connection.can_add_ids(&ids) {
+        } else if !self.connection.can_add_ids(&[&ids[..], &aliases].concat()) {
             Some("the connection's identities exceed the limit of 4096, or of 512 KiB")
         } else {
             None
@@ -44,7 +45,9 @@ impl Authenticator<'_> {
             self.record_failure(scheme, reason);
             return Some(EncodedReply::new(true, |out| encode_header(xid, 0, ErrorCode::AuthFailed.number(), out)));
         }
+
         self.grant(scheme, ids);
+        aliases.into_iter().for_each(|alias| self.connection.add_alias(alias));
         Some(success())
     }
 

@@ -11,7 +11,7 @@ use crate::trace::ConnectionTraces;
 use crate::{ConnectionStats, DecodedWrites, Outcome};
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::{format, vec, vec::Vec};
@@ -86,6 +86,8 @@ pub(crate) struct Connection {
     pub(crate) sent_read_only_flag: bool,
     /// The client's authenticated identities.
     pub(crate) ids: Vec<Id>,
+    /// The subset of `ids` that are [aliases](crate::ascii_credentials).
+    pub(crate) aliases: BTreeSet<Id>,
     /// The copy of `ids` last shared with the relay.
     pub(crate) shared_ids: Arc<[Id]>,
     pub(crate) login: LoginStage,
@@ -106,16 +108,19 @@ pub(crate) struct Connection {
     pub(crate) is_blocked: bool,
     /// Whether the connection is waiting for capacity in the [window](crate::window).
     pub(crate) awaits_window: bool,
-    /// When the length of the large frame in `input` was parsed.
-    pub(crate) large_frame_began_at: Option<Instant>,
-    /// Whether the incomplete frame in `input` waits for [memory](crate::backpressure::LargeBuffers).
-    pub(crate) awaits_request_memory: bool,
-    /// Whether the next read waits for memory.
-    pub(crate) awaits_reply_memory: bool,
+    /// The connection's part of the window.
+    pub(crate) submitted_bytes: usize,
+    /// Whether the rest of the next request, or the next reply, waits for [memory](crate::backpressure::SharedMemory).
+    pub(crate) awaits_memory: bool,
     /// Output that the socket has not accepted yet.
     pub(crate) output: BytesMut,
+    /// The greatest length of `output` in its current allocation. Sending does not free any of that.
+    pub(crate) output_len_max: usize,
     /// Length of `output` up to the end of its last reply.
     pub(crate) reply_bytes: usize,
+    /// Since when the socket has been full, and whether that lasted long the last time.
+    pub(crate) socket_full_since: Option<Instant>,
+    pub(crate) is_slow: bool,
     /// Whether the socket was full at the last send.
     pub(crate) is_socket_full: bool,
     /// The time at which the socket last accepted output, or became full.
@@ -130,6 +135,8 @@ pub(crate) struct Connection {
     pub(crate) event_bytes: usize,
     /// Memory usage as of the last accounting.
     pub(crate) buffered_bytes: usize,
+    /// The part of `buffered_bytes` that is input.
+    pub(crate) input_bytes: usize,
     /// Time of the last [touch](crate::session), if not yet reported to the leader.
     pub(crate) touched_at: Option<Instant>,
     /// Time of the last evidence that the client is there.
@@ -159,6 +166,7 @@ impl Connection {
             sent_read_only_flag: false,
             // Every client has an `ip` identity (Java: the `NIOServerCnxn` constructor).
             ids: vec![Id { scheme: "ip".to_owned(), id: host(address) }],
+            aliases: BTreeSet::new(),
             shared_ids: Arc::default(),
             login: LoginStage::default(),
             received_bytes: 0,
@@ -170,11 +178,13 @@ impl Connection {
             summary: QueueSummary::default(),
             is_blocked: false,
             awaits_window: false,
-            large_frame_began_at: None,
-            awaits_request_memory: false,
-            awaits_reply_memory: false,
+            submitted_bytes: 0,
+            awaits_memory: false,
             output: BytesMut::new(),
+            output_len_max: 0,
             reply_bytes: 0,
+            socket_full_since: None,
+            is_slow: false,
             is_socket_full: false,
             drained_at: now,
             needs_reset: false,
@@ -182,6 +192,7 @@ impl Connection {
             has_more_chunks: false,
             event_bytes: 0,
             buffered_bytes: 0,
+            input_bytes: 0,
             touched_at: None,
             last_active: now,
             active_before_hold: now,
@@ -268,6 +279,7 @@ impl Connection {
 
     /// Adds an authenticated identity, unless it is already present.
     pub(crate) fn add_id(&mut self, id: Id) {
+        self.aliases.remove(&id);
         if !self.ids.contains(&id) {
             self.ids.push(id);
         }

@@ -2,11 +2,11 @@
 //!
 //! Each part owns its invariants and borrows only what it needs. Only a step that spans several parts is a method of
 //! [`Connections`]: here and in `handshake`, `request`, `overtake`, `disconnect`, `iteration`, `leadership`,
-//! `large_buffers` and `send`.
+//! `memory` and `send`.
 
 use crate::VirtualNodes;
 use crate::audit::{AuditTrail, authenticated_users};
-use crate::backpressure::{BufferLimits, LargeBuffers};
+use crate::backpressure::SharedMemory;
 use crate::connection::{Connection, ConnectionStage};
 use crate::counters::Counters;
 use crate::cxid::CxidGenerator;
@@ -43,9 +43,9 @@ use zookeeper_wire::words::FourLetterWord;
 pub struct Settings {
     /// jute.maxbuffer: maximum frame size.
     pub frame_bytes_max: usize,
-    /// globalOutstandingLimit: above this number of pending requests, only connections without a pending request are read.
+    /// globalOutstandingLimit: the number of pending requests that the connections share.
     pub outstanding_max: usize,
-    /// Maximum bytes of writes and syncs that wait for the replica. Above half of it, only connections without a pending request are read.
+    /// Maximum bytes of writes and syncs that wait for the replica.
     pub window_bytes: usize,
     /// maxCnxns: maximum number of connections.
     pub connections_max: usize,
@@ -69,8 +69,7 @@ pub struct Settings {
 pub struct Connections {
     pub(crate) settings: Settings,
     pub(crate) table: ConnectionTable,
-    pub(crate) buffer_limits: BufferLimits,
-    pub(crate) large_buffers: LargeBuffers,
+    pub(crate) memory: SharedMemory,
     open_sockets: OpenSockets,
     pub(crate) sessions: Sessions,
     pub(crate) submissions: Submissions,
@@ -124,8 +123,7 @@ impl Connections {
     pub fn new(settings: Settings, first_session: i64, first_token: RequestToken) -> Connections {
         Connections {
             table: ConnectionTable::default(),
-            buffer_limits: BufferLimits::default(),
-            large_buffers: LargeBuffers::new(BufferLimits::default()),
+            memory: SharedMemory::new(usize::MAX),
             open_sockets: OpenSockets::default(),
             sessions: Sessions::new(first_session, settings.tree.tick),
             submissions: Submissions::new(
@@ -153,11 +151,10 @@ impl Connections {
         }
     }
 
-    /// Lowers the budgets for a process that may use `memory_bytes`. Must precede the first connection.
+    /// Lowers the limits for a process that may use `memory_bytes`. Must precede the first connection.
     pub fn limit_memory(&mut self, memory_bytes: usize) {
-        assert!(self.is_empty(), "the budgets are in use");
-        self.buffer_limits = self.buffer_limits.within(memory_bytes);
-        self.large_buffers = LargeBuffers::new(self.buffer_limits);
+        assert!(self.is_empty(), "the limits are in use");
+        self.memory = SharedMemory::new(memory_bytes);
         self.submissions.window = RequestWindow::new(self.settings.window_bytes.min(memory_bytes / 64));
     }
 
@@ -240,6 +237,13 @@ impl Connections {
         self.counters.srvr.reset();
     }
 
+    /// Makes room in the metrics by namespace. Call this before they are reported.
+    pub fn prune_namespaces(&mut self, tree: &znodes::Tree) {
+        for sizes in [&mut self.counters.mntr.read_per_namespace, &mut self.counters.mntr.write_per_namespace] {
+            sizes.prune(|namespace| tree.stat(&alloc::format!("/{namespace}")).is_some());
+        }
+    }
+
     /// Resets the statistics of every connection (`crst`).
     pub fn reset_connections(&mut self) {
         self.table.all_mut().for_each(|connection| connection.stats.reset());
@@ -250,7 +254,6 @@ impl Connections {
         self.tracer.on_close(&mut self.table, &self.settings, &mut self.submissions, id);
         if self.table.begin_close(id) {
             self.watches.unwatch(id);
-            self.release_frame(id);
             self.log_event(id, ConnectionEventKind::Closed);
         }
     }
@@ -288,7 +291,6 @@ impl Connections {
         self.tracer.on_remove(&mut self.table, &self.settings, id);
         if let Some(mut removed) = self.table.remove(id) {
             self.sessions.on_removed(&mut removed);
-            self.account_replies(id);
         }
     }
 
@@ -311,8 +313,7 @@ impl Connections {
     pub fn close_idle(&mut self, view: &ServerView<'_>) {
         self.with_view(view, |this| {
             this.touch_waiting(view.now);
-            this.extend_large_budgets();
-            this.close_stalled_holders(view.now);
+            this.close_frozen_readers(view.now);
             for session in this.sessions.expire_local(&mut this.table, view.now) {
                 let Some(id) = this.table.of_session(session) else { continue };
                 let timeout = this.table.get(id).map_or(0, |connection| connection.timeout);

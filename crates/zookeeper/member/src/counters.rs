@@ -1,6 +1,6 @@
 //! Server-wide counters, named as in ZooKeeper.
 
-use crate::{AvgMinMax, Distribution, PacketSizes, RelayedReads};
+use crate::{AvgMinMax, Distribution, NamespaceSizes, PacketSizes, RelayedReads};
 
 /// The server-wide statistics.
 #[derive(Default)]
@@ -50,6 +50,10 @@ pub struct MntrCounters {
     pub readlatency: Distribution,
     /// Write latency in milliseconds.
     pub updatelatency: Distribution,
+    /// Bytes of each successful read: the path, a Stat, and the data or the child names.
+    pub read_per_namespace: NamespaceSizes,
+    /// Bytes of each applied change to a node: the path and the data.
+    pub write_per_namespace: NamespaceSizes,
 }
 
 /// Totals over all connections, for `srvr`.
@@ -72,6 +76,7 @@ impl Counters {
         self.mntr.bytes_received_count += reads.request_bytes;
         self.mntr.response_bytes += reads.reply_bytes;
         self.mntr.readlatency.add_zeros(reads.count);
+        self.mntr.read_per_namespace.record_relayed(&reads.sizes);
         self.srvr.received += reads.count;
         self.srvr.sent += reads.count;
         self.srvr.latency.add_zeros(reads.count);

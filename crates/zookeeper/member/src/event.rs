@@ -113,13 +113,13 @@ pub enum ConnectionEventKind {
     Unconfirmed,
     /// The client may have resumed its session elsewhere before the last election.
     MayHaveMoved,
-    /// The client is not reading its watch events.
-    EventsUnread {
+    /// The server's buffers exceed their limit, and the client holds much that waiting does not free.
+    OutOfMemory {
         /// Bytes buffered for the client.
         bytes: usize,
     },
-    /// Client buffers exceed the server-wide limit, and this connection's are large.
-    OutOfMemory {
+    /// The client has stopped reading, and others wait for its memory.
+    RepliesUnread {
         /// Bytes buffered for the client.
         bytes: usize,
     },
@@ -152,8 +152,8 @@ impl ConnectionEventKind {
             | ConnectionEventKind::Malformed(_)
             | ConnectionEventKind::ReplyTooLong { .. }
             | ConnectionEventKind::WriteNotLogged { .. }
-            | ConnectionEventKind::EventsUnread { .. }
-            | ConnectionEventKind::OutOfMemory { .. } => Severity::Warning,
+            | ConnectionEventKind::OutOfMemory { .. }
+            | ConnectionEventKind::RepliesUnread { .. } => Severity::Warning,
             ConnectionEventKind::ClientAhead { .. }
             | ConnectionEventKind::InvalidSession
             | ConnectionEventKind::Unconfirmed
@@ -231,13 +231,15 @@ impl fmt::Display for ConnectionEvent {
                 f,
                 "closing connection: session 0x{session:x} may have moved before the election, so its client must resume it to write"
             ),
-            ConnectionEventKind::EventsUnread { bytes } => {
-                write!(f, "closing connection: the client is not reading its watch events ({bytes} bytes buffered)")
-            }
             ConnectionEventKind::OutOfMemory { bytes } => write!(
                 f,
-                "closing connection: client buffers exceed the server-wide memory limit ({bytes} bytes buffered for this \
-                 client). The limit depends on the cgroup's memory limit and on jute.maxbuffer"
+                "closing connection: the server's buffers are full, and this client holds {bytes} bytes of unread watch events or \
+                 identities. Check the client, or raise the cgroup's memory limit"
+            ),
+            ConnectionEventKind::RepliesUnread { bytes } => write!(
+                f,
+                "closing connection: the client has read nothing for its session timeout ({bytes} bytes buffered), and others \
+                 wait for memory. Check the client, or raise the cgroup's memory limit"
             ),
             ConnectionEventKind::Closed => f.write_str("connection closed"),
         }

@@ -1,5 +1,6 @@
 //! Splits a client's bytes into frames.
 
+use bytes::BytesMut;
 use zookeeper_wire::words::{FACTS_REQUEST, FourLetterWord};
 
 /// The maximum frame size for a client without a session. Java applies the same limit as to any other client.
@@ -29,6 +30,23 @@ impl FrameStart {
             .filter(|&length| length <= limit)
             .map_or(FrameStart::InvalidLength(length), FrameStart::Length)
     }
+}
+
+/// The bytes that the first frame still lacks, if its length has arrived and is not negative.
+pub(crate) fn missing_bytes(bytes: &[u8]) -> usize {
+    let Some((length, rest)) = bytes.split_first_chunk::<4>() else { return 0 };
+    usize::try_from(i32::from_be_bytes(*length)).map_or(0, |length| length.saturating_sub(rest.len()))
+}
+
+/// Appends received bytes. The buffer of an incomplete frame doubles as needed, but not beyond the end of the frame.
+pub(crate) fn append_input(input: &mut BytesMut, bytes: &[u8]) {
+    let (needed, missing) = (input.len() + bytes.len(), missing_bytes(input));
+    if needed > input.capacity() && missing > 0 {
+        let capacity = needed.max(input.len() + missing.min(input.len()));
+        let old = core::mem::replace(input, BytesMut::with_capacity(capacity));
+        input.extend_from_slice(&old);
+    }
+    input.extend_from_slice(bytes);
 }
 
 /// Whether `bytes` starts with a complete frame or an invalid length.

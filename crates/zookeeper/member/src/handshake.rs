@@ -22,6 +22,7 @@ impl Connections {
         let timeout = self.settings.tree.session_timeout(request.timeout);
         let Some(connection) = self.table.get_mut(id) else { return };
         connection.sent_read_only_flag = request.read_only.is_some();
+
         if request.last_zxid_seen > view.zxid_max {
             // The client would observe older state. It must connect to a more up-to-date server.
             self.log_session_event(
@@ -31,15 +32,18 @@ impl Connections {
             );
             return self.close(id);
         }
+
         connection.timeout = timeout;
         connection.zxid_seen = request.last_zxid_seen;
         connection.stage = ConnectionStage::Opening;
+
         if view.read_only {
             return self.connect_read_only(view, id, &request);
         }
         if request.session == 0 {
             return self.create_session(view, id);
         }
+
         // Java closes the session's existing connection before checking the password, which lets any client disconnect any other.
         if request.password != session::password(request.session)[..] {
             self.log_session_event(id, request.session, ConnectionEventKind::IncorrectPassword);
@@ -59,6 +63,7 @@ impl Connections {
         if request.session != 0 {
             return self.reject_session(id, request.session);
         }
+
         let session = self.sessions.new_id();
         self.table.bind_session(id, session);
         if let Some(connection) = self.table.get_mut(id) {

@@ -3,23 +3,15 @@
 //! Zab makes such a server leave its leader, and keeps it out of elections. That looks like the start of an election, but its
 //! clients must not be [held](crate::hold): the others go on without it.
 //!
-//! A server that synchronizes with a leader keeps its port open and closes each new session's connection, as Java does. Liveness
-//! probes send `ruok` to that port, and a restart would only repeat the synchronization.
+//! Only a full disk closes the client port, because Java then exits. A server that synchronizes with a leader, or whose disk is
+//! stalled, answers four-letter words and closes each new session's connection, as a Java server without a leader does.
 
 use crate::{Connections, ServerView};
 use core::time::Duration;
 use replica::{Impairment, SpaceLevel};
 
-/// Age of a pending sync from which the disk counts as stalled. It takes the place of a grace period.
-const STALLED_SYNC_AGE: Duration = Duration::from_secs(3);
-
-/// `sync_age` is the age of the pending sync of the log.
-pub fn disk_impairment(is_serving: bool, space: SpaceLevel, sync_age: Duration) -> Option<Impairment> {
-    match space {
-        _ if is_serving => None,
-        SpaceLevel::Exhausted => Some(Impairment::DiskFull),
-        _ => (sync_age >= STALLED_SYNC_AGE).then_some(Impairment::DiskStalled),
-    }
+pub fn disk_impairment(is_serving: bool, space: SpaceLevel) -> Option<Impairment> {
+    (!is_serving && space == SpaceLevel::Exhausted).then_some(Impairment::DiskFull)
 }
 
 impl Connections {

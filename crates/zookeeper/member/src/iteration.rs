@@ -90,7 +90,10 @@ impl Connections {
         now: Instant,
     ) -> Option<SessionMessage> {
         match event {
-            Event::Report(ProtocolReport::Apply(entries)) => self.track_ownership(entries),
+            Event::Report(ProtocolReport::Apply(entries)) => {
+                self.submissions.window.on_committed(entries, now);
+                self.track_ownership(entries);
+            }
             Event::Report(ProtocolReport::Installing) => self.on_replacing_tree(),
             _ => {}
         }
@@ -172,10 +175,12 @@ impl Connections {
                 IterationOutput::TransferBegan => self.hold.begin_drain(),
             }
         }
+
         self.hold.on_role(view, self.settings.election_hold);
         if outputs.capacity() <= OUTPUTS_CAPACITY_MAX {
             self.outputs = outputs;
         }
+
         self.with_view(view, |this| {
             this.serve_overtaken(view);
             for id in this.table.take_dirty() {
@@ -186,6 +191,7 @@ impl Connections {
                 }
             }
         });
+
         self.submissions.queued.entries.append(&mut self.submissions.overtaking.take_deferred());
     }
 
@@ -201,6 +207,7 @@ impl Connections {
             // Process the waiting handshakes.
             self.finish_iteration(view);
         }
+
         self.now = view.now;
         if let Some(publisher) = &mut self.publisher {
             publisher.collect_changes(view);
@@ -215,7 +222,8 @@ impl Connections {
         for event in events {
             match event {
                 znodes::Event::SessionClosed(session) => self.session_closed(*session),
-                znodes::Event::Node { .. } => {
+                znodes::Event::Node { path, data_length, .. } => {
+                    self.counters.mntr.write_per_namespace.record_write(path, usize::try_from(*data_length).unwrap_or(0));
                     let out = Responder { table: &mut self.table, counters: &mut self.counters };
                     self.watches.fire(out, &self.settings.tree, position, event);
                 }
@@ -231,6 +239,8 @@ impl Connections {
         {
             return;
         }
+
+        self.submissions.window.on_outcome(token, view.now);
         let Some(request) = self.submissions.complete(&mut self.table, token) else { return };
         let mut trace = request.trace;
         if let Some(trace) = &mut trace {
@@ -248,6 +258,7 @@ impl Connections {
         if let Some(trace) = &mut trace {
             trace.set_outcome(outcome);
         }
+
         if let Some(op) = self.table.get(id).and_then(Connection::pending_write) {
             self.log_event(id, ConnectionEventKind::OutcomeUnknown { op, rejection });
         }
@@ -265,6 +276,7 @@ impl Connections {
         });
         // The queue is empty if the connection was closed in the meantime.
         let Some(slot) = found else { return };
+
         *slot = Some(match outcome {
             // Keep the read's position: the client has not yet received the events of later transactions.
             Outcome::Read(position, response) => Outcome::Read(position.max(view.leader_epoch_start), response),
@@ -333,6 +345,7 @@ impl Connections {
         if op == opcode::CREATE_SESSION {
             return self.on_session_created(id, received_at, now, zxid, response);
         }
+
         if matches!(response, Err(ErrorCode::MarshallingError)) && self.events.admit_warning(now) {
             self.log_event(id, ConnectionEventKind::WriteNotLogged { limit: self.settings.tree.txn_bytes_max });
         }

@@ -15,7 +15,6 @@
 //! The log must not wait for a client, so these reads are served regardless of backpressure and of a hold. A write therefore
 //! reserves memory for their replies, and waits for the reads instead if there is none.
 
-use crate::backpressure::BufferLimits;
 use crate::connection::{Connection, WaitingRequest};
 use crate::table::ConnectionTable;
 use crate::{ConnectionId, Connections, Outcome, ServerView};
@@ -143,8 +142,7 @@ fn estimate_children(tree: &Tree, path: &str, ids: &[Id]) -> usize {
 
 impl OvertakingWrites {
     /// The memory that a write may reserve, given the bytes that all connections buffer.
-    pub(crate) fn capacity(&self, buffered_bytes: usize, limits: BufferLimits) -> usize {
-        let optional_bytes = limits.optional_bytes_max();
+    pub(crate) fn capacity(&self, buffered_bytes: usize, optional_bytes: usize) -> usize {
         if buffered_bytes < optional_bytes { (optional_bytes / 2).saturating_sub(self.reserved_bytes) } else { 0 }
     }
 

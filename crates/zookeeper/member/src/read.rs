@@ -1,5 +1,6 @@
 //! Serves reads from the tree.
 
+use crate::namespaces::{STAT_BYTES, data_bytes};
 use crate::reply::{ReplyTarget, Responder};
 use crate::watching::{WATCH_COST_BYTES, WatchTable};
 use crate::{ConnectionEventKind, ServerView, VirtualNodes, VirtualRequest};
@@ -14,7 +15,6 @@ use zookeeper_wire::opcode;
 const REPLY_BYTES_MAX: usize = 256 << 20;
 /// The same for multiRead, with which a small request can repeat a large node.
 const MULTI_READ_BYTES_MAX: usize = 64 << 20;
-const STAT_BYTES: usize = 68;
 
 /// One of the most frequent reads: getData, exists, getChildren and getChildren2.
 pub(crate) struct SimpleRead<'a> {
@@ -92,7 +92,7 @@ impl Reader<'_> {
             }
             QueryOp::MultiRead(ops) => self.multi_read(ops),
             read => {
-                let response = self.query_tree(read);
+                let response = self.query_tree(&read);
                 self.send_response(&response);
             }
         }
@@ -104,15 +104,20 @@ impl Reader<'_> {
         if watch {
             view.work.add(WATCH_COST_BYTES);
         }
+
         let Some(connection) = self.out.table.get(id) else { return };
         let response = match op {
             opcode::GET_DATA => return self.read_data(path, watch),
             opcode::EXISTS => view.tree.exists(path, &connection.ids),
             _ => return self.list_children(path, watch),
         };
+
         // A watch on a missing node fires when the node is created.
         if watch && matches!(response, Ok(_) | Err(ErrorCode::NoNode)) {
             self.watches.live.watch_data(path, id);
+        }
+        if let Ok(response) = &response {
+            self.out.counters.mntr.read_per_namespace.record_response(path, response);
         }
         self.send_response(&response);
     }
@@ -132,10 +137,12 @@ impl Reader<'_> {
             }
             Err(error) => return self.send_response(&Err(error)),
         };
+
         if watch {
             self.watches.live.watch_data(path, id);
         }
-        let bytes = STAT_BYTES + data.map_or(0, <[u8]>::len);
+        self.out.counters.mntr.read_per_namespace.record_read(path, data_bytes(&stat));
+        let bytes = STAT_BYTES + data_bytes(&stat);
         self.reply_within_limit(bytes, |out| encode_data(xid, view.zxid, data, &stat, out));
     }
 
@@ -153,7 +160,9 @@ impl Reader<'_> {
 
         // The size is known only afterwards. Splitting and rejoining the buffer copies nothing.
         let start = connection.output.len();
-        encode_children(xid, view.zxid, op, names, &stat, &mut connection.output);
+        let mut name_bytes = 0;
+        encode_children(xid, view.zxid, op, names.inspect(|name| name_bytes += name.len()), &stat, &mut connection.output);
+        self.out.counters.mntr.read_per_namespace.record_read(path, name_bytes);
         let encoded = connection.output.split_off(start);
         self.reply_within_limit(encoded.len(), |out| out.unsplit(encoded));
     }
@@ -164,10 +173,16 @@ impl Reader<'_> {
         let (mut bytes, limit) = (0, self.reply_limit(MULTI_READ_BYTES_MAX));
         for read in ops {
             let kind = if matches!(read, QueryOp::GetData { .. }) { opcode::GET_DATA } else { opcode::GET_CHILDREN };
-            let result = match self.query_tree(read) {
+            let response = self.query_tree(&read);
+            if let (QueryOp::GetData { path } | QueryOp::GetChildren { path }, Ok(response)) = (&read, &response) {
+                self.out.counters.mntr.read_per_namespace.record_response(path, response);
+            }
+
+            let result = match response {
                 Ok(response) => MultiOpResult::Done { kind, response },
                 Err(error) => MultiOpResult::Failed { code: error.number() },
             };
+
             bytes += result_size(&result);
             if bytes > limit {
                 self.view.work.add(bytes);
@@ -175,12 +190,17 @@ impl Reader<'_> {
             }
             results.push(result);
         }
+
         self.send_response(&Ok(OpResponse::Multi(results)));
     }
 
-    fn query_tree(&self, op: QueryOp) -> Response {
+    fn query_tree(&self, op: &QueryOp) -> Response {
         let Some(connection) = self.out.table.get(self.to.id) else { return Err(ErrorCode::ConnectionLoss) };
-        self.view.tree.query(connection.session, &connection.ids, &op)
+        if *op == QueryOp::WhoAmI {
+            let ids: Vec<_> = connection.ids_without_aliases().cloned().collect();
+            return self.view.tree.query(connection.session, &ids, op);
+        }
+        self.view.tree.query(connection.session, &connection.ids, op)
     }
 
     fn send_response(&mut self, response: &Response) {

@@ -12,6 +12,7 @@
 //! the relay and the server share one buffer, in the order they were produced. Any other request is forwarded unchanged, along
 //! with all input after it. Forwarded writes may also be [decoded](crate::WriteDecoder) in advance.
 
+use crate::namespaces::{RelayedSizes, data_bytes};
 use crate::read::SimpleRead;
 use crate::{DecodedWrites, PacketSizes, PublishedNodes, SendResult, Traffic, TrafficKind};
 use alloc::sync::Arc;
@@ -59,6 +60,7 @@ pub struct RelayedReads {
     pub(crate) request_bytes: u64,
     pub(crate) reply_bytes: u64,
     pub(crate) reply_sizes: PacketSizes,
+    pub(crate) sizes: RelayedSizes,
     // The remaining fields describe the last read.
     pub(crate) op: i32,
     pub(crate) xid: i32,
@@ -107,6 +109,15 @@ impl ConnectionRelay {
         let SimpleRead { xid, op, path, .. } = SimpleRead::parse(rest.get(..length)?).filter(|read| !read.watch)?;
         let found = published.readable(path, &permit.ids)?;
         let (node, zxid) = (&found.node, published.zxid.max(permit.zxid));
+        let content_bytes = match op {
+            opcode::GET_DATA => data_bytes(&node.stat),
+            opcode::EXISTS => 0,
+            // Each name is followed by a slash.
+            _ => found.children.as_ref()?.len().saturating_sub(usize::try_from(node.stat.num_children).unwrap_or(0)),
+        };
+        let reads = self.reads.get_or_insert_default();
+        reads.sizes.record_read(path, content_bytes);
+
         let before = self.output.len();
         match op {
             opcode::GET_DATA => encode_data(xid, zxid, node.data.as_deref(), &node.stat, &mut self.output),
@@ -118,7 +129,6 @@ impl ConnectionRelay {
             let kind = TrafficKind::Request(&rest[..length]);
             observer.observe(now, &Traffic { client: permit.client, ids: &permit.ids, bytes: length + reply_bytes, kind });
         }
-        let reads = self.reads.get_or_insert_default();
         reads.count += 1;
         reads.request_bytes += 4 + length as u64;
         reads.reply_bytes += reply_bytes as u64;

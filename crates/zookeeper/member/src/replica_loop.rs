@@ -7,7 +7,7 @@
 
 use crate::Connections;
 use crate::iteration::needs_session_touches;
-use consensus::{Instant, Position, Role, StateMachine};
+use consensus::{Instant, Role, StateMachine};
 use core::time::Duration;
 use replica::{Event, ProtocolReport, ShutdownPlan};
 
@@ -73,6 +73,7 @@ pub fn handle<Io: ReplicaIo>(io: &mut Io, now: Instant, mut event: ReplicaEvent<
             return;
         }
     }
+
     let role = io.role();
     if needs_session_touches(&event, role) {
         io.count_relayed();
@@ -98,17 +99,12 @@ impl ExpiryGuard {
     }
 }
 
-/// Whether a server whose addresses the transaction `reconfig` has changed must restart now. It first replies to that request.
-pub fn must_move(reconfig: Position, applied: Position, is_serving: bool) -> bool {
-    reconfig.index == 0 || reconfig <= applied || !is_serving
-}
-
-pub fn shutdown_plan(is_standalone: bool) -> ShutdownPlan {
-    const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+pub fn shutdown_plan(is_standalone: bool, tick: Duration) -> ShutdownPlan {
+    let transfer_timeout = tick.max(Duration::from_secs(2));
     ShutdownPlan {
-        transfer_timeout: (!is_standalone).then_some(TRANSFER_TIMEOUT),
+        transfer_timeout: (!is_standalone).then_some(transfer_timeout),
         // The election that follows needs this server's vote.
-        successor_timeout: TRANSFER_TIMEOUT,
+        successor_timeout: transfer_timeout,
         drain_timeout: Duration::from_secs(1),
         pending_timeout: Duration::ZERO,
         flush_timeout: None,

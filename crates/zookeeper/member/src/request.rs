@@ -2,7 +2,7 @@
 
 use crate::backpressure::SMALL_BUFFER_BYTES;
 use crate::connection::{ConnectionStage, WaitingRequest};
-use crate::frames::FrameStart;
+use crate::frames::{FrameStart, append_input};
 use crate::local::LocalWriteAction;
 use crate::order::Admission;
 use crate::overtake::OvertakingWrite;
@@ -20,6 +20,8 @@ use zookeeper_wire::{Malformed, opcode};
 
 /// The zxid in the reply to a request that was never assigned one, as in Java.
 const NO_ZXID: i64 = -1;
+/// Maximum number of one connection's requests that are processed before the other connections get a turn.
+const FRAMES_PER_STEP_MAX: usize = 128;
 
 impl Connections {
     /// Adds decoded writes from a connection's [relay](crate::ConnectionRelay::take_decoded). Call this before passing their
@@ -43,6 +45,7 @@ impl Connections {
             connection.touch(view.now);
         }
         connection.received_bytes += bytes.len() as u64;
+
         if connection.input.is_empty() {
             let consumed = self.consume_frames(view, id, bytes);
             if let Some(connection) = self.table.get_mut(id).filter(|_| consumed < bytes.len()) {
@@ -50,9 +53,13 @@ impl Connections {
                 self.account_memory(id);
             }
         } else {
-            connection.input.extend_from_slice(bytes);
+            append_input(&mut connection.input, bytes);
             self.process_input(view, id);
             self.account_memory(id);
+        }
+
+        if !bytes.is_empty() {
+            self.answer_waiting_ping(id);
         }
 
         // A broken socket that is no longer read is closed by the next send.
@@ -69,7 +76,7 @@ impl Connections {
         let consumed = self.consume_frames(view, id, &input);
         if let Some(connection) = self.table.get_mut(id).filter(|_| consumed < input.len()) {
             bytes::Buf::advance(&mut input, consumed);
-            // A few waiting requests must not keep the allocation of a large one, which is no longer charged.
+            // A few waiting requests must not keep the allocation of a large one, which is no longer counted.
             let is_remnant = consumed > SMALL_BUFFER_BYTES.max(input.len());
             connection.input = if is_remnant { BytesMut::from(&input[..]) } else { input };
         }
@@ -79,6 +86,7 @@ impl Connections {
     /// offset `received_bytes`, from which frame offsets are computed.
     fn consume_frames(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
         let mut consumed = 0;
+        let mut frame_count = 0;
         loop {
             let Some(connection) = self.table.get(id) else { return bytes.len() };
             let rest = &bytes[consumed..];
@@ -86,11 +94,8 @@ impl Connections {
                 ConnectionStage::FourLetterWord | ConnectionStage::Closing => return bytes.len(),
                 _ if connection.ignores_input => return bytes.len(),
                 ConnectionStage::Opening => return consumed,
-                ConnectionStage::Open if self.backpressure().is_throttled(connection) => {
-                    self.restart_speed_probe(id);
-                    return consumed;
-                }
-                ConnectionStage::Open if view.work.is_over_budget() => {
+                ConnectionStage::Open if self.backpressure().is_throttled(connection) => return consumed,
+                ConnectionStage::Open if view.work.is_over_budget() || frame_count == FRAMES_PER_STEP_MAX => {
                     self.table.mark_dirty(id);
                     return consumed;
                 }
@@ -118,10 +123,7 @@ impl Connections {
                 self.close(id);
                 return bytes.len();
             }
-            let Some(frame) = rest[4..].get(..frame_len) else {
-                self.admit_frame(id, frame_len, rest.len());
-                return consumed;
-            };
+            let Some(frame) = rest[4..].get(..frame_len) else { return consumed };
             let frame_end = connection.received_bytes - (rest.len() - 4 - frame_len) as u64;
             self.tracer.frame_arrived_at = connection.traces.arrivals.of(frame_end);
             let decoded = self
@@ -141,7 +143,7 @@ impl Connections {
                 return consumed;
             }
             self.count_received(id);
-            self.release_frame(id);
+            frame_count += 1;
             consumed += 4 + frame_len;
         }
     }
@@ -174,6 +176,7 @@ impl Connections {
             self.reply_in_order(view, id, reply);
             return true;
         }
+
         match connection.admit_in_order(view, frame) {
             Admission::Run => {}
             Admission::Wait => return false,
@@ -182,10 +185,12 @@ impl Connections {
                 return true;
             }
         }
+
         // Common reads are served without copying the request.
         if connection.queue.is_empty() && self.try_fast_read(view, id, frame) {
             return true;
         }
+
         // Check before decoding, which copies the frame on every attempt.
         if is_for_replica(frame) && (self.hold.awaits_next_leader() || !self.submissions.window.admit(&mut self.table, id)) {
             return false;
@@ -198,6 +203,7 @@ impl Connections {
                 return true;
             }
         };
+
         let RequestWithHeader { xid, op, request } = call;
         let request = match request {
             RequestBody::Reconfig(reconfig) if self.settings.reconfig_enabled => RequestBody::Write(WriteOp::Reconfig(reconfig)),
@@ -209,6 +215,7 @@ impl Connections {
             self.reject_read_only_write(view, id, xid, &request);
             return true;
         }
+
         if let RequestBody::Write(WriteOp::SetData { path, data, .. }) = &request
             && let Some(result) =
                 self.virtual_nodes.as_ref().and_then(|nodes| nodes.write(path, data.as_ref().unwrap_or(&Bytes::new())))
@@ -217,9 +224,10 @@ impl Connections {
             self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)));
             return true;
         }
+
         if let RequestBody::Write(write) = &request {
             if connection.overtaken_bytes()
-                > self.submissions.overtaking.capacity(self.table.buffered_bytes(), self.buffer_limits)
+                > self.submissions.overtaking.capacity(self.table.buffered_bytes(), self.memory.optional_bytes_max())
             {
                 return false;
             }
@@ -244,6 +252,7 @@ impl Connections {
                 }
             }
         }
+
         let Some(connection) = self.table.get_mut(id) else { return true };
         match request {
             RequestBody::Write(write) => {
@@ -256,7 +265,7 @@ impl Connections {
                 let (token, bytes) = (self.submissions.token(), frame.len() + connection.id_bytes());
                 let trace = self.tracer.begin_sync(&self.table, id, &query.op, view.now);
                 self.table.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at: view.now, outcome: None });
-                self.submissions.submit_sync(token, id, query, bytes, trace);
+                self.submissions.submit_sync(&mut self.table, token, id, query, bytes, trace);
             }
             RequestBody::Auth { scheme, auth } => {
                 match self
@@ -310,6 +319,7 @@ impl Connections {
             self.responder().reply(target(xid, op), view.zxid, view.now, |out| encode_header(reserved::PING, view.zxid, 0, out));
             return true;
         }
+
         let Some(read) = SimpleRead::parse(frame) else { return false };
         let (to, reply_start) = (target(read.xid, read.op), self.table.output_len(id));
         self.with_reader(view, to, |reader| reader.read_node(read.path, read.watch));
@@ -325,7 +335,7 @@ impl Connections {
         let ReplyTarget { id, xid, op, received_at } = to;
         let Some(connection) = self.table.get_mut(id) else { return };
         let session = connection.session;
-        let request = ClientWriteRequest { session, cxid: self.submissions.cxid(session), ids, op: write };
+        let mut request = ClientWriteRequest { session, cxid: self.submissions.cxid(session), ids, op: write };
         let token = self.submissions.token();
         let bytes = frame_bytes + connection.id_bytes();
 
@@ -338,7 +348,12 @@ impl Connections {
         }
         let trace = self.tracer.begin_write(&self.table, id, op, &request.op, received_at);
         self.table.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at, outcome: None });
-        self.submissions.submit_write(token, id, request, bytes, trace);
+
+        // The audit log and the trace show the ACL that the client sent.
+        let added_bytes =
+            self.table.get(id).map_or(0, |connection| connection.exclude_aliases(&self.settings, &mut request, frame_bytes));
+        self.submissions.window.on_write(token, self.now);
+        self.submissions.submit_write(&mut self.table, token, id, request, bytes + added_bytes, trace);
     }
 
     fn audit_rejected(&mut self, id: ConnectionId, write: &WriteOp) {

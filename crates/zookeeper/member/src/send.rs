@@ -1,20 +1,15 @@
-//! Output to clients, and the limits on how much is buffered.
+//! Output to clients.
 
-use crate::backpressure::{Backpressure, SMALL_BUFFER_BYTES};
+use crate::backpressure::{Backpressure, OUTPUT_BYTES_HIGH};
 use crate::connection::{Connection, ConnectionStage};
 use crate::publisher::Publisher;
-use crate::{
-    ConnectionEventKind, ConnectionId, Connections, PublishedNodes, PublishedUpdate, ReadPermit, RelayedReads, ServerView,
-};
+use crate::{ConnectionId, Connections, PublishedNodes, PublishedUpdate, ReadPermit, RelayedReads, ServerView};
 use bytes::BytesMut;
 use consensus::Instant;
 use core::net::SocketAddr;
 use core::time::Duration;
+use replica::FairShare;
 
-/// Maximum bytes of watch events for a client that has read nothing for `EVENT_STALL_MAX`. Events are not subject to backpressure,
-/// so the client is disconnected instead. It restores its watches when it reconnects.
-const EVENT_BYTES_MAX: usize = 64 << 20;
-const EVENT_STALL_MAX: Duration = Duration::from_secs(5);
 /// Maximum output capacity that a connection retains between replies.
 const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
 
@@ -53,6 +48,9 @@ impl Connections {
             publisher.withdraw(sockets);
         }
         self.send_dirty(sockets);
+        // Sending frees memory.
+        self.resume_memory_waiters();
+        self.send_dirty(sockets);
         if let Some(publisher) = &mut self.publisher {
             publisher.publish(sockets, self.settings.tree.tick);
         }
@@ -72,6 +70,7 @@ impl Connections {
         if self.is_draining && connection.queue.is_empty() {
             self.close(id);
         }
+
         let (now, is_holding) = (self.now, self.is_holding());
         let backpressure = self.backpressure();
         let Some(connection) = self.table.get_mut(id) else { return };
@@ -81,13 +80,16 @@ impl Connections {
             sockets.send(id, &mut BytesMut::new(), None);
             return sockets.resume_reading(id, self.has_more(id));
         }
+
         let publisher = self.publisher.as_ref().filter(|_| !is_holding);
         let permit = publisher.and_then(|publisher| publisher.permit(connection, &self.settings.logins, lease_end));
         let output_bytes = connection.output.len();
+        connection.output_len_max = connection.output_len_max.max(output_bytes);
         let result = sockets.send(id, &mut connection.output, permit);
         let sent_bytes = output_bytes - connection.output.len();
         self.tracer.on_sent(connection, sent_bytes);
         connection.on_sent(sent_bytes, now);
+
         match result {
             SendResult::All if connection.stage == ConnectionStage::Closing => {
                 return sockets.hang_up(id, self.confirmations.reset_at(connection, is_holding));
@@ -101,18 +103,14 @@ impl Connections {
                 }
             }
             SendResult::All => connection.event_bytes = 0,
-            SendResult::Partial
-                if connection.event_bytes > EVENT_BYTES_MAX && connection.ignores_events(now, EVENT_STALL_MAX) =>
-            {
-                let bytes = connection.output.len();
-                self.log_event(id, ConnectionEventKind::EventsUnread { bytes });
-                return self.on_connection_lost(id);
-            }
             SendResult::Partial => {}
         }
-        // `capacity` omits the part of the allocation that has been sent.
-        if connection.output.is_empty() && connection.output.try_reclaim(OUTPUT_BYTES_RESERVED + 1) {
-            connection.output = BytesMut::new();
+
+        // Free a buffer that is mostly sent. The next reply would otherwise double it.
+        let retained_bytes_max = if connection.output.is_empty() { OUTPUT_BYTES_RESERVED } else { OUTPUT_BYTES_HIGH };
+        if connection.output_len_max > retained_bytes_max.max(3 * connection.output.len()) {
+            connection.output = BytesMut::from(&connection.output[..]);
+            connection.output_len_max = connection.output.len();
         }
         sockets.resume_reading(id, self.has_more(id));
     }
@@ -120,17 +118,6 @@ impl Connections {
     /// Whether the connection has requests that can be served now, after being paused for output backpressure or fairness.
     pub(crate) fn has_more(&self, id: ConnectionId) -> bool {
         self.table.get(id).is_some_and(|connection| self.backpressure().has_more(connection))
-    }
-
-    /// Updates a connection's memory accounting and enforces the limits.
-    pub(crate) fn account_memory(&mut self, id: ConnectionId) {
-        self.account_replies(id);
-        let limits = self.buffer_limits;
-        let Some(bytes) = self.table.account_memory(id, limits.optional_bytes_max()) else { return };
-        if self.table.buffered_bytes() > limits.bytes_max.max(2 * self.settings.frame_bytes_max) && bytes > SMALL_BUFFER_BYTES {
-            self.log_event(id, ConnectionEventKind::OutOfMemory { bytes });
-            self.on_connection_lost(id);
-        }
     }
 
     /// The addresses of the clients that have left watch events unread for `duration`.
@@ -155,8 +142,10 @@ impl Connections {
     pub(crate) fn backpressure(&self) -> Backpressure {
         Backpressure {
             is_holding: self.is_holding(),
-            is_overloaded: self.table.outstanding() > self.settings.outstanding_max || self.submissions.window.is_half_full(),
-            has_spare_memory: self.table.buffered_bytes() < self.buffer_limits.optional_bytes_max(),
+            slots: FairShare::slots(self.settings.outstanding_max),
+            outstanding: self.table.outstanding(),
+            window: self.submissions.window.pipelining(self.now),
+            has_spare_memory: self.table.buffered_bytes() < self.memory.optional_bytes_max(),
         }
     }
 

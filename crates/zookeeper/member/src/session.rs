@@ -130,10 +130,16 @@ impl Connection {
             self.drained_at = now;
         }
         self.is_socket_full = !self.output.is_empty();
+
+        if self.is_socket_full {
+            self.socket_full_since.get_or_insert(now);
+        } else if let Some(since) = self.socket_full_since.take() {
+            self.is_slow = now.since(since) > replica::FairShare::PROMPT_TIME;
+        }
     }
 
     fn has_pending_requests(&self) -> bool {
-        !self.queue.is_empty() || has_complete_frame(&self.input) || self.awaits_request_memory
+        !self.queue.is_empty() || has_complete_frame(&self.input) || self.awaits_memory
     }
 
     /// The time without input after which a client tries another server (`ClientCnxn.SendThread`).

@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use consensus::Position;
-use zookeeper_wire::config::Ensemble;
+use zookeeper_wire::config::{Ensemble, Server};
 
 /// The memberships to start with.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,6 +38,17 @@ impl StoredMemberships {
         };
         self.all.iter().skip(1).filter(is_pending)
     }
+
+    /// Whether `template` replaces the stored membership, as in Java. Its new servers would otherwise elect an empty leader.
+    /// This is safe if each stored server is in every quorum: it has all committed writes, and the others cannot commit more.
+    pub fn is_outgrown_by(&self, template: &Ensemble) -> bool {
+        let [stored] = self.all.as_slice() else { return false };
+        let (voters, known) = (template.configuration().voters, stored.configuration());
+        template.version == 0
+            && Position::from_zxid(stored.version).index == 0
+            && adds_quorum(template, stored)
+            && stored.servers.keys().all(|id| voters.contains(id) && !known.is_quorum(|other| other != *id))
+    }
 }
 
 /// `pending` is from the configuration files. An error explains why the server must not start.
@@ -47,69 +58,84 @@ pub fn choose(
     stored: &StoredMemberships,
     warnings: &mut Vec<String>,
 ) -> Result<StartingMemberships, String> {
-    let mut active = match stored.all.first().filter(|stored| stored.version > configured.version) {
-        Some(later) => reconcile(configured, later.clone(), warnings)?,
-        None => configured.clone(),
-    };
+    let mut active =
+        match stored.all.first().filter(|later| later.version > configured.version && !stored.is_outgrown_by(configured)) {
+            Some(later) => reconcile(configured, later.clone(), warnings)?,
+            None => configured.clone(),
+        };
     active.resolve_wildcards(stored.all.iter().filter(|stored| !is_relocated(configured, stored)));
-    let is_copy = stored.all.first().is_some_and(|stored| is_relocated(configured, stored));
+
+    let has_moved = stored.all.first().is_some_and(|stored| is_relocated(configured, stored));
     // All are needed: the newest may never have been logged, while a snapshot contains the one before it.
     let mut pending: Vec<Ensemble> =
         pending.into_iter().chain(stored.pending().cloned()).filter(|pending| pending.version > active.version).collect();
     pending.sort_by_key(|pending| pending.version);
     pending.dedup_by_key(|pending| pending.version);
-    for moved in pending.iter_mut().filter(|pending| is_copy && is_relocated(&active, pending)) {
-        if moved.configuration() != active.configuration() {
-            return Err(unrelated(moved));
-        }
-        *moved = Ensemble { version: moved.version, ..active.clone() };
+
+    for moved in pending.iter_mut().filter(|pending| has_moved && is_relocated(&active, pending)) {
+        relocate(moved, configured)?;
     }
     Ok(StartingMemberships { active, pending })
 }
 
 fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<String>) -> Result<Ensemble, String> {
-    let version = Position::from_zxid(stored.version);
-    let is_relocated = is_relocated(configured, &stored);
-    // Addresses do not affect quorums. They come from zoo.cfg unless a reconfig may have changed them.
-    if configured.configuration() == stored.configuration() && (version.index == 0 || is_relocated) {
-        return Ok(Ensemble { version: stored.version, ..configured.clone() });
+    let mut expected = Ensemble { version: stored.version, ..configured.clone() };
+
+    // Before the first reconfig, zoo.cfg cannot be outdated: an operator has changed it.
+    if Position::from_zxid(stored.version).index == 0 {
+        if configured.configuration() == stored.configuration() {
+            return Ok(expected);
+        }
+        if adds_quorum(configured, &stored) {
+            return Err(format!(
+                "zoo.cfg adds servers that form a quorum without the membership in the data directory, so there could be two \
+                 leaders. Restore the server lines, and add the servers one at a time with reconfig. {}",
+                describe(&stored)
+            ));
+        }
+    }
+
+    if is_relocated(configured, &stored) {
+        relocate(&mut stored, configured)?;
     }
     stored.resolve_wildcards([configured]);
-    let text = stored.to_string().replace('\n', ", ");
-    // A copy of a data directory must not connect to the ensemble that it was copied from.
-    if is_relocated {
-        return Err(unrelated(&stored));
-    }
-    // No reconfig has removed the unknown voters, so they are new, and start from this template with empty data directories.
-    let (voters, known) = (configured.configuration().voters, stored.configuration().voters);
-    if version.index == 0 && 2 * voters.iter().filter(|id| !known.contains(id)).count() > voters.len() {
-        return Err(format!(
-            "zoo.cfg adds servers that form a quorum without the membership in the data directory ({text}), so there could be two leaders. \
-             Restore the server lines, and add the servers one at a time with reconfig"
-        ));
-    }
-    let mut expected = Ensemble { version: stored.version, ..configured.clone() };
     expected.resolve_wildcards([&stored]);
     if expected != stored {
         warnings.push(format!(
-            "the configured server lines are outdated; using the membership from the data directory: {text}. Change it with reconfig"
+            "the configured server lines are outdated; using the membership from the data directory. Change it with reconfig. {}",
+            describe(&stored)
         ));
     }
     Ok(stored)
 }
 
-fn unrelated(stored: &Ensemble) -> String {
+fn adds_quorum(configured: &Ensemble, stored: &Ensemble) -> bool {
+    let (voters, known) = (configured.configuration().voters, stored.configuration().voters);
+    2 * voters.iter().filter(|id| !known.contains(id)).count() > voters.len()
+}
+
+/// Gives each server its configured addresses. At an old one, a copy of the data would find the ensemble that it was copied from.
+fn relocate(stored: &mut Ensemble, configured: &Ensemble) -> Result<(), String> {
+    if let Some(id) = stored.servers.keys().find(|id| !configured.servers.contains_key(id)) {
+        return Err(format!("zoo.cfg changes every address, but has none for server {id}: add its line. {}", describe(stored)));
+    }
+    for (id, server) in &mut stored.servers {
+        *server = Server { observer: server.observer, ..configured.servers[id].clone() };
+    }
+    Ok(())
+}
+
+fn describe(stored: &Ensemble) -> String {
     format!(
-        "the data directory has a later membership than zoo.cfg, with other servers and no address in common: {}. To rejoin that ensemble, \
-         write its lines into zoo.cfg. To start a separate ensemble from a backup, give every server the same data and add version={:x} \
-         beside the server lines in zoo.cfg",
+        "The data directory has {}. To start a separate ensemble on this data instead, add version={:x} beside the server lines \
+         on each of its servers. Add it on the omitted servers too, or they adopt that membership and its data",
         stored.to_string().replace('\n', ", "),
         Position::new(Position::from_zxid(stored.version).epoch + 1, 0).zxid()
     )
 }
 
 /// Whether the memberships have no peer address in common.
-pub fn is_relocated(configured: &Ensemble, stored: &Ensemble) -> bool {
+fn is_relocated(configured: &Ensemble, stored: &Ensemble) -> bool {
     let shared: Vec<_> = configured.servers.iter().filter_map(|(id, server)| Some([server, stored.servers.get(id)?])).collect();
     // A wildcard may stand for any address.
     let real: Vec<_> = shared.iter().filter(|pair| !pair.iter().any(|server| server.is_wildcard())).collect();
@@ -139,15 +165,25 @@ mod tests {
     }
 
     #[test]
-    fn a_template_cannot_add_a_quorum_of_new_servers() {
-        let error = start(&format!("{TEMPLATE} server.3=c:1:2"), "server.1=a:1:2 version=100000000").unwrap_err();
-        assert!(error.contains("two leaders"), "{error}");
+    fn a_template_adds_a_quorum_only_to_servers_that_have_every_write() {
+        let lines = |ids: &str| ids.chars().map(|id| format!("server.{id}=z{id}:1:2 ")).collect::<String>();
+        let grow = |stored: &str, template: &str| start(&lines(template), &format!("{}version=100000000", lines(stored)));
+        for (stored, template) in [("1", "123"), ("12", "12345")] {
+            assert_eq!(grow(stored, template), Ok((parse(&lines(template)), vec![], 0)));
+        }
+        for (stored, template) in [("123", "1234567"), ("12", "134")] {
+            assert!(grow(stored, template).unwrap_err().contains("two leaders"), "{stored} to {template}");
+        }
+
+        let reconfigured = format!("{}version=100000003", lines("1"));
+        assert_eq!(start(&lines("123"), &reconfigured), Ok((parse(&reconfigured), vec![], 1)));
+        assert!(start(&lines("123"), &format!("{}version=100000000\n\n{reconfigured}", lines("1"))).is_err());
     }
 
     #[test]
     fn backup_with_foreign_pending_membership_is_rejected() {
         let stored = "server.1=x:1:2 server.2=y:1:2 version=100000000\n\nserver.1=x:1:2 server.3=z:1:2 version=100000005";
-        assert!(start(TEMPLATE, stored).unwrap_err().contains("no address in common"));
+        assert!(start(TEMPLATE, stored).unwrap_err().contains("none for server 3"));
     }
 
     #[test]
@@ -195,6 +231,23 @@ mod tests {
             ("server.1=x:1:2 server.2=y:1:2", "version=100000003"),
         ] {
             assert_eq!(start(TEMPLATE, &format!("{stored} {version}")), Ok((parse(&format!("{TEMPLATE} {version}")), vec![], 0)));
+        }
+    }
+
+    #[test]
+    fn an_outdated_template_renames_the_servers_without_undoing_a_reconfig() {
+        let stored = "server.1=x:1:2 server.2=y:1:2:observer version=100000003";
+        let renamed = parse("server.1=a:1:2 server.2=b:1:2:observer version=100000003");
+        assert_eq!(start(&format!("{TEMPLATE} server.3=c:1:2"), stored), Ok((renamed, vec![], 1)));
+    }
+
+    #[test]
+    fn a_template_splits_an_ensemble_only_with_an_explicit_version() {
+        let explicit = format!("{TEMPLATE} version=200000000");
+        for version in ["100000000", "100000003"] {
+            let stored = format!("{TEMPLATE} server.3=c:1:2 server.4=d:1:2 server.5=e:1:2 version={version}");
+            assert_eq!(start(TEMPLATE, &stored), Ok((parse(&stored), vec![], 1)));
+            assert_eq!(start(&explicit, &stored), Ok((parse(&explicit), vec![], 0)));
         }
     }
 

@@ -81,13 +81,14 @@ impl Submissions {
     /// Submits a write of `bytes`, including its client's identities.
     pub(crate) fn submit_write(
         &mut self,
+        table: &mut ConnectionTable,
         token: RequestToken,
         id: ConnectionId,
         write: ClientWriteRequest,
         bytes: usize,
         trace: Option<Trace>,
     ) {
-        let (write_id, bytes) = ((write.session, write.cxid), self.window.reserve(bytes));
+        let (write_id, bytes) = ((write.session, write.cxid), self.window.reserve(table, id, bytes));
         self.awaiting.insert(
             token,
             RequestAwaitingReplica { connection: id, write_id: Some(write_id), resubmissions: 0, sync: None, bytes, trace },
@@ -99,13 +100,14 @@ impl Submissions {
     /// Submits a client's sync of `bytes`, including the identities.
     pub(crate) fn submit_sync(
         &mut self,
+        table: &mut ConnectionTable,
         token: RequestToken,
         id: ConnectionId,
         query: Query,
         bytes: usize,
         trace: Option<Trace>,
     ) {
-        let (sync, bytes) = (Some(Box::new(query.clone())), self.window.reserve(bytes));
+        let (sync, bytes) = (Some(Box::new(query.clone())), self.window.reserve(table, id, bytes));
         self.awaiting
             .insert(token, RequestAwaitingReplica { connection: id, write_id: None, resubmissions: 0, sync, bytes, trace });
         self.queued.queries.push((token, query));
@@ -143,7 +145,7 @@ impl Submissions {
     /// Removes a request, and resumes the connections that waited for it.
     pub(crate) fn complete(&mut self, table: &mut ConnectionTable, token: RequestToken) -> Option<RequestAwaitingReplica> {
         let request = self.awaiting.remove(&token)?;
-        self.window.release(table, request.bytes);
+        self.window.release(table, request.connection, request.bytes);
         if let Some(write_id) = request.write_id {
             self.on_write_completed(table, write_id);
         }

@@ -1,6 +1,7 @@
 //! Summaries of values: minimum, maximum, mean and distribution.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 /// Count, sum, minimum and maximum (Java: `AvgMinMaxCounter`).
 #[derive(Clone, Default, Debug)]
@@ -118,6 +119,18 @@ impl Distribution {
         self.buckets[bucket(0)] += count;
     }
 
+    /// Records the samples in `batch`, which must not be empty.
+    pub(crate) fn merge(&mut self, batch: &SparseDistribution) {
+        let (summary, added) = (&mut self.summary, &batch.summary);
+        summary.min = if summary.count == 0 { added.min } else { summary.min.min(added.min) };
+        summary.max = summary.max.max(added.max);
+        summary.count += added.count;
+        summary.sum = summary.sum.saturating_add(added.sum);
+        for &(bucket, count) in &batch.buckets {
+            self.buckets[bucket] += count;
+        }
+    }
+
     /// Returns the summary without the histogram.
     pub fn summary(&self) -> &AvgMinMax {
         &self.summary
@@ -135,6 +148,25 @@ impl Distribution {
             }
         }
         0
+    }
+}
+
+/// A short-lived batch of samples for a [`Distribution`]. It stores only the buckets in use, because every relay has some.
+#[derive(Debug, Default)]
+pub(crate) struct SparseDistribution {
+    summary: AvgMinMax,
+    /// Buckets in order, with their counts.
+    buckets: Vec<(usize, u64)>,
+}
+
+impl SparseDistribution {
+    pub(crate) fn add(&mut self, value: u64) {
+        self.summary.add(value);
+        let bucket = bucket(value);
+        match self.buckets.binary_search_by_key(&bucket, |&(bucket, _)| bucket) {
+            Ok(index) => self.buckets[index].1 += 1,
+            Err(index) => self.buckets.insert(index, (bucket, 1)),
+        }
     }
 }
 

@@ -18,6 +18,8 @@ pub(crate) struct ConnectionTable {
     outstanding: usize,
     /// Bytes buffered across all connections.
     buffered_bytes: usize,
+    /// The part of `buffered_bytes` that is input.
+    input_bytes: usize,
 }
 
 struct Slot {
@@ -67,6 +69,7 @@ impl ConnectionTable {
         slot.generation = slot.generation.wrapping_add(1);
         self.free.push(id.slot);
         self.buffered_bytes -= removed.buffered_bytes;
+        self.input_bytes -= removed.input_bytes;
         Some(removed)
     }
 
@@ -183,17 +186,22 @@ impl ConnectionTable {
         self.buffered_bytes
     }
 
-    /// Updates a connection's memory accounting, and returns its usage.
-    pub(crate) fn account_memory(&mut self, id: ConnectionId, optional_bytes_max: usize) -> Option<usize> {
+    pub(crate) fn input_bytes(&self) -> usize {
+        self.input_bytes
+    }
+
+    /// Updates a connection's memory accounting.
+    pub(crate) fn account_memory(&mut self, id: ConnectionId, optional_bytes_max: usize) {
         let buffered_bytes = self.buffered_bytes;
-        let connection = self.get_mut(id)?;
+        let Some(connection) = self.get_mut(id) else { return };
         if buffered_bytes + connection.decoded.bytes() > optional_bytes_max {
             connection.decoded = DecodedWrites::default();
         }
-        let input = connection.input.len() + connection.decoded.bytes();
-        let bytes = input + connection.output.len() + connection.queue_bytes + connection.id_bytes();
+
+        let (bytes, input_bytes) = (connection.held_bytes(), connection.input.capacity());
         let before = core::mem::replace(&mut connection.buffered_bytes, bytes);
+        let input_before = core::mem::replace(&mut connection.input_bytes, input_bytes);
         self.buffered_bytes = self.buffered_bytes - before + bytes;
-        Some(bytes)
+        self.input_bytes = self.input_bytes - input_before + input_bytes;
     }
 }

@@ -5,9 +5,9 @@ mod audit;
 mod disconnects;
 mod elections;
 mod hostile;
-mod large_buffers;
 mod local;
 mod logins;
+mod overload;
 mod overtaking;
 mod reconnects;
 mod relays;
@@ -231,6 +231,7 @@ impl Harness {
             self.connections.submissions.queued.entries.clear();
         }
 
+        self.connections.submissions.window.on_committed(core::slice::from_ref(&entry), self.now);
         self.connections.track_ownership(&[entry]);
         let mut events: Vec<Event> = Vec::new();
         let response = self.tree.apply(position, txn, &mut events);
@@ -243,7 +244,7 @@ impl Harness {
             return relays.output(id);
         }
         let Some(connection) = self.connections.table.get_mut(id) else { return BytesMut::new() };
-        connection.is_socket_full = false;
+        (connection.is_socket_full, connection.output_len_max) = (false, 0);
         core::mem::take(&mut connection.output)
     }
 

@@ -38,10 +38,12 @@ pub(crate) fn tree_settings(config: &Config) -> Settings {
         skip_acl: config.skip_acl,
         super_digest: config.super_digest.clone(),
         extended_types: config.extended_types,
+        emulate_353_ttl: config.extended_types && config.emulate_353_ttl,
         standalone: config.is_standalone(),
         local_sessions: config.local_sessions,
         upgrade_local_sessions: config.upgrade_local_sessions,
         digest: config.digest,
+        charset: config.charset,
         txn_bytes_max: config.length_max(),
         close_session_txn: config.close_session_txn,
         container_check_interval: config.container_check_interval,
@@ -117,6 +119,7 @@ pub(crate) fn member(
         uncommitted_bytes_max: config.memory_limit.share(16, defaults.uncommitted_bytes_max),
         ..defaults
     };
+
     let repair_bound = recovered.repair_bound;
     let recovered = zab::Recovered {
         promise: recovered.hard_state,
@@ -126,6 +129,7 @@ pub(crate) fn member(
         before: recovered.before,
         trusted: recovered.trusted,
     };
+
     // Randomize the thresholds so that the servers do not all snapshot at once (`SyncRequestProcessor.shouldSnapshot`).
     let mut rng = Rng::new(random_u64());
     let jitter = |max: u64, rng: &mut Rng| max / 2 + rng.below(max / 2 + 1);
@@ -142,6 +146,7 @@ pub(crate) fn member(
         snapshot_bytes: jitter(config.snap_bytes, &mut rng).max(1),
         ..Options::default()
     };
+
     let mut observer_config = zab::ObserverConfig::default();
     (observer_config.masters, observer_config.reconnect_delay) =
         (config.observer_master_port.is_some(), config.observer_reconnect_delay);
@@ -155,6 +160,7 @@ pub(crate) fn member(
         .with_empty_write(zookeeper_wire::request::empty_write())
         .with_sessions(config.has_session_leases(), config.max_session_timeout)
         .with_read_only_after(config.read_only_mode.then(|| config.tick.max(READ_ONLY_DELAY_MIN)));
+
     let protocol = ProtocolRunner::new(config.me(), protocol, options.clone());
     let codec = ZooKeeperCodec::new(config.length_max(), config.close_session_txn);
     let replica = Replica::new(config.me(), protocol.state(), tree, codec, configuration, options);

@@ -50,6 +50,7 @@ use tls::VerifiedPeerCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info, warn};
 use zookeeper_member::{ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings};
+use zookeeper_wire::config::HostPort;
 use zookeeper_wire::words::FourLetterWord;
 
 /// Maximum bytes of this server's writes and syncs in flight.
@@ -92,6 +93,8 @@ pub(crate) struct Clients {
     serving_changed: Notify,
     /// The reason that the client ports are closed.
     pub(crate) withdrawal: watch::Sender<Option<replica::Impairment>>,
+    /// The address that the plaintext port should have, if any.
+    plaintext_endpoints: watch::Sender<Vec<HostPort>>,
     stopping: watch::Sender<bool>,
     /// Whether the replica loop has stopped.
     is_aborted: Cell<bool>,
@@ -125,6 +128,7 @@ impl Clients {
             },
             tree: core.tree().settings().clone(),
         };
+
         let millis = u64::try_from(wall().0.as_millis()).unwrap_or(0);
         let frame_bytes_max = settings.frame_bytes_max;
         let mut connections = Connections::new(settings, zookeeper_wire::session::first_id(config.id, millis), RequestToken(1));
@@ -132,6 +136,9 @@ impl Clients {
         let usage = Arc::new(ServerUsage::new(config.logins.digest_algorithm));
         connections.set_load_observer(usage.clone());
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
+
+        let plaintext_endpoint =
+            config.client_address.map(|address| HostPort { host: address.ip().to_string(), port: address.port() });
         let clients = Clients {
             connections: RefCell::new(connections),
             sockets: RefCell::new(ClientSockets::new(published.clone())),
@@ -148,6 +155,7 @@ impl Clients {
             // The default in Java's `ZooTrace`.
             trace_mask: Cell::new(0b1_0011_0010),
             serving_since: Cell::default(),
+            plaintext_endpoints: watch::Sender::new(Vec::from_iter(plaintext_endpoint)),
             stopping: watch::Sender::new(false),
             is_aborted: Cell::new(false),
             audit: OnceCell::new(),
@@ -163,6 +171,11 @@ impl Clients {
 
     pub(crate) fn core(&self) -> &Rc<ReplicaThreadState> {
         &self.core
+    }
+
+    /// Moves the plaintext port after a reconfig. Connected clients stay.
+    pub(crate) fn move_plaintext_port(&self, endpoint: HostPort) {
+        self.plaintext_endpoints.send_replace(vec![endpoint]);
     }
 
     /// Sends audit events to `log`, except those of the transactions up to `replayed`.
@@ -284,6 +297,7 @@ impl Clients {
         if self.is_aborted.get() {
             return;
         }
+
         {
             let (tree, status) = (self.core.tree(), self.core.replica.borrow().status());
             let (standalone, now) = (self.core.config().is_standalone(), self.core.clock().now());
@@ -292,6 +306,7 @@ impl Clients {
             action(&mut self.connections.borrow_mut(), &view);
         }
         self.process_outputs();
+
         let words = self.connections.borrow_mut().take_words();
         for (id, word, mask) in words {
             if word == FourLetterWord::Srvr && mask != 0 && self.core.config().client_port_facts {
@@ -299,6 +314,7 @@ impl Clients {
                 self.facts_requested.notify_one();
                 continue;
             }
+
             // Drop the watches of recently disconnected clients, so that the response omits them.
             self.sweep();
             self.count_relayed();
@@ -316,6 +332,7 @@ impl Clients {
             audit.record(connections.take_audit_events());
         }
         connections.take_admin_writes().iter().for_each(|(action, trace)| log_admin_write(action, trace, &self.rejected_actions));
+
         let clock = self.core.clock();
         let flush_start = connections.has_traces().then(|| clock.now());
         connections.flush(&mut *self.sockets.borrow_mut());
@@ -324,10 +341,12 @@ impl Clients {
             let log = |trace: &_| self.slow_requests.record(trace, &self.core.shared.timeline, clock, now);
             connections.finish_traces(flush_start.unwrap_or(now), now, log);
         }
+
         let requests = connections.take_requests();
         if !requests.is_empty() {
             self.core.submit(requests);
         }
+
         connections.take_events().iter().for_each(log::write);
         if connections.has_tokens() {
             self.kerberos_logins.tokens_pending.notify_one();
@@ -399,6 +418,7 @@ impl Clients {
         if self.connections().is_full() {
             self.core.shared.recorders.clients.record_rejection();
         }
+
         let id = self.connections.borrow_mut().connect(address, self.core.clock().now(), wall());
         if let Some(id) = id {
             self.sockets.borrow_mut().insert(id, writer.clone());
@@ -406,6 +426,7 @@ impl Clients {
                 self.connections.borrow_mut().authenticate_x509(id, certificate.subject());
             }
         }
+
         self.process_outputs();
         id
     }
@@ -428,7 +449,7 @@ impl Clients {
     }
 
     fn accepts_input(&self, id: ConnectionId) -> bool {
-        self.connections.borrow().wants_input(id)
+        self.connections.borrow_mut().admit_input(id)
     }
 
     /// Called when the client has closed its socket, or reading has failed.

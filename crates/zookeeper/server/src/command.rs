@@ -162,10 +162,6 @@ fn serve(config: Config) -> ExitCode {
             };
             if is_permanent { exit_code::fatal(code) } else { ExitCode::from(code) }
         }
-        Ok(Err(FatalError::AddressChanged)) => {
-            tracing::info!("restarting: a reconfig changed this server's addresses");
-            cli::processes::restart()
-        }
         Ok(Err(FatalError::Damaged(damage))) => {
             tracing::error!("restarting for a repair: {damage}");
             cli::processes::restart()

@@ -4,7 +4,7 @@ use crate::audit::AuditSettings;
 use crate::net::encryption::{AdminTls, ClientTls, PeerTls};
 use crate::peer_auth::PeerAuth;
 use archive::BackupSettings;
-use consensus::{Configuration, NodeId};
+use consensus::{Configuration, NodeId, Position};
 use kerberos::{Acceptor, NameRules};
 use replica::LeaderPriority;
 use runtime::memory_limit::MemoryLimit;
@@ -129,6 +129,8 @@ pub struct Config {
     pub enforce_quota: bool,
     /// `extendedTypesEnabled`: whether TTL nodes are allowed.
     pub extended_types: bool,
+    /// `emulate353TTLNodes`: whether the TTL nodes that ZooKeeper 3.5.3 wrote are recognized too.
+    pub emulate_353_ttl: bool,
     /// `localSessionsEnabled`: a new session exists only on the server that the client connected to.
     pub local_sessions: bool,
     /// `localSessionsUpgradingEnabled`: a local session may create ephemeral nodes, which upgrades it to a global session.
@@ -137,6 +139,8 @@ pub struct Config {
     pub digest_scheme: bool,
     /// `DigestAuthenticationProvider.superDigest`: the superuser's credentials, as `user:hash`.
     pub super_digest: Option<String>,
+    /// `-Dfile.encoding`: the charset in which the ensemble's Java servers hash passwords and paths.
+    pub charset: znodes::Charset,
     /// Client SASL settings, and whether authentication is required.
     pub logins: LoginSettings,
     /// Client Kerberos settings. With `None`, SASL uses passwords if it is enabled.
@@ -265,10 +269,12 @@ impl Config {
             client_port_facts: true,
             enforce_quota: false,
             extended_types: false,
+            emulate_353_ttl: false,
             local_sessions: false,
             upgrade_local_sessions: false,
             digest_scheme: true,
             super_digest: None,
+            charset: znodes::Charset::Utf8,
             logins: LoginSettings::default(),
             client_kerberos: None,
             peer_logins: None,
@@ -314,6 +320,11 @@ impl Config {
     /// Whether this server runs without an ensemble.
     pub fn is_standalone(&self) -> bool {
         self.ensemble.servers.is_empty()
+    }
+
+    /// Whether the membership comes from a reconfig. The addresses in it are then no local setting that an operator can correct.
+    pub(crate) fn is_reconfigured(&self) -> bool {
+        self.reconfig.is_some() && Position::from_zxid(self.ensemble.version).index > 0
     }
 
     /// Whether this server stops responding to clients whose sessions no quorum confirms.
@@ -371,4 +382,6 @@ pub struct ReconfigSettings {
     pub pending: Vec<Ensemble>,
     /// Minimum number of voters in a new membership. Two with `standaloneEnabled`, because a standalone server cannot be joined.
     pub voters_min: usize,
+    /// `multiAddress.enabled`: whether a reconfig may give a server several addresses.
+    pub multi_address: bool,
 }

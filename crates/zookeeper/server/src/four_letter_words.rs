@@ -34,8 +34,8 @@ pub(crate) fn execute(
     match word {
         _ if !is_serving || !clients.is_allowed(word) => {}
         FourLetterWord::Dump => return lists::dump(clients),
-        FourLetterWord::Wchc => return lists::wchc(),
-        FourLetterWord::Wchp => return lists::wchp(),
+        FourLetterWord::Wchc => return lists::wchc(clients),
+        FourLetterWord::Wchp => return lists::wchp(clients),
         _ => {}
     }
     (unpaged_response(clients, word, mask, address), None)

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 use zookeeper_health::{ClientPorts, EnsembleReport, ServerReport, members};
 
-/// Timeout for the peers' reports.
+/// Minimum timeout for the peers' reports. It grows with `tickTime`.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Minimum interval between two responses. It bounds the work that unauthenticated requests can cause.
 const RESPONSE_INTERVAL_MIN: Duration = Duration::from_millis(20);
@@ -79,7 +79,8 @@ async fn serve_clients(clients: &Clients) {
 }
 
 async fn collect(clients: &Clients) -> EnsembleReport {
-    let (core, deadline) = (clients.core(), Instant::now() + PEER_TIMEOUT);
+    let core = clients.core();
+    let deadline = Instant::now() + PEER_TIMEOUT.max(core.config().tick / 2);
     let (me, ensemble) = (core.config().id, core.servers());
     let mut responses: BTreeMap<_, _> =
         ensemble.servers.keys().filter_map(|id| Some((id.0, core.shared.reports.request(id.0)?))).collect();
@@ -126,7 +127,8 @@ fn link_contact(core: &ReplicaThreadState, peer: NodeId) -> Contact {
 
 async fn own_report(clients: &Clients) -> ServerReport {
     let config = clients.core().config();
-    let [plaintext, tls] = [config.client_address, config.secure_client_address].map(|address| Some(address?.port()));
+    let [plaintext, tls] =
+        [clients.core().client_address.get(), config.secure_client_address].map(|address| Some(address?.port()));
     let version = concat!("Quorate ", env!("CARGO_PKG_VERSION")).to_owned();
     ServerReport { version, ports: ClientPorts { plaintext, tls }, facts: facts(clients).await }
 }

@@ -8,6 +8,7 @@ use consensus::{Configuration, NodeId, SmallMap};
 use std::path::Path;
 use storage::Disk;
 use tracing::{info, warn};
+use zookeeper_member::split;
 use zookeeper_member::stored_membership::StoredMemberships;
 use zookeeper_storage::{read_servers, servers_file, write_servers};
 use zookeeper_wire::config::{Ensemble, Server};
@@ -52,7 +53,8 @@ impl Memberships {
         let mut previous: Vec<Ensemble> = Vec::new();
         // A standalone server has diverged from any previous ensemble.
         let is_bound = has_history && !current.servers.is_empty();
-        if let Some(later) = stored.first().filter(|later| reconfig_enabled && is_bound && later.version > current.version) {
+        let is_later = |later: &&Ensemble| later.version > current.version && !file.is_outgrown_by(&current);
+        if let Some(later) = stored.first().filter(is_later).filter(|_| reconfig_enabled && is_bound) {
             // Under the old membership, servers could elect a leader that lacks transactions committed under the new one.
             return Err(StartError::Data(format!(
                 "{} has a newer membership (version {:x}) than this server was started with: restart the server",
@@ -79,20 +81,33 @@ impl Memberships {
                 && membership.servers.len() == 1
                 && membership.servers.keys().all(|id| configuration.voters.contains(id))
         };
-        for membership in
-            stored.iter().filter(|membership| (is_bound && is_candidate(membership)) || is_former_standalone(membership))
-        {
+        let mut binding: Vec<&Ensemble> = stored
+            .iter()
+            .filter(|membership| (is_bound && is_candidate(membership)) || is_former_standalone(membership))
+            .collect();
+        if let Some(left) = binding.iter().find(|membership| !split::continues(&current, membership)) {
+            warn!(
+                earlier = voter_ids(&left.configuration()),
+                present = voter_ids(&configuration),
+                "zoo.cfg lists no majority of the previous voters, so its servers form a separate ensemble once they all use it. \
+                 Later writes through the omitted servers will not reach them"
+            );
+        }
+        binding.retain(|membership| !reconfig_enabled || split::continues(&current, membership));
+        for membership in binding.into_iter().flat_map(|membership| split::remainder(&current, membership)) {
             let quorum = membership.configuration();
             let same_quorum = |config: &Configuration| (&config.voters, &config.hierarchy) == (&quorum.voters, &quorum.hierarchy);
             if !same_quorum(&configuration) && !previous.iter().any(|previous| same_quorum(&previous.configuration())) {
-                previous.push(membership.clone());
+                previous.push(membership);
             }
         }
         if reconfig_enabled && !previous.is_empty() {
             return Err(StartError::Data(format!(
                 "the membership was changed, and some servers may still use the previous one ({}): run with \
-                 reconfigEnabled=false until the server logs \"membership change complete\"",
-                voter_ids(&previous[0].configuration())
+                 reconfigEnabled=false until the server logs \"membership change complete\". If they are permanently \
+                 lost, remove {}",
+                voter_ids(&previous[0].configuration()),
+                servers_file(&disk)
             )));
         }
         // The file may have the only copy of a pending membership.
@@ -105,8 +120,8 @@ impl Memberships {
                 earlier = voter_ids(&previous.configuration()),
                 present = voter_ids(&configuration),
                 "membership changed: the previous membership also counts toward quorums until a majority of it has adopted \
-                 the new one. If those servers are permanently lost, remove {} and restart",
-                servers_file(&memberships.disk)
+                 the new one. Keep removed servers running until then. If the quorum is lost, start them again; see \
+                 docs/identity.md"
             );
         }
         Ok(memberships)
@@ -189,6 +204,21 @@ impl Memberships {
     /// The quorum configurations of the previous memberships.
     pub(crate) fn previous(&self) -> Vec<Configuration> {
         self.previous.iter().map(Ensemble::configuration).collect()
+    }
+
+    /// The part of a peer's report that concerns this server's ensemble.
+    pub(crate) fn remainder(&self, reported: &[Ensemble]) -> Vec<Ensemble> {
+        split::reported_remainder(&self.current, reported)
+    }
+
+    /// Whether a peer that reports `theirs` belongs to an ensemble that has split from this server's.
+    pub(crate) fn has_split_off(&self, me: NodeId, theirs: &Ensemble) -> bool {
+        split::has_split_off(theirs, me, &self.current, &self.previous)
+    }
+
+    /// See [`split::is_growth`].
+    pub(crate) fn grows_from(&self, theirs: &Ensemble, is_empty: impl Fn(NodeId) -> bool) -> bool {
+        split::is_growth(theirs, &self.current, is_empty)
     }
 
     /// Records memberships reported by a peer. Returns whether any was new.
@@ -323,12 +353,23 @@ mod tests {
         assert_eq!(memberships.servers().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 2, 3, 4]);
         assert!(!memberships.set_previous(&memberships.previous()).unwrap());
         assert_eq!(open(&[1, 2, 4]).previous().len(), 1, "previous membership survives a restart");
-        memberships.record_reported(&[ensemble(&[2, 5])]);
-        assert!(memberships.set_previous(&[ensemble(&[2, 5]).configuration()]).unwrap(), "previous membership is replaced");
-        assert_eq!(open(&[1, 2, 4]).previous(), [ensemble(&[2, 5]).configuration()]);
+        memberships.record_reported(&[ensemble(&[2, 4, 5])]);
+        assert!(memberships.set_previous(&[ensemble(&[2, 4, 5]).configuration()]).unwrap(), "previous membership is replaced");
+        assert_eq!(open(&[1, 2, 4]).previous(), [ensemble(&[2, 4, 5]).configuration()]);
         assert!(memberships.set_previous(&[]).unwrap());
         assert!(open(&[1, 2, 4]).previous().is_empty());
         assert!(Memberships::open(disk.clone(), ensemble(&[5, 6, 7]), false, false).unwrap().previous().is_empty());
+    }
+
+    #[test]
+    fn remaining_half_is_required_across_restarts() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("version-2")).unwrap();
+        let open = |ids: &[u64]| Memberships::open(Disk::real(dir.path()), ensemble(ids), true, false).unwrap();
+        open(&[1, 2, 3, 4]);
+        for _ in 0..2 {
+            assert_eq!(open(&[3, 4]).previous(), [3, 4].map(|id| ensemble(&[id]).configuration()));
+        }
     }
 
     #[test]
@@ -368,7 +409,7 @@ mod tests {
         let open =
             |reconfig_enabled| Memberships::open(Disk::real(dir.path()), template.clone(), true, reconfig_enabled).unwrap();
         let pending = || stored_memberships(dir.path()).unwrap().pending().cloned().collect::<Vec<_>>();
-        let changed = [Ensemble { version: 0x6_0000_0001, ..ensemble(&[1, 4, 5]) }];
+        let changed = [Ensemble { version: 0x6_0000_0001, ..ensemble(&[1, 2, 5]) }];
         open(true).update_from_log(template.clone(), changed.to_vec()).unwrap();
         assert_eq!(pending(), changed);
         open(true);

@@ -8,6 +8,7 @@ use replica::{ProtocolCommand, ProtocolReport};
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use zookeeper_storage::PublishedSnapshot;
+use zookeeper_wire::config::HostPort;
 
 /// A message from the protocol loop to the replica loop.
 pub(crate) enum MessageFromProtocol {
@@ -19,9 +20,9 @@ pub(crate) enum MessageFromProtocol {
         position: Position,
         tree: Box<Tree>,
     },
-    /// The membership has changed. `moved_by` is the transaction that changed this server's addresses, if any.
+    /// The membership has changed, and with it this server's client address, if one is given.
     MembershipChanged {
-        moved_by: Option<Position>,
+        client: Option<HostPort>,
     },
     /// A leadership transfer has begun, and waits for [`MessageFromReplica::ClientsDrained`].
     DrainClients,

@@ -55,6 +55,8 @@ pub(crate) struct MemberCounters {
     pub(crate) election_time: Distribution,
     /// Milliseconds without a leader.
     pub(crate) unavailable_time: Distribution,
+    /// The same, if this server then became the leader.
+    pub(crate) leader_unavailable_time: Distribution,
     /// Transactions per fsync.
     pub(crate) sync_processor_batch_size: Distribution,
     /// Sizes of this leader's proposals, in bytes.
@@ -121,11 +123,14 @@ impl MetricsInput<'_> {
         }
         // Java's `BASIC` detail level.
         each!(sink, Summary of member => fsynctime, snapshottime, restore_time, election_time, unavailable_time);
+        each!(sink, Summary of member => leader_unavailable_time);
         each!(sink, Summary of clients => node_created_watch_count, node_deleted_watch_count, node_changed_watch_count);
         each!(sink, Summary of clients => node_children_watch_count);
         each!(sink, Summary of member => sync_processor_batch_size);
         // Java's `ADVANCED` detail level.
         each!(sink, Distribution of clients => readlatency, updatelatency);
+        // Last, because they can be long, and some clients read only the first 8 KiB of `mntr`.
+        each!(sink, SummarySet of clients => read_per_namespace, write_per_namespace);
     }
 
     /// The key-value pairs after the header of `mntr`. A summary expands to five pairs, a distribution to nine.

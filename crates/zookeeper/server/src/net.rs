@@ -2,4 +2,5 @@
 
 pub(crate) mod address;
 pub(crate) mod encryption;
+pub(crate) mod movable;
 pub(crate) mod socket;

@@ -3,6 +3,7 @@
 
 mod contacts;
 mod peers;
+mod ports;
 mod priority;
 mod restore;
 mod servers;
@@ -26,6 +27,7 @@ use crate::status::{SharedStatus, lock};
 use bytes::Bytes;
 use consensus::{FetchRecipient, Input, LinkKind, LinkLoss, NodeId, Position, Role, SmallMap, SmallSet};
 use logfile::Stage;
+use ports::OwnPorts;
 use replica::{Diagnostic, InputBatch, NetworkOp, Notice, ProtocolIo, ProtocolReport, StorageOp, event_loop};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::contacts::ContactTracker;
@@ -37,13 +39,12 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet};
 use zookeeper_member::iteration::pass_to_protocol;
 use zookeeper_storage::PublishedSnapshot;
-use zookeeper_wire::config::{Ensemble, ensemble_state};
+use zookeeper_wire::config::{Ensemble, ensemble_state, reconfigure, reconfigure_single_address};
 use zookeeper_wire::quorum::SenderInfo;
 
 /// The `Send` components from which the protocol loop is built on its thread.
@@ -75,6 +76,7 @@ struct ProtocolLoop {
     identities: Rc<RefCell<PeerIdentities>>,
     election: Rc<ElectionTransport>,
     quorum: Rc<QuorumTransport>,
+    ports: OwnPorts,
     log: Sender<LogCommand>,
     data: Sender<SnapshotAndFetchCommand>,
     snapshot_transfers: SnapshotTransfers,
@@ -102,6 +104,10 @@ struct ProtocolLoop {
     membership_text: Bytes,
     /// The memberships that each peer has sent over its current election connection.
     peer_memberships: SmallMap<NodeId, Vec<Ensemble>>,
+    /// Reports that this server has not adopted, because it has no history and cannot yet tell a growth from a split.
+    deferred_reports: SmallMap<NodeId, Vec<Ensemble>>,
+    /// The peers whose latest vote was for a server without history, so that they have none themselves.
+    empty_peers: SmallSet<NodeId>,
     /// A restore to install after this iteration.
     restore: Option<PreparedRestore>,
     /// A restore that this iteration has received, with the membership version in its tree.
@@ -117,6 +123,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     let ProtocolLoopParts { config, clock, memberships, snapshot_transfers, disk, from_replica, panic_watch, .. } = parts;
     let (peer_events, peers) = mpsc::unbounded_channel();
     let inbox = Inbox::new(peer_events);
+
     let sender_info = SenderInfo { sid: config.id as i64, configuration: Bytes::from(config.ensemble.to_string()) };
     let identities = Rc::new(RefCell::new(parts.identities));
     let election = ElectionTransport::new(
@@ -134,14 +141,19 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         sender_info,
         snapshot_transfers.receiver(),
         inbox,
-        panic_watch,
+        panic_watch.clone(),
     );
-    let register = |ports: Vec<_>| ports.into_iter().map(TcpListener::from_std).collect::<Result<Vec<_>, _>>();
-    let opened = register(parts.election_ports).and_then(|ports| {
-        election.open(ports);
-        election.start_tls_check(parts.status.recorders.tls.clone());
-        register(parts.quorum_ports).map(|ports| quorum.open(ports))
-    });
+
+    let ports = OwnPorts::new(&config, election.clone(), quorum.clone());
+    let opened = ports.open(
+        parts.election_ports,
+        parts.quorum_ports,
+        config.quorum_listen_on_all_ips,
+        &parts.status.recorders,
+        &panic_watch,
+    );
+    election.start_tls_check(parts.status.recorders.tls.clone());
+
     let mut event_loop = ProtocolLoop {
         files: DynamicConfigFiles::new(&config),
         // A leader pings at least twice per tick.
@@ -153,6 +165,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         identities,
         election,
         quorum,
+        ports,
         log: parts.log,
         data: parts.data,
         snapshot_transfers,
@@ -169,11 +182,14 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         stored_versions: Vec::new(),
         membership_text: Bytes::new(),
         peer_memberships: SmallMap::new(),
+        deferred_reports: SmallMap::new(),
+        empty_peers: SmallSet::new(),
         restore: None,
         requested_restore: None,
         membership_change: None,
         marked_commit: Position::ZERO,
     };
+
     let error = match opened {
         Ok(()) => event_loop.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
         Err(error) => FatalError::Setting(format!("failed to register the peer ports with the runtime: {error}")),
@@ -214,11 +230,13 @@ impl ProtocolLoop {
         if self.protocol.consensus_mut().take_drain_request() {
             self.replica_outbox.push(MessageFromProtocol::DrainClients);
         }
+
         self.quorum.flush();
         self.quorum.serve_observers(self.protocol.consensus().is_observer_master());
         self.persist_previous_memberships();
         self.mark_commit();
         self.publish();
+
         // Must come last: nothing may be proposed between the check and the restore.
         if let Some((restore, membership_version)) = self.requested_restore.take() {
             self.begin_restore(restore, membership_version);
@@ -233,9 +251,14 @@ impl ProtocolLoop {
         status.update(protocol);
         self.quorum.traffic(&mut status.traffic);
         drop(status);
+
         if let Some(reconfig) = &self.config.reconfig {
-            *lock(&self.status.ensemble) = ensemble_state(protocol, reconfig.voters_min)
-                .map(|state| znodes::EnsembleState { config: self.membership_text.clone(), ..state });
+            let change = if reconfig.multi_address { reconfigure } else { reconfigure_single_address };
+            *lock(&self.status.ensemble) = ensemble_state(protocol, reconfig.voters_min).map(|state| znodes::EnsembleState {
+                config: self.membership_text.clone(),
+                change,
+                ..state
+            });
         }
     }
 
@@ -287,6 +310,7 @@ impl ProtocolLoop {
         let master = self.protocol.consensus().observer_master().filter(|&id| role == Role::Learner { leader: Some(id) });
         let leader = if master.is_some() { self.protocol.consensus().leader() } else { role.leader(self.config.me()) };
         let [leader, master] = [leader, master].map(|id| id.map(|NodeId(id)| id));
+
         let elapsed = self.metrics_tracker.on_role(&mut lock(&self.status.metrics), self.protocol.now(), role);
         // Use Java's wording, which operators search their logs for.
         let state = match role {
@@ -304,6 +328,7 @@ impl ProtocolLoop {
     fn record_decision(&mut self, decision: &Decision) {
         let text = decision.to_string();
         info!("{text}");
+
         // Never throttle these: the leader history is reconstructed from them.
         let is_leader_change = matches!(
             decision,
@@ -314,6 +339,7 @@ impl ProtocolLoop {
         } else {
             self.journal.record_throttled(decision.into(), &text);
         }
+
         match *decision {
             Decision::Left { leader, because: LeaveReason::Silence { .. } } => {
                 self.contacts.on_leader_silent(self.protocol.now(), leader)
@@ -325,6 +351,7 @@ impl ProtocolLoop {
             Decision::Serves { .. } => {
                 self.recent_learners = SmallSet::new();
                 self.identities.borrow_mut().on_serving();
+                self.check_leader_is_listed();
             }
             _ => {}
         }

@@ -60,8 +60,7 @@ impl DynamicConfigFiles {
         Some(DynamicConfigFiles { zoo_cfg: file?, me: config.me(), local, version: file_version, pending: pending.pop() })
     }
 
-    /// Checks at startup that the files are writable. Otherwise all servers would fail at once when the first leader triggers a
-    /// write.
+    /// Checks at startup that the files are writable.
     fn check_writable(&self) -> io::Result<()> {
         let file = self.with_suffix(".dynamic.check");
         self.write(&file, b"")?;
@@ -81,7 +80,10 @@ impl DynamicConfigFiles {
         }
         if active.version > self.version {
             let mut active = active.clone();
-            active.servers.entry(self.me).and_modify(|server| *server = server.for_listening(&self.local));
+            if let Some(server) = active.servers.get_mut(&self.me) {
+                *server = server.for_listening(&self.local);
+                self.local = server.clone();
+            }
             let dynamic = self.with_suffix(&format!(".dynamic.{:x}", active.version));
             self.write(&dynamic, &lines(&active, false))?;
             self.rewrite(&dynamic, &active)?;

@@ -2,6 +2,7 @@
 //! same thread as the sessions and watches. It shares a queue in each direction, the [status](crate::status) and the journal with the
 //! [protocol](crate::protocol_loop).
 
+mod acl_check;
 mod admin_requests;
 mod ttl_check;
 
@@ -13,6 +14,7 @@ use crate::messages::{MessageFromProtocol, MessageFromReplica};
 use crate::metrics::{MetricsTransitionTracker, QuotaWarnings};
 use crate::replica_state::{CommandsFromClients, ReplicaThreadState};
 use crate::status::lock;
+use acl_check::MissingAclReporter;
 use admin_requests::AdminRequests;
 use consensus::{Instant, NodeId, Position, SmallMap, Snapshot, StateMachine, WallTime};
 use replica::{ProtocolCommand, RequestToken};
@@ -51,12 +53,11 @@ pub(crate) struct ReplicaLoop {
     /// Set when the server first serves clients.
     ready: watch::Sender<bool>,
     ttl_detector: UnsupportedTtlNodeDetector,
+    acl_reporter: MissingAclReporter,
     metrics_tracker: MetricsTransitionTracker,
     quota_warnings: QuotaWarnings,
     /// The tree's first digest mismatch, once it has been logged.
     logged_mismatch: Option<Position>,
-    /// See [`MessageFromProtocol::MembershipChanged`].
-    moved_by: Option<Position>,
     backup: Option<archive::Recorder>,
 }
 
@@ -90,10 +91,10 @@ impl ReplicaLoop {
             effects: Vec::new(),
             ready,
             ttl_detector: UnsupportedTtlNodeDetector::default(),
+            acl_reporter: MissingAclReporter::default(),
             metrics_tracker: MetricsTransitionTracker::default(),
             quota_warnings: QuotaWarnings::default(),
             logged_mismatch: None,
-            moved_by: None,
             backup,
         }
     }
@@ -102,12 +103,17 @@ impl ReplicaLoop {
     pub(crate) async fn run(mut self, mut protocol: mpsc::UnboundedReceiver<MessageFromProtocol>) -> FatalError {
         let mut timer = LoopTimer::new(self.core.clock());
         let mut expiry_guard = ExpiryGuard::default();
+        if !self.core.config().is_standalone() {
+            self.metrics_tracker.on_serving(&mut self.core.metrics(), self.now, consensus::Role::Candidate, false);
+        }
+
         loop {
             let deadline = self.core.replica.borrow().deadline();
             if deadline == Instant::ZERO || self.core.has_deferred_entries() {
                 // More work is ready, but let the other tasks on this thread run first.
                 yield_now().await;
             }
+
             timer.set(deadline.min(self.clients.connections().deadline()));
             let batch = &mut self.batch;
             poll_fn(|cx| {
@@ -117,9 +123,12 @@ impl ReplicaLoop {
                 if reported || commands || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
             })
             .await;
+
+            // A session's ping may still wait in its socket, so read the sockets before the timer expires any session.
             (self.now, self.wall) = (self.core.clock().now(), wall());
             let drain_first = self.batch.timeout && expiry_guard.reads_sockets_first(self.now, self.core.tree().deadline());
             self.batch.timeout &= !drain_first;
+
             if let Err(error) = self.run_iteration() {
                 error!(%error, "stopping");
                 self.journal
@@ -127,6 +136,7 @@ impl ReplicaLoop {
                 self.clients.abort();
                 return error;
             }
+
             if drain_first {
                 let overdue = self.core.clock().now().since(self.core.tree().deadline());
                 self.clients.catch_up(overdue.min(CATCH_UP_MAX)).await;
@@ -140,15 +150,17 @@ impl ReplicaLoop {
         let status = self.core.replica.borrow().status();
         self.metrics_tracker.on_applied(&mut self.core.metrics(), status.role, status.applied);
         self.log_first_digest_mismatch();
+
         if self.core.serving() {
+            self.acl_reporter.check(&self.core.tree(), self.core.installs.get());
             self.ttl_detector.check(&self.core.tree())?;
         }
+
         replica_loop::finish(self);
         if let Some(recorder) = &mut self.backup {
             recorder.record(self.core.serving().then_some((status.applied, status.applied.zxid())));
         }
-        let must_move = |reconfig| replica_loop::must_move(reconfig, status.applied, self.core.serving());
-        if self.moved_by.is_some_and(must_move) { Err(FatalError::AddressChanged) } else { Ok(()) }
+        Ok(())
     }
 
     fn log_first_digest_mismatch(&mut self) {
@@ -169,15 +181,18 @@ impl ReplicaLoop {
         if self.batch.timeout && self.core.replica.borrow().deadline() <= self.now {
             self.handle(Event::Timeout);
         }
+
         for (session, timeout) in self.core.replica.borrow_mut().machine_mut().take_expired() {
             info!("Expiring session 0x{session:x}, timeout of {timeout}ms exceeded");
         }
+
         let violations = self.core.replica.borrow_mut().machine_mut().take_quota_violations();
         if !violations.is_empty() {
             self.quota_warnings.warn(&violations, self.now);
             self.core.metrics().count_quota_violations(&violations, &self.core.tree());
             self.core.health.record_quota_violations(violations);
         }
+
         self.on_admin_requests();
     }
 
@@ -194,8 +209,10 @@ impl ReplicaLoop {
                 self.core.installs.update(|installs| installs + 1);
                 self.handle(Event::Installed { snapshot: self.snapshot(position), machine: tree });
             }
-            MessageFromProtocol::MembershipChanged { moved_by } => {
-                self.moved_by = self.moved_by.or(moved_by);
+            MessageFromProtocol::MembershipChanged { client } => {
+                if let Some(endpoint) = client {
+                    self.clients.move_plaintext_port(endpoint);
+                }
                 self.update_config_node();
             }
             MessageFromProtocol::DrainClients => {
@@ -239,6 +256,7 @@ impl ReplicaLoop {
             info!("{text}");
             self.journal.record(event, text.to_owned());
         }
+
         for event in requests.into_events() {
             self.handle(event);
         }
@@ -255,11 +273,13 @@ impl ReplicaLoop {
             }
             self.ttl_detector.check(&self.core.tree())?;
         }
+
         self.core.serving.set(serving);
         let status = self.core.status();
         let leader = status.leader.filter(|_| serving).map(|NodeId(leader)| leader.to_string());
         self.core.leader_history.borrow_mut().record(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
-        self.metrics_tracker.on_serving(&mut self.core.metrics(), self.core.clock().now(), serving);
+        self.metrics_tracker.on_serving(&mut self.core.metrics(), self.core.clock().now(), status.role, serving);
+
         if serving && !*self.ready.borrow() {
             self.ready.send_replace(true);
             info!("ready to serve client requests");
@@ -276,6 +296,7 @@ impl ReplicaLoop {
         let status = self.core.status();
         // After a restore, the transaction of an earlier epoch may not be in the log.
         let is_due = version.index == 0 || version <= status.applied || version.epoch < status.epoch;
+
         let mut replica = self.core.replica.borrow_mut();
         let tree = replica.machine_mut();
         let node_version = tree.configuration_version();

@@ -45,6 +45,8 @@ pub(crate) struct ReplicaThreadState {
     /// The status shared with the protocol loop.
     pub(crate) shared: Arc<SharedStatus>,
     pub(super) serving: Cell<bool>,
+    /// The address of the plaintext client port, which a reconfig can change.
+    pub(crate) client_address: Cell<Option<SocketAddr>>,
     /// Detects panics in tasks that must run for the server's lifetime.
     pub(crate) panic_watch: PanicWatch,
     /// The leaders of the last few minutes.
@@ -113,6 +115,7 @@ impl ReplicaThreadState {
             next_token: Cell::new(u64::MAX),
             shared,
             serving: Cell::new(false),
+            client_address: Cell::new(None),
             panic_watch: PanicWatch::default(),
             leader_history: RefCell::default(),
             uploads,

@@ -51,11 +51,13 @@ impl Server {
         let (stop, stop_receiver) = oneshot::channel();
         let (exit_sender, exit) = oneshot::channel();
         let control = Control { started: started_sender, ready: ready_sender, stop: stop_receiver, reports };
+
         // The thread is unnamed so that ZooKeeper's log format shows it as `main`.
         let thread = thread::Builder::new()
             .stack_size(STACK_BYTES)
             .spawn(move || drop(exit_sender.send(run(config, control))))
             .map_err(StartError::Thread)?;
+
         match started.await {
             Ok(client_addresses) => {
                 Ok(Server { client_addresses, ready, stop: Some(stop), exit: Some(exit), thread: Some(thread) })

@@ -13,7 +13,7 @@ use zookeeper_wire::config::{QuorumAndElectionAddress, Server};
 const LENGTH: i32 = 2_000_000_000;
 
 #[test]
-fn election_and_client_ports_refuse_connections_while_loading() {
+fn election_port_refuses_connections_while_loading() {
     let dir = tempdir().expect("create temp dir");
     let [quorum_port, election_port, client_port] = [(); 3].map(|()| free_port());
     let mut config = Config::new(dir.path());
@@ -42,10 +42,8 @@ fn election_and_client_ports_refuse_connections_while_loading() {
         assert!(Instant::now() < deadline, "timed out waiting for the quorum port");
         std::thread::sleep(Duration::from_millis(10));
     }
-    for port in [election_port, client_port] {
-        let refused = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).map_err(|error| error.kind());
-        assert_eq!(refused.err(), Some(ErrorKind::ConnectionRefused));
-    }
+    let refused = TcpStream::connect((Ipv4Addr::LOCALHOST, election_port)).map_err(|error| error.kind());
+    assert_eq!(refused.err(), Some(ErrorKind::ConnectionRefused));
 
     snapshot.set_len(0).expect("truncate snapshot");
     assert!(thread.join().expect("the server did not panic").is_err());

@@ -3,16 +3,11 @@
 //! The first line is a comment with a checksum. The file needs no copy, because a server without it learns its ensemble from its
 //! next leader.
 
-use crate::directory::{path, replace_unsynced, sync_version_dir};
+use crate::directory::{replace_unsynced, sync_version_dir};
 use crate::membership::{checksum_line, read, verify};
 use storage::{Disk, DiskError};
 
 const IDENTITY: &str = "quorate.identity";
-
-/// The file's path, formatted for display.
-pub fn identity_file(data: &Disk) -> String {
-    data.describe(&path(IDENTITY))
-}
 
 /// Returns `None` if the file is missing or corrupt.
 pub fn read_identity(data: &Disk) -> Result<Option<Vec<u8>>, DiskError> {

@@ -19,7 +19,7 @@
 //!       quorate.identity            the ensemble that the data belongs to
 //!   dataLogDir/version-2/           (defaults to dataDir/version-2)
 //!       log.<hex zxid>              transactions starting at that zxid
-//!       quorate.synced              evidence of what was durable
+//!       quorate.synced              the summary: evidence of what was durable
 //! ```
 //!
 //! [`open`] recovers these files and returns [`OpenedStoreParts`] for the caller to distribute: the [`Log`] to the writer thread,
@@ -52,13 +52,13 @@ mod snapshot;
 mod standalone;
 mod startup;
 mod store;
+mod summary;
 mod survey;
-mod witness;
 
 pub use damage::read_damage;
 pub use directory::SALVAGED;
 pub use error::{LogError, OpenError, Warning};
-pub use identity::{identity_file, read_identity, write_identity};
+pub use identity::{read_identity, write_identity};
 pub use install::{MergeError, merge};
 pub use log::{CorruptRange, Log, LogReader, LogSurvey, ScrubTarget, SetAsideData, purge_unlocked};
 pub use membership::{read_servers, servers_file, write_servers};
@@ -71,5 +71,5 @@ pub use startup::RepairPolicy;
 pub use store::{
     Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, lock_if_used, my_id, open, open_and_repair, reject_foreign,
 };
+pub use summary::was_used_by_another_implementation;
 pub use survey::{Survey, write_salvaged};
-pub use witness::was_used_by_another_implementation;

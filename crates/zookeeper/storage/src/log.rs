@@ -42,7 +42,7 @@ use crate::epochs::Epochs;
 use crate::error::{OpenError, Warning};
 use crate::options::Options;
 use crate::snapshot::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
-use crate::witness::{Evidence, Head, Links, Witness};
+use crate::summary::{Evidence, Head, Links, Summary};
 use appender::Appender;
 use consensus::{Append, Entry, HardState, Persist, Position};
 use index::Index;
@@ -97,7 +97,7 @@ pub struct Log {
     batch_bytes: usize,
     set_aside: Vec<SetAsideData>,
     /// `None` until the history is known to be complete.
-    witness: Option<Witness>,
+    summary: Option<Summary>,
     repair: Option<RepairStage>,
     failed: bool,
 }
@@ -142,14 +142,14 @@ impl Log {
             current: None,
             batch_bytes: options.batch_bytes,
             set_aside: Vec::new(),
-            witness: None,
+            summary: None,
             repair: None,
             failed: false,
         };
         (log, RecoveredContents { last, before, tail, reconfigs, warnings })
     }
 
-    /// Records that the recovered history is complete. `links` are those of the previous witness.
+    /// Records that the recovered history is complete. `links` are those of the previous summary.
     pub(crate) fn confirm_recovery(&mut self, mut links: Links) -> Result<(), DiskError> {
         let numbers = file_zxids(&self.disk)?;
         links.retain(|first, _| numbers.binary_search(&first.zxid()).is_ok());
@@ -159,7 +159,7 @@ impl Log {
                 links.insert(file.first, preceding);
             }
         }
-        self.witness = Some(Witness::create(&self.disk, self.head(), &links)?);
+        self.summary = Some(Summary::create(&self.disk, self.head(), &links)?);
         self.epochs.end_repair()
     }
 
@@ -169,14 +169,14 @@ impl Log {
     }
 
     /// Lets up to `bytes` share the next [`Log::sync`]. Recovery must know of a raised limit to recognize a torn write, so this has no
-    /// effect during a repair, when there is no witness.
+    /// effect during a repair, when there is no summary.
     pub fn allow_batch(&mut self, bytes: usize) -> Result<(), DiskError> {
         let (bytes_min, bytes_max) = self.batch_bytes_range();
-        if bytes <= bytes_min || self.witness.is_none() {
+        if bytes <= bytes_min || self.summary.is_none() {
             return Ok(());
         }
         self.batch_bytes = bytes.min(bytes_max);
-        self.unless_failed(|log| log.with_witness(|witness| witness.announce_batch(bytes_max as u64)))
+        self.unless_failed(|log| log.with_summary(|summary| summary.announce_batch(bytes_max as u64)))
     }
 
     /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns. An append at an earlier position first sets
@@ -202,7 +202,7 @@ impl Log {
             log.sync_entries()?;
             log.batch_bytes = log.options.batch_bytes;
             let current = log.hard_state.current;
-            log.with_witness(|witness| witness.announce(current))?;
+            log.with_summary(|summary| summary.announce(current))?;
             log.epochs.persist(&log.hard_state, log.last.epoch)?;
             log.finish_repair()?;
             log.record_head()
@@ -210,8 +210,8 @@ impl Log {
     }
 
     /// Syncs the evidence of earlier syncs. Until then, a power failure can make damage to their transactions look like a torn write.
-    pub fn sync_witness(&mut self) -> Result<(), DiskError> {
-        self.unless_failed(|log| log.with_witness(Witness::sync))
+    pub fn sync_summary(&mut self) -> Result<(), DiskError> {
+        self.unless_failed(|log| log.with_summary(Summary::sync))
     }
 
     /// Records that a local snapshot is durable and, as in Java, rolls the log: the next entry starts a new file.
@@ -251,7 +251,7 @@ impl Log {
             *log.index.lock().expect("index lock poisoned") = Index::new(position);
             (log.base, log.last, log.valid_snapshot) = (position, position, position);
             log.corrupt_snapshots.retain(|&corrupt| corrupt < position);
-            log.witness = Some(Witness::create(&log.disk, log.head(), &Links::new())?);
+            log.summary = Some(Summary::create(&log.disk, log.head(), &Links::new())?);
             Ok(durable)
         })
     }
@@ -265,7 +265,7 @@ impl Log {
     pub fn close(mut self) -> Result<(), DiskError> {
         self.sync()?;
         self.unless_failed(Log::close_file)?;
-        self.sync_witness()
+        self.sync_summary()
     }
 
     /// The latest hard state, which may not be synced yet.
@@ -298,14 +298,14 @@ impl Log {
         result
     }
 
-    fn with_witness(&mut self, work: impl FnOnce(&mut Witness) -> Result<(), DiskError>) -> Result<(), DiskError> {
-        self.witness.as_mut().map_or(Ok(()), work)
+    fn with_summary(&mut self, work: impl FnOnce(&mut Summary) -> Result<(), DiskError>) -> Result<(), DiskError> {
+        self.summary.as_mut().map_or(Ok(()), work)
     }
 
     /// All entries must be durable.
     fn record_head(&mut self) -> Result<(), DiskError> {
         let head = self.head();
-        self.with_witness(|witness| witness.record(head))
+        self.with_summary(|summary| summary.record(head))
     }
 
     fn head(&self) -> Head {
@@ -334,11 +334,13 @@ impl Log {
 
     /// Records `epoch` as pending, because its transactions may become durable before currentEpoch is updated.
     fn prepare_epoch(&mut self, epoch: u64) -> Result<(), DiskError> {
-        self.with_witness(|witness| witness.announce(epoch))?;
+        self.with_summary(|summary| summary.announce(epoch))?;
         let last = self.last.epoch;
         if last > self.epochs.current() && epoch > last {
-            // Only one epoch can be pending, so make the previous one current.
+            // Only one epoch can be pending, so make the previous one current. Damage to its initial history must then not pass as
+            // a torn tail.
             self.sync_entries()?;
+            self.record_head()?;
             self.epochs.set_current(last)?;
         }
         self.epochs.set_pending(epoch)
@@ -350,7 +352,7 @@ impl Log {
         }
         if self.current.is_none() {
             let preceding = self.last;
-            self.with_witness(|witness| witness.link(entry.position, preceding))?;
+            self.with_summary(|summary| summary.link(entry.position, preceding))?;
             let current = Appender::create(&self.disk, self.options, entry.position)?;
             self.index.lock().expect("index lock poisoned").add_file(current.number(), current.file());
             let (number, file, position) = (current.number(), current.file(), entry.position);
@@ -394,7 +396,7 @@ impl Log {
             return Ok(());
         }
         self.close_file()?;
-        self.with_witness(Witness::retract)?;
+        self.with_summary(Summary::retract)?;
         while let Some(LogFile { number, .. }) = self.files.pop_if(|file| file.first > after) {
             directory::remove(&self.disk, &log_path(number))?;
             // Sync each removal, or a crash could leave a gap between files that no snapshot covers.

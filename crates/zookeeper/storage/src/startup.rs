@@ -14,7 +14,7 @@ use crate::log::{Log, RecoveredContents, file_zxids, has_log_files, has_only_jav
 use crate::membership::{read_servers, servers_damage};
 use crate::options::Options;
 use crate::snapshot::{PublishedSnapshot, SnapshotSearch, Snapshots};
-use crate::witness::{Evidence, Head, WITNESS};
+use crate::summary::{Evidence, Head, LOG_SUMMARY};
 use bytes::Bytes;
 use consensus::Position;
 use std::time::Duration;
@@ -124,9 +124,9 @@ impl<'a> Startup<'a> {
             }
         }
         let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
-        // Java writes no witness. Beside a log of ours, a missing one may have been lost.
-        let may_have_lost_witness = || evidence.head.is_none() && snapshot > Position::ZERO && !has_only_java_files(disk);
-        if !options.standalone && (evidence.has_lost_links || may_have_lost_witness()) {
+        // Java writes no summary. Beside a log of ours, a missing one may have been lost.
+        let may_have_lost_summary = || evidence.head.is_none() && snapshot > Position::ZERO && !has_only_java_files(disk);
+        if !options.standalone && (evidence.has_lost_links || may_have_lost_summary()) {
             evidence.assume_gaps(&file_zxids(disk)?, snapshot);
         }
         let (mut log, mut contents) = match Log::open(data, disk, options, snapshots.clone(), snapshot, &evidence) {
@@ -187,7 +187,7 @@ impl<'a> Startup<'a> {
         damaged.extend(reported);
         // Every start rewrites these.
         damaged.extend(servers_damage(self.data)?);
-        damaged.extend(self.evidence.is_corrupt.then(|| damage(WITNESS, "checksum mismatch")));
+        damaged.extend(self.evidence.is_corrupt.then(|| damage(LOG_SUMMARY, "checksum mismatch")));
         for damage in &damaged {
             // A crash of Java leaves a partial snapshot, which is no sign of a failing disk.
             if self.evidence.head.is_some() || damage.component != Component::Snapshot {
@@ -222,7 +222,7 @@ impl<'a> Startup<'a> {
         let end_of = |epoch| Position::new(epoch, u32::MAX.into());
         let (current, bound) = match (error, self.evidence.head, self.epochs.current) {
             _ if self.epochs.marker.is_some() => return Ok(self.epochs.marker),
-            // The operator wants this data or an error. Without the witness, the bound could also be too low.
+            // The operator wants this data or an error. Without the summary, the bound could also be too low.
             _ if self.accepts_loss => return Ok(None),
             // The file may have held a marker, so the other files prove nothing.
             (OpenError::LostEpoch { .. }, Some(head), _) => (head.current, end_of(accepted)),

@@ -7,7 +7,7 @@ use crate::log::LogSurvey;
 use crate::membership::servers_damage;
 use crate::snapshot::{CorruptSnapshot, PublishedSnapshot, Snapshots};
 use crate::store::{lock_if_used, my_id};
-use crate::witness::{Evidence, Links, WITNESS};
+use crate::summary::{Evidence, LOG_SUMMARY, Links};
 use bytes::Bytes;
 use consensus::Position;
 use storage::repair::{Component, Damage};
@@ -85,7 +85,7 @@ pub fn write_salvaged(data: &Disk, position: Position, chunks: impl Iterator<Ite
 fn metadata_damage(data: &Disk, log: &Disk, epochs: StoredEpochs, evidence: &Evidence) -> Result<Vec<Damage>, OpenError> {
     let mut damage = Vec::from_iter(servers_damage(data)?.map(|damage| Damage { file: data.describe(&damage.file), ..damage }));
     if evidence.is_corrupt {
-        damage.push(Damage::new(Component::Metadata, log.describe(&path(WITNESS)), "checksum mismatch"));
+        damage.push(Damage::new(Component::Metadata, log.describe(&path(LOG_SUMMARY)), "checksum mismatch"));
     }
     let epoch_check = match (epochs.marker, evidence.head) {
         (Some(_), _) => Err(StoredEpochs::unfinished_repair(data)),

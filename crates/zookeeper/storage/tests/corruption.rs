@@ -370,7 +370,7 @@ fn batch_above_the_default_limit_may_be_torn_anywhere() {
         let mut store = open(&disk.disk(), SMALL).unwrap();
         let hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
         let entries = (1..=100).map(|index| entry(Position::new(1, index), index, 100)).collect();
-        // A new directory has no witness before its first sync.
+        // A new directory has no summary before its first sync.
         store.log.write(&[persist(1, Some(hard_state), None)]).unwrap();
         store.log.sync().unwrap();
         store.log.allow_batch(if is_allowed { usize::MAX } else { 0 }).unwrap();

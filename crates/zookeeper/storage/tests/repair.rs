@@ -1,9 +1,9 @@
 //! Tests that damage is repaired locally or from a leader, and never passes as a shorter history.
 
-use crate::ledger::{SMALL, TxnId, body, history, log_txns, open, persist, stream};
+use crate::ledger::{SMALL, TxnId, body, entry, history, log_txns, open, persist, stream};
 use crate::memory::MemoryDisk;
 use crate::store::{snapshot, write};
-use consensus::{Fetch, FetchRecipient, HardState, NodeId, Position, Rng};
+use consensus::{Append, Fetch, FetchRecipient, HardState, NodeId, Position, Rng};
 use std::error::Error;
 use std::time::Duration;
 use storage::FileSystem;
@@ -93,6 +93,27 @@ fn bound_is_exact_only_where_the_end_is_proven() {
     assert_eq!(bound(true, |bytes| bytes[BLOCK..].fill(0)), Some(UNKNOWN));
     assert_eq!(bound(true, |bytes| bytes.fill(0)), Some(UNKNOWN));
     assert_eq!(bound(false, |bytes| bytes.fill(0)), Some(LAST));
+}
+
+/// Otherwise the server could win an election with a currentEpoch whose initial history it lacks.
+#[test]
+fn damage_is_detected_after_a_kill_within_a_diff_of_several_epochs() {
+    let disk = MemoryDisk::new();
+    let mut store = start(&disk, true).unwrap();
+    write(&mut store, &[(1, 1)]);
+    let accepted = HardState { epoch: 4, current: 1, ..HardState::default() };
+    store.log.write(&[persist(2, Some(accepted), None)]).unwrap();
+    store.log.sync().unwrap();
+
+    // The transaction of epoch 4 makes epoch 3 current.
+    let entries = [(1, 2), (3, 1), (4, 1)].map(|(epoch, index)| entry(Position::new(epoch, index), index, 50)).to_vec();
+    store.log.write(&[persist(3, None, Some(Append { after: store.log.last(), entries }))]).unwrap();
+    drop(store);
+    assert_eq!(disk.bytes(CURRENT_EPOCH), b"3");
+
+    // Keep the header and the first record.
+    disk.corrupt(FIRST_LOG, |bytes| bytes[16 + 103..].fill(0));
+    assert!(start(&disk, true).unwrap().recovered.repair_bound >= Some(Position::new(3, 1)));
 }
 
 #[test]
@@ -258,7 +279,7 @@ fn history_that_the_leader_may_lack_is_preserved() {
 }
 
 #[test]
-fn live_copy_may_lag_its_witness_but_not_lack_a_block_or_file() {
+fn live_copy_may_lag_its_summary_but_not_lack_a_block_or_file() {
     let copy = |change: fn(&MemoryDisk)| {
         let ((disk, _), dir) = (server(true), tempfile::tempdir().unwrap());
         change(&disk);

@@ -21,7 +21,7 @@ mod wildcards;
 
 pub use address::HostPort;
 pub use membership::{ensemble_from_membership, ensemble_from_txn, ensemble_state, membership, read_membership};
-pub use reconfig::reconfigure;
+pub use reconfig::{reconfigure, reconfigure_single_address};
 pub use server::{QuorumAndElectionAddress, Server};
 
 use consensus::{Configuration, Hierarchy, NodeId};

@@ -214,6 +214,23 @@ fn transactions_match_java() {
     assert_round_trip("txn_multi", transaction(TxnOpCode::MULTI, Change::Multi(parts), Some(77)));
 }
 
+/// ZOOKEEPER-4026.
+#[test]
+fn create2_in_multi_is_logged_as_create() {
+    let multi = |kind| transaction(TxnOpCode::MULTI, Change::Multi(vec![(kind, created(Some("x"), true, 1, None))]), None);
+    // The operation's type follows the header and the number of operations.
+    let type_range = 36..40;
+
+    let encoded = txn::encode(&multi(TxnOpCode::CREATE2));
+    assert_eq!(encoded[type_range.clone()], TxnOpCode::CREATE.0.to_be_bytes());
+    assert_eq!(txn::decode(&encoded), Ok(multi(TxnOpCode::CREATE2)));
+
+    // Java 3.8.2 and later log the type itself.
+    let mut from_java = txn::encode(&multi(TxnOpCode::CREATE)).to_vec();
+    from_java[type_range].copy_from_slice(&TxnOpCode::CREATE2.0.to_be_bytes());
+    assert_eq!(txn::decode(&from_java.into()), Ok(multi(TxnOpCode::CREATE2)));
+}
+
 #[test]
 fn failed_multi_that_java_has_applied_decodes_as_rolled_back() {
     let multi = |first| {

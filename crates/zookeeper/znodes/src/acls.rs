@@ -25,6 +25,12 @@ pub(crate) fn anyone(permissions: Permissions) -> Acl {
     Acl { permissions, id: Id { scheme: "world".into(), id: "anyone".into() } }
 }
 
+/// Replaces an ACL that a snapshot lacks, and denies all access. An empty ACL would allow everything. Later snapshots store it
+/// like any other ACL.
+pub(crate) fn placeholder() -> Vec<Acl> {
+    vec![anyone(Permissions(0))]
+}
+
 /// All ACLs in use.
 pub(crate) struct Acls {
     by_key: BTreeMap<AclKey, SharedAcl>,

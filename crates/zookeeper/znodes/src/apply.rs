@@ -77,6 +77,7 @@ impl Tree {
             let moved = MultiOpResult::Failed { code: ErrorCode::SessionMoved.number() };
             return if results.contains(&moved) { Err(ErrorCode::SessionMoved) } else { Ok(OpResponse::Multi(results)) };
         }
+
         let mut results = Vec::with_capacity(changes.len());
         for (kind, change) in changes {
             let outcome = self.apply_change(header, kind, change, events);
@@ -93,6 +94,7 @@ impl Tree {
         let NewNode { path, data, acl, owner, parent_cversion } = creation;
         let zxid = header.position.zxid() as i64;
         let parent = self.parent_of(&path).ok_or(ErrorCode::NoNode)?;
+
         // During replay the child may have been deleted again, and the parent's Stat is then newer than this transaction. (If the
         // node still exists, Java updates the parent only for a plain `create`.)
         self.update_stat(parent, |parent| {
@@ -101,17 +103,23 @@ impl Tree {
                 (parent.cversion, parent.pzxid) = (cversion, zxid);
             }
         });
-        if self.nodes.find(&path).is_some() {
+
+        if let Some(slot) = self.nodes.find(&path) {
+            // Java writes the ACLs before the nodes, so a snapshot can have this node without its ACL (ZOOKEEPER-4846). If the node
+            // has a newer ACL, the transaction that set it is replayed next.
+            self.replace_acl(slot, acl);
             return Err(ErrorCode::NodeExists);
         }
+
         let acl = self.acls.acquire(acl);
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
-        let stored_stat = digest::StoredStat::created(zxid, header.time, owner, digest::content(&path, bytes));
+        let stored_stat = digest::StoredStat::created(zxid, header.time, owner, digest::content(&path, bytes, self.charset));
         let path: Arc<str> = path.into();
         let slot = self.attach(Node::new(path.clone(), data.as_deref(), stored_stat, acl), parent);
         // Take the Stat first, because the quota update below may write to this same node. The client must get the Stat as of
         // creation (Java: `DataTree.createNode`).
         let stat = self.stat_of(slot);
+
         if let Some(quota_path) = quota::limits_target(&path) {
             self.quotas.insert(quota_path);
         }
@@ -119,9 +127,10 @@ impl Tree {
             self.recompute_quota_usage(quota_path);
         }
         self.update_quota_usage(&path, 1, bytes.len() as i64);
+
         let acl = self.acls.get(acl).clone();
         let parent_acl = self.acls.get(self.nodes.get(parent).acl).clone();
-        events.push(Event::Node { path, kind: NodeEventKind::Created, acl, parent_acl });
+        events.push(Event::Node { path, kind: NodeEventKind::Created, data_length: stat.data_length, acl, parent_acl });
         Ok(stat)
     }
 
@@ -130,6 +139,7 @@ impl Tree {
             // The leader also rejects this. On the server that sent the transaction, these paths refer to different nodes.
             return Err(ErrorCode::BadArguments);
         }
+
         let zxid = header.position.zxid() as i64;
         let parent = self.parent_of(path).ok_or(ErrorCode::NoNode)?;
         // The parent's cversion counts only creations. Its pzxid may already come from a later child, or from a sibling deleted
@@ -137,17 +147,20 @@ impl Tree {
         if self.nodes.get(parent).stat.pzxid < zxid {
             self.update_stat(parent, |parent| parent.pzxid = zxid);
         }
+
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         let node = self.nodes.get(slot);
         let (path, bytes) = (node.path.clone(), node.data_length() as i64);
         let acl = self.acls.get(node.acl).clone();
         let parent_acl = self.acls.get(self.nodes.get(parent).acl).clone();
+
         self.detach_subtree(slot);
         if let Some(quota_path) = quota::limits_target(&path) {
             self.quotas.remove(quota_path);
         }
         self.update_quota_usage(&path, -1, -bytes);
-        events.push(Event::Node { path, kind: NodeEventKind::Deleted, acl, parent_acl });
+
+        events.push(Event::Node { path, kind: NodeEventKind::Deleted, data_length: 0, acl, parent_acl });
         Ok(())
     }
 
@@ -179,16 +192,19 @@ impl Tree {
         let zxid = header.position.zxid() as i64;
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         let (path, growth) = self.put_data(slot, data.as_deref());
-        let content = digest::content(&path, data.as_deref().unwrap_or(&[]));
+        let content = digest::content(&path, data.as_deref().unwrap_or(&[]), self.charset);
         self.update_stat(slot, |node| {
             (node.mzxid, node.mtime, node.version, node.content) = (zxid, header.time, version, content);
         });
+
         let stat = self.stat_of(slot);
         if growth != 0 {
             self.update_quota_usage(&path, 0, growth);
         }
+
         let acl = self.acls.get(self.nodes.get(slot).acl).clone();
-        events.push(Event::Node { path, kind: NodeEventKind::DataChanged, acl, parent_acl: self.acls.empty().clone() });
+        let parent_acl = self.acls.empty().clone();
+        events.push(Event::Node { path, kind: NodeEventKind::DataChanged, data_length: stat.data_length, acl, parent_acl });
         Ok(stat)
     }
 
@@ -205,11 +221,15 @@ impl Tree {
 
     fn set_acl(&mut self, path: &str, acl: Vec<Acl>, version: i32) -> Result<Stat, ErrorCode> {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
+        self.replace_acl(slot, acl);
+        self.update_stat(slot, |node| node.aversion = version);
+        Ok(self.stat_of(slot))
+    }
+
+    fn replace_acl(&mut self, slot: NodeSlot, acl: Vec<Acl>) {
         let after = self.acls.acquire(acl);
         let before = core::mem::replace(&mut self.nodes.get_mut(slot).acl, after);
         self.acls.release(before);
-        self.update_stat(slot, |node| node.aversion = version);
-        Ok(self.stat_of(slot))
     }
 
     /// Deletes the listed ephemeral nodes, then any others that the session owns (Java: `DataTree.killSession`).
@@ -223,6 +243,7 @@ impl Tree {
                 let _gone = self.delete(header, path, events);
             }
         }
+
         self.sessions.remove(&header.session);
         if let Some(leader_state) = &mut self.leader_state {
             leader_state.tracker.remove(header.session);

@@ -1,6 +1,6 @@
 //! Permission checks and ACL validation.
 
-use crate::{Acl, ErrorCode, Id, Permissions, Settings, sizes};
+use crate::{Acl, ErrorCode, Id, Permissions, Settings, WriteOp, sizes};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::net::Ipv6Addr;
@@ -54,6 +54,38 @@ impl Settings {
             }
         }
         Ok(fixed)
+    }
+
+    /// Expands the `auth` entries of a write to the authenticated identities in `ids`, which the leader would otherwise do with all
+    /// identities of the request. Returns the number of added bytes, or `None` if it would exceed `bytes_max`. The write then still
+    /// has `auth` entries.
+    pub fn expand_auth(&self, op: &mut WriteOp, ids: &[Id], bytes_max: usize) -> Option<usize> {
+        let acl = match op {
+            WriteOp::Create { acl, .. } | WriteOp::SetAcl { acl, .. } => acl,
+            WriteOp::Multi(ops) => {
+                return ops.iter_mut().try_fold(0, |bytes, op| Some(bytes + self.expand_auth(op, ids, bytes_max - bytes)?));
+            }
+            _ => return Some(0),
+        };
+        let auth_entries = acl.iter().filter(|entry| entry.id.scheme == "auth").count();
+        if auth_entries == 0 {
+            return Some(0);
+        }
+
+        let authenticated: Vec<&Id> = ids.iter().filter(|id| self.is_authenticated_scheme(&id.scheme)).collect();
+        let bytes = auth_entries.saturating_mul(authenticated.iter().map(|id| sizes::acl_entry_size(id)).sum());
+        if bytes > bytes_max {
+            return None;
+        }
+
+        for entry in core::mem::take(acl) {
+            if entry.id.scheme == "auth" {
+                acl.extend(authenticated.iter().map(|&id| Acl { permissions: entry.permissions, id: id.clone() }));
+            } else {
+                acl.push(entry);
+            }
+        }
+        Some(bytes)
     }
 
     /// The user name that whoAmI reports for an identity. For `digest` it is the user without the hash (Java: `AuthUtil.getClientInfos`).
@@ -218,6 +250,20 @@ mod tests {
         for bad in ["10.1.2", "10.1.2.3.4", "10.1.2.256", "10.1.2.3/33", "10.1.2.3/-1", "::1/129", "::g", ""] {
             assert!(network(bad).is_none(), "{bad}");
         }
+    }
+
+    #[test]
+    fn expansion_of_a_multi_is_limited_as_a_whole() {
+        let ids = [id("ip", "10.0.0.1"), id("digest", "bob:x")];
+        let set_acl = |acl| WriteOp::SetAcl { path: "/".into(), acl: vec![acl], version: -1 };
+        let auth = set_acl(entry(Permissions::READ, "auth", ""));
+        let expanded = set_acl(entry(Permissions::READ, "digest", "bob:x"));
+        let bytes = 2 * sizes::acl_entry_size(&ids[1]);
+
+        let mut multi = WriteOp::Multi(vec![auth; 2]);
+        assert_eq!(Settings::default().expand_auth(&mut multi.clone(), &ids, bytes - 1), None);
+        assert_eq!(Settings::default().expand_auth(&mut multi, &ids, bytes), Some(bytes));
+        assert_eq!(multi, WriteOp::Multi(vec![expanded; 2]));
     }
 
     #[test]

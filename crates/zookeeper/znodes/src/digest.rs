@@ -9,8 +9,14 @@
 //! ```
 //!
 //! Nodes under /zookeeper are excluded, because each server updates quota usage locally.
+//!
+//! Java encodes the path in the JVM's default charset, which is ASCII for Java 17 and older in the POSIX locale. The digest does
+//! not name the charset, so a tree adopts the one that matches; see [`Tree::adopt_charset`].
 
+use crate::nodes::ROOT;
 use crate::path::ZOOKEEPER;
+use crate::{Charset, Tree};
+use alloc::vec::Vec;
 use crc32fast::Hasher;
 
 /// A node's Stat as it is stored on disk, and the CRC-32 of its path and data. These are all the inputs of its digest.
@@ -52,10 +58,39 @@ impl StoredStat {
     }
 }
 
+impl Tree {
+    /// Switches to the other charset if the tree digest then is `expected`. This server's own transactions and snapshots use it
+    /// too, so that Java accepts them. Scans every node.
+    pub(crate) fn adopt_charset(&mut self, expected: u64) {
+        let charset = if self.charset == Charset::Utf8 { Charset::Ascii } else { Charset::Utf8 };
+        let mut digest = self.digest;
+        let mut changes = Vec::new();
+        for node in self.nodes.subtree(ROOT).filter(|node| !node.path.is_ascii() && includes(&node.path)) {
+            let content = content(&node.path, node.data.as_deref().unwrap_or(&[]), charset);
+            digest = digest.wrapping_sub(node.stat.digest()).wrapping_add(StoredStat { content, ..node.stat }.digest());
+            changes.push((self.nodes.find(&node.path).expect("node is in the index"), content));
+        }
+        if digest != expected {
+            return;
+        }
+
+        self.charset = charset;
+        for (slot, content) in changes {
+            self.update_stat(slot, |stat| stat.content = content);
+        }
+    }
+}
+
 /// The CRC-32 of a node's path and data.
-pub(crate) fn content(path: &str, data: &[u8]) -> u32 {
+pub(crate) fn content(path: &str, data: &[u8], charset: Charset) -> u32 {
     let mut hasher = Hasher::new();
-    hasher.update(if path == "/" { &[] } else { path.as_bytes() });
+    match charset {
+        _ if path == "/" => {}
+        Charset::Ascii if !path.is_ascii() => {
+            path.chars().for_each(|c| hasher.update(&[if c.is_ascii() { c as u8 } else { b'?' }]))
+        }
+        _ => hasher.update(path.as_bytes()),
+    }
     hasher.update(data);
     hasher.finalize()
 }
@@ -77,7 +112,7 @@ mod tests {
 
     #[test]
     fn incremental_crc_matches_single_pass() {
-        let stat = StoredStat::created(0x1_0000_0001, 1_700_000_000_000, 0, content("/a", b"data"));
+        let stat = StoredStat::created(0x1_0000_0001, 1_700_000_000_000, 0, content("/a", b"data", Charset::Utf8));
         let mut input = alloc::vec::Vec::from(*b"/adata");
         for long in [stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime] {
             input.extend_from_slice(&long.to_be_bytes());

@@ -12,6 +12,8 @@ pub enum Event {
         path: Arc<str>,
         /// The kind of change.
         kind: NodeEventKind,
+        /// The length of the data that was written. Zero for `Deleted`.
+        data_length: i32,
         /// The node's ACL, or its last ACL if it was deleted. Watchers without read permission are not notified.
         acl: Arc<[Acl]>,
         /// The parent's ACL, which controls delivery of the children-changed event. Empty for `DataChanged`.

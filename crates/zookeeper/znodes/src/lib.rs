@@ -77,7 +77,7 @@ pub use quota_check::{QuotaLimit, QuotaResource, QuotaViolation, QuotaViolations
 pub use reconfig::{EnsembleState, Reconfig};
 pub use replace::ConfigZnodeContent;
 pub use request::{ClientWriteRequest, CreateMode, WriteOp};
-pub use settings::{AuthSchemes, Settings};
+pub use settings::{AuthSchemes, Charset, Settings};
 pub use share::PublishableNode;
 pub use snapshot::SnapshotCursor;
 pub use space::SpaceCursor;

@@ -62,6 +62,7 @@ impl StateMachine for Tree {
     fn lead(&mut self, now: Instant) {
         self.now = now;
         self.pending.clear();
+        self.pending_acl = None;
         let mut tracker = SessionTracker::new(self.settings.tick);
         for (&id, &timeout) in &self.sessions {
             tracker.track(now, id, timeout);
@@ -150,7 +151,7 @@ impl Tree {
         self.applied = position;
         self.pending.applied(position);
         if self.settings.digest {
-            self.verify.check(position, self.digest, expected_digest);
+            self.check_digest(expected_digest);
         }
     }
 

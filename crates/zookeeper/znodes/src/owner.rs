@@ -4,6 +4,7 @@
 //!   0                      a persistent node
 //!   0x8000000000000000     a container
 //!   0xff0000 <40 bits>     a TTL node, with the TTL in milliseconds (if extended types are enabled)
+//!   any other negative     with `emulate353TTLNodes`: a TTL node of ZooKeeper 3.5.3, with the TTL below the sign bit
 //!   anything else          an ephemeral node: the id of the owning session
 //! ```
 
@@ -53,6 +54,15 @@ impl EphemeralOwner {
         }
     }
 
+    /// Decodes the field with `emulate353TTLNodes`. As in Java, the sessions of servers above 127 also decode as TTL markers.
+    pub(crate) fn decode_353(field: i64) -> EphemeralOwner {
+        match EphemeralOwner::decode(field, true) {
+            // Java keeps the low 40 bits of a longer TTL, and so deletes the node early.
+            EphemeralOwner::Session(marker) if marker < 0 => EphemeralOwner::Ttl((marker & i64::MAX).min(TTL_MAX)),
+            owner => owner,
+        }
+    }
+
     /// Encodes the field for a node created by a transaction of this kind (Java: `DataTree.processTxn`).
     pub(crate) fn encode(kind: TxnOpCode, session: i64, ephemeral: bool, ttl: Option<i64>) -> i64 {
         match kind {
@@ -80,6 +90,20 @@ mod tests {
             EphemeralOwner::decode(0xff00_0000_0000_0001_u64 as i64, false),
             EphemeralOwner::Session(0xff00_0000_0000_0001_u64 as i64)
         );
+    }
+
+    #[test]
+    fn emulation_reads_the_ttl_markers_of_both_formats() {
+        for (field, owner) in [
+            (i64::MIN | 500, EphemeralOwner::Ttl(500)),
+            (i64::MIN | (1 << 40) | 5, EphemeralOwner::Ttl(TTL_MAX)),
+            (EphemeralOwner::encode(TxnOpCode::CREATE_TTL, 7, false, Some(500)), EphemeralOwner::Ttl(500)),
+            (CONTAINER, EphemeralOwner::Container),
+            (0x7f00_0526_5c00_0000, EphemeralOwner::Session(0x7f00_0526_5c00_0000)),
+            (0, EphemeralOwner::Persistent),
+        ] {
+            assert_eq!(EphemeralOwner::decode_353(field), owner, "{field:x}");
+        }
     }
 
     #[test]

@@ -42,6 +42,7 @@ impl Tree {
             WriteOp::Check { .. } => Err(ErrorCode::Unimplemented),
             op => self.prepare_op(&ctx, op),
         };
+
         // A rejected request still occupies a log position, but has no digest.
         let (kind, change, digest) = match prepared {
             Ok((kind, change)) => (kind, change, self.settings.digest.then(|| self.pending_digest())),
@@ -73,17 +74,19 @@ impl Tree {
         if !ops.iter().all(is_allowed_in_multi) {
             return Err(ErrorCode::MarshallingError);
         }
+
         let mut failed = false;
         let mut changes = Vec::with_capacity(ops.len());
         let mut bytes = TXN_OVERHEAD_BYTES + Change::Multi(Vec::new()).encoded_size();
         self.pending.begin_multi();
-        for op in ops {
+        for op in ops.into_iter().map(with_opcode_of_mode) {
             let prepared = if failed { Err(ErrorCode::RuntimeInconsistency) } else { self.prepare_op(ctx, op) };
             let (kind, change) = prepared.unwrap_or_else(|code| {
                 self.pending.undo();
                 failed = true;
                 (TxnOpCode::ERROR, Change::Error { code: code.number() })
             });
+
             bytes += MULTI_OP_OVERHEAD_BYTES + change.encoded_size();
             if bytes > self.settings.txn_bytes_max {
                 // Stop early: no server could read this transaction. Java returns this error when it cannot serialize a record.
@@ -92,6 +95,7 @@ impl Tree {
             }
             changes.push((kind, change));
         }
+
         self.pending.commit_multi();
         Ok((TxnOpCode::MULTI, Change::Multi(changes)))
     }
@@ -110,6 +114,7 @@ impl Tree {
         // Pending changes override the tree, even if they give a node to another session.
         paths.retain(|path| self.pending.get(path).is_none());
         paths.extend(self.pending.owned_by(ctx.session).cloned());
+
         // There may be many paths. Siblings are adjacent, so update their parent only once.
         let mut current_parent: Option<(&str, StoredStat, PendingNode)> = None;
         for path in &paths {
@@ -126,6 +131,7 @@ impl Tree {
             self.stage_removal(ctx, node);
         }
         self.stage_parent(ctx, current_parent);
+
         self.leader_state().tracker.close(ctx.session);
         let paths = paths.iter().map(|path| path.to_string()).collect();
         (TxnOpCode::CLOSE_SESSION, Change::CloseSession { paths })
@@ -150,6 +156,7 @@ impl Tree {
             CreateMode::Container => (false, false, None),
             CreateMode::Ttl { ttl, sequential } => (sequential, false, Some(ttl)),
         };
+
         if ttl.is_some() && !self.settings.extended_types {
             return Err(ErrorCode::Unimplemented);
         }
@@ -157,18 +164,21 @@ impl Tree {
         if ttl.is_some() != (kind == TxnOpCode::CREATE_TTL) || ttl.is_some_and(|ttl| !(1..=TTL_MAX).contains(&ttl)) {
             return Err(ErrorCode::BadArguments);
         }
+
         // Ephemeral nodes require a global session. A server upgrades a local session before forwarding the create.
         if ephemeral {
             self.check_global_session(ctx)?
         } else {
             self.check_session(ctx)?
         }
+
         if path.contains('\0') || !path.contains('/') {
             return Err(ErrorCode::BadArguments);
         }
         let acl = self.settings.fixup_acl(acl, &ctx.ids)?;
         let mut parent = self.pending_parent(&path).ok_or(ErrorCode::NoNode)?;
         self.settings.check_acl(&parent.acl, Permissions::CREATE, &ctx.ids)?;
+
         // The sequence number counts all children ever created, including deleted ones.
         let path = if sequential { format!("{path}{:010}", parent.stat.cversion) } else { path };
         if !path::is_valid(&path) {
@@ -180,6 +190,7 @@ impl Tree {
         if matches!(self.owner(&parent.stat), EphemeralOwner::Session(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
+
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
         self.check_quota(&path, 1, bytes.len() as i64)?;
         if ephemeral {
@@ -190,14 +201,16 @@ impl Tree {
         let parent_cversion = before.cversion.wrapping_add(1);
         (parent.stat.cversion, parent.stat.pzxid) = (parent_cversion, ctx.zxid);
         parent.children += 1;
+
         let owner = EphemeralOwner::encode(kind, ctx.session, ephemeral, ttl);
         let node = PendingNode {
             path: path.as_str().into(),
-            stat: StoredStat::created(ctx.zxid, ctx.time, owner, digest::content(&path, bytes)),
+            stat: StoredStat::created(ctx.zxid, ctx.time, owner, digest::content(&path, bytes, self.charset)),
             children: 0,
             acl: acl.as_slice().into(),
             data_length: bytes.len(),
         };
+
         let change = Change::Create { path, data, acl, ephemeral, parent_cversion, ttl };
         self.check_size(&change)?;
         self.stage(ctx, Some(before), parent);
@@ -240,11 +253,13 @@ impl Tree {
         self.settings.check_acl(&node.acl, Permissions::WRITE, &ctx.ids)?;
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
         self.check_quota(&path, 0, bytes.len() as i64 - node.data_length as i64)?;
+
         let before = node.stat;
         let version = check_version(before.version, version)?;
-        let content = digest::content(&path, bytes);
+        let content = digest::content(&path, bytes, self.charset);
         node.stat = StoredStat { version, mtime: ctx.time, mzxid: ctx.zxid, content, ..before };
         node.data_length = bytes.len();
+
         let change = Change::SetData { path, data, version };
         self.check_size(&change)?;
         self.stage(ctx, Some(before), node);
@@ -257,10 +272,12 @@ impl Tree {
         let acl = self.settings.fixup_acl(acl, &ctx.ids)?;
         let mut node = self.pending_node(&path)?;
         self.settings.check_acl(&node.acl, Permissions::ADMIN, &ctx.ids)?;
+
         let before = node.stat;
         let version = check_version(before.aversion, version)?;
         node.stat.aversion = version;
         node.acl = acl.as_slice().into();
+
         let change = Change::SetAcl { path, acl, version };
         self.check_size(&change)?;
         self.stage(ctx, Some(before), node);
@@ -275,6 +292,7 @@ impl Tree {
         if !is_own_reconfig(ctx.session, &ctx.ids) {
             self.check_session(ctx)?;
         }
+
         let Some(servers) = &self.ensemble else { return Err(ErrorCode::ReconfigDisabled) };
         if servers.is_changing || servers.version < self.prepared_reconfig {
             return Err(ErrorCode::ReconfigInProgress);
@@ -282,13 +300,16 @@ impl Tree {
         if reconfig.from_version != -1 && reconfig.from_version != servers.version.zxid() as i64 {
             return Err(ErrorCode::BadVersion);
         }
+
         let config = (servers.change)(servers, reconfig, ctx.position)?;
         let mut node = self.pending_node(CONFIG)?;
         self.settings.check_acl(&node.acl, Permissions::WRITE, &ctx.ids)?;
+
         let before = node.stat;
-        let content = digest::content(CONFIG, config.as_bytes());
+        let content = digest::content(CONFIG, config.as_bytes(), self.charset);
         node.stat = StoredStat { version: -1, mtime: ctx.time, mzxid: ctx.zxid, content, ..before };
         node.data_length = config.len();
+
         let change = Change::SetData { path: CONFIG.to_string(), data: Some(config.into()), version: -1 };
         self.check_size(&change)?;
         self.stage(ctx, Some(before), node);
@@ -404,11 +425,27 @@ fn is_allowed_in_multi(op: &WriteOp) -> bool {
     )
 }
 
+/// In a multi, the flags of a create decide whether it makes a container, or a node without a TTL (Java: `Op.create`).
+fn with_opcode_of_mode(mut write: WriteOp) -> WriteOp {
+    if let WriteOp::Create { mode, op, .. } = &mut write {
+        *op = match (*mode, TxnOpCode(*op)) {
+            (CreateMode::Container, _) => TxnOpCode::CREATE_CONTAINER.0,
+            (CreateMode::Persistent { .. } | CreateMode::Ephemeral { .. }, TxnOpCode::CREATE_TTL) => TxnOpCode::CREATE.0,
+            _ => *op,
+        };
+    }
+    write
+}
+
 fn check_path(path: &str) -> Result<(), ErrorCode> {
     if path::is_valid(path) { Ok(()) } else { Err(ErrorCode::BadArguments) }
 }
 
-/// Checks the expected version and returns the new one (Java: `checkAndIncVersion`).
+/// Checks the expected version and returns the new one (Java: `checkAndIncVersion`). A version that has wrapped around skips −1,
+/// which would make the client's next conditional write unconditional (ZOOKEEPER-4743).
 fn check_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
-    if expected == -1 || expected == current { Ok(current.wrapping_add(1)) } else { Err(ErrorCode::BadVersion) }
+    if expected != -1 && expected != current {
+        return Err(ErrorCode::BadVersion);
+    }
+    Ok(if current == -2 { 0 } else { current.wrapping_add(1) })
 }

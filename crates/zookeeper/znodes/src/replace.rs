@@ -33,6 +33,7 @@ impl Tree {
     /// Makes a restored tree of any origin the state at `position` of the ensemble described by `config`.
     pub fn rebase(&mut self, position: Position, config: &ConfigZnodeContent) {
         self.applied = position;
+        self.pending_acl = None;
         // Digests from another history do not apply.
         self.verify = DigestCheck::default();
         self.set_configuration(&config.text, config.version, config.time);

@@ -1,6 +1,6 @@
 //! Statistics and listings for four-letter words, the admin server and metrics.
 
-use crate::acls::anyone;
+use crate::acls::{anyone, placeholder};
 use crate::digest::{self, StoredStat};
 use crate::nodes::{Node, ROOT};
 use crate::owner::TTL_MARKERS;
@@ -83,6 +83,14 @@ impl Tree {
         self.nodes.subtree(ROOT).any(|node| &*node.path != CONFIG && !self.acls.get(node.acl).contains(&open))
     }
 
+    /// The nodes whose ACL was missing from a snapshot, and has not been set since. They cannot be distinguished from nodes that a
+    /// client has given the ACL `world:anyone` without permissions. Scans every node if there are any.
+    pub fn nodes_without_acl(&self) -> impl Iterator<Item = &str> {
+        let placeholder = placeholder();
+        let nodes = self.acls.iter().any(|acl| *acl == *placeholder).then(|| self.nodes.subtree(ROOT));
+        nodes.into_iter().flatten().filter(move |node| **self.acls.get(node.acl) == *placeholder).map(|node| &*node.path)
+    }
+
     /// The paths that have a quota.
     pub fn quotas(&self) -> impl Iterator<Item = &str> {
         self.quotas.iter()
@@ -118,7 +126,7 @@ impl Tree {
     /// excluded from the digest (Java: `ZKDatabase.initConfigInZKDatabase`). `version` is the configuration version, and `time`
     /// is in milliseconds since the Unix epoch.
     pub fn set_configuration(&mut self, text: &[u8], version: i64, time: i64) {
-        let content = digest::content(CONFIG, text);
+        let content = digest::content(CONFIG, text, self.charset);
         let slot = self.nodes.find(CONFIG).or_else(|| {
             // Snapshots from before 3.5 lack this node.
             let parent = self.parent_of(CONFIG)?;

@@ -2,7 +2,7 @@
 
 mod reader;
 
-use crate::acls::AclKey;
+use crate::acls::{self, AclKey};
 use crate::digest::{self, StoredStat};
 use crate::nodes::{Node, ROOT};
 use crate::quota;
@@ -10,7 +10,6 @@ use crate::{Acl, Id, Permissions, Settings, Tree, TreeDigest, path};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
-use alloc::vec;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Position, RestoreError};
@@ -30,8 +29,8 @@ impl Tree {
             let (id, timeout) = (reader.i64("a session id")?, reader.i32("a session timeout")?);
             tree.sessions.insert(id, timeout);
         }
-        let mut acl_keys = tree.restore_acls(&mut reader)?;
-        tree.restore_nodes(&mut reader, &mut acl_keys)?;
+        let acl_keys = tree.restore_acls(&mut reader)?;
+        tree.restore_nodes(&mut reader, &acl_keys)?;
         tree.acls.remove_unused();
         tree.restore_quotas();
         tree.restore_digest(&mut reader)?;
@@ -63,7 +62,7 @@ impl Tree {
         }
     }
 
-    fn restore_nodes(&mut self, reader: &mut SnapshotFieldReader, acl_keys: &mut AclKeyMap) -> Result<(), RestoreError> {
+    fn restore_nodes(&mut self, reader: &mut SnapshotFieldReader, acl_keys: &AclKeyMap) -> Result<(), RestoreError> {
         let offset = reader.offset();
         if !reader.string("the root path")?.is_empty() {
             return Err(SnapshotFieldReader::error_at(offset, "an empty root path"));
@@ -92,31 +91,26 @@ impl Tree {
         &mut self,
         reader: &mut SnapshotFieldReader,
         path: &str,
-        acl_keys: &mut AclKeyMap,
+        acl_keys: &AclKeyMap,
     ) -> Result<(Option<Vec<u8>>, AclKey, StoredStat), RestoreError> {
         let data = reader.buffer("a node's data")?;
         let acl_id = reader.i64("a node's ACL id")?;
-        let content = digest::content(path, data.as_deref().unwrap_or(&[]));
+        let content = digest::content(path, data.as_deref().unwrap_or(&[]), self.charset);
         let stat = read_stat(reader, content)?;
         let acl = if acl_id == -1 { AclKey::OPEN } else { self.acquire_acl(acl_id, acl_keys) };
         Ok((data, acl, stat))
     }
 
-    /// A fuzzy Java snapshot may reference an ACL that it does not contain. The node denies all access until the transaction that
-    /// set the ACL is replayed.
-    fn acquire_acl(&mut self, acl_id: i64, acl_keys: &mut AclKeyMap) -> AclKey {
-        let key = match acl_keys.get(&acl_id) {
-            Some(&key) => key,
-            None => {
-                let key = self.acl_key(acl_id);
-                let deny_all = vec![crate::acls::anyone(Permissions(0))];
-                self.acls.restore(key, deny_all).expect("ACL key is unused");
-                acl_keys.insert(acl_id, key);
+    /// A fuzzy Java snapshot may reference an ACL that it does not contain. The node denies all access until its create or setACL
+    /// is replayed. The unknown id never becomes a key, so no later ACL can be mistaken for it (ZOOKEEPER-4689).
+    fn acquire_acl(&mut self, acl_id: i64, acl_keys: &AclKeyMap) -> AclKey {
+        match acl_keys.get(&acl_id) {
+            Some(&key) => {
+                self.acls.acquire_key(key);
                 key
             }
-        };
-        self.acls.acquire_key(key);
-        key
+            None => *self.pending_acl.insert(self.acls.acquire(acls::placeholder())),
+        }
     }
 
     fn restore_root(&mut self, data: Option<Vec<u8>>, acl: AclKey, stat: StoredStat) {
@@ -153,7 +147,7 @@ impl Tree {
         if self.settings.digest && version == TreeDigest::VERSION && is_current {
             self.verify.fuzzy_until = Some((zxid, value));
             if zxid == self.applied.zxid() as i64 {
-                self.verify.check(self.applied, self.digest, None);
+                self.check_digest(None);
             }
         }
         Ok(())

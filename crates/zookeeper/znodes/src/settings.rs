@@ -29,12 +29,16 @@ pub struct Settings {
     pub schemes: AuthSchemes,
     /// extendedTypesEnabled: allows TTL nodes.
     pub extended_types: bool,
+    /// emulate353TTLNodes: also recognizes the TTL nodes that ZooKeeper 3.5.3 wrote. Requires `extended_types`.
+    pub emulate_353_ttl: bool,
     /// localSessionsEnabled: sessions are tracked only by their own server, but can still write.
     pub local_sessions: bool,
     /// localSessionsUpgradingEnabled: a local session becomes global when it creates an ephemeral node.
     pub upgrade_local_sessions: bool,
     /// digest.enabled: transactions carry the digest of the tree, and it is verified.
     pub digest: bool,
+    /// The default charset of the ensemble's Java servers. The tree digest uses it until a transaction or snapshot shows another.
+    pub charset: Charset,
     /// Maximum transaction size that all servers, including Java ones, can read: `jute.maxbuffer` plus its extra size, applied to
     /// a PROPOSAL's data and to a log record. Larger requests are rejected.
     pub txn_bytes_max: usize,
@@ -48,6 +52,15 @@ pub struct Settings {
     pub container_never_used: Duration,
     /// Seed for path hashing. It must be secret, so that clients cannot craft collisions.
     pub hash_seed: u64,
+}
+
+/// The default charset of a JVM. Java uses it for the paths in the tree digest, and to decode `digest` credentials.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Charset {
+    /// The default since Java 18.
+    Utf8,
+    /// The charset of older versions in the POSIX locale.
+    Ascii,
 }
 
 /// The enabled authentication schemes (Java: `ProviderRegistry`). ACLs cannot use any other.
@@ -79,9 +92,11 @@ impl Default for Settings {
             super_digest: None,
             schemes: AuthSchemes { digest: true, sasl: false, sasl_anyone: None, x509: false, x509_super: None },
             extended_types: false,
+            emulate_353_ttl: false,
             local_sessions: false,
             upgrade_local_sessions: false,
             digest: true,
+            charset: Charset::Utf8,
             txn_bytes_max: 2 * 0xf_ffff,
             close_session_txn: true,
             container_check_interval: Duration::from_secs(60),

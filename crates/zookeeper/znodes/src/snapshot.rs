@@ -11,7 +11,8 @@
 //!
 //! Snapshots from Java and from older releases are *fuzzy*: each node is captured when the traversal reaches it. After restoring
 //! one, a server replays the transactions after the first zxid, and its tree matches the digest at the last zxid. Any snapshot
-//! that it takes before then is also fuzzy.
+//! that it takes before then is also fuzzy. It omits the nodes that still wait for the ACL of their create, because Java up to
+//! 3.9.3 does not take the ACL from a replayed create if the node exists.
 
 use crate::acls::AclKey;
 use crate::digest::StoredStat;
@@ -28,6 +29,7 @@ pub struct SnapshotCursor {
     zxid: u64,
     sessions: vec::IntoIter<(i64, i32)>,
     acls: vec::IntoIter<(AclKey, Arc<[Acl]>)>,
+    pending_acl: Option<AclKey>,
     nodes: Slots<Node>,
     /// See [`SnapshotCursor::make_fuzzy`].
     later_nodes: Option<Slots<Node>>,
@@ -63,6 +65,7 @@ impl SnapshotCursor {
             zxid: tree.applied.zxid(),
             sessions: sessions.into_iter(),
             acls: tree.acls.to_vec().into_iter(),
+            pending_acl: tree.pending_acl,
             nodes: tree.nodes.freeze(),
             later_nodes: None,
             digest: digest_of(tree),
@@ -126,9 +129,11 @@ impl SnapshotCursor {
     fn write_node(&self, slot: NodeSlot, out: &mut BytesMut) -> bool {
         let original = self.nodes.get(slot as usize);
         let node = self.later_nodes.as_ref().map_or(original, |later| later.get(slot as usize));
-        if !Arc::ptr_eq(&node.path, &original.path) {
+        let awaits_create = slot != ROOT && Some(original.acl) == self.pending_acl && original.stat.czxid > self.zxid as i64;
+        if awaits_create || !Arc::ptr_eq(&node.path, &original.path) {
             return false;
         }
+
         put_string(out, if slot == ROOT { "" } else { &node.path });
         match &node.data {
             Some(data) => put_buffer(out, data),

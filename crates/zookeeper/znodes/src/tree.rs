@@ -12,7 +12,7 @@ use crate::quota::PathsWithQuota;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
 use crate::verify::DigestCheck;
-use crate::{EnsembleState, Permissions, QuotaViolations, Settings, Stat};
+use crate::{Charset, EnsembleState, Permissions, QuotaViolations, Settings, Stat};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -30,6 +30,8 @@ pub struct Tree {
 
     pub(crate) nodes: Nodes,
     pub(crate) acls: Acls,
+    /// The placeholder for the ACLs that a fuzzy snapshot lacked, while replay may still supply them.
+    pub(crate) pending_acl: Option<AclKey>,
     /// Live sessions and their timeouts in milliseconds.
     pub(crate) sessions: BTreeMap<i64, i32>,
     pub(crate) ephemerals: BTreeMap<i64, PathSet>,
@@ -37,6 +39,8 @@ pub struct Tree {
     pub(crate) ttls: BTreeSet<NodeSlot>,
     pub(crate) quotas: PathsWithQuota,
     pub(crate) digest: u64,
+    /// The charset of the paths in `digest`.
+    pub(crate) charset: Charset,
     /// Bytes of paths and data.
     pub(crate) data_size: u64,
     pub(crate) verify: DigestCheck,
@@ -67,11 +71,14 @@ pub(crate) struct LeaderExpiryState {
 impl Tree {
     /// Creates the initial tree: the root, `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config`.
     pub fn new(settings: Settings) -> Tree {
-        let mut tree = Tree::with_root_only(settings, StoredStat { content: digest::content("/", &[]), ..StoredStat::default() });
+        let mut tree = Tree::with_root_only(
+            settings,
+            StoredStat { content: digest::content("/", &[], Charset::Utf8), ..StoredStat::default() },
+        );
         // Java: `DataTree.addConfigNode` restricts the ACL with `setACL(.., -1)`, which sets aversion to -1.
         let read_acl = tree.acls.acquire(vec![anyone(Permissions::READ)]);
         for (path, aversion, acl) in [(ZOOKEEPER, 0, AclKey::OPEN), (QUOTA, 0, AclKey::OPEN), (CONFIG, -1, read_acl)] {
-            let stat = StoredStat { aversion, content: digest::content(path, &[]), ..StoredStat::default() };
+            let stat = StoredStat { aversion, content: digest::content(path, &[], Charset::Utf8), ..StoredStat::default() };
             let parent = tree.nodes.find(path::parent(path).expect("path has a parent")).expect("parent was created first");
             tree.attach(Node::new(path.into(), Some(&[]), stat, acl), parent);
         }
@@ -88,12 +95,14 @@ impl Tree {
             wall: 0,
             nodes: Nodes::new(seed, root),
             acls: Acls::new(),
+            pending_acl: None,
             sessions: BTreeMap::new(),
             ephemerals: BTreeMap::new(),
             containers: BTreeSet::new(),
             ttls: BTreeSet::new(),
             quotas: PathsWithQuota::default(),
             digest,
+            charset: settings.charset,
             data_size: 1, // the root's path
             verify: DigestCheck::default(),
             pending: PendingChanges::new(seed),
@@ -112,7 +121,8 @@ impl Tree {
         &self.settings
     }
 
-    /// Changes the settings of a restored tree before it serves. `extended_types`, `digest` and `hash_seed` must not change.
+    /// Changes the settings of a restored tree before it serves. `extended_types`, `emulate_353_ttl`, `digest` and `hash_seed`
+    /// must not change.
     pub fn settings_mut(&mut self) -> &mut Settings {
         &mut self.settings
     }
@@ -150,6 +160,9 @@ impl Tree {
     }
 
     pub(crate) fn owner(&self, stat: &StoredStat) -> EphemeralOwner {
+        if self.settings.emulate_353_ttl {
+            return EphemeralOwner::decode_353(stat.owner);
+        }
         EphemeralOwner::decode(stat.owner, self.settings.extended_types)
     }
 

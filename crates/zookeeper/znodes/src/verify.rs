@@ -1,5 +1,6 @@
 //! Verifies the tree against the digests that the leader sends.
 
+use crate::Tree;
 use alloc::collections::VecDeque;
 use consensus::Position;
 
@@ -19,19 +20,38 @@ pub(crate) struct DigestCheck {
 const LOG_INTERVAL: u64 = 128;
 const LOG_LIMIT: usize = 1_024;
 
+impl Tree {
+    /// Compares the tree digest at the applied position with the one from the leader or from a fuzzy snapshot.
+    pub(crate) fn check_digest(&mut self, leader_digest: Option<u64>) {
+        // After a real mismatch, every transaction would repeat the scan.
+        if let Some(expected) = self.verify.expected(self.applied, leader_digest)
+            && expected != self.digest
+            && self.verify.mismatches == 0
+        {
+            self.adopt_charset(expected);
+        }
+        self.verify.check(self.applied, self.digest, leader_digest);
+    }
+}
+
 impl DigestCheck {
+    /// The digest that the tree must have at `position`, if it is known.
+    fn expected(&self, position: Position, leader_digest: Option<u64>) -> Option<u64> {
+        match self.fuzzy_until {
+            Some((until, expected)) if position.zxid() as i64 <= until => (position.zxid() as i64 == until).then_some(expected),
+            _ => leader_digest,
+        }
+    }
+
     /// Compares the tree digest at `position` with the one that the leader sent.
-    pub(crate) fn check(&mut self, position: Position, digest: u64, leader_digest: Option<u64>) {
-        let zxid = position.zxid() as i64;
-        let leader_digest = match self.fuzzy_until {
-            None => leader_digest,
-            Some((until, _)) if zxid < until => return,
-            Some((until, expected)) => {
-                self.fuzzy_until = None;
-                if zxid == until { Some(expected) } else { leader_digest }
-            }
-        };
-        if leader_digest.is_some_and(|leader_digest| leader_digest != digest) {
+    fn check(&mut self, position: Position, digest: u64, leader_digest: Option<u64>) {
+        if self.fuzzy_until.is_some_and(|(until, _)| until > position.zxid() as i64) {
+            return;
+        }
+
+        let expected = self.expected(position, leader_digest);
+        self.fuzzy_until = None;
+        if expected.is_some_and(|expected| expected != digest) {
             self.mismatches += 1;
             self.first_mismatch.get_or_insert(position);
         }

@@ -1,5 +1,7 @@
 //! Integration tests of the ZooKeeper state machine.
 
+mod charsets;
+mod missing_acls;
 mod model;
 mod reads;
 mod sessions;

@@ -118,6 +118,23 @@ fn versions_guard_writes() {
     assert_eq!(leader.execute(set("/a", "", -1)), Err(ErrorCode::NoNode));
 }
 
+/// ZOOKEEPER-4743.
+#[test]
+fn wrapped_version_still_guards_writes() {
+    let mut leader = leader();
+    leader.execute(create("/a", "")).unwrap();
+    let request = leader.request(SESSION, &[], set("/a", "", -1));
+    let mut txn = leader.prepare(ME, request);
+    txn.change = Change::SetData { path: "/a".into(), data: None, version: -2 };
+    txn.digest = None;
+    leader.apply(txn).unwrap();
+
+    leader.execute(set("/a", "", -2)).unwrap();
+    let version = leader.stat("/a").version;
+    assert!(leader.execute(set("/a", "first", version)).is_ok());
+    assert_eq!(leader.execute(set("/a", "second", version)), Err(ErrorCode::BadVersion));
+}
+
 #[test]
 fn delete_errors_follow_java_order() {
     let mut leader = leader();
@@ -204,6 +221,22 @@ fn successful_multi_applies_all_operations() {
 }
 
 #[test]
+fn flags_decide_the_node_type_in_multi() {
+    let mut leader = leader();
+    let cases = [
+        (TxnOpCode::CREATE, CreateMode::Container, TxnOpCode::CREATE_CONTAINER),
+        (TxnOpCode::CREATE2, CreateMode::Container, TxnOpCode::CREATE_CONTAINER),
+        (TxnOpCode::CREATE_TTL, CreateMode::Ephemeral { sequential: false }, TxnOpCode::CREATE),
+    ];
+    for (sent, mode, logged) in cases {
+        let op = WriteOp::Create { path: format!("/{}", sent.0), data: None, acl: open_acl(), mode, op: sent.0 };
+        leader.execute(WriteOp::Multi(vec![op])).unwrap();
+        let Change::Multi(changes) = &leader.log.last().unwrap().change else { panic!() };
+        assert_eq!(changes[0].0, logged, "{sent:?} with {mode:?}");
+    }
+}
+
+#[test]
 fn failed_multi_applies_nothing() {
     let mut leader = leader();
     leader.execute(create("/q", "")).unwrap();
@@ -245,7 +278,7 @@ fn events_carry_node_and_parent_acls() {
         .events
         .iter()
         .map(|event| match event {
-            Event::Node { path, kind, acl, parent_acl } => (&**path, *kind, acl.len(), parent_acl.len()),
+            Event::Node { path, kind, acl, parent_acl, .. } => (&**path, *kind, acl.len(), parent_acl.len()),
             Event::SessionClosed(_) => panic!("unexpected SessionClosed"),
         })
         .collect();

@@ -81,6 +81,11 @@ resources:
 {{ if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end }}
 {{- end }}
 
+{{/* As text, because `with` would skip the number 0, which is the timeline of version 0.2.0. */}}
+{{- define "quorate.restoreTimeline" -}}
+{{ if not (kindIs "invalid" .Values.restore.timeline) }}{{ include "quorate.scalar" .Values.restore.timeline }}{{ end }}
+{{- end }}
+
 {{/* Whether ZooKeeper needs a JAAS file. */}}
 {{- define "quorate.hasJaas" -}}
 {{ if or .Values.auth.client.enabled .Values.auth.quorum.enabled }}true{{ end }}
@@ -218,9 +223,9 @@ resources:
 - name: QUORATE_POD_RESTORE_TO_POINT
   value: {{ include "quorate.scalar" . | quote }}
 {{- end }}
-{{- with .Values.restore.timeline }}
+{{- with include "quorate.restoreTimeline" . }}
 - name: QUORATE_POD_RESTORE_TIMELINE
-  value: {{ include "quorate.scalar" . | quote }}
+  value: {{ quote . }}
 {{- end }}
 {{- include (printf "quorate.%s.env" .Values.product) . }}
 {{- end }}

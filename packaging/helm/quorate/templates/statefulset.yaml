@@ -10,8 +10,8 @@ spec:
   serviceName: {{ $name }}-headless
   # The first pod bootstraps only after all the others have reported an empty volume.
   podManagementPolicy: Parallel
-  {{- if and .State.isAdoption (gt (int .Values.replicaCount) 1) }}
-  # Bitnami's members accept a new pod while DNS still has its old address, and the next new pod could not reach it.
+  {{- if and (or (eq .Values.product "etcd") .State.isAdoption) (gt (int .Values.replicaCount) 1) }}
+  # etcd's and Bitnami's members accept a new pod while DNS still has its old address, and the next new pod could not reach it.
   minReadySeconds: 35
   {{- end }}
   updateStrategy:

@@ -99,9 +99,9 @@
 {{- $errors = append $errors "networkPolicy.allowExternalEgress=false blocks S3: allow it in networkPolicy.extraEgress" }}
 {{- end }}
 {{- end }}
-{{- range list "toTime" "toPoint" "timeline" }}
-{{- if and (get $v.restore .) (not $v.restore.url) }}
-{{- $errors = append $errors (printf "restore.%s needs an archive: set restore.url" .) }}
+{{- range $key, $value := dict "toTime" $v.restore.toTime "toPoint" $v.restore.toPoint "timeline" (include "quorate.restoreTimeline" $) }}
+{{- if and $value (not $v.restore.url) }}
+{{- $errors = append $errors (printf "restore.%s needs an archive: set restore.url" $key) }}
 {{- end }}
 {{- end }}
 {{- if and $v.restore.toTime $v.restore.toPoint }}

@@ -110,14 +110,12 @@ fn snapshot(term: u64, index: u64, voters: Vec<u64>) -> Snapshot {
     Snapshot { data: None, metadata: Some(SnapshotMetadata { conf_state, index: Some(index), term: Some(term) }) }
 }
 
-/// Entry types and payloads that no member can apply: undecodable bytes, an empty request, a v2 write and invalid configuration
-/// changes.
+/// Entry types and payloads that no member can apply: undecodable bytes, an empty request and invalid configuration changes.
 pub fn undecodable() -> Vec<(u32, Vec<u8>)> {
     vec![
         (0, b"\xff\xff\xff\xff".to_vec()),
         (0, vec![0x0a]),
         (0, vec![0xa2, 0x06, 0x02, 0x08, 0x07]), // only a header with id 7
-        (0, b"\x08\x07\x12\x03PUT\x1a\x04/1/a\x22\x01x".to_vec()), // a v2 API write
         (1, b"\xff\xff".to_vec()),
         (2, vec![]), // ConfChangeV2
         (9, vec![]),

@@ -1,7 +1,8 @@
 //! Exercises a cluster with the etcd-client crate and prints the responses, so that two clusters can be compared.
 //!
-//! Usage: `etcd-client-check ENDPOINT…`, with the leader first.
+//! Usage: `etcd-client-check ENDPOINT…`, with the leader first, or `etcd-client-check driver ADDRESS [CERTIFICATES]`.
 
+mod driver;
 mod everyday;
 
 use etcd_client::{
@@ -12,6 +13,9 @@ use etcd_client::{
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let endpoints: Vec<String> = std::env::args().skip(1).collect();
+    if endpoints[0] == "driver" {
+        return driver::run(&endpoints[1], endpoints.get(2).map(AsRef::as_ref)).await;
+    }
     let mut client = Client::connect(&endpoints[..1], None).await?;
 
     for i in 0..5 {

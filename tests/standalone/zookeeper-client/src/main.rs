@@ -1,4 +1,8 @@
 //! Exercises an ensemble with the zookeeper-client crate and prints the replies, omitting values that differ between runs.
+//!
+//! Usage: `zookeeper-client-check HOSTS`, or `zookeeper-client-check driver ADDRESS [CERTIFICATES]`.
+
+mod driver;
 
 use std::time::Duration;
 use zookeeper_client as zk;
@@ -9,9 +13,14 @@ static EPHEMERAL: &zk::CreateOptions<'static> = &zk::CreateMode::Ephemeral.with_
 static CONTAINER: &zk::CreateOptions<'static> = &zk::CreateMode::Container.with_acls(zk::Acls::anyone_all());
 
 fn main() {
-    let hosts = std::env::args().nth(1).expect("first argument is the connect string");
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
-    let all = async { tokio::time::timeout(Duration::from_secs(60), drive(&hosts)).await.expect("checks finish within 60 s") };
+    let all = async {
+        match arguments.first().expect("first argument is the connect string").as_str() {
+            "driver" => driver::run(&arguments[1], arguments.get(2).map(AsRef::as_ref)).await,
+            hosts => tokio::time::timeout(Duration::from_secs(60), drive(hosts)).await.expect("checks finish within 60 s"),
+        }
+    };
     if let Err(error) = runtime.block_on(all) {
         eprintln!("failed: {error:?}");
         std::process::exit(1);

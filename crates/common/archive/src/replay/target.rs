@@ -1,16 +1,21 @@
 //! Finds the run and the entry at which a restore ends.
 
 use super::Machine;
+use super::nearest::{Point, explain_outside, explain_time, nearest};
 use crate::format::{ReadError, read_segment};
 use crate::{Result, Store};
-use archivist::{BaseName, Catalog, Moment, Range, Run, Segment, SegmentName, SegmentReader, TimeError};
+use archivist::{BaseName, Catalog, Origin, Range, Run, Segment, SegmentName, SegmentReader};
 use consensus::{Entry, Position};
+use std::collections::BTreeMap;
+
+/// The timeline of the objects that version 0.2.0 has written.
+const LEGACY_TIMELINE: u64 = 0;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Target {
     /// Milliseconds since the Unix epoch.
     Time(u64),
-    /// A revision or a zxid, on the newest timeline that has it.
+    /// A revision or a zxid, which only one timeline of the catalog may have.
     Point(u64),
     Latest,
 }
@@ -29,34 +34,28 @@ struct Reader<'a> {
 
 impl Target {
     pub(super) fn resolve<'a, M: Machine>(self, store: &dyn Store, catalog: &'a Catalog) -> Result<(&'a Run, Stop)> {
-        let runs = catalog.runs();
         match self {
-            Target::Time(time_ms) => match catalog.select_time(time_ms, &mut Reader { store, time_ms: M::time_ms }) {
-                Ok(selection) => Ok((&runs[selection.run], Stop::Position(selection.position))),
-                Err(error) => Err(explain(catalog, time_ms, error)),
-            },
-            Target::Point(point) => match runs.iter().rfind(|run| run.range().is_some_and(|range| contains(&range, point))) {
-                Some(run) => Ok((run, Stop::Point(point))),
-                None => Err(point_outside(catalog, point)),
-            },
-            Target::Latest => match runs.last().filter(|run| !run.bases.is_empty()) {
-                Some(run) => Ok((run, Stop::End)),
-                None => Err(format!(
-                    "the archive ends with {}, but the base snapshot or a segment before it is missing or still being uploaded{}",
-                    catalog.product().describe(catalog.unrestorable_end().unwrap_or_default()),
-                    nearest(catalog, catalog.ranges().last().map(|range| range.last))
-                )),
-            },
+            Target::Time(time_ms) => {
+                let mut reader = Reader { store, time_ms: M::time_ms };
+                match catalog.select_time(time_ms, &mut reader) {
+                    Ok(selection) => Ok((&catalog.runs()[selection.run], Stop::Position(selection.position))),
+                    Err(error) => Err(explain_time(catalog, time_ms, error, &mut reader)),
+                }
+            }
+            Target::Point(point) => Ok((run_with(catalog, point)?, Stop::Point(point))),
+            Target::Latest => Ok((last_run(catalog)?, Stop::End)),
         }
     }
 
-    /// A warning if the target could also have meant another state than that of `run`.
-    pub(super) fn other_timeline(self, catalog: &Catalog, run: &Run) -> Option<String> {
-        let Target::Point(point) = self else { return None };
-        let other =
-            catalog.ranges().into_iter().rfind(|range| range.timeline != run.timeline && contains(range, point))?.timeline;
-        let point = catalog.product().point(point);
-        Some(format!("this is {point} of timeline {}. Timeline {other} has one too; --timeline {other} selects it", run.timeline))
+    /// A warning if `restored` precedes the end that was requested.
+    pub(super) fn lost_end(self, catalog: &Catalog, restored: Point) -> Option<String> {
+        let end = Point::unrestorable_end(catalog).filter(|_| self == Target::Latest)?;
+        Some(format!(
+            "the result is {}, but the cluster had archived up to {}. The later segments are missing; if this archive is a copy, \
+             copy them and restore again",
+            restored.describe(catalog.product()),
+            end.describe(catalog.product())
+        ))
     }
 }
 
@@ -87,39 +86,62 @@ impl SegmentReader for Reader<'_> {
     }
 }
 
-/// The end of an error message.
-pub(super) fn nearest(catalog: &Catalog, moments: impl IntoIterator<Item = Moment>) -> String {
-    match moments.into_iter().map(|moment| catalog.product().describe(moment)).collect::<Vec<_>>().as_slice() {
-        [] => ". No other point can be restored".to_owned(),
-        [one] => format!(". The nearest restorable point is {one}"),
-        all => format!(". The nearest restorable points are {}", all.join(" and ")),
+fn last_run(catalog: &Catalog) -> Result<&Run> {
+    if let Some(run) = catalog.runs().last().filter(|run| !run.bases.is_empty()) {
+        return Ok(run);
+    }
+
+    let end = Point::unrestorable_end(catalog).ok_or("the archive has no log yet; try again after the cluster's first write")?;
+    Err(format!(
+        "the archive ends with {}, but the base snapshot or a segment before it is missing or still being uploaded{}",
+        end.describe(catalog.product()),
+        nearest(catalog, catalog.ranges().last().map(Point::last_of))
+    ))
+}
+
+fn run_with(catalog: &Catalog, point: u64) -> Result<&Run> {
+    let run = catalog.runs().iter().rfind(|run| run.range().is_some_and(|range| contains(&range, point)));
+    let run = run.ok_or_else(|| explain_outside(catalog, point))?;
+
+    let timelines = timelines_with(catalog, point);
+    match timelines[..] {
+        [_] => Ok(run),
+        [LEGACY_TIMELINE, other] if continues_legacy(catalog, other) => Ok(run),
+        _ => Err(explain_ambiguity(catalog, point, &timelines)),
     }
 }
 
-fn explain(catalog: &Catalog, time_ms: u64, error: TimeError<ReadError>) -> String {
-    let time = Moment { time_ms, point: 0 }.time();
-    match error {
-        TimeError::Outside(moments) => format!("{time} is outside the archive{}", nearest(catalog, moments)),
-        TimeError::Unknown(before, after) => format!(
-            "the times of the writes around {time} are unknown, because the uploading member was stopped, lagged, had no leader or \
-             had a wrong clock{}. Restore one of them, or any between them, by its number",
-            nearest(catalog, [before, after])
-        ),
-        TimeError::Ambiguous(moments) => format!(
-            "{time} is ambiguous, because the clock of the uploading member or of the archive was wrong, or two timelines overlap{}. \
-             Restore one by its number",
-            nearest(catalog, moments)
-        ),
-        TimeError::Read(ReadError::Damaged(error), before) => error + &nearest(catalog, before),
-        TimeError::Read(ReadError::Unavailable(error), _) => error,
+/// The timelines that have passed `point`, in order. One that cannot restore it still counts: the operator may mean that one.
+fn timelines_with(catalog: &Catalog, point: u64) -> Vec<u64> {
+    let mut spans = BTreeMap::new();
+    for run in catalog.runs() {
+        let restorable = run.range().into_iter().flat_map(|range| [range.first, range.last]);
+        for moment in restorable.chain([run.segments[0].end, run.last().end]) {
+            let (first, last) = spans.entry(run.timeline).or_insert((moment.point, moment.point));
+            (*first, *last) = (moment.point.min(*first), moment.point.max(*last));
+        }
     }
+    spans.into_iter().filter(|(_, (first, last))| (*first..=*last).contains(&point)).map(|(timeline, _)| timeline).collect()
 }
 
-fn point_outside(catalog: &Catalog, point: u64) -> String {
+/// Around an upgrade from 0.2.0 or a rollback, both formats have the same writes, unless a recovery lies between them.
+fn continues_legacy(catalog: &Catalog, timeline: u64) -> bool {
     let ranges = catalog.ranges();
-    let before = ranges.iter().map(|range| range.last).filter(|last| last.point < point).max_by_key(|last| last.point);
-    let after = ranges.iter().map(|range| range.first).filter(|first| first.point > point).min_by_key(|first| first.point);
-    format!("{} is outside the archive{}", catalog.product().point(point), nearest(catalog, before.into_iter().chain(after)))
+    ranges.iter().any(|range| range.timeline == timeline)
+        && !ranges.iter().any(|range| range.timeline <= timeline && range.origin == Some(Origin::Recovery))
+}
+
+fn explain_ambiguity(catalog: &Catalog, point: u64, timelines: &[u64]) -> String {
+    let ranges = catalog.ranges();
+    let choice = |timeline: &u64| match ranges.iter().find(|range| range.timeline == *timeline && contains(range, point)) {
+        Some(range) => format!("--timeline {timeline} (from {} to {})", range.first.time(), range.last.time()),
+        None => format!("--timeline {timeline} (which cannot restore it)"),
+    };
+    format!(
+        "{} is ambiguous: several timelines have it, and their data may differ. Add {}",
+        catalog.product().point(point),
+        timelines.iter().map(choice).collect::<Vec<_>>().join(" or ")
+    )
 }
 
 fn contains(range: &Range, point: u64) -> bool {

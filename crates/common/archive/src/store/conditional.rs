@@ -125,7 +125,7 @@ fn outcome(result: Result<String, Failure>) -> Result<Outcome, Failure> {
     result.map(Outcome::Written).or_else(|failure| match failure.kind {
         Kind::PreconditionFailed | Kind::ConcurrentWrite | Kind::Missing => Ok(Outcome::Conflict),
         Kind::Unsupported => Ok(Outcome::Unusable("does not support conditions")),
-        Kind::Unreachable | Kind::Transient | Kind::Permanent => Err(failure),
+        _ => Err(failure),
     })
 }
 

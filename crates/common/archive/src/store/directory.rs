@@ -2,10 +2,11 @@
 
 use super::{Store, Version, digest};
 use crate::Result;
+use archivist::Manifest;
 use bytes::Bytes;
 use rustix::fs::{Mode, OFlags};
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
@@ -16,6 +17,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const TEMPORARY_DIR: &str = "tmp";
 /// The file that conditional writes lock.
 const LOCK_FILE: &str = "tmp/lock";
+/// An empty directory that becomes the parent of an empty object on a full disk. In ext4, a new directory needs a block.
+const SPARE_DIR: &str = "tmp/spare";
 /// Timeout for the lock, after which a write proceeds without it: the holder may be paused.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -32,7 +35,8 @@ const RESERVE_BYTES_MAX: u64 = 8 << 30;
 
 pub(super) struct Directory {
     root: PathBuf,
-    shares_member_disk: bool,
+    /// The space that is left to a member on the same file system.
+    reserve_bytes: Option<u64>,
     /// Keeps a thread from using a directory that another thread has created, but not yet synced.
     dir_creation: Mutex<()>,
 }
@@ -50,14 +54,44 @@ impl Directory {
         fs::read_dir(root).map_err(failed)?;
         let device = |dir: &Path| fs::metadata(dir).ok().map(|metadata| metadata.dev());
         let shares_member_disk = member_dirs.iter().any(|dir| device(dir) == device(root));
-        Ok(Directory { root: root.to_owned(), shares_member_disk, dir_creation: Mutex::new(()) })
+        let reserve_bytes = shares_member_disk.then(|| reserve_bytes(root)).transpose().map_err(failed)?;
+        Ok(Directory { root: root.to_owned(), reserve_bytes, dir_creation: Mutex::new(()) })
     }
 
+    /// Empty objects and the manifest are exempt from the reserve, so that a full archive can be pruned.
     fn write(&self, name: &str, contents: &[u8]) -> io::Result<()> {
-        self.check_space(contents.len() as u64)?;
+        if contents.is_empty() && self.create_empty(name)? {
+            return Ok(());
+        }
+        if !contents.is_empty() && name != Manifest::NAME {
+            self.check_space(contents.len() as u64)?;
+        }
+
         let temporary = self.stage(contents)?;
         let dir = self.publish(&temporary, name)?;
         self.sync_dir(&dir)
+    }
+
+    /// Needs no temporary file. Returns false if the object exists and has contents.
+    fn create_empty(&self, name: &str) -> io::Result<bool> {
+        let path = self.root.join(name);
+        let dir = path.parent().expect("the path is below the root");
+        let make_dir = |dir: &Path| make_dir(dir).or_else(|error| self.use_spare_dir(dir, error));
+        let file = retry_while(is_deleted, || {
+            self.ensure_dir(dir, &make_dir)?;
+            self.create_file(&path)
+                .or_else(|error| if error.kind() == ErrorKind::AlreadyExists { File::open(&path) } else { Err(error) })
+        })?;
+
+        file.sync_all()?;
+        self.sync_dir(dir)?;
+        Ok(file.metadata()?.len() == 0)
+    }
+
+    /// Recovers from the failure to create a directory, if the disk is full.
+    fn use_spare_dir(&self, dir: &Path, error: io::Error) -> io::Result<()> {
+        let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        if is_full && fs::rename(self.root.join(SPARE_DIR), dir).is_ok() { Ok(()) } else { Err(error) }
     }
 
     /// Ignores the space reserve, so that retention can still run. The lock is not held during a sync.
@@ -77,13 +111,15 @@ impl Directory {
 
     fn stage(&self, contents: &[u8]) -> io::Result<Temporary> {
         let dir = self.root.join(TEMPORARY_DIR);
-        self.ensure_dir(&dir)?;
+        self.ensure_dir(&dir, &make_dir)?;
         let temporary = Temporary::new(&dir);
         let mut file = self.create_file(&temporary.0)?;
         remove_abandoned(&dir, file.metadata()?.modified()?);
 
         file.write_all(contents)?;
         file.sync_all()?;
+        // After a failure, the next write tries again.
+        let _ = self.ensure_dir(&self.root.join(SPARE_DIR), &make_dir);
         Ok(temporary)
     }
 
@@ -91,7 +127,7 @@ impl Directory {
     fn publish(&self, temporary: &Temporary, name: &str) -> io::Result<PathBuf> {
         let path = self.root.join(name);
         let dir = path.parent().expect("the path is below the root");
-        retry_while(is_deleted, || self.ensure_dir(dir).and_then(|()| fs::rename(&temporary.0, &path)))?;
+        retry_while(is_deleted, || self.ensure_dir(dir, &make_dir).and_then(|()| fs::rename(&temporary.0, &path)))?;
         Ok(dir.to_owned())
     }
 
@@ -114,28 +150,25 @@ impl Directory {
     }
 
     fn check_space(&self, bytes: u64) -> io::Result<()> {
-        if !self.shares_member_disk {
-            return Ok(());
-        }
+        let Some(reserve) = self.reserve_bytes else { return Ok(()) };
         let disk = rustix::fs::statvfs(&self.root)?;
-        let reserve = (disk.f_blocks.saturating_mul(disk.f_frsize) / RESERVE_DIVISOR).min(RESERVE_BYTES_MAX);
-        if disk.f_bavail.saturating_mul(disk.f_frsize) >= reserve + bytes {
+        if disk.f_bavail.saturating_mul(disk.f_frsize) >= reserve.saturating_add(bytes) {
             return Ok(());
         }
         let reserve = cli::units::size(reserve);
         Err(io::Error::other(format!("the last {reserve} of this disk are left to the member; move the archive to another disk")))
     }
 
-    fn ensure_dir(&self, dir: &Path) -> io::Result<()> {
+    fn ensure_dir(&self, dir: &Path, make_dir: &impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
         let _guard = self.dir_creation.lock().unwrap_or_else(PoisonError::into_inner);
-        self.create_dir(dir)
+        self.create_dir(dir, make_dir)
     }
 
     /// Durably creates a directory and its parents, but not the root.
-    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+    fn create_dir(&self, dir: &Path, make_dir: &impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
         let Some(parent) = dir.parent().filter(|_| dir != self.root && !dir.is_dir()) else { return Ok(()) };
-        self.create_dir(parent)?;
-        match DirBuilder::new().mode(0o700).create(dir) {
+        self.create_dir(parent, make_dir)?;
+        match make_dir(dir) {
             Ok(()) => {
                 let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
                 self.set_owner(&File::from(rustix::fs::open(dir, flags, Mode::empty())?));
@@ -175,11 +208,20 @@ impl Directory {
         self.unless_deleted(|| fs::read(self.root.join(name)).map(Bytes::from))
     }
 
-    /// The paths in `dir`, relative to the root.
-    fn children(&self, dir: &str) -> io::Result<Vec<String>> {
-        let path = |entry: fs::DirEntry| format!("{dir}/{}", entry.file_name().to_string_lossy());
-        let read = || -> io::Result<Vec<String>> { fs::read_dir(self.root.join(dir))?.map(|entry| entry.map(path)).collect() };
-        self.unless_deleted(read).map(Option::unwrap_or_default)
+    /// The paths of the files below `dir`, relative to the root.
+    fn files(&self, dir: &str) -> io::Result<Vec<String>> {
+        let entries = self.unless_deleted(|| fs::read_dir(self.root.join(dir))?.collect::<io::Result<Vec<_>>>())?;
+        let mut names = Vec::new();
+        for entry in entries.unwrap_or_default() {
+            let name = format!("{dir}/{}", entry.file_name().to_string_lossy());
+            let Some(kind) = self.unless_deleted(|| entry.file_type())? else { continue };
+            if kind.is_dir() || (kind.is_symlink() && entry.path().is_dir()) {
+                names.extend(self.files(&name)?);
+            } else {
+                names.push(name);
+            }
+        }
+        Ok(names)
     }
 
     /// Returns `None` if the operation's file is missing, but fails if the root is. A stale NFS handle means that the file was
@@ -211,17 +253,17 @@ impl Store for Directory {
         self.read(name).map_err(|error| self.error("read", name, &error))
     }
 
+    fn check_readable(&self, name: &str) -> Result<()> {
+        let read = self.unless_deleted(|| File::open(self.root.join(name))?.read(&mut [0; 16]));
+        read.map_err(|error| self.error("read", name, &error))?.map(drop).ok_or_else(|| format!("{name} is missing"))
+    }
+
     fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>> {
         self.read_versioned(name).map_err(|error| self.error("read", name, &error))
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>> {
-        let children = |dir: &str| self.children(dir).map_err(|error| self.error("list", dir, &error));
-        let mut names = Vec::new();
-        for group in children(dir)? {
-            names.extend(children(&group)?);
-        }
-        Ok(names)
+        self.files(dir).map_err(|error| self.error("list", dir, &error))
     }
 
     fn delete(&self, name: &str) -> Result<()> {
@@ -264,6 +306,15 @@ impl Drop for Temporary {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.0);
     }
+}
+
+fn reserve_bytes(root: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(root)?;
+    Ok((disk.f_blocks.saturating_mul(disk.f_frsize) / RESERVE_DIVISOR).min(RESERVE_BYTES_MAX))
+}
+
+fn make_dir(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(dir)
 }
 
 /// `now` is the file system's time, because a member with a fast clock would remove files that are being written.
@@ -320,7 +371,7 @@ mod tests {
 
         assert_eq!(store.put_if("manifest", "other".into(), Some(&first)), Ok(None));
         assert_eq!(store.get_versioned("manifest"), Ok(Some((Bytes::from("2"), second))));
-        assert_eq!(store.children(TEMPORARY_DIR).unwrap(), [LOCK_FILE]);
+        assert_eq!(store.files(TEMPORARY_DIR).unwrap(), [LOCK_FILE]);
     }
 
     #[test]
@@ -351,6 +402,54 @@ mod tests {
             scope.spawn(|| churn("log/0/a"));
             churn("log/0/b");
         });
+    }
+
+    #[test]
+    fn reserve_permits_empty_objects_the_manifest_and_deletions() {
+        let (_dir, mut store) = open();
+        store.put("log/0/a", "x".into()).unwrap();
+        store.put("log/0/b", "x".into()).unwrap();
+        store.reserve_bytes = Some(u64::MAX);
+        assert!(store.put("log/0/c", "x".into()).unwrap_err().contains("left to the member"));
+
+        for name in ["marks/a", "marks/a", "log/0/a"] {
+            store.put(name, Bytes::new()).unwrap();
+            assert_eq!(store.get(name), Ok(Some(Bytes::new())));
+        }
+        store.put("manifest", "1".into()).unwrap();
+        assert!(store.put_if("manifest", "2".into(), Some(&Version(digest(b"1")))).unwrap().is_some());
+        store.delete("log/0/b").unwrap();
+    }
+
+    #[test]
+    fn spare_directory_serves_a_full_disk_and_is_replaced() {
+        let (_dir, store) = open();
+        let create_on_full_disk = |name: &str| {
+            store.ensure_dir(&store.root.join(name), &|dir: &Path| store.use_spare_dir(dir, ErrorKind::StorageFull.into()))
+        };
+        store.put("log/0/a", "x".into()).unwrap();
+        create_on_full_disk("marks").unwrap();
+        assert_eq!(create_on_full_disk("other").unwrap_err().kind(), ErrorKind::StorageFull);
+
+        store.put("log/0/b", "x".into()).unwrap();
+        create_on_full_disk("other").unwrap();
+    }
+
+    #[test]
+    fn objects_are_listed_and_checked_at_any_depth() {
+        let (_dir, store) = open();
+        let names = ["marks/0/1/a", "marks/0/b", "marks/c"];
+        for (name, contents) in names.into_iter().zip(["x", "", "x"]) {
+            store.put(name, contents.into()).unwrap();
+            store.check_readable(name).unwrap();
+        }
+
+        let mut listed = store.list("marks").unwrap();
+        listed.sort();
+        assert_eq!(listed, names);
+        assert_eq!(store.list("other"), Ok(Vec::new()));
+        assert_eq!(store.check_readable("marks/d"), Err("marks/d is missing".to_owned()));
+        assert!(store.check_readable("marks/0").unwrap_err().starts_with("cannot read"));
     }
 
     #[test]

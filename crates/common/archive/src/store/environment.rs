@@ -1,30 +1,51 @@
 //! Configures the S3 client. The endpoint, the credentials and the encryption come from the `AWS_` environment variables.
+//!
+//! No documented variable is silently ignored. It is an error if the data would otherwise go to another server or be encrypted
+//! with another key. If the backup is the same without the variable, a warning suffices.
 
 use super::clock::ServerClock;
 use super::failure::Failure;
 use super::http::{Server, Transport};
 use super::signing::OpenSsl;
+use super::variables::Variables;
+use super::{addressing, profile};
 use crate::Result;
-use configparser::ini::Ini;
 use http::Uri;
 use object_store::RetryConfig;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, S3ConditionalPut};
-use std::path::PathBuf;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum, S3ConditionalPut};
 use std::sync::Arc;
 
-/// All clients of the returned builder share their connections and credentials.
-pub(super) fn configure(bucket: &str, clock: Arc<ServerClock>) -> Result<AmazonS3Builder> {
-    let builder = with_profile(AmazonS3Builder::from_env())?;
-    let (credential_server, address_key) = credential_server(&builder);
-    // The library panics if it cannot put a value into a request, as with the newline at the end of a Kubernetes secret.
-    let mut keys = vec![Key::AccessKeyId, Key::SecretAccessKey, Key::Token, Key::Region, Key::Endpoint, Key::S3Endpoint];
-    if builder.get_config_value(&Key::AccessKeyId).is_none() {
-        keys.push(address_key);
+/// Sends no request. All clients of the returned builder share their connections and credentials.
+pub(super) fn configure(
+    bucket: &str,
+    mut variables: Variables,
+    clock: Arc<ServerClock>,
+    warnings: &mut Vec<String>,
+) -> Result<AmazonS3Builder> {
+    if variables.get("AWS_ENDPOINT_URL").is_some_and(|url| Some(url) != variables.endpoint()) {
+        warnings.push("AWS_ENDPOINT_URL has no effect: AWS_ENDPOINT_URL_S3 takes precedence".to_owned());
     }
-    let builder = keys
-        .into_iter()
-        .try_fold(builder, trim_value)?
-        .with_bucket_name(bucket)
+    profile::apply(&mut variables, warnings)?;
+    check_credentials(&variables, warnings)?;
+    check_uploads(&variables)?;
+
+    let settings = variables.iter().filter_map(|(name, value)| Some((name.to_ascii_lowercase().parse::<Key>().ok()?, value)));
+    let builder = settings.fold(AmazonS3Builder::new(), |builder, (key, value)| builder.with_config(key, value));
+    let (credential_server, address_key) = credential_server(&builder);
+    let mut keys = vec![Key::AccessKeyId, Key::SecretAccessKey, Key::Token, Key::Region, Key::Endpoint, Key::S3Endpoint];
+    let needs_credential_server = !variables.has("AWS_ACCESS_KEY_ID");
+    keys.extend(needs_credential_server.then_some(address_key));
+    keys.into_iter().try_for_each(|key| check_value(&builder, key))?;
+
+    let has_secure_credential_server = needs_credential_server
+        && builder.get_config_value(&address_key).map_or(address_key == Key::StsEndpoint, |url| is_https(&url));
+    if variables.has("AWS_CA_BUNDLE") && !variables.endpoint().is_none_or(is_https) && !has_secure_credential_server {
+        warnings.push("AWS_CA_BUNDLE has no effect: the S3 endpoint uses http://, so nothing is encrypted in transit".to_owned());
+    }
+    let tls = tls::Settings { ca_file: variables.get("AWS_CA_BUNDLE").map(Into::into), ..tls::Settings::default() };
+    let tls = tls::Connector::new(tls, None).map_err(|error| format!("cannot load AWS_CA_BUNDLE: {error}"))?;
+
+    let builder = addressing::configure(builder, bucket, &variables, warnings)?
         .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
         .with_conditional_put(S3ConditionalPut::ETagMatch)
         .with_disable_bulk_delete(true)
@@ -32,14 +53,54 @@ pub(super) fn configure(bucket: &str, clock: Arc<ServerClock>) -> Result<AmazonS
         // The library ignores a container's full URI without a token file, and does not trim the token. `Transport` adds it.
         .with_config(Key::ContainerAuthorizationTokenFile, "/dev/null");
 
-    let ca_file = std::env::var_os("AWS_CA_BUNDLE").filter(|path| !path.is_empty()).map(Into::into);
-    let tls = tls::Connector::new(tls::Settings { ca_file, ..tls::Settings::default() }, None);
-    let tls = tls.map_err(|error| format!("cannot load the CAs for S3: {error}"))?;
-
     // The library exposes its credential providers only through a client.
     let client = builder.clone().with_http_connector(Transport::new(credential_server, tls.clone())).build();
     let credentials = client.map_err(|error| Failure::from(error).message)?.credentials().clone();
     Ok(builder.with_credentials(credentials).with_http_connector(Transport::new(Server::S3(clock), tls)))
+}
+
+fn check_credentials(variables: &Variables, warnings: &mut Vec<String>) -> Result<()> {
+    let has_keys = variables.has("AWS_ACCESS_KEY_ID");
+    if has_keys != variables.has("AWS_SECRET_ACCESS_KEY") {
+        return Err("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY need each other, also in a profile; set both".to_owned());
+    }
+    if variables.has("AWS_SESSION_TOKEN") && !has_keys {
+        warnings.push("AWS_SESSION_TOKEN has no effect without AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
+    }
+
+    let warning = match (variables.has("AWS_ROLE_ARN"), variables.has("AWS_WEB_IDENTITY_TOKEN_FILE")) {
+        (true, false) => Some("AWS_ROLE_ARN has no effect without AWS_WEB_IDENTITY_TOKEN_FILE"),
+        (false, true) => Some("AWS_WEB_IDENTITY_TOKEN_FILE has no effect without AWS_ROLE_ARN"),
+        (true, true) if has_keys => {
+            Some("AWS_ROLE_ARN and AWS_WEB_IDENTITY_TOKEN_FILE have no effect: AWS_ACCESS_KEY_ID takes precedence")
+        }
+        _ => None,
+    };
+    warnings.extend(warning.map(str::to_owned));
+
+    if variables.boolean("AWS_SKIP_SIGNATURE")? == Some(true) {
+        warnings.push("no credentials are used, because AWS_SKIP_SIGNATURE is set".to_owned());
+    }
+    Ok(())
+}
+
+/// The library ignores a KMS key without a type of encryption, and its errors do not name the variable.
+fn check_uploads(variables: &Variables) -> Result<()> {
+    let uses_kms = match variables.get("AWS_SERVER_SIDE_ENCRYPTION") {
+        Some("aws:kms" | "aws:kms:dsse") => true,
+        Some("AES256" | "sse-c") | None => false,
+        Some(other) => return Err(format!("invalid AWS_SERVER_SIDE_ENCRYPTION {other:?}: expected AES256 or aws:kms")),
+    };
+    if variables.has("AWS_SSE_KMS_KEY_ID") && !uses_kms {
+        return Err("AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms; set that, or unset the key".to_owned());
+    }
+
+    match variables.get("AWS_CHECKSUM_ALGORITHM") {
+        Some(name) if name.parse::<Checksum>().is_err() => {
+            Err(format!("invalid AWS_CHECKSUM_ALGORITHM {name:?}: expected SHA256 or CRC64NVME"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The server that the library uses if it has no access key, and the setting with its address.
@@ -56,88 +117,111 @@ fn credential_server(builder: &AmazonS3Builder) -> (Server, Key) {
     }
 }
 
-fn trim_value(builder: AmazonS3Builder, key: Key) -> Result<AmazonS3Builder> {
-    let Some(value) = builder.get_config_value(&key) else { return Ok(builder) };
-    let value = value.trim();
-    let name = key.as_ref().to_ascii_uppercase();
+/// The library panics if it cannot put a value into a request.
+fn check_value(builder: &AmazonS3Builder, key: Key) -> Result<()> {
+    let Some(value) = builder.get_config_value(&key) else { return Ok(()) };
+    let name = if key == Key::Endpoint { "AWS_ENDPOINT_URL".to_owned() } else { key.as_ref().to_ascii_uppercase() };
     let is_url = value.parse::<Uri>().is_ok_and(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
     match key {
-        Key::Endpoint | Key::S3Endpoint if !is_url || value.contains(['@', '?']) => {
-            Err("AWS_ENDPOINT_URL must be a URL without credentials, such as https://s3.example.com:9000".to_owned())
+        Key::Endpoint | Key::S3Endpoint if !is_url || value.contains(['@', '?', '#']) => {
+            Err(format!("{name} must be a URL without credentials, such as https://s3.example.com:9000"))
         }
         Key::StsEndpoint | Key::MetadataEndpoint | Key::ContainerCredentialsFullUri if !is_url => {
             Err(format!("{name} must be an http:// or https:// URL"))
         }
         _ if !value.chars().all(|it| it.is_ascii_graphic()) => Err(format!("{name} contains a space or an invalid character")),
-        _ => Ok(builder.with_config(key, value)),
+        _ => Ok(()),
     }
 }
 
-/// Adds the settings of the AWS CLI's files, which the library does not read. The environment takes precedence.
-fn with_profile(mut builder: AmazonS3Builder) -> Result<AmazonS3Builder> {
-    let selected = std::env::var("AWS_PROFILE").ok().filter(|name| !name.is_empty());
-    let profile = selected.as_deref().unwrap_or("default");
-    let credential_keys = [Key::AccessKeyId, Key::WebIdentityTokenFile];
-    let has_credentials = |builder: &AmazonS3Builder| credential_keys.iter().any(|key| builder.get_config_value(key).is_some());
-    let config_section = if profile == "default" { profile.to_owned() } else { format!("profile {profile}") };
-    for (variable, file, section) in
-        [("AWS_SHARED_CREDENTIALS_FILE", "credentials", profile), ("AWS_CONFIG_FILE", "config", &config_section)]
-    {
-        let default = || Some(std::env::home_dir()?.join(".aws").join(file));
-        let Some(path) = std::env::var_os(variable).map(PathBuf::from).or_else(|| default().filter(|path| path.is_file())) else {
-            continue;
-        };
-        let text = cli::text::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        let settings = parse_ini(&text).ok_or_else(|| format!("{} is not an INI file", path.display()))?;
-        let secrets = [
-            (Key::AccessKeyId, "aws_access_key_id"),
-            (Key::SecretAccessKey, "aws_secret_access_key"),
-            (Key::Token, "aws_session_token"),
-        ];
-        let needs_secrets = !has_credentials(&builder);
-        for (key, name) in
-            secrets.into_iter().filter(|_| needs_secrets).chain([(Key::Region, "region"), (Key::Endpoint, "endpoint_url")])
-        {
-            if let Some(value) = ini_value(&settings, section, name).filter(|_| builder.get_config_value(&key).is_none()) {
-                builder = builder.with_config(key, value);
-            }
-        }
-    }
-    if selected.is_some() && !has_credentials(&builder) {
-        return Err(format!(
-            "the profile {profile:?} of AWS_PROFILE has no aws_access_key_id; roles and SSO in a profile are not supported"
-        ));
-    }
-    Ok(builder)
-}
-
-/// The parser's error is dropped, because it may quote a secret.
-fn parse_ini(text: &[u8]) -> Option<Ini> {
-    let mut settings = Ini::new();
-    settings.read(String::from_utf8_lossy(text).replace('\r', "\n")).ok().map(|_| settings)
-}
-
-fn ini_value(settings: &Ini, section: &str, name: &str) -> Option<String> {
-    Some(settings.get(section, name)?.trim_matches(['"', '\'']).to_owned()).filter(|value| !value.is_empty())
+fn is_https(url: &str) -> bool {
+    url.parse().is_ok_and(|uri| super::proxy::is_https(&uri))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn profile_is_read_as_people_save_it() {
-        let settings = parse_ini(b"[Prod]\rAWS_ACCESS_KEY_ID=\"id\"\r\nregion =\n").unwrap();
-        assert_eq!(ini_value(&settings, "Prod", "aws_access_key_id").as_deref(), Some("id"));
-        assert_eq!(ini_value(&settings, "Prod", "region"), None);
+    const KEYS: &str = "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret";
+    const WEB_IDENTITY: &str = "AWS_ROLE_ARN=role AWS_WEB_IDENTITY_TOKEN_FILE=/token";
+    const PROFILES: &str = "[prod]\naws_access_key_id = profile-id\naws_secret_access_key = secret\n\
+        [profile prod]\nregion = eu-west-1\n[profile role]\nrole_arn = role\nregion = eu-west-1\n";
+
+    /// The value `PROFILES` becomes the path of a file with that text. Returns the warnings as one text.
+    fn configure_with(assignments: &str) -> Result<(AmazonS3Builder, String)> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, PROFILES).unwrap();
+        let assignments = format!("AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null {assignments}");
+        let pairs = assignments.split(' ').filter_map(|assignment| assignment.split_once('='));
+        let pairs = pairs.map(|(name, value)| (name, if value == "PROFILES" { file.path().to_str().unwrap() } else { value }));
+
+        let mut warnings = Vec::new();
+        let builder = configure("bucket", Variables::new(pairs)?, Arc::default(), &mut warnings)?;
+        Ok((builder, warnings.join("\n")))
     }
 
     #[test]
-    fn values_are_trimmed_or_rejected() {
-        let trim =
-            |key, value| trim_value(AmazonS3Builder::new().with_config(key, value), key).map(|it| it.get_config_value(&key));
-        assert_eq!(trim(Key::AccessKeyId, "id\n"), Ok(Some("id".to_owned())));
-        assert!(trim(Key::Token, "a\nb").is_err());
-        assert!(trim(Key::Endpoint, "host:9000").is_err() && trim(Key::Endpoint, "http://user:password@host").is_err());
+    fn consistent_variables_apply_without_a_warning() {
+        let profile = "AWS_PROFILE=prod AWS_SHARED_CREDENTIALS_FILE=PROFILES AWS_CONFIG_FILE=PROFILES";
+        for (assignments, key, expected) in [
+            ("AWS_ACCESS_KEY_ID=id\n AWS_SECRET_ACCESS_KEY=secret", Key::AccessKeyId, Some("id")),
+            (&format!("{KEYS} AWS_SESSION_TOKEN="), Key::Token, None),
+            (&format!("{KEYS} AWS_SESSION_TOKEN=a AWS_TOKEN=b"), Key::Token, Some("a")),
+            (&format!("{KEYS} AWS_PROFILE=prod AWS_CONFIG_FILE=PROFILES"), Key::Region, Some("eu-west-1")),
+            (&format!("{WEB_IDENTITY} AWS_ACCESS_KEY_ID="), Key::AccessKeyId, None),
+            (profile, Key::AccessKeyId, Some("profile-id")),
+            ("AWS_DEFAULT_REGION=a", Key::Region, Some("a")),
+            ("AWS_SERVER_SIDE_ENCRYPTION=aws:kms\n AWS_SSE_KMS_KEY_ID=k", "aws_sse_kms_key_id".parse().unwrap(), Some("k")),
+        ] {
+            let (builder, warnings) = configure_with(assignments).unwrap();
+            assert_eq!((builder.get_config_value(&key).as_deref(), warnings.as_str()), (expected, ""), "{assignments}");
+        }
+    }
+
+    #[test]
+    fn variable_without_an_effect_is_named_in_a_warning() {
+        for (assignments, expected) in [
+            ("AWS_SESSION_TOKEN=a", "AWS_SESSION_TOKEN has no effect"),
+            (&format!("{WEB_IDENTITY} AWS_SESSION_TOKEN=a"), "AWS_SESSION_TOKEN has no effect"),
+            (&format!("{KEYS} AWS_ROLE_ARN=role"), "AWS_ROLE_ARN has no effect"),
+            ("AWS_WEB_IDENTITY_TOKEN_FILE=/token", "AWS_WEB_IDENTITY_TOKEN_FILE has no effect"),
+            (&format!("{KEYS} {WEB_IDENTITY}"), "AWS_ROLE_ARN and AWS_WEB_IDENTITY_TOKEN_FILE have no effect"),
+            (&format!("{KEYS} AWS_SKIP_SIGNATURE=true"), "no credentials are used"),
+            (&format!("{KEYS} AWS_PROFILE=prod AWS_SHARED_CREDENTIALS_FILE=PROFILES"), "keys of AWS_SHARED_CREDENTIALS_FILE"),
+            (&format!("{WEB_IDENTITY} AWS_PROFILE=prod AWS_SHARED_CREDENTIALS_FILE=PROFILES"), "AWS_PROFILE has no effect"),
+            (&format!("{KEYS} AWS_PROFILE=prod AWS_CONFIG_FILE=PROFILES AWS_REGION=a"), "AWS_CONFIG_FILE has no effect"),
+            (&format!("{KEYS} AWS_PROFILE=role AWS_CONFIG_FILE=PROFILES"), "role_arn in the AWS profile"),
+            ("AWS_SHARED_CREDENTIALS_FILE=PROFILES", "AWS_SHARED_CREDENTIALS_FILE has no effect: it has no section [default]"),
+            ("AWS_ENDPOINT_URL=http://a.test AWS_ENDPOINT_URL_S3=http://b.test", "AWS_ENDPOINT_URL has no effect"),
+            ("AWS_ENDPOINT_URL=http://[::1] AWS_S3_ADDRESSING_STYLE=virtual", "needs a host name"),
+            ("AWS_S3_ADDRESSING_STYLE=path AWS_VIRTUAL_HOSTED_STYLE_REQUEST=true", "addressing_style has no effect"),
+        ] {
+            let (_, warnings) = configure_with(assignments).unwrap();
+            assert!(warnings.contains(expected), "{assignments}: {warnings}");
+        }
+    }
+
+    #[test]
+    fn invalid_variable_is_named_in_an_error() {
+        for (assignments, expected) in [
+            ("AWS_SSE_KMS_KEY_ID=k", "AWS_SSE_KMS_KEY_ID needs"),
+            ("AWS_SSE_KMS_KEY_ID=k AWS_SERVER_SIDE_ENCRYPTION=AES256", "AWS_SSE_KMS_KEY_ID needs"),
+            ("AWS_SERVER_SIDE_ENCRYPTION=kms", "invalid AWS_SERVER_SIDE_ENCRYPTION"),
+            ("AWS_CHECKSUM_ALGORITHM=CRC32", "invalid AWS_CHECKSUM_ALGORITHM"),
+            ("AWS_SECRET_ACCESS_KEY=secret", "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"),
+            (&format!("{KEYS} AWS_SESSION_TOKEN=a\nb"), "AWS_SESSION_TOKEN contains"),
+            (&format!("{KEYS} AWS_PROFILE=other AWS_CONFIG_FILE=PROFILES"), "AWS_PROFILE does not exist"),
+            ("AWS_PROFILE=role AWS_CONFIG_FILE=PROFILES", "AWS_PROFILE has no aws_access_key_id"),
+            ("AWS_CONFIG_FILE=/dev/null/missing", "check AWS_CONFIG_FILE"),
+            ("AWS_CA_BUNDLE=/dev/null/missing", "cannot load AWS_CA_BUNDLE"),
+            ("AWS_ENDPOINT_URL=", "AWS_ENDPOINT_URL must"),
+            ("AWS_ENDPOINT_URL=host:9000", "AWS_ENDPOINT_URL must"),
+            ("AWS_ENDPOINT_URL=http://user:secret@host", "AWS_ENDPOINT_URL must"),
+            ("AWS_S3_ADDRESSING_STYLE=dns", "invalid AWS_S3_ADDRESSING_STYLE"),
+            ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST=maybe", "invalid AWS_VIRTUAL_HOSTED_STYLE_REQUEST"),
+        ] {
+            let error = configure_with(assignments).map(drop).unwrap_err();
+            assert!(error.contains(expected) && !error.contains("secret"), "{assignments}: {error}");
+        }
     }
 }

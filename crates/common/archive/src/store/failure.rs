@@ -23,6 +23,10 @@ const RETRYABLE_CODES: &[&str] = &[
     "ThrottlingException",
     "XAmzContentSHA256Mismatch",
 ];
+/// The errors of Google Cloud Storage, Cloudflare R2 and Alibaba OSS for an object that must not be replaced.
+const LOCK_CODES: &[&str] = &["RetentionPolicyNotMet", "ObjectUnderActiveHold", "ObjectLockedByBucketPolicy", "FileImmutable"];
+/// Some servers report a used-up quota as `AccessDenied`, with one of these in the message.
+const QUOTA_WORDS: &[&str] = &["quota", "cap exceeded"];
 const SECRET_HEADERS: &[&str] = &[
     "authorization",
     "proxy-authorization",
@@ -56,6 +60,15 @@ pub(super) enum Kind {
     ConcurrentWrite,
     /// The server rejects a header or a parameter.
     Unsupported,
+    /// A policy denies the request, or hides that the object is missing.
+    Denied,
+    /// A retention lock or a hold protects the object.
+    Locked,
+    TooManyVersions,
+    /// The object is in cold storage.
+    Cold,
+    /// The object has none of the requested bytes.
+    OutOfRange,
     Permanent,
 }
 
@@ -64,7 +77,14 @@ impl Failure {
     pub(super) fn from_response(head: &Parts, body: &str, secrets: &[String]) -> Failure {
         let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
         let code = element(body, "Code");
+        let explanation = element(body, "Message");
+        let is_quota = explanation.is_some_and(|text| QUOTA_WORDS.iter().any(|word| text.to_ascii_lowercase().contains(word)));
         let kind = match (head.status.as_u16(), code.unwrap_or_default()) {
+            (_, code) if LOCK_CODES.contains(&code) => Kind::Locked,
+            (_, "MaxVersionsExceeded") => Kind::TooManyVersions,
+            (_, "InvalidObjectState") => Kind::Cold,
+            (403, "AccessDenied" | "") if !is_quota => Kind::Denied,
+            (416, _) => Kind::OutOfRange,
             (501, _) | (_, "NotImplemented") | (400, "InvalidArgument" | "InvalidRequest") => Kind::Unsupported,
             (412, _) => Kind::PreconditionFailed,
             (409, "ConditionalRequestConflict") => Kind::ConcurrentWrite,
@@ -78,7 +98,7 @@ impl Failure {
 
         let clean = |text: &str| printable(&secrets.iter().fold(unescape(text), |text, secret| redact(&text, secret)));
         let mut parts = vec![head.status.to_string()];
-        parts.extend([code, element(body, "Message")].into_iter().flatten().map(clean));
+        parts.extend([code, explanation].into_iter().flatten().map(clean));
         let mut message = parts.join(": ");
 
         let is_wrong_region = head.status == StatusCode::MOVED_PERMANENTLY
@@ -87,6 +107,10 @@ impl Failure {
             message = format!("{message}; set AWS_REGION={}", clean(region));
         }
         Failure { kind, message }
+    }
+
+    pub(super) fn with_advice(self, advice: &str) -> Failure {
+        Failure { kind: self.kind, message: format!("{}; {advice}", self.message.trim_end_matches('.')) }
     }
 }
 
@@ -159,7 +183,10 @@ mod tests {
         for (status, code, kind) in [
             (400, "RequestTimeout", Kind::Transient),
             (400, "NotImplemented", Kind::Unsupported),
-            (403, "AccessDenied", Kind::Permanent),
+            (403, "AccessDenied", Kind::Denied),
+            (403, "QuotaExceeded", Kind::Permanent),
+            (403, "SignatureDoesNotMatch", Kind::Permanent),
+            (409, "ObjectLockedByBucketPolicy", Kind::Locked),
             (404, "NoSuchKey", Kind::Missing),
             (404, "NoSuchBucket", Kind::Permanent),
             (404, "", Kind::Permanent),

@@ -71,6 +71,7 @@ impl Transport {
         let is_forwarded = self.authorize(&mut request).map_err(|message| Failure { kind: Kind::Permanent, message })?;
         let secrets = failure::secrets(request.uri(), request.headers());
         let is_token_request = matches!(self.server, Server::InstanceMetadata) && request.method() == Method::PUT;
+        let is_listing = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "list-type=2"));
 
         let sent = Instant::now();
         let response = transfer(request.body().content_length() as u64, self.client.request(request)).await?;
@@ -98,6 +99,9 @@ impl Transport {
             }
             Some(xml) => Err(Failure::from_response(&head, &xml, &secrets)),
             None => {
+                if is_listing {
+                    check_continuation(&String::from_utf8_lossy(&body))?;
+                }
                 // The library requires both headers, but not every server sends them.
                 head.headers.entry(ETAG).or_insert(HeaderValue::from_static(""));
                 head.headers.insert(CONTENT_LENGTH, HeaderValue::from(body.len()));
@@ -146,6 +150,16 @@ impl Transport {
         };
         Failure { kind, message: format!("{context}{route}: {failure}") }
     }
+}
+
+/// The library takes a page without a token for the last one. Objects that are not listed would then count as lost.
+fn check_continuation(page: &str) -> Result<(), Failure> {
+    let is_truncated = failure::element(page, "IsTruncated").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    if is_truncated && failure::element(page, "NextContinuationToken").is_none() {
+        let message = "the listing is truncated, but has no continuation token; the server must support ListObjectsV2";
+        return Err(Failure { kind: Kind::Permanent, message: message.to_owned() });
+    }
+    Ok(())
 }
 
 /// The file is read for each request, because its token is rotated.

@@ -17,6 +17,8 @@ impl Retries {
     pub(super) const COMMAND: Retries = Retries { count_max: u32::MAX, timeout: Duration::from_secs(120) };
     /// The uploader has its own retries, at a bounded rate.
     pub(super) const MEMBER: Retries = Retries { count_max: 2, timeout: Duration::from_secs(30) };
+    /// For a request that is part of a retried operation.
+    pub(super) const NONE: Retries = Retries { count_max: 0, timeout: Duration::ZERO };
     const UNREACHABLE: Retries = Retries { count_max: 4, timeout: Duration::from_secs(5) };
 
     pub(super) fn run<T>(self, mut attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
@@ -41,7 +43,7 @@ impl Retries {
         match kind {
             Kind::Transient | Kind::ConcurrentWrite => is_within(self),
             Kind::Unreachable => is_within(self) && is_within(Retries::UNREACHABLE),
-            Kind::Missing | Kind::PreconditionFailed | Kind::Unsupported | Kind::Permanent => false,
+            _ => false,
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::{Backup, BaseSnapshot, Source, without_panic};
 use crate::contents::list;
 use crate::format::encode_object;
+use crate::prune::with_note;
 use crate::{Result, Store};
 use archivist::{BaseName, Job, JobResult, Moment, PartName};
 use bytes::Bytes;
@@ -56,7 +57,11 @@ impl Worker {
             Job::Base { id } => self.upload_base(id).map_err(|error| format!("cannot upload a base snapshot: {error}")),
             Job::Hash => Ok(JobResult::Hash(self.source.hash())),
             Job::List => list(&*self.store).map(JobResult::Listed),
-            Job::Delete(names) => self.delete(&names).map(|()| JobResult::Deleted),
+            Job::Check(names) => match names.iter().try_for_each(|name| self.store.check_readable(name)) {
+                Ok(()) => Ok(JobResult::Checked),
+                Err(error) => Err(format!("the latest state cannot be restored: {error}")),
+            },
+            Job::Delete(names, note) => with_note(&*self.store, note, || self.delete(&names)).map(|()| JobResult::Deleted),
         }
     }
 

@@ -6,15 +6,15 @@ use super::report::Reporter;
 use super::{Backup, MemberDirs, Source, millis, without_panic};
 use crate::contents::{fetch_manifest, list};
 use crate::format::{encode_manifest, encode_segment};
-use crate::{Result, Store, Version};
-use archivist::{Failure, Manifest, Memory, Request, Response, SEGMENT_BYTES, Settings, Uploader};
+use crate::{Result, Store, Version, probe};
+use archivist::{Failure, Manifest, Memory, Request, Response, Settings, Uploader};
+use bytes::Bytes;
 use runtime::clock::random_u64;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::warn;
 
-const PROBE_NAME: &str = "probe";
 /// Time after which a request in flight counts as failing.
 const HANG_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
@@ -106,10 +106,10 @@ impl Runner {
                 self.version = Some(version);
                 Ok(Response::Written)
             }
-            Request::Probe => {
-                store.put(PROBE_NAME, vec![0; SEGMENT_BYTES].into())?;
-                // A bucket may forbid deletions. The next probe then replaces the object.
-                let _ = store.delete(PROBE_NAME);
+            Request::Probe => probe(&*store).map(|()| Response::Written),
+            Request::PutNote(note) => store.put(&note.to_string(), Bytes::new()).map(|()| Response::Written),
+            Request::LogEmptyWrite => {
+                self.member.source.log_empty_write();
                 Ok(Response::Written)
             }
         }

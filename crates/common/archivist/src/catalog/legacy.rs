@@ -1,4 +1,6 @@
-//! The part of an archive that version 0.2.0 has written. It is known from the listing alone.
+//! Reads the part of an archive that version 0.2.0 has written. That format has no manifest, so the objects' names describe it.
+//!
+//! During a rolling upgrade, members of both versions upload the same writes, each in its own format.
 
 use super::{Missing, Run, chains};
 use crate::clock::Period;
@@ -6,7 +8,7 @@ use crate::{BaseName, Listing, Manifest, Origin, SegmentName};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-/// While members of both versions upload, each format may be ahead of the other by this number of leases.
+/// Maximum time, in lease durations, by which one format is ahead of the other while members of both versions upload.
 const LEAD_LEASES_MAX: u64 = 3;
 
 pub(super) fn find_runs(listing: &Listing) -> (Vec<Run>, Vec<Missing>) {
@@ -24,8 +26,8 @@ pub(super) fn find_runs(listing: &Listing) -> (Vec<Run>, Vec<Missing>) {
     };
     let mut runs: Vec<Run> = chains(&segments).map(new_run).collect();
 
-    // A segment that lost a race can outlast the deletion of its neighbors, or arrive after it. Nothing is missing between it
-    // and a run that still continues the oldest base snapshot.
+    // A duplicate segment from a concurrent upload can remain after its neighbors have expired, or arrive later. The gap after it
+    // is no loss if a later run still continues the oldest base snapshot.
     let oldest = complete.iter().map(|base| base.position).min();
     if let Some(first) = runs.iter().rposition(|run| run.bases.first().is_some_and(|base| Some(base.position) == oldest)) {
         runs.drain(..first);
@@ -51,7 +53,7 @@ fn find_missing(runs: &[Run], complete: &[BaseName]) -> Vec<Missing> {
 /// Puts the runs of both formats in order. The timeline that an upgrade began includes the legacy segments before it.
 pub(super) fn join(mut legacy: Vec<Run>, mut current: Vec<Run>, manifest: &Manifest) -> Vec<Run> {
     if let Some(upgrade) = current.first_mut().filter(|run| run.origin == Some(Origin::Upgrade)) {
-        // The parent itself may have lost a race against a member of the earlier version.
+        // Match by position: the parent segment may be a duplicate that the legacy chain does not include.
         let start = upgrade.segments[0].start();
         if let Some(index) = legacy.iter().rposition(|run| run.segments[0].last <= start && start <= run.last().last) {
             prepend(&legacy[index], upgrade);
@@ -89,7 +91,7 @@ fn prepend(legacy: &Run, upgrade: &mut Run) {
     upgrade.bases.extend(legacy.bases.iter().filter(is_reached));
     upgrade.bases.sort_by_key(|base| (base.position, !base.is_legacy));
 
-    // The legacy labels reach beyond the upgrade after a lost race, or after a fast clock.
+    // End the legacy period at the upgrade. Its timestamps can reach further after concurrent uploads, or if a clock was ahead.
     let next = upgrade
         .periods
         .iter()
@@ -103,7 +105,7 @@ fn prepend(legacy: &Run, upgrade: &mut Run) {
     upgrade.origin = legacy.origin;
 }
 
-/// The legacy format never labels a segment with an earlier time than its parent.
+/// One period covers all legacy segments, because that format never gives a segment an earlier timestamp than its parent.
 fn period(segments: &[SegmentName], until_ms: u64) -> Period {
     let last = segments[segments.len() - 1].sequence;
     Period { after: segments[0].sequence, last, from_ms: segments[0].end.time_ms, until_ms, ..Period::default() }

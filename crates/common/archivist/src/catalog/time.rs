@@ -1,4 +1,5 @@
-//! Finds the state that the cluster had at a time. If the marks or the clocks leave a doubt, the operator chooses.
+//! Finds the state that the cluster had at a given time. If the recorded commit times or the clocks allow several states, the error
+//! lists them, and the operator chooses one.
 
 use super::{Catalog, Run};
 use crate::clock::Period;
@@ -6,21 +7,23 @@ use crate::{Mark, Moment, Product, Segment, SegmentName, TIME_TOLERANCE_MS};
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
 
-/// The number of legacy segments after a time that are searched for the traces of a fast clock.
+/// Number of legacy segments after the requested time that are searched for signs of a clock that was ahead.
 const LEGACY_LOOKAHEAD: usize = 16;
 
+/// Fetches the segments whose marks the search needs.
 pub trait SegmentReader {
     type Error;
 
     fn read(&mut self, name: &SegmentName) -> Result<Segment, Self::Error>;
 
-    /// The reader's wall clock. A later label stems from a fast clock.
+    /// The reader's wall clock. A later timestamp comes from a clock that was ahead.
     fn now_ms(&self) -> u64;
 
     /// The time that the leader has put into the entry, if the product has one.
     fn time_ms(&self, entry: &Entry) -> Option<u64>;
 }
 
+/// The state that a time selects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TimeSelection {
     /// An index into [`Catalog::runs`].
@@ -30,24 +33,27 @@ pub struct TimeSelection {
     pub moment: Moment,
 }
 
-/// The variants have the nearest states.
+/// Why a time selects no state. Each variant has the nearest states, from which the operator can choose.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TimeError<E> {
+    /// The time is outside all restorable ranges.
     Outside(Vec<Moment>),
     /// The archive has the writes between two states, but not their times.
     Unknown(Moment, Moment),
     /// The clocks or the timelines disagree.
     Ambiguous(Vec<Moment>),
-    /// A segment could not be read. It follows this state.
+    /// A segment could not be read. The state is the last one before that segment.
     Read(E, Option<Moment>),
 }
 
 type Found<T, R> = Result<T, TimeError<<R as SegmentReader>::Error>>;
 
 impl Catalog {
-    /// The result has no write that was committed after `time_ms`, and all that precede it by [`TIME_TOLERANCE_MS`].
+    /// Selects a state with no write that was committed after `time_ms`, and with every write that was committed at least
+    /// [`TIME_TOLERANCE_MS`] before it.
     pub fn select_time<R: SegmentReader>(&self, time_ms: u64, reader: &mut R) -> Found<TimeSelection, R> {
-        // The labels as they are, by the archive's clock, and by later corrections of the uploader's.
+        // Interpret the timestamps in three ways: as written, corrected by the archive's clock, and corrected by later steps of
+        // the uploader's clock. All three must select the same state.
         let readings: [fn(&Period, i64) -> i64; 3] = [|_, _| 0, |period, _| period.skew_ms, |_, ahead_ms| ahead_ms];
 
         let mut found: Vec<TimeSelection> = Vec::new();
@@ -75,7 +81,7 @@ impl Catalog {
         }
     }
 
-    /// The periods that contain a time, each with its run and its label for that time.
+    /// The periods that contain `time_ms`. Each comes with the index of its run, and with that time by the period's own clock.
     fn periods_at(&self, time_ms: u64, reading: fn(&Period, i64) -> i64) -> Vec<(usize, Period, u64)> {
         let mut periods = Vec::new();
         for (index, run) in self.runs.iter().enumerate() {
@@ -111,7 +117,8 @@ impl Catalog {
 }
 
 impl Run {
-    /// A period may extend over several runs of a damaged timeline, and over segments that have expired.
+    /// Whether this run has the part of `period` with `time_ms`. A period may extend over several runs of a damaged timeline, and
+    /// over segments that have expired.
     fn contains(&self, period: &Period, time_ms: u64) -> bool {
         let first = self.segments[0];
         let last = self.last();
@@ -134,7 +141,7 @@ impl Run {
         let end = count_upto(period.last).max(start);
         let next = start + self.segments[start..end].partition_point(|segment| segment.end.time_ms <= time_ms);
 
-        // A jump into the future is no pause of the cluster.
+        // A gap before a period selects the earlier state. But if the period begins in the future, the gap is a clock error.
         let now_ms = reader.now_ms().saturating_add_signed(period.skew_ms);
         if time_ms < period.began_ms && period.began_ms > now_ms.saturating_add(TIME_TOLERANCE_MS) {
             return Ok(None);
@@ -154,7 +161,8 @@ impl Run {
         })
     }
 
-    /// A deposed Java leader still answers syncs, so the marks may place its successor's first writes too late.
+    /// Fails if the next epoch began before `time_ms`. A deposed Java leader still responds to syncs, so the marks may date its
+    /// successor's first writes too late.
     fn check_next_epoch<R: SegmentReader>(&self, state: Mark, time_ms: u64, reader: &mut R) -> Found<(), R> {
         let epoch = state.position.epoch;
         let next = self.segments.iter().find(|segment| segment.last > state.position);
@@ -169,6 +177,7 @@ impl Run {
     }
 }
 
+/// A search for the last mark at or before `time_ms`.
 struct Search<'a, R> {
     segments: &'a [SegmentName],
     time_ms: u64,
@@ -178,7 +187,7 @@ struct Search<'a, R> {
 }
 
 impl<R: SegmentReader> Search<'_, R> {
-    /// `next` is the first segment that ends after the time.
+    /// Searches the segment `next`, which is the first that ends after the requested time, and then the earlier ones.
     fn state_in(&mut self, next: usize) -> Found<Option<Mark>, R> {
         let marks = self.marks(next)?;
         let count = marks.iter().take_while(|mark| mark.moment.time_ms <= self.time_ms).count();
@@ -205,7 +214,8 @@ impl<R: SegmentReader> Search<'_, R> {
         Ok(first.map(|first| Mark { position: first.last, moment: first.end, earliest_ms: 0 }))
     }
 
-    /// Fails if a write after `state` may have been committed before the time. `marks` are the rest of the segment `index`.
+    /// Fails if a write after `state` may have been committed before the requested time. `marks` are the remaining marks of the
+    /// segment `index`.
     fn check_later_marks(&mut self, state: Moment, mut marks: Vec<Mark>, index: usize) -> Found<(), R> {
         let mut latest = state;
         for next in index + 1..=self.segments.len() {
@@ -219,7 +229,8 @@ impl<R: SegmentReader> Search<'_, R> {
         if latest.point == state.point { Ok(()) } else { Err(TimeError::Unknown(state, latest)) }
     }
 
-    /// After a fast clock, version 0.2.0 gave all writes the same time until the real time had caught up.
+    /// Fails if the legacy timestamps are unreliable. After a clock was ahead, version 0.2.0 gave all writes the same timestamp
+    /// until the real time had caught up.
     fn check_legacy_clock(&self, state: Moment, next: usize) -> Found<(), R> {
         let is_in_future =
             |it: &&SegmentName| it.is_legacy() && it.end.time_ms > self.legacy_end_ms.saturating_add(TIME_TOLERANCE_MS);

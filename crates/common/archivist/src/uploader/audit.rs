@@ -1,13 +1,14 @@
-//! Compares the manifest with a listing, to find lost objects and those that can be deleted.
+//! Compares the manifest with a listing of the archive. That finds the lost objects, the objects that can be deleted, and a sample
+//! of objects to check for readability.
 
-use super::{Event, Settings};
+use super::{Event, Job, Settings};
 use crate::retention::Legacy;
-use crate::{Catalog, Listing, Manifest, Missing};
+use crate::{Catalog, Listing, Manifest, Missing, Note};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// The number of backup intervals between two listings, for each request that one takes.
+/// Maximum time between two listings, in backup intervals for each request that a listing takes.
 const INTERVALS_PER_REQUEST: u64 = 5;
 /// Maximum number of deletions in one job, so that a base snapshot does not wait for all.
 const DELETIONS_MAX: usize = 256;
@@ -15,9 +16,13 @@ const DELETIONS_MAX: usize = 256;
 #[derive(Default)]
 pub(super) struct Audit {
     due_ms: u64,
-    /// The garbage of the last listing. It is deleted if the next one confirms it.
+    /// The earliest time at which the last listing may be repeated.
+    repeat_ms: u64,
+    sample: Option<Vec<String>>,
+    /// The unreferenced objects in the last listing. They are deleted if the next listing finds them unreferenced too.
     doomed: BTreeSet<String>,
     deletions: Vec<String>,
+    expiry: Option<Note>,
     findings: Option<Findings>,
 }
 
@@ -34,26 +39,47 @@ impl Audit {
         now_ms >= self.due_ms
     }
 
-    pub(super) fn next_deletions(&mut self) -> Option<Vec<String>> {
+    /// Repeats the audit as soon as the cost of a listing permits.
+    pub(super) fn hurry(&mut self) {
+        self.due_ms = self.repeat_ms;
+    }
+
+    pub(super) fn take_sample(&mut self) -> Option<Vec<String>> {
+        self.sample.take()
+    }
+
+    pub(super) fn next_deletions(&mut self) -> Option<Job> {
         let count = self.deletions.len().min(DELETIONS_MAX);
-        (count > 0).then(|| self.deletions.drain(..count).collect())
+        (count > 0).then(|| Job::Delete(self.deletions.drain(..count).collect(), self.expiry))
     }
 
     pub(super) fn has_deletions(&self) -> bool {
         !self.deletions.is_empty()
     }
 
-    /// `manifest` was read before the listing began.
-    pub(super) fn on_listed(&mut self, manifest: Manifest, listing: Listing, settings: &Settings, now_ms: u64) {
+    /// Evaluates a listing. `manifest` was read before the listing began. `expiry` is present if more has expired in `manifest`
+    /// than in the stored version.
+    pub(super) fn on_listed(
+        &mut self,
+        manifest: Manifest,
+        expiry: Option<Note>,
+        listing: Listing,
+        settings: &Settings,
+        now_ms: u64,
+    ) {
         let pause_min_ms = listing.requests() * settings.interval_ms;
+        self.repeat_ms = now_ms + pause_min_ms;
         self.due_ms = now_ms + (manifest.retention_ms() / 4).clamp(pause_min_ms, pause_min_ms * INTERVALS_PER_REQUEST);
 
         let garbage = manifest.garbage(&listing);
         self.deletions = garbage.iter().filter(|name| self.doomed.contains(*name)).cloned().collect();
+        self.expiry = expiry;
         self.doomed = garbage.into_iter().collect();
 
         let legacy = Legacy::find(&listing);
-        self.findings = Catalog::of_timelines(&manifest, listing).map(|catalog| Findings {
+        let catalog = Catalog::of_timelines(&manifest, listing);
+        self.sample = Some(catalog.iter().flat_map(Catalog::sample_of_latest).collect());
+        self.findings = catalog.map(|catalog| Findings {
             missing: catalog.missing_objects().to_vec(),
             is_head_lost: catalog.unrestorable_end().is_some() && manifest.newest_base().is_some(),
             legacy,
@@ -68,7 +94,7 @@ impl Audit {
             manifest.record_legacy(legacy);
         }
 
-        // What has expired since is no loss.
+        // A missing object is no loss if it has expired since the listing.
         let missing: Vec<Missing> = findings.missing.iter().copied().filter(|object| manifest.needs(object)).collect();
         events.extend(manifest.record_missing(&missing).into_iter().map(Event::Lost));
 

@@ -1,4 +1,4 @@
-//! The next version of the manifest, and the segment that it adds.
+//! Prepares the next version of the manifest, and the segment that it adds.
 
 use super::view::{View, checksum};
 use super::{Event, Member};
@@ -10,23 +10,25 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
 
-/// A base snapshot is due when the log after it has its size, and at least this one.
+/// Minimum size of the archived log that makes a base snapshot due. After a larger snapshot, the log must reach that snapshot's
+/// size.
 const LOG_BYTES_MIN: u64 = 1 << 30;
 
+/// A version of the manifest that is not written yet.
 pub(super) struct Draft {
     pub(super) manifest: Manifest,
     /// `None` once it is sent, or if there is nothing to add.
     pub(super) segment: Option<(SegmentName, Segment)>,
     pub(super) view: View,
-    /// The position up to which the archive then has the member's log.
+    /// The position up to which the archive has the member's log once the manifest is written.
     pub(super) archived: Position,
-    /// They apply once the manifest is written.
+    /// The events to report once the manifest is written.
     pub(super) events: Vec<Event>,
     /// The time that the requests have taken.
     pub(super) took_ms: u64,
 }
 
-/// The results of jobs. A segment includes them once it reaches their state.
+/// The results of jobs that wait to be archived. Each goes with the first segment that reaches its state.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Attachments {
     /// A base snapshot, and its size.
@@ -39,7 +41,8 @@ impl Draft {
         Draft { manifest, segment: None, archived: view.applied, view, events: Vec::new(), took_ms: 0 }
     }
 
-    /// A timeline begins with an empty segment, by whose `last` entry the members recognize their history.
+    /// Begins a timeline with a segment that has no entries. Its name identifies the `last` entry, so that members can check
+    /// whether their logs continue it.
     pub(super) fn begin_timeline(&mut self, origin: Origin, product: Product, id: u64, last: &Entry, clock: WriterClock) {
         let manifest = &mut self.manifest;
         let end = Moment { time_ms: clock.now.wall_ms, point: self.view.point };
@@ -64,6 +67,7 @@ impl Draft {
         let (_, confirmed_ms) = self.view.progress.marks_upto(self.archived, clock.now);
         extend_period(period, &name, confirmed_ms, manifest.age_ms);
 
+        manifest.point_max = manifest.highest_point();
         // Without a base snapshot, the previous timeline can restore nothing.
         manifest.timelines.pop_if(|previous| previous.bases.is_empty() && previous.origin != Origin::Upgrade);
         manifest.timelines.push(timeline);
@@ -120,13 +124,14 @@ impl Draft {
 
         if !entries.is_empty() || base.is_some() || hash.is_some() || head.is_legacy() {
             timeline.head = name;
-            self.segment = Some((name, Segment { marks, hash, entries }));
+            self.segment = Some((name, Segment { marks, hash, entries, manifest: None }));
         }
         extend_period(period, &SegmentName { end: name.end, ..timeline.head }, confirmed_ms, manifest.age_ms);
         Ok(())
     }
 
-    /// The last one has data.
+    /// Reads the entries for one segment. Omits trailing entries without data, because a segment is identified by its last
+    /// entry's checksum.
     fn read_entries(&mut self, member: &impl Member, after: Position) -> Result<Vec<Entry>, String> {
         let Some(goal) = self.view.last.as_ref().map(|last| last.position).filter(|goal| *goal > after) else {
             return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! What a member has last found to be archived, and what has been wrong since when.
+//! Tracks the backup's status as one member sees it: the last archived write, and the current failures with their start times.
 
 use super::{Failure, Status};
 use crate::{Manifest, Origin};
@@ -6,13 +6,13 @@ use consensus::Position;
 
 #[derive(Default)]
 pub(super) struct Health {
-    /// The archive's last entry when it last matched the log.
+    /// The archive's last entry when the archive last matched the member's log.
     archived: Option<Position>,
     written_ms: Option<u64>,
     lacks_base_since_ms: Option<u64>,
     /// Why the member cannot use the archive.
     access: Option<(Failure, u64)>,
-    /// What is wrong with the archive's contents.
+    /// A problem with the archive's contents, such as a lost object.
     contents: Option<(Failure, u64)>,
 }
 
@@ -41,9 +41,10 @@ impl Health {
         update(&mut self.access, failure, now_ms);
     }
 
-    /// `manifest` has this cluster's writes. `skew_ms` is that of the member's clock if it holds the lease.
-    /// `lag_ms` is the lag before these writes were archived. It continues until they have a base snapshot.
-    pub(super) fn on_archived(&mut self, manifest: &Manifest, skew_ms: i64, lag_ms: u64, now_ms: u64) {
+    /// Records that `manifest` has this cluster's writes. `holder_skew_ms` is the skew of the member's clock if it holds the
+    /// lease. `lag_ms` is the lag before these writes were archived. The lag keeps growing until a base snapshot makes them
+    /// restorable.
+    pub(super) fn on_archived(&mut self, manifest: &Manifest, holder_skew_ms: Option<i64>, lag_ms: u64, now_ms: u64) {
         let Some(head) = manifest.head() else { return };
         self.archived = Some(head.last);
         self.written_ms = Some(head.written_ms);
@@ -52,12 +53,14 @@ impl Health {
         let has_base = head.base_id != 0 || (continues_legacy && manifest.legacy.is_some_and(|it| it.head.base_id != 0));
         self.lacks_base_since_ms = (!has_base).then(|| self.lacks_base_since_ms.unwrap_or(now_ms.saturating_sub(lag_ms)));
 
-        let skew = (skew_ms != 0).then_some(Failure::ClockSkew(skew_ms));
-        update(&mut self.contents, manifest.is_damaged.then_some(Failure::Damaged).or(skew), now_ms);
+        let skew = holder_skew_ms.filter(|skew_ms| *skew_ms != 0).map(Failure::ClockSkew);
+        let unreadable = (manifest.lease.is_unreadable && holder_skew_ms.is_none()).then_some(Failure::Unreadable);
+        update(&mut self.contents, manifest.is_damaged.then_some(Failure::Damaged).or(unreadable).or(skew), now_ms);
     }
 }
 
-fn update(slot: &mut Option<(Failure, u64)>, failure: Option<Failure>, now_ms: u64) {
+/// Replaces a failure, and keeps the time at which it began.
+pub(super) fn update(slot: &mut Option<(Failure, u64)>, failure: Option<Failure>, now_ms: u64) {
     let since_ms = slot.as_ref().map_or(now_ms, |(_, since_ms)| *since_ms);
     *slot = failure.map(|failure| (failure, since_ms));
 }

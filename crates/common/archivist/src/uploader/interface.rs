@@ -1,7 +1,8 @@
-//! What an [`Uploader`](super::Uploader) needs from its member, and what it has performed on the archive.
+//! The interface between an [`Uploader`](super::Uploader) and its driver: the member's state that it reads, and the requests and jobs
+//! that the driver executes on the archive.
 
 use super::Failure;
-use crate::{BaseName, Listing, Manifest, Now, Product, Progress, Segment, SegmentName, StateHash};
+use crate::{BaseName, Listing, Manifest, Note, Now, Product, Progress, Segment, SegmentName, StateHash};
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -13,6 +14,7 @@ use identity::History;
 /// Approximate maximum size of a segment's entries.
 pub const SEGMENT_BYTES: usize = 8 << 20;
 
+/// The backup's configuration on one member.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     pub product: Product,
@@ -20,37 +22,39 @@ pub struct Settings {
     pub retention_ms: u64,
     /// A hash of the archive's URL.
     pub location: u64,
-    /// Identifies the data directory until the machine restarts. No copy of it has the same value.
+    /// Identifies the data directory until the machine restarts. A copy of the directory has another value.
     pub directory: u64,
     /// Whether the member has started with data, which an operator may have restored.
     pub has_data: bool,
 }
 
-/// A running member. Errors are only displayed.
+/// Read access to the running member. Errors are strings, because they are only displayed.
 pub trait Member {
     fn now(&self) -> Now;
 
-    /// The bounds of the archive's own wall clock.
+    /// A lower and an upper bound of the object store's wall clock, if known.
     fn archive_clock_ms(&self) -> Option<RangeInclusive<u64>>;
 
-    /// The replica waits while the result is held.
+    /// Locks the member's progress. The replica waits while the result is held.
     fn progress(&self) -> impl DerefMut<Target = Progress>;
 
-    /// Hashes of the cluster's addresses. Equal addresses prove nothing, but a cluster that shares none is a copy.
+    /// Hashes of the cluster's member addresses. Equal addresses prove nothing, but a cluster that shares none with the owner is
+    /// a copy.
     fn site(&self) -> Option<BTreeSet<u64>>;
 
     fn history(&self) -> History;
 
     fn find(&self, position: Position) -> Result<LogLookup, String>;
 
-    /// Reads about [`SEGMENT_BYTES`] of the entries after `after`, up to `last`. Returns none if the log starts too late.
+    /// Reads about [`SEGMENT_BYTES`] of the entries after `after`, up to `last`. Returns no entries if the log was compacted
+    /// beyond `after`.
     fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>, String>;
 }
 
-/// What a log has at a position.
+/// The result of looking up a position in the member's log.
 #[derive(Clone, Debug)]
 pub enum LogLookup {
-    /// The log has the position. This is its last entry with data at or before it.
+    /// The log has the position. The entry is the last one with data at or before it.
     Found(Entry),
     /// The log continues from the position, but has no entry with data up to it.
     Start,
@@ -60,39 +64,48 @@ pub enum LogLookup {
     Absent,
 }
 
-/// One is in flight at a time.
+/// A short operation. At most one is in flight.
 #[derive(Clone, Debug)]
 pub enum Request {
     /// Read the manifest, or list the archive if it has none.
     Read,
     PutSegment(Box<(SegmentName, Segment)>),
-    /// Replace the version that was last read or written.
+    /// Replace the manifest, if it is still the version that was last read or written.
     PutManifest(Box<Manifest>),
-    /// Write and delete an object of [`SEGMENT_BYTES`].
+    /// Write and delete an object of [`SEGMENT_BYTES`], to test whether the archive has space.
     Probe,
+    PutNote(Note),
+    /// Make the cluster commit a write that changes nothing, if its log can be without any. A timeline must begin at an entry
+    /// with data.
+    LogEmptyWrite,
 }
 
+/// The result of a [`Request`].
 #[derive(Clone, Debug)]
 pub enum Response {
     Manifest(Box<Manifest>),
     NoManifest(Listing),
     CorruptManifest,
     Written,
+    /// Another process has replaced the manifest.
     Conflict,
-    /// A write may still take effect.
+    /// The request failed. A write may still take effect.
     Failed(String),
 }
 
-/// A long task. One runs at a time, beside the requests.
+/// A long operation. At most one runs at a time, concurrently with the requests.
 #[derive(Clone, Debug)]
 pub enum Job {
     /// Upload a snapshot of all entries that are applied now.
-    Base {
-        id: u64,
-    },
+    Base { id: u64 },
+    /// Compute the hash of the applied state.
     Hash,
+    /// List the archive's objects.
     List,
-    Delete(Vec<String>),
+    /// Read the start of these objects, to check that they are readable.
+    Check(Vec<String>),
+    /// Delete these objects. Write the note first or, if the archive has no space for it, afterwards.
+    Delete(Vec<String>, Option<Note>),
 }
 
 #[derive(Clone, Debug)]
@@ -100,11 +113,12 @@ pub enum JobResult {
     Base { name: BaseName, bytes: u64 },
     Hash(Option<StateHash>),
     Listed(Listing),
+    Checked,
     Deleted,
     Failed(String),
 }
 
-/// What the member's other threads need. It stays meaningful while a request hangs.
+/// The uploader's state, for the member's other threads. It stays meaningful while a request hangs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Status {
     /// The first entry that the member should keep in its log.
@@ -113,12 +127,12 @@ pub struct Status {
     pub written_ms: Option<u64>,
     /// Since when the newest timeline has had no base snapshot, by the monotonic clock.
     pub lacks_base_since_ms: Option<u64>,
-    /// The oldest failure, and since when it has lasted.
+    /// The most important failure, and the monotonic time since which any has lasted.
     pub failure: Option<(Failure, u64)>,
 }
 
 impl Settings {
-    /// A percentage of the interval.
+    /// A percentage of the backup interval, in milliseconds.
     pub(super) fn part(&self, percent: u64) -> u64 {
         self.interval_ms * percent / 100
     }

@@ -1,20 +1,21 @@
-//! The long tasks of the lease's holder: base snapshots, hashes, listings and deletions.
+//! Schedules the lease holder's long operations: base snapshots, hashes, listings, read checks and deletions.
 
 use super::audit::Audit;
 use super::draft::{Attachments, Draft};
+use super::health::update;
 use super::{Failure, Job, JobResult, Settings};
-use crate::{BaseName, Manifest};
+use crate::{BaseName, Manifest, Note};
 use alloc::boxed::Box;
 use alloc::string::String;
 use consensus::Rng;
 
-/// A base snapshot is due after a quarter of the retention, or after this time.
+/// Maximum time between base snapshots. One is due earlier after a quarter of the retention.
 const BASE_INTERVAL_MS_MAX: u64 = 24 * 3_600_000;
-/// The number of leases after which another member's claim on the next base snapshot lapses.
+/// Time, in lease durations, after which another member's reservation of the next base snapshot expires.
 const CLAIM_LEASES: u64 = 4;
 /// The pause after a hash, as a multiple of its duration.
 const HASH_PAUSE_FACTOR: u64 = 100;
-/// The pause after a failed job doubles this many times, from half an interval.
+/// Maximum number of times that the delay after a failed job doubles. It starts at half a backup interval.
 const RETRY_DOUBLINGS_MAX: u32 = 5;
 
 pub(super) struct Jobs {
@@ -25,13 +26,15 @@ pub(super) struct Jobs {
     /// The id of the timeline that the results belong to.
     timeline: u64,
     attachments: Attachments,
-    /// The point of the last hash, and the earliest time of the next.
+    /// The revision or zxid of the last hash, and the earliest time of the next.
     hashed: Option<(u64, u64)>,
     audit: Audit,
     /// Whether the latest draft has the audit's findings.
     has_drafted_findings: bool,
     base_retry: Retry,
     audit_retry: Retry,
+    /// Why the last audit could not confirm that the latest state is readable, and since when.
+    unreadable: Option<(Failure, u64)>,
 }
 
 enum Running {
@@ -39,9 +42,10 @@ enum Running {
     Hash {
         point: u64,
     },
-    List(Box<Manifest>),
+    List(Box<Manifest>, Option<Note>),
+    Check,
     Delete,
-    /// Its timeline has ended.
+    /// The job's result will be ignored, because its timeline has ended.
     Obsolete,
 }
 
@@ -65,6 +69,7 @@ impl Jobs {
             has_drafted_findings: false,
             base_retry: Retry::default(),
             audit_retry: Retry::default(),
+            unreadable: None,
         }
     }
 
@@ -84,18 +89,26 @@ impl Jobs {
             self.running = Some((Running::Hash { point }, now_ms));
             return Some(Job::Hash);
         }
-        self.start_audit(|| manifest.clone(), now_ms)
+        self.start_audit(manifest, None, now_ms)
     }
 
-    pub(super) fn start_audit(&mut self, manifest: impl FnOnce() -> Manifest, now_ms: u64) -> Option<Job> {
+    /// The next step of an [audit](super::audit). `unrecorded_ms` is the time for which a full archive has rejected the manifest.
+    /// Objects that have expired during that time are deleted too, to free space.
+    pub(super) fn start_audit(&mut self, manifest: &Manifest, unrecorded_ms: Option<u64>, now_ms: u64) -> Option<Job> {
         if self.running.is_some() || now_ms < self.audit_retry.due_ms {
             return None;
         }
 
-        let (running, job) = match self.audit.next_deletions() {
-            Some(names) => (Running::Delete, Job::Delete(names)),
-            None if self.audit.is_due(now_ms) => (Running::List(Box::new(manifest())), Job::List),
-            None => return None,
+        let (running, job) = if let Some(names) = self.audit.take_sample() {
+            (Running::Check, Job::Check(names))
+        } else if let Some(job) = self.audit.next_deletions() {
+            (Running::Delete, job)
+        } else if self.audit.is_due(now_ms) {
+            let mut manifest = Box::new(manifest.aged(unrecorded_ms.unwrap_or(0)));
+            let expiry = unrecorded_ms.and_then(|_| manifest.expire()).and_then(|_| manifest.expiry_note());
+            (Running::List(manifest, expiry), Job::List)
+        } else {
+            return None;
         };
         self.running = Some((running, now_ms));
         Some(job)
@@ -117,22 +130,29 @@ impl Jobs {
                 self.attachments.hash = hash;
                 self.hashed = Some((hash.map_or(point, |hash| hash.point), now_ms + pause_ms));
             }
-            (Running::List(manifest), JobResult::Listed(listing)) => {
-                self.audit.on_listed(*manifest, listing, &self.settings, now_ms);
+            (Running::List(manifest, expiry), JobResult::Listed(listing)) => {
+                self.audit.on_listed(*manifest, expiry, listing, &self.settings, now_ms);
                 self.has_drafted_findings = false;
                 if !self.audit.has_deletions() {
                     self.audit_retry = Retry::default();
                 }
             }
             (Running::Delete, JobResult::Deleted) => self.audit_retry = Retry::default(),
-            (Running::List(_) | Running::Delete, JobResult::Failed(error)) => {
+            (Running::Delete, JobResult::Failed(error)) => self.audit_retry.on_failure(error, interval_ms, now_ms),
+            (Running::List(..), JobResult::Failed(error)) => {
+                update(&mut self.unreadable, Some(Failure::Io(error.clone())), now_ms);
                 self.audit_retry.on_failure(error, interval_ms, now_ms);
+            }
+            (Running::Check, JobResult::Checked) => self.unreadable = None,
+            (Running::Check, JobResult::Failed(error)) => {
+                update(&mut self.unreadable, Some(Failure::Io(error)), now_ms);
+                self.audit.hurry();
             }
             _ => {}
         }
     }
 
-    /// Drops the results that `manifest` has, or has no use for.
+    /// Drops the results that `manifest` already includes, or that it has made obsolete.
     pub(super) fn on_manifest(&mut self, manifest: &Manifest) {
         if self.timeline != manifest.timeline_id() {
             self.reset();
@@ -150,7 +170,7 @@ impl Jobs {
         }
     }
 
-    /// Forgets everything about the archive, which is no longer what it was.
+    /// Discards all results, because the timeline has ended or the manifest was replaced.
     pub(super) fn reset(&mut self) {
         let running = self.running.take().map(|(_, started_ms)| (Running::Obsolete, started_ms));
         *self = Jobs { running, timeline: self.timeline, ..Jobs::new(self.settings, self.process) };
@@ -160,11 +180,12 @@ impl Jobs {
         self.attachments
     }
 
-    /// Adds the audit's findings, and claims the next base snapshot if it is due.
+    /// Adds the audit's findings to `draft`, and reserves the next base snapshot if it is due.
     pub(super) fn complete(&mut self, draft: &mut Draft, is_stopping: bool) {
         let manifest = &mut draft.manifest;
         self.audit.report(manifest, &mut draft.events);
         self.has_drafted_findings = self.audit.has_findings();
+        manifest.lease.is_unreadable = self.unreadable.is_some();
 
         let lapse_ms = CLAIM_LEASES * manifest.lease.duration_ms;
         let age_ms = manifest.age_ms;
@@ -177,7 +198,7 @@ impl Jobs {
         }
     }
 
-    /// The latest draft was written.
+    /// Called when the latest draft has become the manifest.
     pub(super) fn on_committed(&mut self, added_hash: bool) {
         self.attachments.hash.take_if(|_| added_hash);
         if self.has_drafted_findings {
@@ -195,7 +216,8 @@ impl Jobs {
     }
 
     pub(super) fn failures(&self, is_holder: bool) -> impl Iterator<Item = &(Failure, u64)> {
-        self.base_retry.failure.iter().chain(self.audit_retry.failure.iter().filter(move |_| is_holder))
+        let audit = self.unreadable.iter().chain(&self.audit_retry.failure);
+        self.base_retry.failure.iter().chain(audit.filter(move |_| is_holder))
     }
 
     fn has_claim(&self, manifest: &Manifest) -> bool {

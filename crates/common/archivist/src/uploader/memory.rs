@@ -1,4 +1,4 @@
-//! What a member remembers about its archive, as one line in its data directory:
+//! The uploader's persistent state. A member stores it as one line in its data directory:
 //!
 //! ```text
 //!   LOCATION ARCHIVE 0 generation=N archived=EPOCH-INDEX directory=N site=N tenure=N rejected=ARCHIVE empty=1
@@ -9,27 +9,29 @@
 use consensus::Position;
 use core::fmt;
 
+/// What a member must still know about its archive after a restart.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Memory {
-    /// Where the member has found `archive`.
+    /// A hash of the URL at which the member found `archive`.
     pub(super) location: u64,
-    /// The archive that has matched this directory's log. It is the only evidence left when the log has moved on.
+    /// The id of the archive that has matched this member's log. Once the log is compacted, nothing else links the two.
     pub(super) archive: u64,
-    /// A recent state of that archive.
+    /// A recent generation of that archive, and its last entry at that time.
     pub(super) generation: u64,
     pub(super) archived: Position,
-    /// The member keeps its `tenure` through a restart if its directory and its site are the same.
+    /// The data directory and the cluster's addresses when the member joined `tenure`. After a restart, the member keeps its
+    /// tenure only if both are the same.
     pub(super) directory: u64,
     pub(super) site: u64,
     pub(super) tenure: u64,
-    /// An archive whose owner is another cluster. The member leaves it alone even when that cluster stops.
+    /// The id of an archive that another cluster owns. The member does not write to it even after that cluster has stopped.
     pub(super) rejected: u64,
     /// Whether the member has started without data, and has not matched an archive since.
     pub(super) started_empty: bool,
 }
 
 impl Memory {
-    /// An invalid part counts as none.
+    /// Parses the stored line. An invalid field counts as absent.
     pub fn parse(text: &str) -> Memory {
         let hex = |digits: Option<&str>| digits.and_then(|digits| u64::from_str_radix(digits, 16).ok()).unwrap_or(0);
         let value = |key: &str| text.split_whitespace().find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
@@ -48,6 +50,7 @@ impl Memory {
         }
     }
 
+    /// Whether the member's log has matched an archive at `location`.
     pub fn has_used(&self, location: u64) -> bool {
         self.location == location && self.archive != 0
     }

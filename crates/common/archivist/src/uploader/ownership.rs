@@ -1,56 +1,65 @@
-//! Decides whether the archive is this cluster's.
+//! Decides whether the archive belongs to this member's cluster.
 //!
-//! A copy of a cluster has all its files, and may have its addresses. What it lacks is the running cluster. So the members of one
-//! running cluster share a *tenure*, which a member joins when it finds a new write of its own cluster in the archive.
+//! A cluster that was started on copies of the data directories has all the original's files, and may have its addresses. It differs
+//! only in that it does not share the original's *new* writes. So the members of one running cluster share a number, the *tenure*.
+//! A member joins the lease's tenure when it finds a write in the archive that its own cluster committed after the member started.
 //!
-//! | The member | Its right |
+//! | The member | May it write? |
 //! |---|---|
-//! | is in the lease's tenure or an earlier one, and its log continues the archive | It takes turns with the holder |
-//! | has been running since an earlier tenure, and the owner has none of its new writes | It is the original, and takes the archive back |
-//! | shares an address with the owner, and has started with data or has joined its cluster | After a restart, a recovery or a restore: it takes over once the owner is silent |
-//! | has seen the owner run without its writes, or is none of the above | None, until an operator names it as the heir |
+//! | is in the lease's tenure or an earlier one, and its log continues the archive | Yes, when it keeps or takes the lease ([`super::turn`]) |
+//! | has been running since an earlier tenure, and the owner archives none of its new writes | Yes, at once: its cluster is the original, and the owner is a copy |
+//! | shares an address with the owner, and has started with data or has joined the owner's cluster | Yes, once the owner stops renewing the lease. This follows a restart, a recovery or a restore |
+//! | has seen the owner run without its writes, or is none of the above | No, until an operator lets its cluster adopt the archive |
 
 use super::view::{Relation, View};
 use super::{Failure, Memory, Settings};
 use crate::{Listing, Manifest, Origin};
 use consensus::Position;
 
-/// The number of renewals that show another cluster to be running. A single one may be the late write of a dead member.
+/// Number of lease renewals that prove that another cluster is running. A single one may be the late write of a dead member.
 const FOREIGN_RENEWALS_MIN: u32 = 2;
-/// The number of generations that a server without conditional writes may lose.
+/// Maximum number of generations that an object store without conditional writes may lose.
 const LOST_GENERATIONS_MAX: u64 = 8;
-/// The memory is updated after this number of generations.
+/// Number of generations between two updates of the stored [`Memory`].
 const REMEMBER_GENERATIONS: u64 = 16;
 
+/// A member's evidence of which cluster owns the archive.
 pub(super) struct Ownership {
     settings: Settings,
     memory: Memory,
-    /// Whether this process has seen its tenure hold the lease. Otherwise it may have missed a recovery.
-    is_witness: bool,
+    /// Whether this process, and not only an earlier one on its data directory, has seen its tenure hold the lease. Otherwise it
+    /// may have missed a recovery.
+    has_seen_own_tenure: bool,
     has_seen_manifest: bool,
-    /// The highest generation that has matched the log.
+    /// Whether an earlier process has set [`Memory::started_empty`].
+    started_empty_earlier: bool,
+    /// The highest generation of a manifest that has matched the member's log.
     generation: u64,
-    /// The generation and the last entry at the previous judgment.
+    /// The manifest's generation and last entry at the previous call of [`Self::judge`].
     previous: Option<(u64, Option<Position>)>,
+    /// The number of consecutive renewals by an owner that ignores this cluster's writes.
     foreign_renewals: u32,
-    /// A timeline, a position of it that the member has not applied, and when it was read.
+    /// An archived position that the member has not applied: its timeline's id, the position, and when it was read.
     awaited: Option<(u64, Position, u64)>,
 }
 
-/// What a member may write.
+/// A member's permission to write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Right {
     pub(super) when: When,
-    /// `None` begins a tenure.
+    /// The tenure in which the member writes. `None` begins a new one.
     pub(super) tenure: Option<u64>,
-    /// `None` continues the head.
+    /// The reason to begin a new timeline. `None` continues the head.
     pub(super) new_timeline: Option<Origin>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum When {
+    /// Regardless of the lease.
     Now,
+    /// When the member holds the lease, or takes it over from another member of its cluster.
     InTurn,
+    /// Once the owner has stopped renewing the lease.
     OwnerIsSilent,
 }
 
@@ -59,8 +68,9 @@ impl Ownership {
         Ownership {
             settings,
             memory: Memory { started_empty: memory.started_empty || !settings.has_data, ..memory },
-            is_witness: false,
+            has_seen_own_tenure: false,
             has_seen_manifest: false,
+            started_empty_earlier: memory.started_empty,
             generation: memory.generation,
             previous: None,
             foreign_renewals: 0,
@@ -77,14 +87,15 @@ impl Ownership {
         manifest.generation.max(if self.knows(manifest) { self.generation } else { 0 }) + 1
     }
 
-    /// Succeeds if an archive without a manifest is new, or in the legacy format.
+    /// Fails if the archive has lost its manifest. Only a new archive, or one in the legacy format, has none.
     pub(super) fn check_without_manifest(&self, listing: &Listing) -> Result<(), Failure> {
         let is_legacy = self.memory.generation == 0 && !listing.legacy_segments.is_empty();
         let was_used = self.memory.has_used(self.settings.location) && !is_legacy;
         if was_used || self.has_seen_manifest || listing.needs_manifest() { Err(Failure::Vanished) } else { Ok(()) }
     }
 
-    /// Settles the relations that the log alone leaves open. `manifest` had been read at `read_ms`.
+    /// Resolves `Behind` and `Adjoins`, for which the log alone does not show whether the archive has this cluster's history.
+    /// `manifest` was read at `read_ms`.
     pub(super) fn refine(&mut self, relation: Relation, view: &View, manifest: &Manifest, read_ms: u64) -> Relation {
         let last = manifest.end();
         self.awaited.take_if(|(timeline, position, _)| {
@@ -92,7 +103,7 @@ impl Ownership {
         });
 
         match relation {
-            // An archived entry is committed, so a later sync must bring it.
+            // An archived entry was committed. If a later sync does not reach it, this cluster did not commit it.
             Relation::Behind => {
                 let (_, _, read_ms) = *self.awaited.get_or_insert((manifest.timeline_id(), last, read_ms));
                 if view.progress.has_synced_since(read_ms + 1) { Relation::Diverged } else { relation }
@@ -104,7 +115,8 @@ impl Ownership {
         }
     }
 
-    /// Returns `None` while the member has to catch up. `process` is the member's id in the manifest.
+    /// Decides whether and when the member may write. Returns `None` while it has to catch up. `process` is its id in the
+    /// manifest.
     pub(super) fn judge(
         &mut self,
         relation: Relation,
@@ -139,7 +151,7 @@ impl Ownership {
         }
 
         let tenure = self.tenure(view, manifest);
-        let is_original = self.is_witness && tenure.is_some_and(|tenure| tenure < manifest.lease.tenure);
+        let is_original = self.has_seen_own_tenure && tenure.is_some_and(|tenure| tenure < manifest.lease.tenure);
         self.count_foreign_renewals(relation, view, manifest, tenure.is_none() || (is_original && new_timeline.is_some()));
         let is_foreign = relation == Relation::Diverged || self.foreign_renewals >= FOREIGN_RENEWALS_MIN;
         if is_original && (is_foreign || (new_timeline.is_none() && view.progress.is_current(view.now))) {
@@ -151,14 +163,14 @@ impl Ownership {
             Relation::Empty => right(When::Now, None),
             Relation::Matches | Relation::Adjoins if manifest.generation == 0 => right(When::Now, None),
             Relation::Matches | Relation::Adjoins if tenure.is_some() => right(When::InTurn, tenure),
-            _ => right(When::OwnerIsSilent, tenure.filter(|_| self.is_witness)),
+            _ => right(When::OwnerIsSilent, tenure.filter(|_| self.has_seen_own_tenure)),
         }
     }
 
-    /// Records that the member has written `manifest`, or is in the cluster that has.
+    /// Joins the tenure of `manifest`, which this member or another of its cluster has written.
     pub(super) fn join(&mut self, manifest: &Manifest, view: &View) {
         self.remember(manifest);
-        self.is_witness = true;
+        self.has_seen_own_tenure = true;
         self.has_seen_manifest = true;
         self.foreign_renewals = 0;
         self.memory = Memory {
@@ -170,8 +182,10 @@ impl Ownership {
         };
     }
 
+    /// Handles a manifest whose head the member's log continues.
     fn on_match(&mut self, relation: Relation, view: &View, manifest: &Manifest, process: u64) {
-        // An entry that neither side can have inherited was committed by a cluster that both are in.
+        // An entry that both the member and the holder applied after they started cannot come from copied data. So if they share
+        // one, they are in the same running cluster.
         let lease = &manifest.lease;
         let inherited = view.progress.inherited().map(|inherited| inherited.max(lease.start()));
         let shares_new_write = relation == Relation::Matches
@@ -190,11 +204,12 @@ impl Ownership {
         }
     }
 
+    /// Records the archive's id and a recent state of it.
     fn remember(&mut self, manifest: &Manifest) {
         if !self.knows(manifest) {
             self.memory = Memory { archive: manifest.archive, rejected: self.memory.rejected, ..Memory::default() };
             self.generation = 0;
-            self.is_witness = false;
+            self.has_seen_own_tenure = false;
         }
         self.generation = self.generation.max(manifest.generation);
         self.memory.location = self.settings.location;
@@ -207,7 +222,8 @@ impl Ownership {
         }
     }
 
-    /// An older state of the archive is no loss if the log can bring it up to date.
+    /// Fails if another archive, or an older state of this one, has replaced the one that the member knows. An older state is no
+    /// loss if the member's log can bring it up to date.
     fn check_not_replaced(&self, manifest: &Manifest, can_continue: bool) -> Result<(), Failure> {
         let is_replaced = if self.knows(manifest) {
             !can_continue && manifest.generation + LOST_GENERATIONS_MAX < self.generation
@@ -219,7 +235,8 @@ impl Ownership {
         if is_replaced && self.memory.has_used(self.settings.location) { Err(Failure::Replaced) } else { Ok(()) }
     }
 
-    /// An owner that ignores this cluster's writes is foreign, unless the member could take its turn instead of waiting.
+    /// Counts the renewals of an owner that does not archive this cluster's writes, and so must be another cluster. Unless its
+    /// log has diverged, a member that can simply take over the lease does not count them.
     fn count_foreign_renewals(&mut self, relation: Relation, view: &View, manifest: &Manifest, has_no_turn: bool) {
         let lease = &manifest.lease;
         let last = manifest.head().map(|head| head.last);
@@ -234,13 +251,16 @@ impl Ownership {
         }
     }
 
+    /// Fails if the owner is another cluster, to which this one is no successor.
     fn check_not_foreign(&mut self, relation: Relation, view: &View, manifest: &Manifest) -> Result<(), Failure> {
-        // A member that has started empty may only replace one of the owner's. A cluster that has started empty must not replace
-        // the latest state, not even once it has as many writes.
+        // A member that has started empty may write only as a replacement in the owner's cluster. A whole cluster that has
+        // started empty must not supersede the archive's latest state, not even once it has as many writes.
         let is_other_cluster = relation == Relation::Diverged
             || manifest.head().is_some_and(|head| view.point < head.end.point)
             || manifest.lease.history.contradicts(&view.history);
-        let is_unrelated = is_other_cluster && !self.knows(manifest) && self.memory.started_empty;
+        // An earlier process may have received the owner's data, and have stopped before it read the archive.
+        let has_owner_data = self.started_empty_earlier && manifest.lease.history.shares_directory(&view.history);
+        let is_unrelated = is_other_cluster && !self.knows(manifest) && self.memory.started_empty && !has_owner_data;
         if is_unrelated || self.foreign_renewals >= FOREIGN_RENEWALS_MIN {
             self.memory.rejected = manifest.archive;
             self.memory.tenure = 0;
@@ -260,14 +280,15 @@ impl Ownership {
         }
     }
 
-    /// The member's tenure, unless the lease's is earlier or an operator has ended it.
+    /// The member's tenure, if it is still valid. It is not if the lease has an earlier tenure, or if an adoption has ended it.
     fn tenure(&self, view: &View, manifest: &Manifest) -> Option<u64> {
         let Memory { directory, site, tenure, .. } = self.memory;
-        let is_own = self.is_witness || (directory == self.settings.directory && site == site_hash(view));
+        let is_own = self.has_seen_own_tenure || (directory == self.settings.directory && site == site_hash(view));
         let is_valid = (manifest.tenure_min.max(1)..=manifest.lease.tenure).contains(&tenure);
         (self.knows(manifest) && is_own && is_valid).then_some(tenure)
     }
 
+    /// Whether the member's log has matched this archive before.
     fn knows(&self, manifest: &Manifest) -> bool {
         self.memory.archive == manifest.archive
     }

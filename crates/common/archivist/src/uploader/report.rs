@@ -1,4 +1,4 @@
-//! What an uploader tells the operator.
+//! The failures and events that an uploader reports to the operator.
 
 use crate::{Missing, Moment, Origin, Product};
 use alloc::string::String;
@@ -25,18 +25,21 @@ pub enum Failure {
         "objects of the archive are missing; `quorate backup verify` lists them, and `quorate backup snapshot` accepts the loss"
     )]
     Damaged,
+    #[error("the uploading member cannot list the archive, or read its latest state; that member's log has the reason")]
+    Unreadable,
     #[error("this member's clock differs from the archive's by {0:+} ms, so restores by time are ambiguous; synchronize both")]
     ClockSkew(i64),
 }
 
 impl Failure {
-    /// Whether it ends when an operator gives the archive to this member's cluster.
+    /// Whether the failure ends if an operator lets this member's cluster adopt the archive.
     pub fn needs_adoption(&self) -> bool {
         use Failure::{CorruptManifest, OtherHistory, OtherSite, Replaced, Vanished};
         matches!(self, OtherSite | OtherHistory | Vanished | CorruptManifest | Replaced)
     }
 }
 
+/// A change that the member logs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
     TookLease,

@@ -7,10 +7,12 @@ use alloc::string::String;
 use consensus::{Entry, Position};
 use identity::History;
 
+/// A consistent copy of the member's state, on which one round's decisions are based.
 pub(super) struct View {
     pub(super) now: Now,
     pub(super) progress: Progress,
     pub(super) applied: Position,
+    /// The revision or zxid at `applied`.
     pub(super) point: u64,
     /// The last applied entry with data, unless the log starts after it.
     pub(super) last: Option<Entry>,
@@ -18,19 +20,20 @@ pub(super) struct View {
     pub(super) history: History,
 }
 
+/// How the member's log relates to the archive's last entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Relation {
     /// The archive has no segment.
     Empty,
     /// The log has the archive's last entry.
     Matches,
-    /// The log starts directly after that entry's position.
+    /// The log starts directly after that entry's position, so the entry itself cannot be compared.
     Adjoins,
-    /// The log starts later.
+    /// The log starts later, so it cannot continue the archive without a gap.
     Compacted,
     /// The member has not applied that position.
     Behind,
-    /// The cluster has not committed that entry.
+    /// The log has another entry instead, so this cluster has not committed the archived one.
     Diverged,
 }
 
@@ -61,7 +64,8 @@ impl View {
             return Ok(Relation::Behind);
         }
 
-        // A replay on the base snapshot would skip any write that this log has up to its position.
+        // The newest base snapshot may lie after the head. If this log has a write in between, a replay on that snapshot would
+        // skip it.
         if let Some(base) = manifest.newest_base().map(|base| base.name.position).filter(|base| *base > head.last) {
             match member.find(base.min(self.applied))? {
                 LogLookup::Found(entry) if entry.position != head.last => return Ok(Relation::Diverged),
@@ -78,9 +82,10 @@ impl View {
         })
     }
 
-    /// Whether the member has applied no write that the archive lacks.
+    /// Whether the archive has all of the member's state. An empty archive never does, even if the log is empty: the member may
+    /// have been restored from a snapshot.
     pub(super) fn is_archived(&self, manifest: &Manifest, relation: Relation) -> bool {
-        let Some(head) = manifest.head() else { return self.last.is_none() };
+        let Some(head) = manifest.head() else { return false };
         match relation {
             Relation::Matches | Relation::Adjoins => self.last.as_ref().is_none_or(|last| last.position == head.last),
             Relation::Compacted => self.last.is_none() && self.point == head.end.point,

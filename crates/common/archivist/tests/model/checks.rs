@@ -1,7 +1,7 @@
 //! The invariants. They compare the archive with what production has really committed.
 
 use super::cluster::{Role, State};
-use super::{INTERVAL, Link, MINUTE, SECOND, START, TICK, World};
+use super::{INTERVAL, Link, MINUTE, SECOND, START, Store, TICK, World};
 use archivist::{Catalog, Manifest, TIME_TOLERANCE_MS};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -30,6 +30,7 @@ pub struct Oracle {
     /// When a segment last had the maximum size.
     pub(super) full_segment_ms: u64,
     settled_ms: u64,
+    highest_point: u64,
     history: Vec<Record>,
     requests_before_minute: u64,
 }
@@ -47,6 +48,7 @@ impl Oracle {
     /// Objects were deleted, so the states so far may be gone.
     pub fn accept_loss(&mut self) {
         self.is_tampered = true;
+        self.highest_point = 0;
         self.shorten_retention(0);
     }
 
@@ -83,6 +85,10 @@ impl World {
         }
         self.members().for_each(|node| self.check_green(node, latest));
 
+        let highest = catalog.as_ref().map_or(0, Catalog::highest_point);
+        assert!(highest >= self.oracle.highest_point, "a restore could reuse a revision: {highest}");
+        self.oracle.highest_point = self.oracle.highest_point.max(self.store.head().map_or(0, |head| head.end.point));
+
         let Some(catalog) = catalog.filter(|_| !self.oracle.has_hidden_clock_error) else { return };
         for _ in 0..times {
             let span_ms = if self.rng.one_in(1, 2) { MINUTE } else { 6 * MINUTE };
@@ -102,6 +108,18 @@ impl World {
     pub fn has_states(&self, times: RangeInclusive<u64>) -> bool {
         let (restorable, _) = self.replay_all(&self.store.catalog().unwrap());
         self.oracle.states_during(*times.start(), *times.end()).all(|state| restorable.contains(&state))
+    }
+
+    /// A copy of the archive must restore `state` or a later one at its end, and whatever time it accepts. Returns the share of the
+    /// `times` that it accepts, in percent.
+    pub fn check_copy(&mut self, mut copy: Store, state: State, times: RangeInclusive<u64>) -> usize {
+        copy.now_ms = self.now_ms;
+        let original = std::mem::replace(&mut self.store, copy);
+        assert!(self.replay_all(&self.store.catalog().unwrap()).0.contains(&state), "a copy lacks a state");
+        assert!(self.latest_state().is_some(), "a copy has no latest state");
+        let percent = self.restorable_percent(times);
+        self.store = original;
+        percent
     }
 
     pub fn latest_state(&self) -> Option<State> {
@@ -153,7 +171,7 @@ impl World {
         }
     }
 
-    pub(super) fn check_manifest_write(&mut self, node: usize, manifest: &Manifest, loses_update: bool) {
+    pub(super) fn check_manifest_write(&mut self, node: usize, manifest: &Manifest, expected: Option<&Manifest>) {
         let head = manifest.head().unwrap();
         let generation = manifest.generation();
         let lease_ms = manifest.lease_ms();
@@ -165,9 +183,12 @@ impl World {
             println!("{manifest:?}");
         }
 
-        self.check_writer(node);
-        self.holder = node;
-        if loses_update {
+        // Any cluster may wake the holder.
+        if expected.is_none_or(|expected| expected.generation() != generation) {
+            self.check_writer(node);
+            self.holder = node;
+        }
+        if expected != self.store.manifest.as_deref() {
             self.trace(format_args!("an update is lost"));
             self.oracle.is_tampered = true;
             self.oracle.lost_update_ms = self.now_ms;

@@ -2,7 +2,7 @@
 
 use super::cluster::State;
 use super::{Link, Object, SECOND, TICK, World};
-use archivist::{BaseName, Job, JobResult, Listing, Manifest, Moment, PartName, Request, Response, StateHash};
+use archivist::{BaseName, Job, JobResult, Listing, Manifest, Moment, Note, PartName, Product, Request, Response, StateHash};
 use std::rc::Rc;
 
 /// Maximum delay of a write that takes effect after it has failed.
@@ -24,13 +24,22 @@ enum Step {
     Overwrite(Rc<Manifest>, Option<Rc<Manifest>>),
     Part(PartName, State),
     List,
-    Delete(Vec<String>),
+    Check(Vec<String>),
+    Delete(Vec<String>, Option<Note>),
     Respond(Response),
     Finish(JobResult),
 }
 
 impl World {
     pub(super) fn send(&mut self, node: usize, request: Request) {
+        if matches!(request, Request::LogEmptyWrite) {
+            let cluster = &mut self.clusters[self.nodes[node].cluster];
+            if self.config.product == Product::ZooKeeper && cluster.has_quorum {
+                cluster.write(self.rng.draw(), self.now_ms);
+            }
+            return self.schedule(node, 0, Step::Respond(Response::Written));
+        }
+
         self.counts.requests += 1;
         let is_upload = matches!(request, Request::PutSegment(_) | Request::Probe);
         let delay_ms = self.latency_ms(node) / if is_upload { 1 } else { 8 };
@@ -52,7 +61,8 @@ impl World {
                 return self.schedule(node, 0, Step::Finish(JobResult::Hash(Some(hash))));
             }
             Job::List => Step::List,
-            Job::Delete(names) => Step::Delete(names),
+            Job::Check(names) => Step::Check(names),
+            Job::Delete(names, note) => Step::Delete(names, note),
         };
         self.begin(node, delay_ms, step);
     }
@@ -68,6 +78,11 @@ impl World {
                     None => Response::NoManifest(self.list()),
                 })
             }
+            Step::Request(Request::PutNote(note), _) => {
+                self.store.notes.insert(note.to_string());
+                Step::Respond(Response::Written)
+            }
+            Step::Request(Request::LogEmptyWrite, _) => unreachable!("it goes to the cluster"),
             Step::Request(..) | Step::Part(..) if self.store.is_full() => step.failure(),
             Step::Request(Request::Probe, _) => Step::Respond(Response::Written),
             Step::Request(Request::PutSegment(segment), _) => {
@@ -91,7 +106,8 @@ impl World {
                 return self.operations.push((self.now_ms + delay_ms, operation));
             }
             Step::Overwrite(manifest, expected) => {
-                self.check_manifest_write(node, &manifest, expected != self.store.manifest);
+                self.check_manifest_write(node, &manifest, expected.as_deref());
+                self.counts.manifests += 1;
                 self.store.manifest = Some(manifest);
                 version = Some(self.store.manifest.clone());
                 Step::Respond(Response::Written)
@@ -106,9 +122,15 @@ impl World {
                 Step::Finish(JobResult::Base { name: part.base, bytes: 1 })
             }
             Step::List => Step::Finish(JobResult::Listed(self.list())),
-            Step::Delete(names) => {
+            Step::Check(ref names) => {
+                self.counts.requests += names.len() as u64;
+                let is_readable = |name: &String| self.store.objects.contains_key(name) && !self.store.unreadable.contains(name);
+                if names.iter().all(is_readable) { Step::Finish(JobResult::Checked) } else { step.failure() }
+            }
+            Step::Delete(names, note) => {
                 self.trace(format_args!("m{node} deletes {} objects", names.len()));
-                self.store.objects.retain(|name, _| !names.contains(name));
+                self.store.notes.extend(note.map(|note| note.to_string()));
+                self.store.delete(&names);
                 Step::Finish(JobResult::Deleted)
             }
             Step::Respond(_) | Step::Finish(_) => step,

@@ -2,8 +2,8 @@
 
 use super::cluster::{Cluster, Role};
 use super::{Config, INTERVAL, SECOND};
-use archivist::{JobResult, LogLookup, Manifest, Member, Memory, Now, Progress, Response, Settings, Uploader};
-use consensus::{Entry, Position};
+use archivist::{JobResult, LogLookup, Manifest, Member, Memory, Now, Product, Progress, Response, Settings, Uploader};
+use consensus::{DirId, DirIds, Entry, NodeId, Position};
 use identity::{History, Lineage};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -153,7 +153,13 @@ impl Member for Replica<'_> {
     }
 
     fn history(&self) -> History {
-        History { lineage: Some(Lineage::new(self.cluster.log[0].state)), ..History::default() }
+        let id = self.cluster.log[0].state;
+        let history = History { lineage: Some(Lineage::new(id)), ..History::default() };
+        let dir_ids = DirIds::of(NodeId(1), DirId::new(id).unwrap());
+        match self.config.product {
+            Product::Etcd => History { dir_ids, ..history },
+            Product::ZooKeeper => History { founders: dir_ids, ..history },
+        }
     }
 
     fn find(&self, position: Position) -> Result<LogLookup, String> {

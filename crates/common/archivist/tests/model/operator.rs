@@ -107,15 +107,22 @@ impl World {
     }
 
     pub fn shorten_retention(&mut self) {
-        self.edit_manifest().shorten_retention();
-        self.oracle.shorten_retention(self.store.manifest.as_ref().unwrap().retention_ms());
+        let listing = self.store.listing();
+        let manifest = self.edit_manifest();
+        manifest.apply_notes(&listing);
+        manifest.shorten_retention(manifest.pending_retention_ms().unwrap_or(u64::MAX));
+
+        let (garbage, retention_ms) = (manifest.garbage(&listing), manifest.retention_ms());
+        self.store.delete(&garbage);
+        self.oracle.shorten_retention(retention_ms);
     }
 
     pub fn adopt(&mut self, node: usize) {
         self.trace(format_args!("m{node} adopts the archive after {:?}", self.failure(node)));
         let listing = self.store.listing();
         if self.store.manifest.as_ref().is_none_or(|manifest| manifest.is_older_than(&listing)) {
-            self.store.manifest = Some(Manifest::rebuild(&listing, self.rng.draw()).into());
+            let contained = self.store.contained_manifest(None).map(Manifest::without_lease);
+            self.store.manifest = Some(contained.unwrap_or_else(|| Manifest::rebuild(&listing, self.rng.draw())).into());
         }
         let heir = self.process(node).uploader.process();
         self.edit_manifest().offer_to(heir);
@@ -134,6 +141,7 @@ impl World {
     pub fn heal(&mut self) {
         self.trace(format_args!("heal"));
         self.store.capacity = None;
+        self.store.unreadable.clear();
         self.clusters[0].has_quorum = true;
         self.clusters[0].write_pause_ms = Some(SECOND);
         for node in &mut self.nodes[..self.config.members] {

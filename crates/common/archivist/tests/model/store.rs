@@ -3,7 +3,7 @@
 use super::cluster::{State, apply};
 use archivist::{BaseName, Catalog, Listing, Manifest, Run, Segment, SegmentName, SegmentReader, TimeError};
 use consensus::{Entry, Position};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::rc::Rc;
 
@@ -15,6 +15,10 @@ pub struct Store {
     pub objects: BTreeMap<String, Object>,
     /// Writes fail while the store has this number of objects.
     pub capacity: Option<usize>,
+    /// They take no space.
+    pub notes: BTreeSet<String>,
+    /// Objects in cold storage.
+    pub unreadable: BTreeSet<String>,
 }
 
 #[derive(Clone)]
@@ -29,7 +33,12 @@ impl Store {
     }
 
     pub fn listing(&self) -> Listing {
-        Listing::new(self.objects.keys())
+        Listing::new(self.objects.keys().chain(&self.notes))
+    }
+
+    pub fn delete(&mut self, names: &[String]) {
+        self.objects.retain(|name, _| !names.contains(name));
+        self.notes.retain(|name| !names.contains(name));
     }
 
     pub fn head(&self) -> Option<SegmentName> {
@@ -38,7 +47,12 @@ impl Store {
 
     pub fn catalog(&self) -> Option<Catalog> {
         let listing = self.listing();
-        Catalog::new(&self.manifest.clone().unwrap_or_else(|| Manifest::rebuild(&listing, 1).into()), listing)
+        Catalog::new(self.manifest.as_deref(), self.contained_manifest(self.manifest.as_deref()), listing)
+    }
+
+    pub fn contained_manifest(&self, stored: Option<&Manifest>) -> Option<Manifest> {
+        let read = |name: &SegmentName| Ok::<_, Infallible>(self.segment(name).manifest.as_deref().cloned());
+        Manifest::from_segments(stored, &self.listing(), read).unwrap()
     }
 
     /// Every state from `base` to the end of its run.

@@ -49,6 +49,7 @@ pub struct World {
 pub struct Counts {
     /// Without deletions.
     pub requests: u64,
+    pub manifests: u64,
     pub bases_started: u64,
     pub bases_recorded: u64,
 }

@@ -1,6 +1,6 @@
 //! The faults. An episode calls an operator only where the manual requires one.
 
-use super::pick;
+use super::{pick, storage};
 use crate::model::{DAY, INTERVAL, Link, MINUTE, Role, SECOND, World};
 use archivist::Failure;
 
@@ -18,9 +18,14 @@ pub enum Episode {
     Vanished,
     RolledBack,
     SlowUploads,
+    Idle,
+    CopiedArchive,
+    FullArchive,
+    RepeatedRestores,
+    ColdStorage,
 }
 
-pub const ALL: [Episode; 17] = {
+pub const ALL: [Episode; 22] = {
     use Episode::*;
     [
         Faults,
@@ -40,6 +45,11 @@ pub const ALL: [Episode; 17] = {
         Vanished,
         RolledBack,
         SlowUploads,
+        Idle,
+        CopiedArchive,
+        FullArchive,
+        RepeatedRestores,
+        ColdStorage,
     ]
 };
 
@@ -109,6 +119,23 @@ impl Episode {
             Episode::Vanished => vanish(world, node),
             Episode::RolledBack => roll_back(world, node),
             Episode::SlowUploads => slow_uploads(world),
+            Episode::Idle => {
+                world.clusters[0].write_pause_ms = None;
+                run_up_to(world, 5 * MINUTE);
+                if world.rng.one_in(1, 2) { copy(world, node) } else { inject_faults(world, 4) }
+            }
+            Episode::CopiedArchive => storage::copy_archive(world),
+            Episode::FullArchive => storage::fill(world),
+            Episode::RepeatedRestores => {
+                for _ in 0..2 {
+                    world.nodes[node].lag_ms = world.rng.below(MINUTE);
+                    world.run(MINUTE);
+                    world.recover_from(node);
+                    world.heal();
+                    run_up_to(world, 2 * MINUTE);
+                }
+            }
+            Episode::ColdStorage => storage::move_to_cold_storage(world),
         }
     }
 }
@@ -202,6 +229,11 @@ fn fast_clock(world: &mut World, node: usize) {
 }
 
 fn record_clock_error(world: &mut World, since_ms: u64, error_ms: i64, is_unknowable: bool) {
+    // A step forward that is never corrected makes an earlier correction look like the error.
+    if is_unknowable && error_ms > 0 {
+        world.oracle.unknowable.extend_from_slice(&world.oracle.misread);
+    }
+
     for shift_ms in [0, error_ms] {
         let times =
             (since_ms - INTERVAL).saturating_add_signed(shift_ms)..=(world.now_ms + INTERVAL).saturating_add_signed(shift_ms);
@@ -336,7 +368,7 @@ fn pick_node(world: &mut World) -> usize {
     pick(&mut world.rng, &[world.holder, any])
 }
 
-fn run_up_to(world: &mut World, duration_ms: u64) {
+pub fn run_up_to(world: &mut World, duration_ms: u64) {
     let duration_ms = world.rng.below(duration_ms);
     world.run(duration_ms);
 }

@@ -51,6 +51,11 @@ impl Judgement<'_> {
         for member in &cluster.members {
             self.check_member(member);
         }
+        let is_unlisted = |id: &&str| !id.is_empty() && cluster.members.iter().all(|member| member.id != *id);
+        if let Some(id) = self.leader.filter(is_unlisted).filter(|_| cluster.product == Product::ZooKeeper && !cluster.is_partial)
+        {
+            self.report(Kind::LeaderUnlisted, Severity::Warning, &[], format!("server {id} leads, but the membership omits it"));
+        }
         let read_only: Vec<_> = reports(cluster).filter(|(_, facts)| facts.is_read_only).map(|(member, _)| member).collect();
         let mode = if read_only.is_empty() { String::new() } else { format!("; read-only mode on {}", self.names(&read_only)) };
         let may_vote = |member: &Member| !matches!(self.state(member), MemberState::Down | MemberState::Stalled);
@@ -103,6 +108,9 @@ impl Judgement<'_> {
                     _ => String::new(),
                 };
                 (Kind::MemberLagging, format!("{name} is lagging{distance} behind"))
+            }
+            MemberState::Up if self.leader.is_some() && member.facts.as_ref().is_some_and(|facts| facts.has_stalled_writes) => {
+                (Kind::WritesStalled, format!("writes time out at {name}"))
             }
             _ => return,
         };

@@ -232,6 +232,12 @@ fn client_problems(name: &str, facts: &MemberFacts) -> Vec<Finding> {
         let text = format!("{name} cannot reload the {files} of its {port} port, and still uses the previous contents");
         Some((Kind::TlsReloadFailed, Warning, text))
     });
+    let unbound = facts.unbound_ports.iter().map(|port| {
+        Some((Kind::PortUnbound, Warning, format!("{name} cannot bind its {port} port at the address in the membership")))
+    });
     let at_limit = facts.is_at_connection_limit.then_some((Kind::ConnectionLimit, Warning, at_limit));
-    reloads.chain([at_limit, (facts.stalled_watchers > 0).then_some((Kind::StalledWatcher, Notice, stalled))]).collect()
+    reloads
+        .chain(unbound)
+        .chain([at_limit, (facts.stalled_watchers > 0).then_some((Kind::StalledWatcher, Notice, stalled))])
+        .collect()
 }

@@ -57,6 +57,24 @@ fn tolerance_counts_only_voters_that_could_lead() {
 }
 
 #[test]
+fn zookeeper_leader_outside_the_membership_is_named() {
+    let mut cluster = cluster(3);
+    cluster.product = crate::Product::ZooKeeper;
+    assert_eq!(outcome(&cluster).0, []);
+    cluster.members.remove(0);
+    assert_eq!(outcome(&cluster).0, [Kind::LeaderUnlisted]);
+}
+
+#[test]
+fn member_whose_writes_time_out_is_named() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 2).has_stalled_writes = true;
+    assert_eq!(judge(&cluster).headline, "Degraded: writes time out at m2. Tolerates 1 more failure.");
+    kill(&mut cluster, 0);
+    assert_eq!(outcome(&cluster).0, [Kind::MemberDown, Kind::NoLeader], "the missing leader explains the timeouts");
+}
+
+#[test]
 fn backup_is_behind_if_its_only_member_has_lost_the_leader_and_failing_too() {
     let mut cluster = cluster(3);
     facts(&mut cluster, 1).leader = None;

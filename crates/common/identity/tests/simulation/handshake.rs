@@ -1,8 +1,8 @@
 //! Connections, with the checks of both servers' `peer` modules.
 
 use super::world::{COPY, Node, Product, Release, SIZE, World, id};
-use consensus::AddressProbeResult;
-use identity::{Caller, Claim, Identity, Probe};
+use consensus::Instant;
+use identity::{Claim, Identity, Incumbent};
 
 impl World {
     pub fn dial(&mut self, from: usize, member: usize) {
@@ -57,29 +57,21 @@ impl World {
         }
     }
 
-    /// etcd's probe of the caller's advertised address.
+    /// etcd's check for a second process of the member.
     fn admits_process(&self, node: usize, caller: usize) -> bool {
-        let [own, theirs] = [node, caller].map(|node| &self.nodes[node]);
-        if own.release != Release::Current || theirs.release == Release::Original {
+        if self.nodes[node].release != Release::Current {
             return true;
         }
 
-        let name = self.name(node, caller);
-        let probe = match self.resolve(name) {
-            None => Probe::Unresolved,
-            Some(None) => Probe::Sent(AddressProbeResult::NO_LISTENER),
-            Some(Some(other)) if id(other) != id(caller) => Probe::Sent(AddressProbeResult::Unknown),
-            Some(Some(other)) => Probe::Sent(AddressProbeResult::Process(self.nodes[other].process.unwrap())),
-        };
-        let is_in_pod =
-            own.pod.as_ref().zip(theirs.pod.as_ref()).is_some_and(|(own, theirs)| own.resolves(&self.host(name), theirs));
-        let caller = Caller {
-            process: theirs.process.unwrap(),
-            is_in_pod: (theirs.release == Release::Current).then_some(is_in_pod),
-            has_unique_name: theirs.pod.is_some(),
-            has_rival: own.links[caller % SIZE].is_some_and(|linked| linked != caller),
-        };
-        caller.is_member(probe, own.links.iter().all(Option::is_none))
+        let process =
+            |node: usize| self.nodes[node].process.filter(|_| self.nodes[node].release != Release::Original).unwrap_or(0);
+        let mut incumbent = Incumbent::default();
+        if let Some(linked) = self.nodes[node].links[caller % SIZE] {
+            incumbent.on_connected(Instant::ZERO, process(linked));
+        }
+        let is_pod = self.nodes[node].pod.as_ref().is_some_and(|own| own.has_member(&[&self.host(self.name(node, caller))]));
+        let says_no_pod = self.nodes[caller].release == Release::Current && self.nodes[caller].pod.is_none();
+        incumbent.admit(Instant::ZERO, process(caller), is_pod && says_no_pod).is_ok()
     }
 
     /// Whether either end can know that the connection is wrong. The network drops the other wrong connections, so this function
@@ -97,7 +89,8 @@ impl World {
         let [one, other] = [caller, callee].map(|node| &node.volume.history);
         let is_other_membership = caller.volume.membership != callee.volume.membership;
         match self.product {
-            Product::ZooKeeper if are_current => is_other_membership && one.is_founded() && other.is_founded(),
+            // A copy has the founders of its original.
+            Product::ZooKeeper if are_current => from / SIZE % COPY != to / SIZE % COPY && one.is_founded() && other.is_founded(),
             Product::ZooKeeper => {
                 is_other_membership
                     && [from, to].into_iter().any(|node| {
@@ -109,18 +102,18 @@ impl World {
             Product::Etcd if !both(|node| node.release != Release::Original) => one.cluster != other.cluster,
             Product::Etcd => {
                 let know_same_member = one.dir_ids.iter().any(|(member, _)| other.dir_ids.get(member).is_some());
-                let is_elsewhere = self.resolve(self.name(to, from)).map_or(are_current, |found| found != Some(from));
-                let is_probed = callee.release == Release::Current && self.name(to, from) != from;
-                one.cluster != other.cluster || is_other_membership && know_same_member || is_probed && is_elsewhere
+                let has_rival =
+                    callee.release == Release::Current && callee.links[from % SIZE].is_some_and(|linked| linked != from);
+                let is_outside_pod = are_current && is_at_home(to) && caller.pod.is_none();
+                one.cluster != other.cluster || is_other_membership && know_same_member || has_rival || is_outside_pod
             }
         }
     }
 
-    /// An etcd member may have to wait for its DNS record, except in a pod whose name is not published yet.
+    /// Whatever the caller's own DNS record says.
     fn must_accept(&self, from: usize, to: usize) -> bool {
-        let is_found = self.resolve(from).map_or(self.nodes[from].pod.is_some(), |found| found == Some(from));
         let have_volumes = self.nodes[from].detached.is_none() && self.nodes[to].detached.is_none();
-        self.name(from, from) == from && have_volumes && (is_found || self.product == Product::ZooKeeper)
+        self.name(from, from) == from && have_volumes
     }
 
     fn identity(&self, node: usize) -> Identity {

@@ -184,14 +184,14 @@ impl World {
         }
     }
 
-    /// A copy calls the original's hosts. ZooKeeper may have new server lines instead, and then drops its stored identity.
+    /// A copy calls the original's hosts. ZooKeeper may have new server lines instead, and keeps its identity.
     fn start_copy(&mut self) {
         let is_relocated = self.product == Product::ZooKeeper && self.rng.one_in(1, 2);
         for node in nodes_of(COPY) {
             let mut volume = self.nodes[node % SIZE].volume.clone();
             volume.history.lineage.take_if(|_| self.nodes[node].pod.is_none());
             if is_relocated {
-                volume = Volume { log: volume.log, ..self.empty_volume(node, volume.history) };
+                volume.membership = COPY;
             }
             self.nodes[node].volume = volume;
             self.heal(node);

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 /// Number of recoveries that a lineage remembers.
 const ANCESTORS_MAX: usize = 4;
-/// Minimum time for which a restarted sole member waits for a later cluster to report.
-const GATE_PERIOD: Duration = Duration::from_secs(40);
+/// Minimum time for which a restarted sole member waits for the membership of a pod that has responded.
+const GATE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The facts behind the reports that a process has received.
 #[derive(Debug, Default)]
@@ -121,7 +121,8 @@ impl World {
                     .is_some_and(|other| other.knowledge.started_at < process.knowledge.started_at);
                 is_older_process
                     && self.running(other).is_some_and(|theirs| {
-                        theirs.lineage == data.lineage
+                        process.knowledge.polled.get(&other).is_some_and(|sighting| sighting.history == theirs.history)
+                            && theirs.lineage == data.lineage
                             && theirs.known_version > server.version
                             && self.leader(theirs.history) == Some(other)
                     })

@@ -376,7 +376,7 @@ impl World {
         self.trace.push(format!("pod {ordinal}: recovered"));
         let slot = &mut self.slots[usize::from(ordinal)];
         let (id, serial) = (slot.data.as_ref().unwrap().id, self.rng.draw());
-        (slot.process, slot.marks) = (None, Marks { is_new: true, ..Marks::default() });
+        (slot.process, slot.marks) = (None, Marks::default());
         self.found(ordinal, serial, id, parent.recovered_as(serial));
     }
 

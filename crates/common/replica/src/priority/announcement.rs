@@ -18,6 +18,9 @@ impl LeaderPriority {
     /// Maximum priority. The minimum is 0.
     pub const MAX: u32 = 100;
 
+    /// The lowest priority.
+    pub(crate) const LOWEST: LeaderPriority = LeaderPriority(0);
+
     /// Returns `None` if the value is out of range.
     pub fn new(value: impl TryInto<u32>) -> Option<LeaderPriority> {
         value.try_into().ok().filter(|&value| value <= Self::MAX).map(LeaderPriority)
@@ -38,7 +41,7 @@ impl Default for LeaderPriority {
 /// A member's report of its priority and its ability to lead.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PriorityAnnouncement {
-    /// The configured priority.
+    /// The configured priority, or the lowest one while the member is behind with applying entries.
     pub priority: LeaderPriority,
     /// The number of voters that the member has links to, including itself. `None` if it is not ready to lead.
     pub reachable_voters: Option<usize>,

@@ -4,7 +4,7 @@ use consensus::Instant;
 use core::time::Duration;
 
 /// Times one position at a time, from when it is produced until it is consumed.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct LagTracker {
     sample: Option<(u64, Instant)>,
     /// The lag of the last completed sample.

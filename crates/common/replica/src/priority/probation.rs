@@ -17,6 +17,7 @@ const STABLE_TENURE_INTERVALS: u32 = 300;
 /// Time, in intervals, from a member's last failure until all of them are cleared.
 const EXPIRY_INTERVALS: u32 = 3_600;
 
+#[derive(Clone)]
 pub(super) struct Probations {
     interval: Duration,
     /// The number of each member's failures, and the time of the last one.

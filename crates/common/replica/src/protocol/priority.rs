@@ -10,19 +10,26 @@ impl<C: Consensus> ProtocolRunner<C> {
         self.priority.on_announcement(peer, announcement);
     }
 
-    /// Applies leader priorities. Call it after each batch of inputs. `view` is evaluated only if some member has set a priority.
+    /// Applies leader priorities. Call it after each batch of inputs.
     pub fn poll_priority(&mut self, now: Instant, view: impl FnOnce(&C) -> PriorityView<'_>, effects: &mut ProtocolEffects<C>) {
+        // A leader's view is too expensive to build for nothing.
+        if self.role == Role::Leader && !self.priority.is_active() {
+            return;
+        }
+
+        let mut view = view(&self.consensus);
+        let leader = self.role.leader(self.me).filter(|_| self.consensus.serving());
+        let follows = leader.is_some() && matches!(self.role, Role::Follower { .. });
+        let keeps_up = self.priority.readiness.update(now, &view, follows);
         if !self.priority.is_active() {
             return;
         }
-        let mut view = view(&self.consensus);
+
         view.successors.retain(|(id, ..)| self.connected_peers.contains(id));
-        let leader = self.role.leader(self.me).filter(|_| self.consensus.serving());
         self.priority.observe(now, leader, &view);
 
-        let follows = leader.is_some() && matches!(self.role, Role::Follower { .. });
         // Without pending entries, only the probe from this member's time as leader reveals a hung replica.
-        let is_ready = self.priority.readiness.update(now, &view) && follows && !self.installing && !self.probes.is_pending();
+        let is_ready = keeps_up && follows && !self.installing && !self.probes.is_pending();
         let is_reachable =
             |id: &&NodeId| **id == self.me || self.connected_peers.contains(*id) || view.election_links.contains(*id);
         let reachable_voters = is_ready.then(|| view.configuration.voters.iter().filter(is_reachable).count());

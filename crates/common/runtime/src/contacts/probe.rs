@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 const ATTEMPTS: u32 = 4;
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(150);
-/// Timeout for connecting, and separately for a proxy to close the connection.
+/// Minimum timeout for connecting, and the timeout for a proxy to close the connection.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(550);
 
 /// A pending probe of a silent peer.
@@ -27,12 +27,14 @@ pub struct PeerProbe {
     pub(super) name: String,
     /// Whether the peer should have sent a message. If not, only a failure is of interest.
     pub(super) is_overdue: bool,
+    pub(super) connect_timeout: Duration,
 }
 
 impl PeerProbe {
     /// Returns the event to record, and its text. The address that responds best decides.
     pub async fn run(self, addresses: Vec<SocketAddr>) -> Option<(Event, String)> {
-        let results = addresses.iter().copied().map(probe_address).collect::<JoinSet<_>>().join_all().await;
+        let probes: JoinSet<_> = addresses.iter().map(|&address| probe_address(address, self.connect_timeout)).collect();
+        let results = probes.join_all().await;
         let (result, description) = [
             (ProbeResult::Connected, "host accepts connections"),
             (ProbeResult::Intermittent, "only some connection attempts were answered"),
@@ -52,19 +54,19 @@ impl PeerProbe {
     }
 }
 
-async fn probe_address(address: SocketAddr) -> Option<ProbeResult> {
-    let attempts: JoinSet<_> = (0..ATTEMPTS).map(|index| attempt(address, ATTEMPT_INTERVAL * index)).collect();
+async fn probe_address(address: SocketAddr, connect_timeout: Duration) -> Option<ProbeResult> {
+    let attempts: JoinSet<_> = (0..ATTEMPTS).map(|index| attempt(address, ATTEMPT_INTERVAL * index, connect_timeout)).collect();
     attempts.join_all().await.into_iter().flatten().reduce(combine)
 }
 
 /// Returns `None` after a local error, which says nothing about the peer.
-async fn attempt(address: SocketAddr, delay: Duration) -> Option<ProbeResult> {
+async fn attempt(address: SocketAddr, delay: Duration, connect_timeout: Duration) -> Option<ProbeResult> {
     sleep(delay).await;
     let connect = async {
         cuts::wait_until_reachable(address).await;
         connect_once(address).await.map_err(|error| error.kind())
     };
-    match timeout(ATTEMPT_TIMEOUT, connect).await {
+    match timeout(connect_timeout.max(ATTEMPT_TIMEOUT), connect).await {
         Ok(Ok(socket)) => match timeout(ATTEMPT_TIMEOUT, socket.peek(&mut [0])).await {
             Ok(Ok(0) | Err(_)) => Some(ProbeResult::Refused),
             _ => Some(ProbeResult::Connected),
@@ -90,7 +92,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     async fn result(listener: &TcpListener, is_overdue: bool) -> Option<ProbeResult> {
-        let probe = PeerProbe { peer: NodeId(1), name: "1".to_owned(), is_overdue };
+        let probe = PeerProbe { peer: NodeId(1), name: "1".to_owned(), is_overdue, connect_timeout: Duration::ZERO };
         let (Event::PeerProbed { result, .. }, _) = probe.run(vec![listener.local_addr().unwrap()]).await? else { return None };
         Some(result)
     }

@@ -3,23 +3,25 @@
 //! Up to 3.5, only the v2 store has the complete membership. It is persisted in the newest `*.snap` file, and later changes are
 //! in the WAL. Since 3.6 the database has it, and 3.7 runs without `*.snap` files.
 
-use super::ImportError;
 use super::wal::GoLogSummary;
+use super::{ImportError, V2Keys};
 use consensus::{Position, RestoreError, SmallSet, StateMachine};
 use etcd_wire::backend::BackendStateWithoutKeys;
+use etcd_wire::codec;
 use etcd_wire::v2_store::{Membership, membership};
-use etcd_wire::{Malformed, codec};
-use keyspace::{Command, Keyspace, MemoryValues, SnapshotHead, row};
+use keyspace::{Command, Keyspace, MemberChange, MemoryValues, SnapshotHead, row};
 use std::fs;
 use std::path::{Path, PathBuf};
+use tracing::warn;
 
 /// Stores the membership as of `contents.applied` in `contents`. If `is_exact`, the database's member list is from the same index
-/// and must match.
+/// and must contain every member.
 pub(super) fn reconstruct(
     contents: &mut BackendStateWithoutKeys,
     dir: &Path,
     log: &GoLogSummary,
     is_exact: bool,
+    v2_keys: V2Keys,
 ) -> Result<(), ImportError> {
     let incompatible = |detail: String| ImportError::Incompatible { dir: dir.to_owned(), detail };
     let to = contents.applied.index;
@@ -41,41 +43,71 @@ pub(super) fn reconstruct(
             log.base()
         )));
     }
+    if snapshot.has_client_keys && v2_keys == V2Keys::Reject {
+        return Err(incompatible(
+            "the v2 store has keys that clients wrote through the v2 API, which Quorate does not serve; copy them to the v3 API if \
+             they are needed, then start with --v2-deprecation=write-only-drop-data"
+                .to_owned(),
+        ));
+    }
+
     let mut machine = machine(&snapshot).map_err(|error| incompatible(format!("invalid membership: {error}")))?;
+    let mut rejected_additions = SmallSet::new();
+    let mut last_skipped = None;
     if from < to {
         log.entries(from + 1..=to, |entry| {
-            let command = match codec::decode(&entry) {
-                Ok(decoded) => decoded.command,
-                // An unsupported command whose effect is already in the database.
-                Err(Malformed::Unsupported(_)) => None,
-                Err(error) => return Err(incompatible(format!("cannot decode WAL entry {}: {error}", entry.position))),
-            };
-            match command {
+            let decoded = codec::decode(&entry)
+                .map_err(|error| incompatible(format!("cannot decode WAL entry {}: {error}", entry.position)))?;
+            match decoded.command {
                 Some(change @ (Command::Member(_) | Command::MemberAttributes { .. } | Command::ClusterVersion(_))) => {
-                    drop(machine.apply(entry.position, change, &mut Vec::new()));
+                    let added = match &change {
+                        Command::Member(MemberChange::Add(member) | MemberChange::AddLearner { member, .. }) => Some(member.id),
+                        _ => None,
+                    };
+                    if machine.apply(entry.position, change, &mut Vec::new()).is_err() {
+                        rejected_additions.extend(added);
+                    }
+                }
+                Some(Command::Unsupported(request)) => {
+                    last_skipped = Some(request);
+                    machine.skip(entry.position);
                 }
                 _ => machine.skip(entry.position),
             }
             Ok(())
         })?;
     }
+    if snapshot.has_client_keys || last_skipped.is_some() {
+        warn!(last_skipped, "data written through the v2 API is not imported; it remains only in Go etcd's files");
+    }
+
     let members: Vec<_> = machine.members().cloned().collect();
     let ids: SmallSet<u64> = members.iter().map(|member| member.id).collect();
     let db_ids: SmallSet<u64> = contents.members.keys().copied().collect();
-    if is_exact && db_ids != ids {
-        let list = |ids: &SmallSet<u64>| ids.iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(", ");
+    // The database may keep former members, which are not in Raft's configuration (etcd 3.5.26 removes these "zombie members").
+    // But if this replay has rejected the addition of one, Go etcd may have accepted it.
+    let former: SmallSet<u64> = db_ids.iter().copied().filter(|id| !ids.contains(id)).collect();
+    let is_explained = ids.iter().all(|id| db_ids.contains(id)) && !former.iter().any(|id| rejected_additions.contains(id));
+    let list = |ids: &SmallSet<u64>| ids.iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(", ");
+    if is_exact && !is_explained {
         return Err(incompatible(format!(
             "membership mismatch: the WAL has {}, but the database has {}",
             list(&ids),
             list(&db_ids)
         )));
     }
+    if is_exact && !former.is_empty() {
+        warn!(members = list(&former), "omitted former members that only Go etcd's database still lists");
+    }
+
     contents.members = members.into_iter().map(|member| (member.id, member)).collect();
     // After `etcdutl snapshot restore`, only the database has a version.
     contents.cluster_version = machine.status().cluster_version.or(contents.cluster_version.take());
     if let Ok(keyspace::KeyspaceResponse::Members(response)) = machine.read(keyspace::Query::Members) {
         contents.removed.extend(response.removed);
     }
+    // A restore can assign an id that the previous cluster had removed.
+    contents.removed = contents.removed.iter().copied().filter(|id| !ids.contains(id)).collect();
     Ok(())
 }
 

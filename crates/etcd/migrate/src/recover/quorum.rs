@@ -3,7 +3,7 @@
 use super::{StoppedMemberSummary, describe};
 use bytes::Bytes;
 use consensus::{DirIds, NodeId};
-use etcd_wire::peer::http::{CLUSTER_ID, DIR_IDS, IS_EMPTY, MEMBERS, STARTING, parse_id};
+use etcd_wire::peer::http::{CLUSTER_ID, DIR_IDS, IS_EMPTY, MEMBERS, MEMBERS_WAIT, STARTING, parse_id};
 use etcd_wire::url::{Address, Url, authority};
 use futures_util::future::join_all;
 use http_body_util::{BodyExt, Empty, Limited};
@@ -17,8 +17,10 @@ use tls::{Connector, HttpConnector, Settings, connect_unix};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Timeout for a peer's response.
-const TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for a connection, in a command that does not know the members' timers.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for a peer's response at the default timers. A slow peer must not be mistaken for a lost one.
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a member list.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
@@ -38,28 +40,30 @@ pub async fn running_quorum(
     summary: &StoppedMemberSummary,
     get: impl AsyncFn(&Url, &str, Duration) -> Option<Response<Bytes>>,
 ) -> Option<String> {
-    probe_peers(summary, async |url| classify(get(url, MEMBERS, TIMEOUT).await, summary.identity.cluster())).await
+    probe_peers(summary, async |url, path| classify(get(url, path, TIMEOUT).await, summary.identity.cluster())).await
 }
 
 /// Like [`running_quorum`], for a command that has no peer certificates: a TLS port that accepts connections counts as a running peer.
 pub(super) fn running_quorum_offline(summary: &StoppedMemberSummary) -> io::Result<Option<String>> {
     let connector = Connector::new(Settings::default(), None).map_err(io::Error::other)?;
-    let client = Client::builder(TokioExecutor::new()).build(HttpConnector::new(connector, TIMEOUT));
+    let client = Client::builder(TokioExecutor::new()).build(HttpConnector::new(connector, CONNECT_TIMEOUT));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let running = runtime.block_on(probe_peers(summary, async |url| {
+    let running = runtime.block_on(probe_peers(summary, async |url, path| {
         if !url.is_secure() {
-            return classify(timeout(TIMEOUT, get_members(&client, url)).await.ok().flatten(), summary.identity.cluster());
+            return classify(timeout(TIMEOUT, get_members(&client, url, path)).await.ok().flatten(), summary.identity.cluster());
         }
-        if timeout(TIMEOUT, accepts_connections(url)).await == Ok(true) { PeerState::Running } else { PeerState::Lost }
+        if timeout(CONNECT_TIMEOUT, accepts_connections(url)).await == Ok(true) { PeerState::Running } else { PeerState::Lost }
     }));
     runtime.shutdown_background();
     Ok(running)
 }
 
-async fn probe_peers(summary: &StoppedMemberSummary, probe: impl AsyncFn(&Url) -> PeerState) -> Option<String> {
+/// The quick query shows that a peer runs, even if the one that waits for a distant quorum times out.
+async fn probe_peers(summary: &StoppedMemberSummary, probe: impl AsyncFn(&Url, &str) -> PeerState) -> Option<String> {
     let state = async |member: &Member| {
         let urls: Vec<Url> = member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
-        join_all(urls.iter().map(|url| probe(url))).await.into_iter().max().unwrap_or(PeerState::Lost)
+        let probes = urls.iter().flat_map(|url| [probe(url, MEMBERS), probe(url, MEMBERS_WAIT)]);
+        join_all(probes).await.into_iter().max().unwrap_or(PeerState::Lost)
     };
     let states = join_all(summary.others.iter().map(state)).await;
     let running = summary.others.iter().zip(&states).filter(|(_, state)| **state != PeerState::Lost);
@@ -70,8 +74,8 @@ async fn probe_peers(summary: &StoppedMemberSummary, probe: impl AsyncFn(&Url) -
     (is_majority || states.contains(&PeerState::HasQuorum)).then(|| describe(&running))
 }
 
-async fn get_members(client: &Client<HttpConnector, Empty<Bytes>>, url: &Url) -> Option<Response<Bytes>> {
-    let uri = format!("{}://{}{MEMBERS}", url.scheme(), authority(url)).parse().ok()?;
+async fn get_members(client: &Client<HttpConnector, Empty<Bytes>>, url: &Url, path: &str) -> Option<Response<Bytes>> {
+    let uri = format!("{}://{}{path}", url.scheme(), authority(url)).parse().ok()?;
     let (head, body) = client.get(uri).await.ok()?.into_parts();
     let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.ok()?;
     Some(Response::from_parts(head, body.to_bytes()))

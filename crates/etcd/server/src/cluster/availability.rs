@@ -54,21 +54,19 @@ impl AvailabilityMonitor {
             log_change(before, withdrawal);
             self.publish(impairment, withdrawal);
 
-            let interval = if impairment.is_some() { IMPAIRED_SAMPLE_INTERVAL } else { SAMPLE_INTERVAL };
+            let interval =
+                if self.transport.shared.own_condition().is_impaired { IMPAIRED_SAMPLE_INTERVAL } else { SAMPLE_INTERVAL };
             let _ = timeout(interval, conditions.wait_for(|own| own.is_suspended != symptoms.is_suspended)).await;
         }
     }
 
     fn symptoms(&self, has_read: bool) -> Symptoms {
         let shared = &self.transport.shared;
-        let recorders = &shared.metrics.recorders;
         Symptoms {
             phase: self.status.phase(),
             is_removed: self.transport.is_removed(shared.identity.me),
             is_suspended: shared.own_condition().is_suspended,
-            sync_age: Duration::from_micros(recorders.sync.facts().pending_us),
-            data_sync_age: Duration::from_micros(recorders.data_sync.facts().pending_us),
-            needs_snapshot: self.snapshots.is_receiving() || self.snapshots.lacks_space(),
+            has_failed_transfer: self.snapshots.lacks_space(),
             has_read,
         }
     }
@@ -86,8 +84,9 @@ impl AvailabilityMonitor {
 
     fn publish(&self, impairment: Option<Impairment>, withdrawal: Option<Impairment>) {
         self.status.set_availability(impairment, withdrawal);
+        let is_behind = !self.status.is_serving() || self.snapshots.is_receiving();
         self.transport.shared.update_condition(|condition| {
-            condition.is_impaired = impairment.is_some();
+            condition.is_impaired = impairment.is_some() || is_behind;
             condition.is_withdrawn = withdrawal.is_some();
         });
     }
@@ -95,7 +94,7 @@ impl AvailabilityMonitor {
 
 /// Repeats a linearizable read until it succeeds. Overload is not an impairment, so it counts as a success.
 async fn complete_read(handle: ReplicaHandle) {
-    while !matches!(handle.wait_read_index(0).await, Ok(()) | Err(NoResponse::Rejected(Rejection::TooManyRequests))) {
+    while !matches!(handle.wait_read_index().await, Ok(()) | Err(NoResponse::Rejected(Rejection::TooManyRequests))) {
         sleep(IMPAIRED_SAMPLE_INTERVAL).await;
     }
 }

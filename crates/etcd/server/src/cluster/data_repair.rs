@@ -118,12 +118,8 @@ impl DataRepair {
         let reasons = if reasons.is_empty() { "none is connected".to_owned() } else { reasons.join("; ") };
         format!(
             "{}, and no peer sent a snapshot ({reasons}). All files are kept. After a temporary read error, restart this \
-             member. Otherwise the repair needs one intact member that runs this \
-             release. Alternatively, if the others have a quorum, replace this member: run `quorate member remove {}`, move its \
-             data directory aside, and run `quorate member add`. If no member is intact, stop all members, then restore a backup \
-             or run `quorate salvage`",
-            self.awaited.damage(),
-            shared.identity.me
+             member. Otherwise the repair needs one intact member that runs this release; see docs/etcd/repair.md",
+            self.awaited.damage()
         )
     }
 }

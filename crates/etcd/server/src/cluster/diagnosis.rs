@@ -6,14 +6,14 @@
 use crate::config::Config;
 use crate::peer::link_report::PeerLinkReport;
 use crate::peer::{Transport, facts};
-use crate::shared::handle::ReplicaHandle;
+use crate::shared::handle::{Operation, ReplicaHandle};
 use crate::shared::status::{SharedStatus, Status};
 use crate::shared::top::MemberUsage;
 use consensus::{NodeId, Role};
 use etcd_member::StartupState;
 use futures_util::future::join_all;
 use health::{Alarm, Certificate, ClusterFacts, Contact, DiskSpace, LinkFacts, Member, MemberFacts, Product, TICK_INTERVAL};
-use keyspace::AlarmKind;
+use keyspace::{AlarmAction, AlarmKind, AlarmRequest, Command};
 use replica::SpaceLevel;
 use runtime::task::spawn;
 use std::collections::BTreeMap;
@@ -83,6 +83,7 @@ impl Diagnosis {
         });
         spawn(transport.shared.panic_watch.task(diagnosis.clone().tick_loop()));
         spawn(transport.shared.panic_watch.task(diagnosis.clone().collect_loop()));
+        spawn(transport.shared.panic_watch.task(diagnosis.clone().write_probe_loop()));
         diagnosis
     }
 
@@ -134,7 +135,7 @@ impl Diagnosis {
             applied: has_data.then_some(status.applied.index),
             committed_earlier: recorders.committed_earlier(),
             election_timeout_ms: self.config.election_timeout.as_millis().try_into().ok(),
-            sync: Some(recorders.sync_facts(self.transport.shared.own_condition().is_withdrawn)),
+            sync: Some(recorders.sync_facts()),
             links,
             alarms: alarms
                 .map(|alarm| Alarm { alarm: alarm_name(alarm.alarm).to_owned(), member: NodeId(alarm.member).to_string() })
@@ -146,6 +147,7 @@ impl Diagnosis {
             is_disk_full: storage.has_reached(SpaceLevel::Low),
             is_suspended: self.transport.shared.own_condition().is_suspended,
             is_withdrawn: self.transport.shared.own_condition().is_withdrawn,
+            has_stalled_writes: status.write_timed_out_at.is_some(),
             certificates: known.certificates.clone(),
             reload_failures: self.transport.shared.metrics.certificates.reload_failures(),
             is_at_connection_limit: recorders.clients.is_at_limit(),
@@ -157,6 +159,25 @@ impl Diagnosis {
             busiest_client: self.usage.noisy_client(),
             largest_prefix: self.status.is_serving().then(|| self.usage.huge_prefix()).flatten(),
             ..MemberFacts::default()
+        }
+    }
+
+    /// Whether this member's writes complete. If the last one has timed out, waits for a log entry that changes nothing.
+    pub(crate) async fn completes_writes(&self) -> bool {
+        let has_timed_out = || self.status.status().write_timed_out_at.is_some();
+        if !has_timed_out() {
+            return true;
+        }
+
+        let request = AlarmRequest { action: AlarmAction::Get, member: 0, alarm: AlarmKind::None };
+        self.handle.request(Operation::Write(Command::Alarm(request))).await.is_ok() || !has_timed_out()
+    }
+
+    /// Keeps [`MemberFacts::has_stalled_writes`] current after the clients have left.
+    async fn write_probe_loop(self: Arc<Self>) {
+        loop {
+            self.completes_writes().await;
+            sleep(TICK_INTERVAL).await;
         }
     }
 

@@ -14,7 +14,6 @@ use crate::shared::handle::{ReplicaHandle, ReplicaRequest};
 use crate::shared::quota::Quota;
 use crate::shared::status::SharedStatus;
 use crate::shared::top::MemberUsage;
-use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
 use crate::shared::watch::{WatchHandle, WatchReceivers};
 use crate::shared::workers::Workers;
@@ -40,7 +39,6 @@ pub(crate) struct MemberHandles {
     pub(crate) diagnosis: Arc<Diagnosis>,
     pub(crate) usage: Arc<MemberUsage>,
     pub(crate) quota: Arc<Quota>,
-    pub(crate) unsent: UnsentResponses,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) audit: Option<Arc<AuditLog>>,
@@ -94,7 +92,6 @@ impl MemberHandles {
             version: ClusterVersionHandle { handle: replica.clone(), status: status.clone(), shared: shared.clone(), policy },
             lessor: LeaseQueryForwarder::new(replica.clone(), status.clone(), transport.clone(), config.request_timeout()),
             diagnosis: Diagnosis::start(config, &replica, &status, &transport, &usage, members),
-            unsent: UnsentResponses::new(config.memory_limit.share(16, config.unsent_bytes_max)),
             authenticator: Arc::new(Authenticator::new(config.auth_token.clone(), config.auth_token_ttl, machine.auth())),
             metrics: shared.metrics.clone(),
             replica,

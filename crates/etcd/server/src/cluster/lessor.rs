@@ -44,7 +44,7 @@ pub(crate) struct LeaseQueryForwarder {
     shared_status: SharedStatus,
     transport: Arc<Transport>,
     remote: Arc<RemoteRenewer>,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
     forward_permits: Arc<Semaphore>,
     /// `None` in the batcher's own copy, so that its task ends with the last other copy.
     batcher: Option<RenewalBatcher>,

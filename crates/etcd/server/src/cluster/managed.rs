@@ -10,7 +10,7 @@ use etcd_member::StartupState;
 use etcd_wire::url::{Address, Url};
 use keyspace::{AuthError, AuthRequest, Command, KeyspaceError, KeyspaceResponse, Member, Query, ROOT};
 use reconciler::{Change, ServerState};
-use runtime::management::{CONFIRM_TIMEOUT, ManagedServer};
+use runtime::management::{ManagedServer, confirm_timeout};
 use std::sync::Arc;
 use tokio::time::timeout;
 use tracing::warn;
@@ -47,7 +47,7 @@ impl ManagedServer for ManagedMember {
         }
         let before = shared_status.term_and_role();
         let confirmed = if confirm && before.role == Role::Leader {
-            timeout(CONFIRM_TIMEOUT, handle.linearizable_members()).await.ok().flatten()
+            timeout(confirm_timeout(self.config.election_timeout), handle.linearizable_members()).await.ok().flatten()
         } else {
             None
         };

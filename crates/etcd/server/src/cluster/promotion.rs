@@ -58,9 +58,9 @@ async fn execute(membership: &MembershipChangeHandle, PendingPromotion { member,
 
 fn describe_overdue(member: &Member) -> String {
     let advice = if member.name.is_empty() {
-        "Start it, check that it can reach the leader, or remove it"
+        "Start it, and check that it can reach the leader"
     } else {
-        "Check its process, network and disk, promote it with `member promote`, or remove it"
+        "Check its process, network and disk, or promote it with `member promote`"
     };
     format!(
         "promotion overdue: member {:x} was added as a voter, but has not caught up and does not vote yet. {advice}",

@@ -184,7 +184,7 @@ impl SpaceController {
         let (action, is_serving, is_starting) = (view.decide(), self.status.is_serving(), !self.alarm.has_served);
         self.alarm.has_served |= is_serving;
         // A member that is behind would raise the alarm just when a restarted peer restores the quorum.
-        let is_disk_full = action == SpaceAction::RaiseAlarm && is_serving && !self.status.is_catching_up();
+        let is_disk_full = action == SpaceAction::RaiseAlarm && is_serving && !view.own.is_impaired;
         self.quota.set_disk_full(is_disk_full);
         let (alarms, me, handle) = (self.quota.alarms(), self.me(), self.handle.clone());
         self.quota.set_raised(alarms.is_raised || alarms.is_corrupt);

@@ -83,7 +83,7 @@ impl ClusterVersionHandle {
         }
         for (Member { id, name, .. }, peer) in members.iter().zip(peers) {
             match peer.map(|peer| peer.max) {
-                None => return reject(format!("member {id:x} ({name}) does not respond; start or remove it")),
+                None => return reject(format!("member {id:x} ({name}) does not respond; start it first")),
                 Some(max) if max < target => {
                     return reject(format!("member {id:x} ({name}) supports only {}; upgrade it first", max.release_name()));
                 }
@@ -263,7 +263,7 @@ impl ClusterVersionHandle {
     }
 
     async fn linearizable_state(&self) -> Result<VersionState, NoResponse> {
-        self.handle.wait_read_index(0).await?;
+        self.handle.wait_read_index().await?;
         self.state().await
     }
 

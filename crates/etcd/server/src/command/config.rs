@@ -129,6 +129,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         },
         rebootstrap: values.bool("found-anew"),
         force_new_cluster: values.bool("force-new-cluster"),
+        discard_v2_keys: matches!(values.text("v2-deprecation"), "write-only-skip-check" | "write-only-drop-data" | "gone"),
         strict_reconfig_check: values.bool("strict-reconfig-check"),
         max_learners: clamp(values.number("max-learners")),
         heartbeat_interval: Duration::from_millis(values.number("heartbeat-interval")),

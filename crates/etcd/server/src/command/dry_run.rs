@@ -17,8 +17,8 @@ use tls::{Acceptor, HandshakeThread, Settings};
 /// Validates the flags, environment variables and data directory without starting a member.
 pub fn dry_run(arguments: &[String], environment: Vec<(String, String)>) -> Result<CheckReport, StartupFailure> {
     let rejection = |error: ConfigError| StartupFailure { reason: error.to_string(), code: error.exit_code() };
-    match sources::read(arguments, environment.into_iter()).map_err(rejection)? {
-        CommandLine::Member(values) => check_member(values).map_err(rejection),
+    match sources::read(arguments, environment.iter().cloned()).map_err(rejection)? {
+        CommandLine::Member(values) => check_member(values, &environment).map_err(rejection),
         CommandLine::Help | CommandLine::Version => Err(StartupFailure {
             reason: "--help and --version do not start a member, so there is no configuration to check".to_owned(),
             code: 2,
@@ -26,7 +26,7 @@ pub fn dry_run(arguments: &[String], environment: Vec<(String, String)>) -> Resu
     }
 }
 
-fn check_member(mut values: FlagValues) -> Result<CheckReport, ConfigError> {
+fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Result<CheckReport, ConfigError> {
     let mut warnings = std::mem::take(&mut values.warnings);
     super::log::LogSettings::read(&values, &mut warnings)?;
     let config = super::config::config(&values, &mut warnings)?;
@@ -81,6 +81,7 @@ fn check_member(mut values: FlagValues) -> Result<CheckReport, ConfigError> {
     facts.push(("quota", config.quota_backend_bytes.map_or("none".to_owned(), cli::units::size)));
     facts.push(("compaction", describe_compaction(config.auto_compaction)));
     facts.push(("backup", config.backup.as_ref().map_or("off".to_owned(), ToString::to_string)));
+    warnings.extend(config.backup.iter().flat_map(|backup| backup.warnings(environment)));
     facts.push(("client TLS", describe_tls(&config.client_tls, &config.listen_client_urls)));
     facts.push(("peer TLS", describe_tls(&config.peer_tls, &config.listen_peer_urls)));
     Ok(CheckReport { facts, warnings })

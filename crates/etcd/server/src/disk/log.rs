@@ -107,12 +107,16 @@ impl LogWriter for LogWorker {
         let written = Instant::now();
         self.log.sync()?;
         drop(pending);
+
         self.metrics.request_log.on_synced(batch, written);
         self.metrics.log_written(payload_bytes(batch), written - start);
         self.metrics.log_synced(written.elapsed());
+
+        // Tickets are ordered, so the last one acknowledges the whole batch.
         if let Some(last) = batch.last() {
             self.notify_persisted(last.ticket);
         }
+
         self.retention.compact(&mut self.log)?;
         self.publish_base();
         self.finish_repair()

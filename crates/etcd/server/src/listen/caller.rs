@@ -13,18 +13,19 @@ use super::context::{ClientServiceContext, keyspace_error_status, known_error, r
 use super::limits::retry::overloaded;
 use super::reads::unchecked;
 use crate::auth::TokenLookup;
+use crate::budget::Reservation;
 use crate::net::acceptor::ClientCertificateUser;
 use crate::request_log::audit::Origin;
-use crate::shared::handle::{NoResponse, Operation, machine_response};
-use crate::shared::unsent::ResponseReservation;
+use crate::shared::handle::{NoResponse, Operation, REQUEST_OVERHEAD_BYTES, machine_response};
 use crate::shared::views::ViewSender;
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use keyspace::{Caller, Command, KeyspaceResponse, PermissionQuery, Query};
-use replica::{CallHandle, Rejection};
+use replica::Rejection;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::time::timeout;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Request, Status};
 use tracing::warn;
@@ -73,8 +74,6 @@ pub(crate) struct CallerContext {
     credentials: Credentials,
     /// Present if the call is audited.
     origin: Option<Arc<Origin>>,
-    /// Present in a task that outlives its call.
-    call: Option<CallHandle>,
 }
 
 impl Deref for CallerContext {
@@ -86,21 +85,17 @@ impl Deref for CallerContext {
 }
 
 impl CallerContext {
-    /// For a handler of a generated service trait, which receives the audit origin as an extension of its request.
+    /// For a handler of a generated service trait, which receives the audit origin and the connection's context as
+    /// extensions of its request.
     pub(super) fn for_request<T>(ctx: &Arc<ClientServiceContext>, request: &Request<T>) -> CallerContext {
-        CallerContext::new(ctx, request, request.extensions().get())
+        CallerContext::new(request.extensions().get().unwrap_or(ctx), request, request.extensions().get())
     }
 
     pub(super) fn new<T>(ctx: &Arc<ClientServiceContext>, request: &Request<T>, origin: Option<&Arc<Origin>>) -> CallerContext {
         let token = token(request.metadata()).and_then(|token| token.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
         let name = request.extensions().get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
-        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name }, origin: origin.cloned(), call: None }
-    }
-
-    /// For a task that outlives `call`, but must send no write after its end.
-    pub(super) fn bound_to(&self, call: CallHandle) -> CallerContext {
-        CallerContext { call: Some(call), ..self.clone() }
+        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name }, origin: origin.cloned() }
     }
 
     /// For cleaning up after the call. Acts as the same user, even if the token expires meanwhile.
@@ -109,7 +104,7 @@ impl CallerContext {
             Ok(Some(caller)) if !caller.is_anonymous() => Credentials { token: None, name: Some(caller.user) },
             _ => self.credentials.clone(),
         };
-        CallerContext { credentials, call: None, ..self.clone() }
+        CallerContext { credentials, ..self.clone() }
     }
 
     /// The call to which the audit log attributes the caller's writes.
@@ -127,7 +122,7 @@ impl CallerContext {
             && after >= self.status.status().applied.index
         {
             // The token may have been issued by a member that is further ahead. Catch up first.
-            let caught_up = Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index(0))).await;
+            let caught_up = Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index())).await;
             caught_up.map_err(|reason| replica_error_status(reason, true))?;
         }
         self.identify_locally().map_err(|_| known_error(KnownError::InvalidAuthToken))
@@ -152,37 +147,49 @@ impl CallerContext {
 
     /// Executes a command as the caller. The replica checks the permissions.
     pub(super) async fn submit(&self, command: Command) -> Result<KeyspaceResponse, Status> {
-        self.write(command, None).await.map(|(response, _)| response)
+        self.write(command, None).await
     }
 
-    /// Like [`Self::submit`], and also returns the response's memory reservation. A command that may read key ranges needs `view`:
-    /// see [`super::reads::deferred`].
-    pub(super) async fn write(
-        &self,
-        command: Command,
-        view: Option<ViewSender>,
-    ) -> Result<(KeyspaceResponse, ResponseReservation), Status> {
+    /// Like [`Self::submit`]. A command that may read key ranges needs `view`: see [`super::reads::deferred`].
+    pub(super) async fn write(&self, command: Command, view: Option<ViewSender>) -> Result<KeyspaceResponse, Status> {
         let command = if self.authenticator.is_enabled() { Box::pin(self.authorize_command(command)).await? } else { command };
+        let bytes = REQUEST_OVERHEAD_BYTES + command.bytes();
         let operation = match view {
             Some(view) => Operation::DeferrableWrite(command, view),
             None => Operation::Write(command),
         };
-        let (timer, reservation) = (self.time_write(&operation), ResponseReservation::default());
-        let outcome =
-            self.handle.send(operation, reservation.clone(), self.origin(), self.call.clone()).await.and_then(machine_response);
+        let timer = self.time_write(&operation);
+        let admitted =
+            match self.budgets.writes.try_reserve(bytes).and_then(|write| Some((write, self.budgets.queue.try_reserve(1)?))) {
+                Some(admitted) => Ok(admitted),
+                None => Box::pin(self.wait_to_write(bytes)).await,
+            };
+        let outcome = match admitted {
+            Ok((_write, slot)) => self.handle.send(operation, Some(slot), self.origin()).await.and_then(machine_response),
+            Err(reason) => Err(reason),
+        };
         if let Some(timer) = timer {
             // As in etcd, a write succeeds once it is applied, whatever its result.
             timer.finish(outcome.is_ok());
         }
         let result = outcome.map_err(|reason| replica_error_status(reason, false))?;
-        Ok((result.map_err(keyspace_error_status)?, reservation))
+        result.map_err(keyspace_error_status)
+    }
+
+    /// Waits behind the connection's earlier writes, for at most the request timeout.
+    async fn wait_to_write(&self, bytes: usize) -> Result<(Reservation, Reservation), NoResponse> {
+        let admitted = async { (self.budgets.writes.reserve(bytes).await, self.budgets.queue.reserve(1).await) };
+        timeout(self.config.request_timeout(), admitted).await.map_err(|_| {
+            self.metrics.proposal_failed();
+            NoResponse::Rejected(Rejection::NeverSent)
+        })
     }
 
     /// Runs a serializable or linearizable query as the caller.
     pub(super) async fn read(&self, query: Query, serializable: bool) -> Result<KeyspaceResponse, Status> {
         let query = self.query_with_identity(query).await?;
         let has_identity = matches!(query, Query::AsUser { .. });
-        let (response, _reservation) = unchecked::read(self, query, serializable).await?;
+        let response = unchecked::read(self, query, serializable).await?;
         if !has_identity {
             self.reject_if_auth_enabled().await?;
         }
@@ -190,7 +197,7 @@ impl CallerContext {
     }
 
     /// Runs a key query on the current thread against local state. Returns `None` if it is too expensive.
-    pub(super) async fn try_read_inline(&self, query: &Query) -> Result<Option<(KeyspaceResponse, ResponseReservation)>, Status> {
+    pub(super) async fn try_read_inline(&self, query: &Query) -> Result<Option<KeyspaceResponse>, Status> {
         if let Some(CallerIdentity { user, revision }) = self.identify().await? {
             return unchecked::try_read_inline(self, &Query::AsUser { user, revision, query: Box::new(query.clone()) }).await;
         }
@@ -268,7 +275,7 @@ impl CallerContext {
                     Err(denial) => denial,
                 };
                 // Another member may have acknowledged a grant that is not yet applied locally. Catch up and check again.
-                match Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index(0))).await {
+                match Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index())).await {
                     Ok(()) => unchecked::read_on_replica(self, query, true).await.map(drop),
                     Err(NoResponse::Rejected(Rejection::TooManyRequests)) => Err(overloaded()),
                     Err(_) => Err(denial),

@@ -1,7 +1,7 @@
 //! Shared state and helpers for client request handlers.
 
 use super::granted_locks::GrantedLocks;
-use super::limits::responses::ClientBudgets;
+use super::limits::Budgets;
 use super::limits::retry::{Backoff, overloaded, wait_for_capacity};
 use crate::auth::{Authenticator, PasswordWorkers};
 use crate::cluster::diagnosis::Diagnosis;
@@ -12,7 +12,6 @@ use crate::cluster::version::ClusterVersionHandle;
 use crate::config::Config;
 use crate::disk::SnapshotTransfers;
 use crate::metrics::{Metrics, RequestTimer, RequestType};
-use crate::peer::Transport;
 use crate::peer::rejected::RejectedPeers;
 use crate::request_log::audit::AuditLog;
 use crate::shared::handle::{NoResponse, Operation, ReplicaHandle};
@@ -59,8 +58,8 @@ pub(crate) struct ClientServiceContext {
     pub(super) diagnosis: Arc<Diagnosis>,
     pub(super) snapshotting: Arc<SnapshotTransfers>,
     pub(super) metrics: Arc<Metrics>,
-    pub(super) budgets: Arc<ClientBudgets>,
-    pub(super) transport: Arc<Transport>,
+    /// The accounts of the client's connection: see [`Self::for_connection`].
+    pub(super) budgets: Arc<Budgets>,
     pub(super) rejected_peers: RejectedPeers,
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) passwords: Arc<PasswordWorkers>,
@@ -98,8 +97,7 @@ impl ClientServiceContext {
             diagnosis: member.diagnosis.clone(),
             snapshotting: member.snapshots.clone(),
             metrics: member.metrics.clone(),
-            budgets: Arc::new(ClientBudgets::new(member.unsent.clone(), config.memory_limit)),
-            transport: member.transport.clone(),
+            budgets: Arc::new(Budgets::new(&config)),
             rejected_peers: shared.rejected_peers.clone(),
             authenticator: member.authenticator.clone(),
             passwords: Arc::new(PasswordWorkers::new(config.bcrypt_cost)),
@@ -110,6 +108,11 @@ impl ClientServiceContext {
         }
     }
 
+    /// A connection's copy. Every call clones its `Arc`, so threads do not contend for one reference count either.
+    pub(super) fn for_connection(&self, budgets: Arc<Budgets>) -> ClientServiceContext {
+        ClientServiceContext { budgets, ..self.clone() }
+    }
+
     /// Checks that `bytes` more fit in the storage quota. If not, raises the NOSPACE alarm (etcd: quotaAlarmer).
     ///
     /// Another member's alarm applies too, once a quorum confirms it. Rejected writes would otherwise fill that member's log.
@@ -117,7 +120,7 @@ impl ClientServiceContext {
         let is_capped = || bytes > 0 && self.quota.alarms().is_capped;
         if !self.quota.allows(bytes) {
             Box::pin(quota::raise(&self.handle, &self.quota, self.member_id)).await;
-        } else if !is_capped() || Box::pin(self.wait_read_index(0)).await.is_err() || !is_capped() {
+        } else if !is_capped() || Box::pin(self.wait_read_index()).await.is_err() || !is_capped() {
             return Ok(());
         }
         Err(keyspace_error_status(KeyspaceError::NoSpace))
@@ -208,10 +211,9 @@ impl ClientServiceContext {
         Some(self.metrics.time_request(RequestType::of(command)?))
     }
 
-    /// Waits until a quorum-confirmed read index is applied, which makes subsequent local reads linearizable. `bytes` is the size
-    /// of the query that the caller holds while waiting.
-    pub(super) async fn wait_read_index(&self, bytes: usize) -> Result<(), Status> {
-        self.handle.wait_read_index(bytes).await.map_err(|reason| replica_error_status(reason, true))
+    /// Waits until a quorum-confirmed read index is applied, which makes subsequent local reads linearizable.
+    pub(super) async fn wait_read_index(&self) -> Result<(), Status> {
+        self.handle.wait_read_index().await.map_err(|reason| replica_error_status(reason, true))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Remembers recent successful Lock and Campaign calls, for [`etcd_member::CandidateKey::enqueue`].
+//! Remembers recent successful Lock and Campaign calls, for [`etcd_member::CandidateKey::on_enqueued`].
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -10,12 +10,9 @@ pub(super) mod reply;
 pub(super) mod streamed;
 pub(super) mod unchecked;
 
-use super::context::{ClientServiceContext, keyspace_error_status, known_error, replica_error_status};
-use super::limits::retry::overloaded;
+use super::context::{ClientServiceContext, keyspace_error_status, known_error};
 use crate::request_log::progress;
-use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::{BorrowedView, ReadView};
-use crate::shared::workers::WorkerThreadPool;
 use etcd_wire::error::KnownError;
 use keyspace::{KeyspaceError, Query};
 use std::sync::Arc;
@@ -23,22 +20,21 @@ use std::time::Instant;
 use tonic::Status;
 
 impl ClientServiceContext {
-    /// Runs `read` on a worker. `bytes` is the size of the query. The member is overloaded if the queue is full, the request has
-    /// pinned its view there for too long, or too much response data is unread.
+    /// Runs `read` on a worker, with a view and `query`. It first waits behind the connection's earlier jobs.
     pub(super) async fn read_on_worker<T: Send + 'static>(
         &self,
-        pool: &WorkerThreadPool,
-        view: Arc<ReadView>,
-        bytes: usize,
-        read: impl FnOnce(Arc<ReadView>, &UnsentResponses) -> Result<T, Status> + Send + 'static,
+        query: Query,
+        read: impl FnOnce(Arc<ReadView>, &Query) -> Result<T, Status> + Send + 'static,
     ) -> Result<T, Status> {
-        let permit = self.handle.read_permit(bytes).map_err(|reason| replica_error_status(reason, true))?;
-        let (unsent, deadline) = (self.budgets.unsent.clone(), Instant::now() + self.config.request_timeout());
-        let job = move || {
-            drop(permit);
-            if Instant::now() > deadline || unsent.is_full() { Err(overloaded()) } else { read(view, &unsent) }
+        let (pool, slots) = if query.is_scan() {
+            (&self.workers.scanners, &self.budgets.scanners)
+        } else {
+            (&self.workers.readers, &self.budgets.readers)
         };
-        let (dequeued, result) = pool.run(move || (Instant::now(), job())).await;
+        let slot = slots.reserve(1).await;
+        let view = self.view().await?.into_owned();
+        // The job keeps the slot even if its call is canceled.
+        let (dequeued, result, _slot) = pool.run(move || (Instant::now(), read(view, &query), slot)).await;
         progress::with(|progress| progress.dequeued = progress.dequeued.or(Some(dequeued)));
         result
     }

@@ -20,12 +20,10 @@ pub(super) mod response_stream;
 pub(super) mod watch;
 
 use super::context::ClientServiceContext;
-use super::limits::check_message_size;
-use super::limits::requests::RequestBudget;
-use super::limits::retry::{Backoff, is_overloaded};
-use super::limits::streams::{STREAM_BYTES, StreamBudget};
+use super::limits::retry::wait_for_capacity;
+use super::limits::{Budgets, CallKind, SMALL_MESSAGE_BYTES, check_message_size};
 use super::reads::reply::Reply;
-use crate::budget::{BudgetReservation, with_reservation};
+use crate::budget::Reservation;
 use crate::request_log::audit::Origin;
 use auth::AuthService;
 use bytes::Bytes;
@@ -40,6 +38,7 @@ use etcd_wire::pb::health::health_server;
 use etcd_wire::pb::v3electionpb::election_server;
 use etcd_wire::pb::v3lockpb::lock_server;
 use etcd_wire::request_id::RequestIdGenerator;
+use etcd_wire::transcode::count_list_items;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use health::HealthService;
 use kv::KvService;
@@ -58,6 +57,10 @@ use tonic::{Code, Request, Status};
 use watch::WatchService;
 
 const KV: &str = "etcdserverpb.KV";
+/// Maximum size of a message that is not counted, so that keep-alives work when the memory is exhausted.
+const UNCOUNTED_BYTES: usize = 1 << 10;
+/// Approximate memory of a decoded list item, such as an operation of a transaction.
+const ITEM_BYTES: usize = 256;
 
 /// All gRPC services.
 pub(crate) struct Services {
@@ -72,13 +75,12 @@ pub(crate) struct Services {
     election: Arc<ElectionService>,
     health: Arc<HealthService>,
     pub(super) methods: MethodTable,
-    pub(super) request_budget: RequestBudget,
     /// Limits concurrent JSON gateway calls to `--max-concurrent-streams`, because in etcd they share one connection.
     pub(super) gateway_calls: Arc<Semaphore>,
 }
 
 impl Services {
-    pub(super) fn new(ctx: Arc<ClientServiceContext>, request_budget: RequestBudget) -> Services {
+    pub(super) fn new(ctx: Arc<ClientServiceContext>) -> Services {
         let ids = Arc::new(Mutex::new(RequestIdGenerator::new(ctx.member_id, wall().0)));
         let streams = usize::try_from(ctx.config.max_concurrent_streams).unwrap_or(usize::MAX);
         Services {
@@ -93,55 +95,27 @@ impl Services {
             election: Arc::new(ElectionService::new(ctx.clone(), ids)),
             health: Arc::new(HealthService(ctx.clone())),
             methods: MethodTable::new(&ctx.metrics, ctx.config.max_request_bytes),
-            request_budget,
             ctx,
         }
     }
 
-    /// Runs a unary call. `ctx` may be a connection's own copy of the context. The transport holds the call's permit and records its
-    /// metrics, because both also cover receiving the request.
+    /// Runs a unary call with its connection's context. The transport holds the reservations for the call and for a large message, and
+    /// records the metrics, because they also cover receiving the request.
     pub(super) async fn unary(
         &self,
         ctx: &Arc<ClientServiceContext>,
         method: &Method,
         request: Request<Bytes>,
-        was_compressed: bool,
-        streams: &StreamBudget,
         observer: &mut CallObserver<'_>,
     ) -> Result<Reply, Status> {
-        let is_kv = method.name.grpc_service == KV;
-        let admitted = admit_message(&self.request_budget, method, request.get_ref(), is_kv && !was_compressed);
+        let admitted = admit_message(&ctx.budgets, method, request.get_ref(), SMALL_MESSAGE_BYTES);
         observer.begin(request.metadata(), request.get_ref(), admitted.is_ok());
         let _reservation = admitted?;
         let origin = observer.origin();
         let reply =
-            observer.track(pin!(self.dispatch_with_retries(ctx, method, &request, origin.as_ref(), is_kv, streams))).await?;
+            observer.track(pin!(wait_for_capacity(|| self.dispatch_unary(ctx, method, &request, origin.as_ref())))).await?;
         observer.record(None);
         Ok(reply)
-    }
-
-    /// Repeats the call while the member is overloaded. A waiting call is charged to its connection.
-    async fn dispatch_with_retries(
-        &self,
-        ctx: &Arc<ClientServiceContext>,
-        method: &Method,
-        request: &Request<Bytes>,
-        origin: Option<&Arc<Origin>>,
-        is_kv: bool,
-        streams: &StreamBudget,
-    ) -> Result<Reply, Status> {
-        let mut reservation = method.may_hash_password().then(|| streams.reserve_for_session()).transpose()?;
-        let mut backoff = Backoff::default();
-        loop {
-            match self.dispatch_unary(ctx, method, request, origin, is_kv).await {
-                Err(status) if is_overloaded(&status) => {}
-                result => return result,
-            }
-            if reservation.is_none() {
-                reservation = Some(streams.reserve(STREAM_BYTES)?);
-            }
-            backoff.wait().await;
-        }
     }
 
     async fn dispatch_unary(
@@ -150,8 +124,14 @@ impl Services {
         method: &Method,
         request: &Request<Bytes>,
         origin: Option<&Arc<Origin>>,
-        is_kv: bool,
     ) -> Result<Reply, Status> {
+        // The response to a write cannot be put off, so a connection with too much unread data waits beforehand.
+        let responses = &ctx.budgets.responses;
+        if !responses.admits_with_headroom(1, responses.limit() / 2) && method.call_kind() != CallKind::Session {
+            drop(responses.reserve(1).await);
+        }
+
+        let is_kv = method.name.grpc_service == KV;
         // Each branch is boxed, so that a call keeps only the memory of its own handler.
         match method.name.grpc_method {
             "Range" if is_kv => Box::pin(kv::range(ctx, request)).await,
@@ -164,6 +144,7 @@ impl Services {
                 };
                 let mut request =
                     Request::from_parts(request.metadata().clone(), request.extensions().clone(), request.get_ref().clone());
+                request.extensions_mut().insert(ctx.clone());
                 if let Some(origin) = origin {
                     request.extensions_mut().insert(origin.clone());
                 }
@@ -178,7 +159,7 @@ impl Services {
         &self,
         method: &Arc<Method>,
         request: Request<BoxStream<Bytes>>,
-        streams: &StreamBudget,
+        ctx: &Arc<ClientServiceContext>,
         client: &Client,
     ) -> Result<ResponseStream, Status> {
         let is_finite = !method.name.is_stream() && !method.is_subscription();
@@ -199,13 +180,13 @@ impl Services {
         let subscriber = stream_observer.filter(|_| method.is_subscription());
         let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
         let (messages, reservations) =
-            self.open_stream(method, request, streams, observer.as_deref_mut()).await.inspect_err(|status| {
+            self.open_stream(method, request, ctx, observer.as_deref_mut()).await.inspect_err(|status| {
                 call.finish(status.code());
                 if let Some(observer) = &mut observer {
                     observer.finish(Err(status));
                 }
             })?;
-        let budgets = method.is_subscription().then(|| self.ctx.budgets.clone());
+        let budgets = method.is_subscription().then(|| ctx.budgets.clone());
         Ok(ResponseStream {
             messages: Ok(messages),
             rest: Bytes::new(),
@@ -222,18 +203,18 @@ impl Services {
         &self,
         method: &Arc<Method>,
         mut request: Request<BoxStream<Bytes>>,
-        streams: &StreamBudget,
+        ctx: &Arc<ClientServiceContext>,
         mut observer: Option<&mut CallObserver<'static>>,
     ) -> Result<(BoxStream<OutgoingMessage>, Reservations), Status> {
-        let reservation = if method.is_keep_alive() { streams.reserve_for_session() } else { streams.reserve(STREAM_BYTES) }?;
+        let reservation = ctx.budgets.open_call(method.call_kind())?;
         let mut message_reservation = None;
-        request.extensions_mut().insert(streams.clone());
+        request.extensions_mut().insert(ctx.clone());
         if method.name.is_stream() {
             // Each message is charged until its last slice is dropped.
-            let (budget, method) = (self.request_budget.clone(), method.clone());
+            let (budgets, method) = (ctx.budgets.clone(), method.clone());
             let admit = move |message: Bytes| {
-                Ok(match admit_message(&budget, &method, &message, false)? {
-                    Some(message_reservation) => with_reservation(message, Arc::new(message_reservation)),
+                Ok(match admit_message(&budgets, &method, &message, usize::MAX)? {
+                    Some(message_reservation) => message_reservation.attach_to(message),
                     None => message,
                 })
             };
@@ -241,7 +222,7 @@ impl Services {
         } else {
             // The single request message is charged until the call ends, because handlers keep copies of its fields.
             let message = request.get_mut().next().await.ok_or_else(missing_message)??;
-            let admitted = admit_message(&self.request_budget, method, &message, false);
+            let admitted = admit_message(&ctx.budgets, method, &message, usize::MAX);
             if let Some(observer) = &mut observer {
                 observer.begin(request.metadata(), &message, admitted.is_ok());
             }
@@ -274,15 +255,14 @@ impl Services {
     }
 }
 
-/// Checks a request message's size, and reserves the memory to decode it.
-fn admit_message(
-    budget: &RequestBudget,
-    method: &Method,
-    message: &[u8],
-    is_uncompressed_kv: bool,
-) -> Result<Option<BudgetReservation>, Status> {
+/// Checks a request message's size, and reserves the memory to decode it. The transport counts its bytes beyond `bytes_max`.
+fn admit_message(budgets: &Budgets, method: &Method, message: &[u8], bytes_max: usize) -> Result<Option<Reservation>, Status> {
     check_message_size(message.len(), method.message_bytes_max)?;
-    budget.decoded(method.descriptor.map(|descriptor| descriptor.input), message, is_uncompressed_kv)
+    if message.len() <= UNCOUNTED_BYTES {
+        return Ok(None);
+    }
+    let items = method.descriptor.map_or(0, |descriptor| count_list_items(descriptor.input, message));
+    budgets.decoded(items.saturating_mul(ITEM_BYTES).saturating_add(message.len().min(bytes_max))).map(Some)
 }
 
 /// The error for a request that ends without a message.

@@ -7,6 +7,7 @@
 //! ```
 
 mod access;
+mod chunk_aligned_writer;
 pub(super) mod connection;
 mod deadline;
 mod gateway;
@@ -17,7 +18,6 @@ mod http;
 mod metered_reader;
 mod page;
 mod router;
-mod stall_limited_writer;
 mod startup;
 mod top;
 

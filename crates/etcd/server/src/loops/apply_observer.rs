@@ -14,12 +14,14 @@ use replica::{ApplyObserver, RequestId, RequestToken};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tonic::Status;
 use tracing::warn;
 
 /// Maximum number of unapplied proposals whose proposer is remembered. A lost proposal stays until it is the oldest.
 const PROPOSERS_MAX: usize = 1 << 18;
+/// Minimum interval between warnings about skipped requests.
+const SKIP_WARNING_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct CommandObserver {
     me: NodeId,
@@ -32,6 +34,9 @@ pub(super) struct CommandObserver {
     /// The current command's type, start time and encoding.
     timed: Option<(RequestType, Instant, Bytes)>,
     logged: Option<Box<LoggedCommand>>,
+    /// Number of unsupported requests since startup.
+    skipped: u64,
+    skip_warned_at: Option<Instant>,
 }
 
 enum Proposer {
@@ -52,7 +57,32 @@ struct LoggedCommand {
 
 impl CommandObserver {
     pub(super) fn new(me: NodeId, metrics: Arc<Metrics>, audit: Option<Arc<AuditLog>>, replayed_index: u64) -> CommandObserver {
-        CommandObserver { me, metrics, audit, replayed_index, proposers: BTreeMap::new(), timed: None, logged: None }
+        CommandObserver {
+            me,
+            metrics,
+            audit,
+            replayed_index,
+            proposers: BTreeMap::new(),
+            timed: None,
+            logged: None,
+            skipped: 0,
+            skip_warned_at: None,
+        }
+    }
+
+    /// Reports a request that a Go member may have acknowledged, but that has no effect on this member.
+    fn warn_of_skipped(&mut self, index: u64, request: &str) {
+        self.skipped += 1;
+        if self.skip_warned_at.is_none_or(|at| at.elapsed() >= SKIP_WARNING_INTERVAL) {
+            self.skip_warned_at = Some(Instant::now());
+            warn!(
+                request,
+                index,
+                total = self.skipped,
+                "skipped an unsupported request from a Go member; data written through the v2 API is lost with the last Go member, so \
+                 move its clients to the v3 API"
+            );
+        }
     }
 }
 
@@ -70,6 +100,9 @@ impl ApplyObserver<Machine> for CommandObserver {
     }
 
     fn on_begin(&mut self, machine: &Machine, entry: &Entry, id: Option<RequestId>, command: &Command) {
+        if let Command::Unsupported(request) = command.inner() {
+            self.warn_of_skipped(entry.position.index, request);
+        }
         self.timed = RequestType::of(command).map(|op| (op, Instant::now(), entry.data.clone()));
         let proposer = id.and_then(|id| self.proposers.remove(&id));
         let is_new = entry.position.index > self.replayed_index;

@@ -55,6 +55,10 @@ impl replica::Codec for EtcdCodec {
     fn decode_request(&self, kind: EntryKind, data: &Bytes) -> Result<(RequestId, Command), Undecodable> {
         let decoded = codec::decode_data(kind, data).map_err(|error| Undecodable(error.to_string()))?;
         match decoded {
+            // The Go member would acknowledge a write that this member does not store.
+            codec::DecodedEntry { command: Some(command), .. } if matches!(command.inner(), Command::Unsupported(_)) => {
+                Err(Undecodable("unsupported request".to_owned()))
+            }
             // A Go 3.6 member may propose a request that changes nothing, such as a downgrade validation. It is appended
             // unchanged ([`Self::encode`]) and skipped on apply.
             codec::DecodedEntry { id: Some(id), command } => {

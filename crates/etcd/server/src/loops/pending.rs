@@ -2,7 +2,6 @@
 
 use crate::metrics::Metrics;
 use crate::shared::handle::RequestOutcome;
-use crate::shared::unsent::{ResponseReservation, UnsentResponses};
 use crate::shared::views::{ReadView, ViewSender};
 use keyspace::KeyspaceResponse;
 use replica::{Rejection, RequestToken};
@@ -16,13 +15,11 @@ pub(crate) struct PendingRequests {
     /// Responses produced in this iteration and not yet sent.
     ready: Vec<(oneshot::Sender<RequestOutcome>, RequestOutcome)>,
     last_token: u64,
-    unsent: UnsentResponses,
     metrics: Arc<Metrics>,
 }
 
 struct PendingRequest {
     response_tx: oneshot::Sender<RequestOutcome>,
-    reservation: ResponseReservation,
     kind: RequestKindForMetrics,
     view: Option<ViewSender>,
 }
@@ -41,20 +38,15 @@ pub(crate) enum RequestKindForMetrics {
 }
 
 impl PendingRequests {
-    pub(crate) fn new(unsent: UnsentResponses, metrics: Arc<Metrics>) -> PendingRequests {
-        PendingRequests { requests: HashMap::new(), ready: Vec::new(), last_token: 0, unsent, metrics }
+    pub(crate) fn new(metrics: Arc<Metrics>) -> PendingRequests {
+        PendingRequests { requests: HashMap::new(), ready: Vec::new(), last_token: 0, metrics }
     }
 
     /// Registers a pending request and returns a unique token for it.
-    pub(crate) fn add(
-        &mut self,
-        response_tx: oneshot::Sender<RequestOutcome>,
-        reservation: ResponseReservation,
-        kind: RequestKindForMetrics,
-    ) -> RequestToken {
+    pub(crate) fn add(&mut self, response_tx: oneshot::Sender<RequestOutcome>, kind: RequestKindForMetrics) -> RequestToken {
         self.last_token += 1;
         let token = RequestToken(self.last_token);
-        self.requests.insert(token, PendingRequest { response_tx, reservation, kind, view: None });
+        self.requests.insert(token, PendingRequest { response_tx, kind, view: None });
         token
     }
 
@@ -77,7 +69,7 @@ impl PendingRequests {
 
     /// Queues the response until [`PendingRequests::release`].
     pub(crate) fn reply(&mut self, token: RequestToken, outcome: RequestOutcome) {
-        let Some(PendingRequest { response_tx: reply, reservation, kind, .. }) = self.requests.remove(&token) else { return };
+        let Some(PendingRequest { response_tx: reply, kind, .. }) = self.requests.remove(&token) else { return };
         match (&outcome, kind) {
             (RequestOutcome::Rejected(_), RequestKindForMetrics::Log) => self.metrics.proposal_failed(),
             (RequestOutcome::Rejected(rejection), RequestKindForMetrics::Quorum) => {
@@ -87,10 +79,6 @@ impl PendingRequests {
                 self.metrics.hashed(started.elapsed())
             }
             _ => {}
-        }
-        // Account for this response's size before any more responses are built.
-        if let RequestOutcome::Applied(_, Ok(reply)) | RequestOutcome::Read(_, Ok(reply)) = &outcome {
-            reservation.charge(&self.unsent, reply.bytes());
         }
         self.ready.push((reply, outcome));
     }

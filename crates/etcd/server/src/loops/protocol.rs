@@ -158,11 +158,13 @@ impl ProtocolLoop {
     fn log_role_change(&mut self, term: u64, role: Role) {
         let me = self.outputs.me;
         info!("{me} became {role} at term {term}");
+
         let leader = role.leader(me);
         if let Some(leader) = leader.filter(|&leader| leader != me) {
             let event = Event::Following { leader: leader.to_string(), term };
             self.outputs.journal.record(event, format!("following {leader} in term {term}"));
         }
+
         match (std::mem::replace(&mut self.leader, leader), leader) {
             (None, Some(new)) => info!("raft.node: {me} elected leader {new} at term {term}"),
             (Some(old), Some(new)) if old != new => info!("raft.node: {me} changed leader from {old} to {new} at term {term}"),
@@ -336,6 +338,7 @@ impl ProtocolIo for ProtocolLoop {
 
     /// Publishes before the reports to the replica, so that a client never sees a status older than its response.
     fn before_effects(&mut self) -> Result<(), FatalError> {
+        self.protocol.consensus_mut().set_disk_low(self.outputs.status.trims_log());
         self.publish_learner_progress();
         let raft = self.protocol.consensus();
         let own = (self.outputs.me, raft.last().index);

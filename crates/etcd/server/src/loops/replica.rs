@@ -18,7 +18,6 @@ use crate::request_log::audit::AuditLog;
 use crate::shared::handle::{Operation, ReplicaRequest};
 use crate::shared::quota::Quota;
 use crate::shared::status::SharedStatus;
-use crate::shared::unsent::UnsentResponses;
 use crate::shared::views::PublishedView;
 use crate::shared::workers::Workers;
 use consensus::{Instant, NodeId, Position, Role, Snapshot, StateMachine, WallTime};
@@ -73,7 +72,6 @@ pub(crate) struct ReplicaOutputs {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) quota: Arc<Quota>,
     pub(crate) space: SpaceMonitor,
-    pub(crate) unsent: UnsentResponses,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) journal: DecisionLogger,
     pub(crate) backup: Option<archive::Recorder>,
@@ -128,9 +126,11 @@ impl ReplicaLoop {
         outputs.status.set_voters(configuration.voters.iter().copied());
         let members = configuration.voters.into_iter().chain(configuration.learners);
         let peer_kinds = PeerKinds::new(members.filter(|&member| member != outputs.me));
+
         let observer = CommandObserver::new(outputs.me, outputs.metrics.clone(), audit.clone(), replica.status().committed.index);
         replica.set_apply_observer(Box::new(observer));
         replica.machine_mut().set_lease_checkpoints(outputs.lease_checkpoints.unwrap_or(peer_kinds.all_run_quorate()));
+
         let replica_loop = ReplicaLoop {
             replica,
             housekeeping,
@@ -141,7 +141,7 @@ impl ReplicaLoop {
             clock,
             peer_kinds,
             streams,
-            pending: PendingRequests::new(outputs.unsent.clone(), outputs.metrics.clone()),
+            pending: PendingRequests::new(outputs.metrics.clone()),
             writes: WriteQueue::new(outputs.request_timeout),
             outputs,
             audit,
@@ -151,6 +151,7 @@ impl ReplicaLoop {
             reported_durable: None,
             effects: Vec::new(),
         };
+
         // Publish before serving clients, so that a joining member is not mistaken for a voter.
         replica_loop.publish_status();
         replica_loop
@@ -167,6 +168,7 @@ impl ReplicaLoop {
         self.publish();
         // The previous process may have stopped before it released the space of a compaction.
         self.release_space();
+
         let (mut timer, mut idle_wakeup) = (LoopTimer::new(self.clock), self.now);
         let mut batch = ReplicaInputBatch::default();
         loop {
@@ -178,6 +180,7 @@ impl ReplicaLoop {
                     self.outputs.status.integrity().report(damage);
                 }
             }
+
             let deadline =
                 self.replica.deadline().min(self.housekeeping.deadline()).min(self.read_batching.deadline()).min(idle_wakeup);
             let deadline = deadline.min(self.writes.deadline(self.write_capacity()));
@@ -186,6 +189,7 @@ impl ReplicaLoop {
                 tokio::task::yield_now().await;
             }
             timer.set(deadline);
+
             poll_fn(|cx| {
                 let protocol = poll_batch(&mut inputs.protocol, cx, &mut batch.protocol);
                 let requests = poll_batch(&mut inputs.requests, cx, &mut batch.requests);
@@ -194,6 +198,7 @@ impl ReplicaLoop {
                 if protocol || requests || watches || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
             })
             .await;
+
             if let Err(error) = self.run_iteration(&mut batch) {
                 self.outputs.views.withdraw();
                 error!(%error, "stopping");
@@ -216,7 +221,6 @@ impl ReplicaLoop {
         // The whole batch shares one timestamp.
         (self.now, self.wall) = (self.clock.now(), wall());
         let (now, applied, has_requests) = (self.now, self.replica.status().applied, !batch.requests.is_empty());
-        self.replica.shed_queries(self.outputs.unsent.is_full());
         let mut io = Iteration { replica_loop: self, batch, applied, is_busy: has_requests };
         iteration::serve(&mut io, now)?;
         iteration::finish(&mut io)?;
@@ -266,6 +270,7 @@ impl ReplicaLoop {
         if result.is_err() {
             self.check_data_file_error()?;
         }
+
         self.outputs.metrics.request_log.poll_compaction(|| !self.replica.machine_mut().sweep(0));
         let watches = self.housekeeping.watches();
         self.streams.end_iteration(watches.unsynced() > 0);
@@ -352,14 +357,15 @@ impl ReplicaLoop {
                 }
                 _ => WriteQueue::push,
             };
-            push(&mut self.writes, self.now, write.permit.bytes(), write);
+            push(&mut self.writes, self.now, write.permit.amount(), write);
         }
+
         let mut capacity = self.write_capacity();
         while let Some(write) = self.writes.pop(self.now, &mut capacity, |write| write.call.has_ended()) {
             match write {
                 DequeuedWrite::Admitted(write) => requests.push(write),
                 DequeuedWrite::Expired(write) => {
-                    let token = self.pending.add(write.response_tx, write.reservation, RequestKindForMetrics::Log);
+                    let token = self.pending.add(write.response_tx, RequestKindForMetrics::Log);
                     self.pending.reply(token, replica::RequestResult::Rejected(Rejection::NeverSent));
                 }
             }
@@ -373,15 +379,16 @@ impl ReplicaLoop {
     /// Proposes all writes as one batch and confirms all linearizable reads as another.
     fn on_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
-        for ReplicaRequest { operation, response_tx, reservation, permit, origin, call } in requests.drain(..) {
-            drop(permit);
+        for ReplicaRequest { operation, response_tx, slot, permit, origin, call } in requests.drain(..) {
+            drop((slot, permit));
             let register = |kind| {
-                let token = self.pending.add(response_tx, reservation, kind);
+                let token = self.pending.add(response_tx, kind);
                 if let Some((audit, origin)) = self.audit.as_ref().zip(origin) {
                     audit.batch().insert(token, origin);
                 }
                 token
             };
+
             match operation {
                 Operation::Write(command) => writes.push((register(RequestKindForMetrics::Log), command, call)),
                 Operation::DeferrableWrite(command, view) => {
@@ -432,6 +439,7 @@ impl ReplicaLoop {
                 }
             }
         }
+
         if !writes.is_empty() {
             self.handle(Event::CancelableRequests(writes));
         }
@@ -439,6 +447,7 @@ impl ReplicaLoop {
             // The remaining writes were rejected.
             audit.batch().clear();
         }
+
         if !reads.is_empty() {
             self.handle(Event::Queries(reads));
         }
@@ -482,14 +491,17 @@ impl ReplicaLoop {
             // Nothing has been applied yet, so the startup membership still holds.
             return;
         }
+
         let me = self.outputs.me;
         self.outputs.status.set_voters(members.iter().filter(|member| !member.is_learner).map(|member| NodeId(member.id)));
         self.outputs.metrics.set_known_peers(me, &members, &removed);
+
         // Talos empties the directory as soon as the member confirms its own removal, and rejoins only if no file reappears.
         if !removed.contains(&me.0) {
             let copy = MembershipFile { position: machine.applied(), members: members.clone(), removed: removed.clone() };
             let _ = self.outputs.data.send(DataCommand::Membership(self.outputs.root.clone(), copy));
         }
+
         let others: Vec<NodeId> = members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
         let removed: Vec<NodeId> = removed.into_iter().map(NodeId).collect();
         self.send_to_protocol(MessageFromReplica::Members {
@@ -497,6 +509,7 @@ impl ReplicaLoop {
             removed,
             index: machine.applied().index,
         });
+
         self.peer_kinds.set_members(others);
         self.update_lease_checkpoints();
     }
@@ -510,6 +523,7 @@ impl ReplicaLoop {
     fn publish_status(&self) {
         let revision = self.replica.machine().revision();
         self.publish_usage();
+
         let mut status = self.replica.status();
         status.pending += self.writes.pending();
         // Clients see the role in the applied membership. The protocol learns of a promotion only after startup has released the
@@ -518,6 +532,7 @@ impl ReplicaLoop {
             let is_voter = self.replica.configuration().voters.contains(&self.outputs.me);
             status.role = if is_voter { Role::Follower { leader } } else { Role::Learner { leader } };
         }
+
         if self.outputs.status.update(status, revision) {
             self.outputs.metrics.leader_changed();
         }

@@ -3,16 +3,20 @@
 use crate::error::StartError;
 use etcd_wire::url::{Address, Url, authority};
 use runtime::{peer_socket, withdrawal};
+use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl};
 use std::fs::{remove_file, symlink_metadata};
 use std::io::{Error, ErrorKind, Result};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use tls::{connect_unix, from_unix};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 /// Maximum length of the accept queue.
 const BACKLOG: u32 = 4096;
+/// Interval between TCP keepalive probes, as in Go.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// One address that a URL resolves to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -95,7 +99,7 @@ impl Listener {
             Listener::Tcp(listener) => {
                 let (socket, from) = listener.accept().await?;
                 // Fails if the client has already disconnected, which later I/O detects.
-                let _ = socket.set_nodelay(true);
+                let _ = configure(&socket);
                 Ok((socket, cli::socket::canonical(from)))
             }
             Listener::Unix(file) => {
@@ -173,6 +177,14 @@ fn bind(address: SocketAddr, reuse_port: bool) -> Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
+/// An idle connection has no timeout, so TCP must notice a client whose host has vanished.
+pub(crate) fn configure(socket: &TcpStream) -> Result<()> {
+    set_socket_keepalive(socket, true)?;
+    set_tcp_keepidle(socket, KEEPALIVE_INTERVAL)?;
+    set_tcp_keepintvl(socket, KEEPALIVE_INTERVAL)?;
+    socket.set_nodelay(true)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -182,6 +194,14 @@ mod tests {
     async fn port_is_shared_only_with_reuse_port() {
         let first = bind(([127, 0, 0, 1], 0).into(), true).unwrap();
         assert_eq!([false, true].map(|reuse_port| bind(first.local_addr().unwrap(), reuse_port).is_ok()), [false, true]);
+    }
+
+    #[tokio::test]
+    async fn accepted_connection_is_probed_while_idle() {
+        let listener = bind(([127, 0, 0, 1], 0).into(), false).unwrap();
+        let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (socket, _) = Listener::Tcp(listener).accept().await.unwrap();
+        assert!(rustix::net::sockopt::socket_keepalive(&socket).unwrap());
     }
 
     #[tokio::test]

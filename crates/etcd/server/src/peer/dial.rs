@@ -6,18 +6,18 @@ use super::known_members::{DUPLICATE_STATUS, PeerIdentityError};
 use super::link::{OpenStream, StreamEnd};
 use super::rejected::RejectionKind;
 use super::stream_reader::{StreamReader, get};
-use super::{Peer, TransportState, validate};
+use super::validate::{self, InapplicableEntry};
+use super::{Peer, TransportState};
 use crate::net::address::connect;
 use bytes::Bytes;
-use consensus::NodeId;
-use etcd_member::STREAM_IDLE_TIMEOUT;
+use etcd_member::{RejectedAppends, STREAM_IDLE_TIMEOUT};
 use etcd_wire::Malformed;
-use etcd_wire::peer::ReceivedMessage;
 use etcd_wire::peer::http::{RAFT_TO, Rejection, SERVER_VERSION, StreamType};
+use etcd_wire::peer::{Envelope, ReceivedMessage};
 use etcd_wire::url::{Url, authority};
 use etcd_wire::version::Version;
 use hyper::{HeaderMap, Response, StatusCode};
-use replica::Undecodable;
+use raft::Body;
 use std::io::ErrorKind;
 use std::pin::pin;
 use std::sync::Arc;
@@ -145,13 +145,14 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
     let address = socket.peer_addr().ok();
     let stream = shared.client.wrap_socket(url, socket).await.map_err(DialError::Tls)?;
     let (path, headers) = (kind.path(shared.identity.me), headers(shared, peer, url));
-    let response = timeout(STREAM_IDLE_TIMEOUT, get(stream, &path, &headers))
+    let response_timeout = shared.client.scaled(STREAM_IDLE_TIMEOUT);
+    let response = timeout(response_timeout, get(stream, &path, &headers))
         .await
-        .map_err(|_| DialError::TimedOut(STREAM_IDLE_TIMEOUT))?
+        .map_err(|_| DialError::TimedOut(response_timeout))?
         .map_err(DialError::Http)?;
     shared.log_response_mismatch(peer.id, url, response.headers());
     let response = check_response(shared, peer, response).await?;
-    peer.link.set_address(address);
+    peer.link.set_address(response.headers(), address);
     shared.metrics.recorders.tls.record(peer.id.0, None);
     read(shared, peer, kind, response).await;
     if kind == StreamType::Message {
@@ -232,6 +233,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
         received.inc_by(count as u64);
         if kind == StreamType::Message {
             peer.outbox(kind).on_received();
+            stream.on_received();
         }
         match deliver(shared, &stream, &mut decoder, data, &mut body.blocks, &mut rejected).await {
             Ok(true) => {}
@@ -251,16 +253,24 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
 #[derive(Default)]
 struct RejectedMessageLog {
     last_error: String,
+    appends: RejectedAppends,
 }
 
 impl RejectedMessageLog {
-    /// Logs only when the error changes, because the leader keeps resending the entry.
-    fn record(&mut self, shared: &TransportState, from: NodeId, reason: &Undecodable) {
-        shared.metrics.peer_receive_failed(from);
+    /// Logs only when the error changes, because the leader keeps resending the entry. Returns whether to campaign.
+    fn record(&mut self, shared: &TransportState, envelope: &Envelope, entry: &InapplicableEntry) -> bool {
+        let InapplicableEntry { index, commit, reason } = entry;
+        shared.metrics.peer_receive_failed(envelope.from);
         if self.last_error != reason.0 {
-            warn!(peer = %from, %reason, "rejected a log entry that this member cannot apply");
+            warn!(peer = %envelope.from, index, %reason, "rejected a log entry that this member cannot apply");
             self.last_error.clone_from(&reason.0);
         }
+
+        let should_campaign = self.appends.on_rejected(envelope.message.term, *index, *commit);
+        if should_campaign {
+            warn!(peer = %envelope.from, index, "trying to replace the leader, which cannot commit an entry that this member rejects");
+        }
+        should_campaign
     }
 }
 
@@ -281,10 +291,13 @@ async fn deliver(
                 if !shared.accepts(&envelope) {
                     continue;
                 }
-                if let Err(reason) = validate::check(&envelope.message) {
+                if let Err(entry) = validate::check(&envelope.message) {
                     // Keep the stream open: it may also carry heartbeats.
-                    rejected.record(shared, envelope.from, &reason);
-                    continue;
+                    if !rejected.record(shared, &envelope, &entry) {
+                        continue;
+                    }
+                    // Campaign as in a leadership transfer, because the heartbeats make every member reject a pre-vote.
+                    envelope.message.body = Body::TimeoutNow;
                 }
                 blocks.limit_sharing(&mut envelope.message);
                 if !stream.deliver(envelope).await {

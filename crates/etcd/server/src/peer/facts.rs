@@ -29,7 +29,7 @@ pub(crate) async fn fetch(shared: &TransportState, peer: &Peer) -> Member {
         }
         Member { contact: Contact::Failed, ..Member::default() }
     };
-    let timeout = if peer.link.is_up() { TIMEOUT } else { DISCONNECTED_TIMEOUT };
+    let timeout = shared.client.scaled(if peer.link.is_up() { TIMEOUT } else { DISCONNECTED_TIMEOUT });
     tokio::time::timeout(timeout, first_response).await.unwrap_or(Member { contact: Contact::TimedOut, ..Member::default() })
 }
 
@@ -53,6 +53,6 @@ async fn version(shared: &TransportState, peer: &Peer, url: &Url) -> Option<Stri
     if peer.link.incarnation() != 0 {
         return Some("Quorate 0.1.0".to_owned());
     }
-    let (_, body) = shared.client.get(url, VERSION, TIMEOUT).await.ok()?;
+    let (_, body) = shared.client.get(url, VERSION, shared.client.scaled(TIMEOUT)).await.ok()?;
     Some(format!("etcd {}", json::from_slice::<Versions>("a version", &body).ok()?.server))
 }

@@ -20,12 +20,15 @@ pub(crate) type RequestBody = UnsyncBoxBody<Bytes, std::io::Error>;
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// Idle timeout for pooled connections, matching etcd's listeners.
 const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The dial timeout at the default election timeout.
+const DEFAULT_DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends requests to other members over pooled connections.
 #[derive(Clone, Debug)]
 pub(crate) struct HttpClient {
     client: Client<PeerConnector, RequestBody>,
     tls: Connector,
+    dial_timeout: Duration,
 }
 
 /// An error from an HTTP request to a peer.
@@ -44,7 +47,12 @@ impl HttpClient {
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
             .pool_timer(TokioTimer::new())
             .build(connector);
-        HttpClient { client, tls }
+        HttpClient { client, tls, dial_timeout }
+    }
+
+    /// Lengthens a timeout that suits the default timers by the factor by which the dial timeout exceeds its default.
+    pub(crate) fn scaled(&self, timeout: Duration) -> Duration {
+        timeout.mul_f64(self.dial_timeout.div_duration_f64(DEFAULT_DIAL_TIMEOUT).max(1.0))
     }
 
     /// Wraps a socket connected to `url`, performing the TLS handshake if the scheme requires it.

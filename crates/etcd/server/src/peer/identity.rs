@@ -7,7 +7,7 @@ use etcd_wire::peer::http::{
 use etcd_wire::url::{Address, Url};
 use etcd_wire::version::{MIN_CLUSTER, SERVER};
 use hyper::header::{HOST, HeaderMap, HeaderValue};
-use identity::{Caller, Claim, History, PodName};
+use identity::{Claim, History, PodName};
 use runtime::own_pod::OwnPod;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
@@ -17,8 +17,6 @@ const INCARNATION: &str = "x-quorate-incarnation";
 const BOUND_PROPOSALS: &str = "x-quorate-bound-proposals";
 /// Announces that the sender accepts ReadIndex requests that are bound to a term.
 const BOUND_READS: &str = "x-quorate-bound-reads";
-/// Announces that the sender claims the key of a repeated Lock or Campaign call.
-pub(super) const LOCK_CLAIMS: &str = "x-quorate-lock-claims";
 
 /// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a copy of a member's data
 /// directory.
@@ -29,7 +27,7 @@ const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 
 /// Quorate extension: the sender's [`PodName`], or `none`. Version 0.2.0 omits it.
 const POD: &str = "x-quorate-pod-name";
-/// Quorate extension: the same, if the name is [unique](OwnPod::is_unique).
+/// Quorate extension: the same, if the name is [unique](OwnPod::is_unique). Versions up to 0.3.0 need it while DNS is stale.
 const UNIQUE_POD: &str = "x-quorate-pod";
 
 /// Quorate extension: the id of the member that responds.
@@ -111,20 +109,13 @@ impl Identity {
         identity::Identity { member: self.me, history, pod: self.pod.as_ref().map(|pod| pod.name.clone()) }
     }
 
-    /// Describes the sender of a request, which claims to be the member at `urls`.
-    pub(super) fn caller(&self, headers: &HeaderMap, urls: &[Url], has_rival: bool) -> Caller {
-        let pods = self.pod.as_ref().zip(pod(headers));
-        let is_in_pod = pods.is_some_and(|(own, sender)| hosts(urls).any(|host| own.name.resolves(host, &sender)));
-        let has_unique_name = headers.contains_key(UNIQUE_POD);
-        Caller {
-            process: incarnation(headers),
-            is_in_pod: (has_unique_name || headers.contains_key(POD)).then_some(is_in_pod),
-            has_unique_name,
-            has_rival,
-        }
+    /// Whether the sender of a request says that it has no pod name, although the member at `hosts` is a pod.
+    pub(super) fn is_outside_pod(&self, headers: &HeaderMap, hosts: &[&str]) -> bool {
+        headers.contains_key(POD) && pod(headers).is_none() && self.pod.as_ref().is_some_and(|own| own.name.has_member(hosts))
     }
 
     /// Adds the headers of a `/raft*` response. Those to streams and probes also carry the version, member id and incarnation.
+    /// So must the rejection of an invalid stream path, by which versions up to 0.3.0 verify a caller.
     pub(crate) fn add_response_headers(&self, headers: &mut HeaderMap, stream: bool) {
         self.add_cluster_id(headers);
         if stream {
@@ -134,15 +125,8 @@ impl Identity {
         }
     }
 
-    /// Whether a response names a cluster or a member other than `peer`'s. Version 0.1.0 names no member.
-    pub(super) fn is_other_responder(&self, headers: &HeaderMap, peer: NodeId) -> bool {
-        let differs = |(name, id): (&str, u64)| headers.get(name).is_some_and(|value| *value != format!("{id:x}"));
-        [(CLUSTER_ID, self.cluster), (RESPONDER, peer.0)].into_iter().any(differs)
-    }
-
     fn add_process(&self, headers: &mut HeaderMap) {
         headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
-        headers.insert(LOCK_CLAIMS, HeaderValue::from_static("1"));
         headers.insert(BOUND_PROPOSALS, HeaderValue::from_static("1"));
         headers.insert(BOUND_READS, HeaderValue::from_static("1"));
     }

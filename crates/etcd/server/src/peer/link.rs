@@ -14,7 +14,7 @@
 //!    └──────────────── (Disconnected: Refused) ─ every address refuses ───┘
 //! ```
 
-use super::identity::{LOCK_CLAIMS, RaftExtensions, incarnation};
+use super::identity::{RaftExtensions, incarnation};
 use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::estimated_size;
 use super::urls::UrlPicker;
@@ -25,6 +25,8 @@ use etcd_member::{LinkState, SinglePeerLinkTracker};
 use etcd_wire::peer::Envelope;
 use etcd_wire::url::Url;
 use hyper::HeaderMap;
+use identity::{CallerRejection, Incumbent};
+use runtime::clock::Clock;
 use runtime::panic_watch::PanicWatch;
 use runtime::peer_socket::is_refused;
 use std::net::SocketAddr;
@@ -47,23 +49,23 @@ pub(crate) struct Link {
     panic_watch: PanicWatch,
     state: Mutex<State>,
     went_down: Notify,
+    clock: Clock,
 }
 
 #[derive(Debug, Default)]
 struct State {
     /// The link state as last reported to the protocol.
     link: SinglePeerLinkTracker,
+    incumbent: Incumbent,
     /// Number of open streams in the current generation.
     open_streams: usize,
     /// The peer closed a stream and none has opened since, so its process may have died.
     suspected: bool,
     probing: bool,
-    /// Whether the last stream announced [`LOCK_CLAIMS`].
-    claims_lock_keys: bool,
     /// When the link came up.
     up_since: Option<Instant>,
-    /// The address at which the peer last accepted a stream.
-    address: Option<SocketAddr>,
+    /// The incarnation that last accepted a stream, and its address.
+    address: Option<(u64, SocketAddr)>,
 }
 
 /// An open stream. Its end is reported by [`OpenStream::end`] or on drop.
@@ -91,12 +93,25 @@ impl Link {
         inbox: PerPeerInboxSender,
         panic_watch: PanicWatch,
     ) -> Arc<Link> {
-        Arc::new(Link { peer, urls, dial_timeout, inbox, panic_watch, state: Mutex::default(), went_down: Notify::new() })
+        Arc::new(Link {
+            peer,
+            urls,
+            dial_timeout,
+            inbox,
+            panic_watch,
+            state: Mutex::default(),
+            went_down: Notify::new(),
+            clock: Clock::new(),
+        })
+    }
+
+    /// Decides whether a request from the process `incarnation` counts as the peer's.
+    pub(super) fn admit(&self, incarnation: u64, is_outside_pod: bool) -> Result<(), CallerRejection> {
+        self.state().incumbent.admit(self.clock.now(), incarnation, is_outside_pod)
     }
 
     /// Registers a new stream to or from the peer's process that sent `headers`.
     pub(crate) fn open_stream(self: &Arc<Link>, headers: &HeaderMap) -> OpenStream {
-        self.state().claims_lock_keys = headers.contains_key(LOCK_CLAIMS);
         self.open(incarnation(headers), RaftExtensions::announced_in(headers))
     }
 
@@ -109,8 +124,11 @@ impl Link {
         if state.link.is_up() && (is_replaced || state.open_streams == 0) {
             self.report_down(&mut state, LinkLoss::Lost);
         }
+
+        state.incumbent.on_connected(self.clock.now(), incarnation);
         state.open_streams += 1;
         state.suspected = false;
+
         if !state.link.is_up() {
             state.link.connect(incarnation);
             state.up_since = Some(Instant::now());
@@ -149,18 +167,15 @@ impl Link {
         self.state().link.incarnation()
     }
 
-    pub(super) fn claims_lock_keys(&self) -> bool {
-        self.state().claims_lock_keys
+    pub(crate) fn set_address(&self, headers: &HeaderMap, address: Option<SocketAddr>) {
+        self.state().address = address.map(|address| (incarnation(headers), address));
     }
 
-    pub(crate) fn set_address(&self, address: Option<SocketAddr>) {
-        self.state().address = address;
-    }
-
-    /// The address for the failure detector's probes. `None` for a Go member, which would log each probe as a failed TLS handshake.
+    /// The address for the failure detector's probes. `None` for a Go member, which would log each probe as a failed TLS handshake,
+    /// and for a process that was never dialed, which may have moved.
     pub(crate) fn probe_address(&self) -> Option<SocketAddr> {
         let state = self.state();
-        state.address.filter(|_| state.link.incarnation() != 0)
+        state.address.filter(|&(process, _)| process != 0 && process == state.link.incarnation()).map(|(_, address)| address)
     }
 
     /// Completes when the link next goes down, which invalidates its streams.
@@ -209,8 +224,10 @@ impl Link {
         if !state.link.accepts(generation) {
             return;
         }
+
         state.open_streams -= 1;
         if end == StreamEnd::Closed {
+            state.incumbent.on_closed();
             state.suspected = true;
             self.probe(&mut state);
         }
@@ -234,6 +251,7 @@ impl Link {
                 tokio::time::sleep(pause).await;
             }
             let refused = all_addresses_refuse(&self.urls.current_and_previous(), self.dial_timeout).await;
+
             let mut state = self.state();
             if !state.suspected {
                 break; // a new stream has opened
@@ -248,6 +266,7 @@ impl Link {
                 self.report_down(&mut state, LinkLoss::Lost);
             }
         }
+
         let mut state = self.state();
         state.probing = false;
         if state.open_streams == 0 && state.link.is_up() {
@@ -261,6 +280,7 @@ impl Link {
             self.inbox.send(PeerEvent::Disconnected { peer: self.peer, how });
         }
         state.link.disconnect(how);
+        state.incumbent.on_closed();
         state.open_streams = 0;
         self.went_down.notify_waiters();
     }
@@ -282,6 +302,14 @@ impl OpenStream {
             self.link.inbox.send(PeerEvent::Received { from, message, reservation });
         }
         valid
+    }
+
+    /// Records that data has arrived, even if only a link heartbeat.
+    pub(super) fn on_received(&self) {
+        let mut state = self.link.state();
+        if state.link.accepts(self.generation) {
+            state.incumbent.on_heard(self.link.clock.now());
+        }
     }
 
     /// Returns whether the link has been reported as lost since this stream opened.
@@ -432,6 +460,19 @@ mod tests {
         // The peer is replaced by a Go member, which sends no incarnation.
         let go = link.open(0, RaftExtensions::default());
         assert!(new.is_stale() && !go.is_stale() && link.incarnation() == 0);
+    }
+
+    #[tokio::test]
+    async fn former_address_of_a_moved_peer_is_not_probed() {
+        let (listener, port) = listener().await;
+        let (link, _events) = link_to(port).await;
+        let mut headers = HeaderMap::new();
+        headers.insert("x-quorate-incarnation", 1.into());
+        link.set_address(&headers, listener.local_addr().ok());
+        let _dialed = link.open_stream(&headers);
+        assert!(link.probe_address().is_some());
+        let _moved = link.open(2, RaftExtensions::default());
+        assert_eq!(link.probe_address(), None);
     }
 
     #[tokio::test]

@@ -77,7 +77,7 @@ impl TransportState {
         format!(
             "it belongs to cluster {}, but this member belongs to cluster {:x}. The cluster id is derived from the URLs in \
              --initial-cluster and from --initial-cluster-token at a member's first start. Compare these flags on both \
-             members, then restart the misconfigured one with an empty data directory",
+             members, and check the address; see docs/identity.md",
             header_text(headers, CLUSTER_ID).unwrap_or("(none)"),
             self.identity.cluster
         )

@@ -131,7 +131,8 @@ async fn post(shared: &TransportState, url: &Url, body: RequestBody) -> Result<(
     shared.add_request_headers(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF));
     let response = async { read_response(shared.client.send(request).await?).await };
-    let (head, body) = tokio::time::timeout(POST_TIMEOUT, response).await.map_err(|_| HttpError::TimedOut(POST_TIMEOUT))??;
+    let timeout = shared.client.scaled(POST_TIMEOUT);
+    let (head, body) = tokio::time::timeout(timeout, response).await.map_err(|_| HttpError::TimedOut(timeout))??;
     match head.status() {
         StatusCode::NO_CONTENT => {
             tracing::trace!("posted a message");

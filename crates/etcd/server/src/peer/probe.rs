@@ -31,7 +31,7 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
     loop {
         for url in &urls.all() {
             let started = Instant::now();
-            if let Ok(Ok(())) = timeout(INTERVAL, probe(&shared, &link, url)).await {
+            if let Ok(Ok(())) = timeout(shared.client.scaled(INTERVAL), probe(&shared, &link, url)).await {
                 let rtt = started.elapsed();
                 shared.metrics.round_trip(link.peer(), rtt);
                 late_probes = if rtt > health::round_trip_limit(shared.election_timeout) { late_probes + 1 } else { 0 };

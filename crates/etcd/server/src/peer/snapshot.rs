@@ -31,8 +31,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
 const MAGIC: &[u8; 8] = b"QUORSNAP";
-/// Maximum size of the message that precedes a snapshot. It lists the members and, if sent by a Go member, all removed members.
-const MESSAGE_BYTES_MAX: u64 = 16 << 20;
+/// Maximum size of the message that precedes a snapshot, as in etcd 3.6.14. From a Go member, it contains the whole v2 store.
+const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 /// Maximum preallocation based on an untrusted length.
 const PREALLOCATE_BYTES_MAX: usize = 64 << 10;
 /// Timeout for a transfer that makes no progress.
@@ -161,7 +161,7 @@ pub(super) async fn try_send(
     let exchange = async { read_response(transport.shared.client.send(request).await?).await };
     let (head, body) = tokio::select! {
         response = exchange => response.map_err(|error| fail_url(error.to_string()))?,
-        waited = stalled(&progress, STALL_TIMEOUT, PERSIST_TIMEOUT) => {
+        waited = stalled(&progress, transport.shared.client.scaled(STALL_TIMEOUT), PERSIST_TIMEOUT) => {
             return Err(fail_url(format!("no progress for {waited:?}")));
         }
     };
@@ -189,7 +189,9 @@ pub(crate) async fn receive(
     transport: &Transport,
     receiver: &SnapshotTransfers,
 ) -> Result<(), SnapshotRejection> {
-    let mut body = BodyReader { body: request.into_body(), unread: BytesMut::new(), outdated: watch::channel(false).1 };
+    let stall_timeout = transport.shared.client.scaled(STALL_TIMEOUT);
+    let mut body =
+        BodyReader { body: request.into_body(), stall_timeout, unread: BytesMut::new(), outdated: watch::channel(false).1 };
     let message = body.message().await?;
     let malformed = |error: etcd_wire::Malformed| SnapshotRejection::Malformed(error.to_string());
     let ReceivedMessage::Message(envelope) = message::decode(NodeId(0), &message).map_err(malformed)? else {
@@ -205,6 +207,9 @@ pub(crate) async fn receive(
     let first = body.read_exact(MAGIC.len()).await?;
     let is_quorate = first == MAGIC.as_slice();
     let cluster = if is_quorate { None } else { Some(v2_store::membership_in_message(&message).map_err(malformed)?) };
+    if cluster.as_ref().is_some_and(|cluster| cluster.has_client_keys) {
+        warn!(from = %envelope.from, "a snapshot has keys of the v2 API, which this member does not store; they are lost with the last Go member");
+    }
     let incoming =
         receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(SnapshotRejection::Disk)?;
     let sealed = if is_quorate { body.forward_quorate(incoming).await? } else { body.forward_go(first, incoming).await? };
@@ -229,6 +234,7 @@ struct BodyReader {
     unread: BytesMut,
     /// See [`IncomingSnapshot`].
     outdated: watch::Receiver<bool>,
+    stall_timeout: Duration,
 }
 
 impl BodyReader {
@@ -282,7 +288,7 @@ impl BodyReader {
     async fn read_up_to(&mut self, max: usize) -> Result<Option<Bytes>, SnapshotRejection> {
         while self.unread.is_empty() {
             let frame = tokio::select! {
-                frame = tokio::time::timeout(STALL_TIMEOUT, self.body.frame()) => frame,
+                frame = tokio::time::timeout(self.stall_timeout, self.body.frame()) => frame,
                 () = outdated_timeout(&mut self.outdated) => return Err(SnapshotRejection::Outdated),
             };
             match frame {

@@ -44,9 +44,10 @@ pub(crate) async fn send(
         request.headers_mut().insert(SNAPSHOT_INDEX_MIN, index_min.into());
         read_response(transport.shared.client.send(request).await?).await
     };
+    let start_timeout = transport.shared.client.scaled(START_TIMEOUT);
     let response = tokio::select! {
         response = exchange => response,
-        () = no_transfer(snapshots) => Err(http::HttpError::TimedOut(START_TIMEOUT)),
+        () = no_transfer(snapshots, start_timeout) => Err(http::HttpError::TimedOut(start_timeout)),
     };
     let (head, body) = response.map_err(|error| {
         peer.urls.mark_failed(picked);
@@ -60,9 +61,9 @@ pub(crate) async fn send(
 }
 
 /// Completes if no transfer starts, or after one has failed. The receiver aborts a stalled transfer.
-async fn no_transfer(snapshots: &SnapshotTransfers) {
+async fn no_transfer(snapshots: &SnapshotTransfers, start_timeout: Duration) {
     loop {
-        tokio::time::sleep(START_TIMEOUT).await;
+        tokio::time::sleep(start_timeout).await;
         if !snapshots.is_receiving() {
             return;
         }

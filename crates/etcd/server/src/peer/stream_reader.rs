@@ -45,6 +45,7 @@ where
     request.extend(b"\r\n");
     socket.write_all(&request).await?;
     socket.flush().await?;
+
     let mut body = StreamReader { socket, blocks: Blocks::default(), remaining: 0, separator: None, excess_framing: 0 };
     let head = loop {
         match body.take_head()? {
@@ -53,6 +54,7 @@ where
             None => body.fill().await?,
         }
     };
+
     // RFC 9112 §6.3: the body is chunked, has a length, or extends until the connection closes.
     match (head.headers().get(TRANSFER_ENCODING), head.headers().get(CONTENT_LENGTH)) {
         (Some(coding), _) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") => body.separator = Some(b""),
@@ -76,6 +78,7 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
                 self.fill().await?;
             }
         }
+
         if self.blocks.unread.is_empty() {
             if let Some(frame) = unfinished.filter(|frame| frame.remaining_mut().min(self.remaining) >= DIRECT_BYTES_MIN) {
                 let count = check_eof(self.socket.read_buf(&mut frame.limit(self.remaining)).await?)?;
@@ -84,6 +87,7 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
             }
             self.fill().await?;
         }
+
         let count = self.remaining.min(self.blocks.unread.len());
         self.remaining -= count;
         Ok((count, self.blocks.unread.split_to(count).freeze()))
@@ -122,14 +126,17 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
         if before != separator {
             return Err(malformed("a chunk exceeds its declared size"));
         }
+
         let Status::Complete((length, size)) = httparse::parse_chunk_size(line).map_err(malformed)? else { return Ok(false) };
         self.blocks.unread.advance(separator.len() + length);
         self.remaining = size.try_into().map_err(malformed)?;
+
         self.excess_framing =
             (self.excess_framing + separator.len() + length).saturating_sub(self.remaining.saturating_mul(FRAMING_PER_BYTE));
         if self.excess_framing > HEAD_BYTES_MAX {
             return Err(malformed(format!("more than {FRAMING_PER_BYTE} bytes of framing per byte of chunk data")));
         }
+
         self.separator = (size > 0).then_some(b"\r\n");
         Ok(true)
     }

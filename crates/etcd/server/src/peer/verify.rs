@@ -32,18 +32,20 @@ impl TransportState {
             Err(Stranger::OtherCluster | Stranger::OtherMember(_)) => Ok(None),
             Err(Stranger::Diverged(mismatch)) => Err(self.known_members.reject(peer, &claim.sender.history.dir_ids, mismatch)),
             Err(Stranger::Misdirected) => Err(PeerIdentityError::Misdirected),
-            Err(stranger @ Stranger::OtherPod(_)) => {
-                let reason = format!(
-                    "another process claims to be {}: {stranger}. If it runs on a copy of the member's volume, restore a backup \
-                     there instead. If the member has moved, run `quorate member update`",
-                    self.known_members.name(peer)
-                );
-                if self.rejected_peers.record(peer, RejectionKind::Duplicate, &reason) {
-                    warn!(%peer, "{reason}");
-                }
-                Err(PeerIdentityError::Duplicate(reason))
-            }
+            Err(stranger @ Stranger::OtherPod(_)) => Err(self.reject_copy(peer, &stranger.to_string())),
         }
+    }
+
+    pub(super) fn reject_copy(&self, peer: NodeId, evidence: &str) -> PeerIdentityError {
+        let reason = format!(
+            "another process claims to be {}: {evidence}. Stop the process that runs on a copy of the member's data; `quorate \
+             restore` creates a separate cluster from a copy",
+            self.known_members.name(peer)
+        );
+        if self.rejected_peers.record(peer, RejectionKind::Duplicate, &reason) {
+            warn!(%peer, "{reason}");
+        }
+        PeerIdentityError::Duplicate(reason)
     }
 
     /// Handles a response from the address of `peer` that says that this member was removed.

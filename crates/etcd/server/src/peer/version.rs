@@ -11,8 +11,8 @@ use std::time::Duration;
 
 /// Timeout for a request to `/version` that delays a start or a client, and whose response is optional.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for a request that decides a version. It matches the timeout for opening a Raft stream.
-pub(crate) const NEGOTIATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for a request that decides a version. It matches Go etcd's.
+pub(crate) const NEGOTIATION_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Fails if any peer reports a server or cluster version that is too new.
 pub(crate) async fn check_peers(client: &HttpClient, urls: impl IntoIterator<Item = &Url>) -> Result<(), UnsupportedVersion> {
@@ -24,7 +24,7 @@ pub(crate) async fn check_peers(client: &HttpClient, urls: impl IntoIterator<Ite
     join_all(urls.into_iter().map(check)).await.into_iter().collect()
 }
 
-/// The versions that a member reports; `None` if it does not respond.
+/// The versions that a member reports; `None` if it does not respond within the [scaled](HttpClient::scaled) timeout.
 pub(crate) async fn member_versions(client: &HttpClient, member: &Member, timeout: Duration) -> Option<Versions> {
     for url in member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()) {
         if let Some(versions) = request(client, &url, timeout).await {
@@ -35,6 +35,6 @@ pub(crate) async fn member_versions(client: &HttpClient, member: &Member, timeou
 }
 
 async fn request(client: &HttpClient, url: &Url, timeout: Duration) -> Option<Versions> {
-    let (_, body) = client.get(url, VERSION, timeout).await.ok()?;
+    let (_, body) = client.get(url, VERSION, client.scaled(timeout)).await.ok()?;
     json::from_slice("a version", &body).ok()
 }

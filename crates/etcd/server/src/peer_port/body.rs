@@ -1,9 +1,10 @@
 //! Buffers peer request bodies, with limits on size, time and total memory.
 
-use crate::budget::ByteBudget;
+use crate::budget::Budget;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
+use replica::FairShare;
 use std::time::Duration;
 
 /// Maximum size of a posted message. Raft appends are limited to 1 MiB unless a single entry is larger, and the client request
@@ -15,20 +16,21 @@ const BUFFERED_BYTES_MAX: usize = 128 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates the memory budget shared by all requests.
-pub(super) fn budget() -> ByteBudget {
-    ByteBudget::new(BUFFERED_BYTES_MAX)
+pub(super) fn budget() -> Budget {
+    // All requests use one account, which gets half of the limit.
+    Budget::new(FairShare::bytes(2 * BUFFERED_BYTES_MAX, 0))
 }
 
 /// Reads the whole body. Returns `None` if it is too large, is truncated, stalls or exceeds the budget.
-pub(super) async fn read_all(mut body: Incoming, budget: &ByteBudget) -> Option<Bytes> {
+pub(super) async fn read_all(mut body: Incoming, budget: &Budget) -> Option<Bytes> {
     if body.size_hint().lower() > MESSAGE_BYTES_MAX as u64 {
         return None;
     }
-    let mut reservation = budget.try_reserve(0)?;
+    let mut reservation = budget.charge(0);
     let mut buffer = BytesMut::new();
     while let Some(frame) = tokio::time::timeout(READ_TIMEOUT, body.frame()).await.ok()? {
         let data = frame.ok()?.into_data().unwrap_or_default();
-        if buffer.len() + data.len() > MESSAGE_BYTES_MAX || !reservation.grow(data.len()) {
+        if buffer.len() + data.len() > MESSAGE_BYTES_MAX || !reservation.try_resize(buffer.len() + data.len(), 0) {
             return None;
         }
         buffer.extend_from_slice(&data);

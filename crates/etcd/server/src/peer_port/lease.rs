@@ -8,11 +8,7 @@ use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use hyper::{HeaderMap, StatusCode};
 use keyspace::TimeToLiveResult;
 use prost::Message;
-use std::time::Duration;
 use tokio::time::timeout;
-
-/// Maximum time that a query waits while this member confirms its leadership.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The reply to a peer's lease query: a body, or an error status with its text.
 pub(super) type LeaseReply = Result<Bytes, (StatusCode, &'static str)>;
@@ -26,7 +22,7 @@ const TIMED_OUT: (StatusCode, &str) =
 /// Handles `/leases`.
 pub(super) async fn renew(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let pb::LeaseKeepAliveRequest { id } = Message::decode(body).map_err(|_| UNREADABLE)?;
-    match with_timeout(lessor.query_local(LeaseQuery::Renew { id }), StatusCode::BAD_REQUEST).await? {
+    match with_timeout(lessor, lessor.query_local(LeaseQuery::Renew { id }), StatusCode::BAD_REQUEST).await? {
         LeaderReply::Renewed(ttl) => Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into()),
         // Go members retry on this status. Waiting for the revocation would block other queries.
         LeaderReply::Expired => Err(TIMED_OUT),
@@ -38,7 +34,7 @@ pub(super) async fn renew(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseRep
 pub(super) async fn renew_batch(headers: &HeaderMap, body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let ids = decode_batch(&body).ok_or(UNREADABLE)?;
     let confirmed_by = if headers.contains_key(UNCONFIRMED) { ConfirmedBy::Follower } else { ConfirmedBy::Leader };
-    let batch = with_timeout(lessor.renew_batch_local(ids, confirmed_by), StatusCode::BAD_REQUEST).await?;
+    let batch = with_timeout(lessor, lessor.renew_batch_local(ids, confirmed_by), StatusCode::BAD_REQUEST).await?;
     Ok(encode_reply(&batch, confirmed_by).into())
 }
 
@@ -47,7 +43,7 @@ pub(super) async fn time_to_live(body: Bytes, lessor: &LeaseQueryForwarder) -> L
     let request = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
     let pb::LeaseTimeToLiveRequest { id, keys } = request.lease_time_to_live_request.ok_or(UNREADABLE)?;
     let LeaderReply::Lease(lease) =
-        with_timeout(lessor.query_local(LeaseQuery::TimeToLive { id, keys }), StatusCode::INTERNAL_SERVER_ERROR).await?
+        with_timeout(lessor, lessor.query_local(LeaseQuery::TimeToLive { id, keys }), StatusCode::INTERNAL_SERVER_ERROR).await?
     else {
         return Err(NOT_FOUND);
     };
@@ -58,10 +54,11 @@ pub(super) async fn time_to_live(body: Bytes, lessor: &LeaseQueryForwarder) -> L
 }
 
 async fn with_timeout<T>(
+    lessor: &LeaseQueryForwarder,
     query: impl Future<Output = Result<T, LocalLeaseQueryError>>,
     not_primary: StatusCode,
 ) -> Result<T, (StatusCode, &'static str)> {
-    match timeout(QUERY_TIMEOUT, query).await {
+    match timeout(lessor.timeout, query).await {
         Ok(Ok(reply)) => Ok(reply),
         Ok(Err(LocalLeaseQueryError::NotLeader)) => Err((not_primary, NOT_PRIMARY)),
         Ok(Err(LocalLeaseQueryError::NoResponse(_))) | Err(_) => Err(TIMED_OUT),

@@ -138,6 +138,7 @@ fn start(
     let wiring = Wiring { config, me, clock, member, journal, root, space, log, data, reads, disk_events, backup };
     let (space_guard, space_controller) = wiring.start_space_monitor()?;
     let (scrub, backup) = (wiring.start_scrub(mirrors)?, wiring.start_backup(log_reader)?);
+
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
     let protocol = ProtocolLoop::new(protocol, clock, wiring.protocol_outputs(to_replica, peer_events));
     let (replica, replica_stopped) = wiring.start_replica(replica, data_repair.is_some(), clients, to_protocol, from_protocol)?;
@@ -173,7 +174,7 @@ fn start(
 impl Wiring<'_> {
     fn start_space_monitor(&self) -> io::Result<(SpaceMonitorGuard, SpaceController)> {
         let (member, journal) = (&self.member, self.journal.clone());
-        let guard = self.space.start(member.status.integrity().clone(), move |event, text| journal.warn(event, text))?;
+        let guard = self.space.start(member.status.integrity().space_reporter(), move |event, text| journal.warn(event, text))?;
         Ok((guard, SpaceController::new(member, self.space.clone(), self.config.alarm_clear_delay)))
     }
 
@@ -195,6 +196,7 @@ impl Wiring<'_> {
         // A disk that is running full takes precedence.
         let needs = move || needs.needed_from().filter(|_| !status.trims_log()).map(|position| position.index);
         let _ = self.log.send(LogCommand::KeepForBackup(Box::new(needs)));
+
         let log_base = Arc::new(Mutex::new(Position::ZERO));
         let _ = self.log.send(LogCommand::PublishBase(log_base.clone()));
 
@@ -257,6 +259,7 @@ impl Wiring<'_> {
             reject_writes_bytes: config.memory_limit.share(16, defaults.reject_writes_bytes).max(2 * defaults.flush_bytes),
             ..defaults
         };
+
         let startup = if is_repairing { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index) };
         let publisher = Publisher::default();
         let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
@@ -264,6 +267,7 @@ impl Wiring<'_> {
         let (outputs, audit) = (self.replica_outputs(to_protocol), self.member.audit.clone());
         let task = ReplicaLoop::new(replica, housekeeping, startup, publisher, clock, streams, outputs, audit);
         let inputs = ReplicaInputs { protocol: from_protocol, requests: clients.requests };
+
         let (stopped_tx, stopped) = oneshot::channel();
         let task = async move { drop(stopped_tx.send(task.run(inputs).await)) };
         let handle = if loops_have_own_threads(config.threads) {
@@ -294,7 +298,6 @@ impl Wiring<'_> {
             status: member.status.clone(),
             metrics: member.metrics.clone(),
             quota: member.quota.clone(),
-            unsent: member.unsent.clone(),
             authenticator: member.authenticator.clone(),
             backup: self.backup.as_ref().map(Backup::recorder),
         }

@@ -40,17 +40,20 @@ pub(super) async fn initialize(
     // Bind the ports first: if two members are configured with the same ports, the conflict shows before either touches its data.
     let panic_watch = PanicWatch::default();
     let listeners = Listeners::bind(config, &panic_watch).await?;
+
     let client = HttpClient::new(listeners.connector(), config.dial_timeout());
     versions::check_first_start(config, &client).await?;
+
     let (opened, disk, mirrors, space) = data_dir::open(config)?;
     if let Some(output) = &config.audit_log {
         let failed = |source| StartError::AuditLog { output: output.to_string(), source };
         *audit = Some(AuditLog::open(output, &config.name).map_err(failed)?);
     }
+
     let (store, joined) = match opened {
         OpenOutcome::Member(mut store) => {
             recovery_flags::apply(config, &mut store, &disk, &client).await?;
-            superseded::check_marker(&disk)?;
+            superseded::check_marker(config, &disk)?;
             (*store, None)
         }
         OpenOutcome::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
@@ -60,11 +63,13 @@ pub(super) async fn initialize(
         OpenOutcome::Blank(blank) => (bootstrap_member(blank, config, &client, listeners.start_gate()).await?, None),
     };
     recovery_flags::record(config, &disk)?;
+
     // An empty keyspace does not know the current peers yet.
     let member_list = MembershipFile::read(&disk).filter(|_| store.machine.members().len() == 0);
     let configuration = assemble::recover(&store, member_list.as_ref())?;
     let cluster = joined.unwrap_or_else(|| configuration.clone());
     let OpenedMemberDir { identity, recovered, log, machine, awaited_snapshot, data_file_dir: dir, journal, lock } = store;
+
     let clock = Clock::new();
     let me = identity.member();
     let request_log = RequestLog::new(config.warning_request_duration, config.warning_apply_duration);
@@ -73,6 +78,7 @@ pub(super) async fn initialize(
     if let Some(bytes) = config.quota_backend_bytes {
         metrics.quota(bytes);
     }
+
     let rejected_peers = RejectedPeers::default();
     let (file, dir_ids) = DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;
     let shared = Arc::new(TransportState {
@@ -101,6 +107,7 @@ pub(super) async fn initialize(
         superseded_by: watch::Sender::default(),
         panic_watch,
     });
+
     // As in etcd, skip the check on a newly bootstrapped member, which has no data yet.
     if config.initial_corrupt_check && machine.revision() > 1 {
         let members: Vec<_> = machine.members().cloned().collect();
@@ -110,6 +117,7 @@ pub(super) async fn initialize(
             checked?;
         }
     }
+
     mirrors.iter().for_each(Mirror::load);
     let codec = EtcdCodec::new(me, wall().0, shared.has_legacy_peer.clone());
     let disk = StorageWithoutKeyspace {
@@ -123,11 +131,13 @@ pub(super) async fn initialize(
         mirrors,
         space,
     };
+
     let (mut protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
     // A discarded data file needs a snapshot even if the log is complete.
     if disk.awaited_snapshot.is_some() {
         protocol.consensus_mut().become_witness();
     }
+
     let status = SharedStatus::new(replica.status(), replica.machine().revision());
     let parts = UnconnectedMemberParts { disk, protocol, replica, cluster, clock, status, shared, audit: audit.clone() };
     connect(config, parts, listeners)

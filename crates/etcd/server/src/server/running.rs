@@ -20,7 +20,7 @@ use crate::shared::handle::ReplicaHandle;
 use crate::shared::status::SharedStatus;
 use crate::shared::watch::WatchHandle;
 use crate::startup::bootstrap::duplicate_cluster;
-use crate::startup::rke2::Rke2Dir;
+use crate::startup::rke2::{Rke2Dir, write_tombstone};
 use crate::startup::superseded;
 use consensus::NodeId;
 use etcd_member::StartupState;
@@ -96,11 +96,14 @@ impl RunningMemberParts {
             scrub: _scrub,
             backup: _backup,
         } = self;
+
         info!(local_member_id = %me, cluster_id = format_args!("{cluster:x}"), name = config.name, "starting etcd server");
         info!(local_member_id = %me, "now serving peer/client/metrics");
+
         let shared = transport.shared.clone();
         let panic_watch = &shared.panic_watch;
         let mut protocol = tokio::spawn(protocol.run(inputs));
+
         if !config.downgrade_check_time.is_zero() {
             spawn(panic_watch.task(version.clone().monitor_downgrade(config.downgrade_check_time)));
         }
@@ -111,14 +114,18 @@ impl RunningMemberParts {
         if let Some(retention) = config.auto_compaction {
             spawn(panic_watch.task(compactor::run(handle.clone(), status.clone(), retention)));
         }
+
         let schedule = CheckSchedule {
             compaction_interval: config.compact_hash_check_time,
             full_interval: config.corrupt_check_time,
             timeout: config.request_timeout(),
         };
         spawn(panic_watch.task(corruption::monitor(handle.clone(), status.clone(), shared.clone(), schedule)));
+
         let config = Arc::new(config.with_bound_ports(&client_addresses));
         let announcing = spawn(panic_watch.task(announce(handle.clone(), shared.clone(), status.clone(), config.clone(), ready)));
+
+        // Run until a task fails, or until the member is told to stop.
         let mut stopped = tokio::select! {
             stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
             stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
@@ -156,23 +163,28 @@ impl RunningMemberParts {
                 Some(MemberCommand::Kill) | None => Ok(()),
             },
         };
+
         drop(space_guard);
         protocol.abort();
         drop(replica);
+
         if matches!(stopped, Err(FatalError::DataFileDiscarded))
             && let Err(error) = etcd_storage::discard_data_file(&root)
         {
             stopped = Err(error.into());
         }
+
         // RKE2 may stop a removed member before it exits by itself.
-        if let Some(rke2) = rke2.filter(|_| transport.is_removed(me) || matches!(stopped, Err(FatalError::Removed))) {
-            rke2.write_tombstone();
+        if transport.is_removed(me) || matches!(stopped, Err(FatalError::Removed | FatalError::Superseded(_))) {
+            write_tombstone(&config);
         }
+
         if let Err(reason @ (FatalError::DataFileReplaced | FatalError::DataFileDiscarded)) = &stopped {
             journal.record(journal::Event::StopRequested, format!("restarts: {reason}"));
         } else if let Err(error) = &stopped {
             journal.record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
         }
+
         if let Err(FatalError::Damaged(damage)) = &stopped
             && let Err(reason) = status.integrity().prepare_restart(&root, damage)
         {

@@ -3,9 +3,8 @@
 //! Client threads can fill the queue faster than the replica drains it. A request therefore counts against the queue limit until
 //! it is dequeued, even if its client has disconnected. After that, the replica's limits apply.
 
-use super::unsent::ResponseReservation;
 use super::views::ViewSender;
-use crate::budget::{BudgetReservation, ByteBudget};
+use crate::budget::{Budget, Reservation};
 use crate::request_log::audit::Origin;
 use crate::request_log::progress;
 use consensus::{NodeId, StateMachine};
@@ -13,17 +12,15 @@ use etcd_member::{ChecksumScope, ReadIndexRequest, SharedReadIndex};
 use futures_util::FutureExt;
 use futures_util::future::Shared;
 use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query};
-use replica::{CallGuard, CallHandle, Rejection};
+use replica::{CallGuard, CallHandle, FairShare, Rejection};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
 
 /// Maximum total size of queued requests.
 const QUEUED_BYTES_MAX: usize = 512 << 20;
-/// Maximum total size of reads waiting for a quorum or a worker. A separate budget, so that reads cannot crowd out writes.
-const READ_BYTES_MAX: usize = 128 << 20;
 /// Approximate memory used by a request, excluding keys and values.
-const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
+pub(crate) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
 
 /// A response, with the log position at which it was produced.
 pub(crate) type RequestOutcome = replica::RequestResult<KeyspaceResult>;
@@ -33,10 +30,10 @@ pub(crate) type RequestOutcome = replica::RequestResult<KeyspaceResult>;
 pub(crate) struct ReplicaRequest {
     pub(crate) operation: Operation,
     pub(crate) response_tx: oneshot::Sender<RequestOutcome>,
-    /// Accounts for the response's memory.
-    pub(crate) reservation: ResponseReservation,
+    /// A write's place in its connection's share of the queue.
+    pub(crate) slot: Option<Reservation>,
     /// The request's share of the queue budget.
-    pub(crate) permit: BudgetReservation,
+    pub(crate) permit: Reservation,
     /// The client of an audited write.
     pub(crate) origin: Option<Arc<Origin>>,
     pub(crate) call: CallHandle,
@@ -86,8 +83,7 @@ pub(crate) enum NoResponse {
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaHandle {
     requests: mpsc::UnboundedSender<ReplicaRequest>,
-    queued: ByteBudget,
-    reads: ByteBudget,
+    queued: Budget,
     read_index: Arc<Mutex<SharedReadIndex<Shared<oneshot::Receiver<RequestOutcome>>>>>,
 }
 
@@ -95,20 +91,15 @@ impl ReplicaHandle {
     pub(crate) fn new(requests: mpsc::UnboundedSender<ReplicaRequest>) -> ReplicaHandle {
         ReplicaHandle {
             requests,
-            queued: ByteBudget::new(QUEUED_BYTES_MAX),
-            reads: ByteBudget::new(READ_BYTES_MAX),
+            // All requests use one account, which gets half of the limit.
+            queued: Budget::new(FairShare::bytes(2 * QUEUED_BYTES_MAX, 0)),
             read_index: Arc::default(),
         }
     }
 
     /// Reserves queue space for work that waits for the replica thread. Fails if the queue is full.
-    pub(crate) fn permit(&self, bytes: usize) -> Result<BudgetReservation, NoResponse> {
+    pub(crate) fn permit(&self, bytes: usize) -> Result<Reservation, NoResponse> {
         self.queued.try_reserve(REQUEST_OVERHEAD_BYTES + bytes).ok_or(NoResponse::Rejected(Rejection::TooManyRequests))
-    }
-
-    /// Reserves space for a pending read. Fails if the read budget is exhausted.
-    pub(crate) fn read_permit(&self, bytes: usize) -> Result<BudgetReservation, NoResponse> {
-        self.reads.try_reserve(REQUEST_OVERHEAD_BYTES + bytes).ok_or(NoResponse::Rejected(Rejection::TooManyRequests))
     }
 
     /// Sends a request and waits for the state machine's response. The replica enforces the timeout.
@@ -122,21 +113,22 @@ impl ReplicaHandle {
         operation: Operation,
         origin: Option<&Arc<Origin>>,
     ) -> Result<KeyspaceResult, NoResponse> {
-        machine_response(self.send(operation, ResponseReservation::default(), origin, None).await?)
+        machine_response(self.send(operation, None, origin).await?)
     }
 
     /// Waits for a read index, after which local reads are at least as recent as this call (Raft thesis §6.4). Calls made before
-    /// the replica's next iteration share one request. `bytes` is the size of the query that the caller holds while waiting.
-    pub(crate) async fn wait_read_index(&self, bytes: usize) -> Result<(), NoResponse> {
-        let _permit = self.read_permit(bytes)?;
+    /// the replica's next iteration share one request.
+    pub(crate) async fn wait_read_index(&self) -> Result<(), NoResponse> {
         let outcome = self
             .read_index
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .join(|request| self.send_unbudgeted(Operation::ReadIndex(request)).shared());
+
         progress::begin_read_index();
         let outcome = outcome.await;
         progress::end_read_index();
+
         match outcome {
             Ok(RequestOutcome::Read(..)) => Ok(()),
             Ok(RequestOutcome::Rejected(rejection)) => Err(NoResponse::Rejected(rejection)),
@@ -177,8 +169,8 @@ impl ReplicaHandle {
         let _ = self.requests.send(ReplicaRequest {
             operation,
             response_tx,
-            reservation: ResponseReservation::default(),
-            permit: self.queued.force_reserve(0),
+            slot: None,
+            permit: self.queued.charge(0),
             origin: None,
             call: CallHandle::default(),
         });
@@ -231,21 +223,20 @@ impl ReplicaHandle {
 
     /// Sends a request and waits for the raw outcome.
     pub(crate) async fn outcome(&self, operation: Operation) -> Result<RequestOutcome, NoResponse> {
-        self.send(operation, ResponseReservation::default(), None, None).await
+        self.send(operation, None, None).await
     }
 
-    /// Like [`Self::outcome`]. The response counts as unsent until all clones of `reservation` are dropped.
+    /// Like [`Self::outcome`]. The replica drops `slot` when it takes the request.
     ///
-    /// A write that has not left this member is dropped when `call` ends, or with this future if there is none.
+    /// A write that has not left this member is dropped with this future.
     pub(crate) async fn send(
         &self,
         operation: Operation,
-        reservation: ResponseReservation,
+        slot: Option<Reservation>,
         origin: Option<&Arc<Origin>>,
-        call: Option<CallHandle>,
     ) -> Result<RequestOutcome, NoResponse> {
-        let guard = call.is_none().then(CallGuard::begin);
-        let call = guard.as_ref().map(CallGuard::handle).or(call).unwrap_or_default();
+        let guard = CallGuard::begin();
+        let call = guard.handle();
         let permit = match &operation {
             Operation::Write(command) | Operation::DeferrableWrite(command, _) => self.permit(command.bytes())?,
             Operation::Read(query) | Operation::LocalRead(query) => self.permit(<Keyspace>::query_bytes(query))?,
@@ -257,8 +248,9 @@ impl ReplicaHandle {
             | Operation::WaitForSweep
             | Operation::Defragment
             | Operation::TrimLog
-            | Operation::Checksum(_) => self.queued.force_reserve(0),
+            | Operation::Checksum(_) => self.queued.charge(0),
         };
+
         let (response_tx, response_rx) = oneshot::channel();
         let is_read = matches!(operation, Operation::Read(_));
         if is_read {
@@ -266,10 +258,12 @@ impl ReplicaHandle {
         } else if matches!(operation, Operation::Write(_) | Operation::DeferrableWrite(..)) {
             progress::with(|progress| (progress.submitted, progress.index) = (Some(Instant::now()), None));
         }
+
         self.requests
-            .send(ReplicaRequest { operation, response_tx, reservation, permit, origin: origin.cloned(), call })
+            .send(ReplicaRequest { operation, response_tx, slot, permit, origin: origin.cloned(), call })
             .map_err(|_| NoResponse::Stopped)?;
         let outcome = response_rx.await.map_err(|_| NoResponse::Stopped)?;
+
         if is_read {
             progress::end_read_index();
         } else if let RequestOutcome::Applied(position, _) = &outcome {
@@ -305,7 +299,7 @@ mod tests {
         let (requests, mut queue) = mpsc::unbounded_channel();
         let handle = ReplicaHandle::new(requests);
         let begin = || {
-            let mut read = Box::pin(handle.wait_read_index(0));
+            let mut read = Box::pin(handle.wait_read_index());
             assert_eq!(read.as_mut().now_or_never(), None);
             read
         };
@@ -324,16 +318,6 @@ mod tests {
     }
 
     #[test]
-    fn pending_reads_have_a_separate_byte_budget() {
-        let (requests, _queue) = mpsc::unbounded_channel();
-        let handle = ReplicaHandle::new(requests);
-        let mut reads: Vec<_> = (0..200).map(|_| Box::pin(handle.wait_read_index(1 << 20))).collect();
-        let waiting = reads.iter_mut().map(|read| read.now_or_never()).filter(Option::is_none).count();
-        assert_eq!(waiting, (READ_BYTES_MAX >> 20) - 1);
-        assert!(handle.permit(QUEUED_BYTES_MAX - (1 << 20)).is_ok());
-    }
-
-    #[test]
     fn cancelled_request_counts_until_dequeued() {
         let (requests, mut queue) = mpsc::unbounded_channel();
         let handle = ReplicaHandle::new(requests);
@@ -344,14 +328,5 @@ mod tests {
         assert_eq!(put_and_cancel(), Some(Some(NoResponse::Rejected(Rejection::TooManyRequests))));
         drop(queue.try_recv().unwrap());
         assert_eq!(put_and_cancel(), None);
-    }
-
-    #[test]
-    fn queue_and_read_limits_are_exact() {
-        let handle = ReplicaHandle::new(mpsc::unbounded_channel().0);
-        let (queue, reads) = ((512 << 20) - 1024, (128 << 20) - 1024);
-        assert!(handle.permit(queue + 1).is_err() && handle.read_permit(reads + 1).is_err());
-        let _full = (handle.permit(queue).unwrap(), handle.read_permit(reads).unwrap());
-        assert!(handle.permit(0).is_err() && handle.read_permit(0).is_err());
     }
 }

@@ -159,10 +159,6 @@ impl SharedStatus {
         }
     }
 
-    pub(crate) fn is_catching_up(&self) -> bool {
-        self.inner().impairment == Some(Impairment::CatchingUp)
-    }
-
     /// Waits until the member has [withdrawn](replica::Availability).
     pub(crate) async fn withdrawn(&self) {
         let _ = self.withdrawal.subscribe().wait_for(Option::is_some).await;

@@ -9,7 +9,7 @@
 //! A slow client never blocks the member. Unread events are queued up to the stream's limit. Beyond that, the watcher keeps only
 //! a cursor and replays the history when the client resumes reading.
 
-use crate::budget::BudgetReservation;
+use crate::budget::Reservation;
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
 use keyspace::{StreamId, WatchPayload, WatchResponse};
@@ -25,7 +25,7 @@ pub(crate) enum WatchCommand {
         stream: StreamId,
         sender: mpsc::UnboundedSender<MessageToWatchStream>,
         /// The command's share of the queue budget.
-        _permit: BudgetReservation,
+        _permit: Reservation,
     },
     /// A client request on an open stream.
     Request(StreamId, WatchStreamRequest),
@@ -68,7 +68,7 @@ impl WatchHandle {
     }
 
     /// Opens a stream.
-    pub(crate) fn open(&self, permit: BudgetReservation) -> (StreamId, mpsc::UnboundedReceiver<MessageToWatchStream>) {
+    pub(crate) fn open(&self, permit: Reservation) -> (StreamId, mpsc::UnboundedReceiver<MessageToWatchStream>) {
         let stream = StreamId(self.last_stream_id.fetch_add(1, Ordering::Relaxed) + 1);
         let (sender, receiver) = mpsc::unbounded_channel();
         self.send(WatchCommand::Open { stream, sender, _permit: permit });

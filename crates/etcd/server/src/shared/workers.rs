@@ -1,7 +1,6 @@
 //! Worker threads for jobs that would block a serving thread too long: large reads, large responses and checksums.
 
 use crate::priority::lower_thread_priority;
-use keyspace::Query;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,7 +27,7 @@ pub(crate) struct WorkerThreadPool(Option<Runtime>);
 
 impl Workers {
     pub(crate) fn new(name: &str) -> io::Result<Workers> {
-        let threads = std::thread::available_parallelism().map_or(1, usize::from).max(THREADS_MIN);
+        let threads = pool_threads();
         let pool = |kind: &str, on_start: fn()| {
             let mut builder = Builder::new_current_thread();
             builder.thread_name(format!("{name}-{kind}")).max_blocking_threads(threads).on_thread_start(on_start);
@@ -39,11 +38,6 @@ impl Workers {
             scanners: pool("scanner", || ())?,
             background: pool("background", lower_thread_priority)?,
         })
-    }
-
-    /// Returns the pool that builds the response to `query`, or its first part.
-    pub(crate) fn for_query(&self, query: &Query) -> &WorkerThreadPool {
-        if query.is_scan() { &self.scanners } else { &self.readers }
     }
 }
 
@@ -59,6 +53,11 @@ impl Drop for WorkerThreadPool {
         // The jobs are read-only, so there is no need to wait for them.
         self.0.take().into_iter().for_each(Runtime::shutdown_background);
     }
+}
+
+/// The number of threads in each pool.
+pub(crate) fn pool_threads() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from).max(THREADS_MIN)
 }
 
 /// Runs the closure inline, or on a blocking thread if `is_large`. The current thread serves other clients and may be the

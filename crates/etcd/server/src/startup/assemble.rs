@@ -44,6 +44,7 @@ fn initial_members(store: &OpenedMemberDir) -> Result<SmallMap<u64, Member>, Fat
         if entries.is_empty() {
             break;
         }
+
         first += entries.len() as u64;
         for entry in entries {
             if entry.kind != EntryKind::Configuration {
@@ -56,6 +57,7 @@ fn initial_members(store: &OpenedMemberDir) -> Result<SmallMap<u64, Member>, Fat
             }
         }
     }
+
     Ok(members)
 }
 
@@ -79,6 +81,7 @@ pub(crate) fn member(
 ) -> (ProtocolRunner, Replica) {
     let me = log.identity.member();
     let configuration = cluster.configuration();
+
     machine.set_min_lease_ttl(min_lease_ttl(config.heartbeat_interval, config.election_timeout));
     machine.set_lease_settings(LeaseFailoverSettings { extension: config.election_timeout, ..LeaseFailoverSettings::default() });
     machine.set_learners_max(config.max_learners);
@@ -89,10 +92,13 @@ pub(crate) fn member(
         );
     }
     machine.defer_reads_above(UNDEFERRED_KEYS_MAX);
+
     let last = Position::new(log.terms.last().map_or(log.base.epoch, |&(_, term)| term), log.last);
     machine.ignore_logins_through(last.max(log.lost.unwrap_or(last)));
+
     // Only the placeholder for a corrupt data file is behind the start of the log.
     let is_witness = machine.applied().index < log.base.index;
+
     let recovered = raft::Recovered {
         promise: log.hard_state,
         base: log.base,
@@ -112,6 +118,7 @@ pub(crate) fn member(
         early_election: config.early_election,
         ..raft::Config::new(me)
     };
+
     let options = Options {
         request_timeout: config.request_timeout(),
         failure_detector: config.failure_detector,
@@ -127,6 +134,7 @@ pub(crate) fn member(
         backlog_bytes_max: memory.share(8, Options::default().backlog_bytes_max),
         ..Options::default()
     };
+
     let mut raft = Protocol::new(settings, recovered, seed, clock.now());
     if let Some(bound) = log.lost {
         tracing::warn!(
@@ -140,6 +148,7 @@ pub(crate) fn member(
     if is_witness {
         raft.become_witness();
     }
+
     let protocol = ProtocolRunner::new(me, raft, options.clone());
     let replica = Replica::new(me, protocol.state(), machine, codec, configuration, options);
     (protocol, replica)

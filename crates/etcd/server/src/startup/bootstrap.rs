@@ -16,18 +16,21 @@ use consensus::NodeId;
 use etcd_migrate::initial_cluster::check_member;
 use etcd_storage::{BlankDir, OpenedMemberDir};
 use etcd_wire::bootstrap::bootstrap;
+use etcd_wire::error::KnownError;
 use etcd_wire::json::{self, Member};
-use etcd_wire::peer::http::{CLUSTER_ID, HAS_DATA, MEMBERS, STARTING};
+use etcd_wire::peer::http::{CLUSTER_ID, HAS_DATA, MEMBERS, MEMBERS_WAIT, STARTING};
 use etcd_wire::url::Url;
 use hyper::header::HeaderMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use storage::Identity;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
-/// Initial timeout for querying whether a peer knows this member. The peer may spend 400 ms of it waiting for a quorum.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout doubles up to this while it prevents a quorum of responses.
-const QUERY_TIMEOUT_MAX: Duration = Duration::from_secs(8);
+/// Time for which one round of queries waits for a silent peer, at the default timers. Its query continues in the next round.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a query, in member list timeouts. It only ends a connection that is dead.
+const QUERY_TIMEOUT_FACTOR: u32 = 4;
 /// Delay before querying unresponsive peers again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Minimum time to wait for a connection from an unlisted peer. Peers dial a missing member every 100 ms.
@@ -41,11 +44,13 @@ pub(crate) async fn bootstrap_member(
     gate: &StartGate,
 ) -> Result<OpenedMemberDir, StartError> {
     let config = &super::discovery::discover(config).await?;
+
     let bootstrap = bootstrap(&config.initial_cluster, &config.initial_cluster_token);
     check_member(&config.initial_cluster, &config.name, &config.initial_advertise_peer_urls)?;
     let me = bootstrap.ids[&config.name];
     let identity = Identity::of(bootstrap.cluster_id, me);
     gate.set_bootstrap_identity(identity);
+
     ensure_not_bootstrapped(config, identity, client).await?;
     if config.initial_cluster.len() == 1 && !config.rebootstrap {
         // The first member of a cluster that later grew still lists only itself in --initial-cluster, as with kubeadm. After
@@ -56,6 +61,7 @@ pub(crate) async fn bootstrap_member(
             return Err(already_bootstrapped(config, me, peer));
         }
     }
+
     info!(%identity, members = bootstrap.entries.len(), "bootstrapping a cluster");
     let created = blank.create_keyspace(identity, bootstrap.hard_state, bootstrap.entries, config.cache_sizes());
     Ok(created.map_err(FatalError::from)?)
@@ -85,29 +91,31 @@ pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, r
 /// may abandon that data, and only if the peer can distinguish the two histories. A peer that never learned this member's data
 /// directory id would mistake the new log for a continuation of the old one.
 async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpClient) -> Result<(), StartError> {
-    let mut pending: Vec<_> = config.initial_cluster.iter().filter(|member| member.name != config.name).collect();
+    let peers = config.initial_cluster.iter().filter(|member| member.name != config.name);
+    let mut pending: Vec<_> = peers.map(|member| (member, PeerQuery::default())).collect();
     let responses_needed = config.initial_cluster.len() / 2;
+    let timeout = QUERY_TIMEOUT_FACTOR * config.member_list_timeout();
     let mut responses = 0;
     let mut last_logged = None;
-    let mut timeout = QUERY_TIMEOUT;
     loop {
-        let started = Instant::now();
-        let queries: Vec<_> = pending
-            .drain(..)
-            .map(|member| {
-                let (client, urls) = (client.clone(), member.peer_urls.clone());
-                let own_urls = config.initial_advertise_peer_urls.clone();
-                (member, tokio::spawn(async move { query_peer(&client, &urls, me, &own_urls, timeout).await }))
-            })
-            .collect();
+        for (member, query) in pending.iter_mut().filter(|(_, query)| query.task.is_none()) {
+            let (client, urls) = (client.clone(), member.peer_urls.clone());
+            let own_urls = config.initial_advertise_peer_urls.clone();
+            // A peer with data must be able to say so within the first round.
+            let path = if query.verdict == PeerVerdict::Undecided { MEMBERS_WAIT } else { MEMBERS };
+            query.task = Some(tokio::spawn(async move { query_peer(&client, &urls, path, me, &own_urls, timeout).await }));
+        }
+
+        let deadline = Instant::now() + client.scaled(ROUND_TIMEOUT);
         let mut with_data = Vec::new();
-        let mut starting = false;
-        for (member, query) in queries {
-            match query.await.unwrap_or(PeerVerdict::Inconclusive) {
+        let mut is_undecided = false;
+        for (member, mut query) in std::mem::take(&mut pending) {
+            match query.latest_verdict(deadline).await {
                 PeerVerdict::Unknown => {
                     // The peer may have started after the initial version check.
                     check_peers(client, &member.peer_urls).await?;
                     responses += 1;
+                    continue;
                 }
                 PeerVerdict::Added { peer, id, ran: true } => return Err(already_bootstrapped(config, id, &peer)),
                 PeerVerdict::Added { peer, .. } => {
@@ -122,18 +130,15 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
                 PeerVerdict::HasData { knows_me: false } if config.rebootstrap => {
                     return Err(StartError::UnsafeRebootstrap { member: member.name.clone() });
                 }
-                PeerVerdict::HasData { .. } => {
-                    with_data.push(member.name.as_str());
-                    pending.push(member);
-                }
-                PeerVerdict::Starting => {
-                    starting = true;
-                    pending.push(member);
-                }
-                PeerVerdict::Inconclusive => pending.push(member),
+                PeerVerdict::HasData { .. } => with_data.push(member.name.as_str()),
+                PeerVerdict::Undecided => is_undecided = true,
+                PeerVerdict::Inconclusive => {}
             }
+            pending.push((member, query));
         }
-        if responses >= responses_needed && !starting && (config.rebootstrap || with_data.is_empty()) {
+
+        let is_quorum_empty = responses >= responses_needed && !is_undecided;
+        if is_quorum_empty && (config.rebootstrap || with_data.is_empty()) {
             if !with_data.is_empty() {
                 warn!(
                     "--found-anew: bootstrapping an EMPTY cluster with a new history, without the data of {}; remove the \
@@ -143,17 +148,15 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
             }
             return Ok(());
         }
-        if started.elapsed() >= timeout {
-            timeout = (2 * timeout).min(QUERY_TIMEOUT_MAX);
-        }
-        let waiting: Vec<&str> = pending.iter().map(|member| member.name.as_str()).collect();
-        let state = Some((waiting.join(", "), with_data.join(", ")));
+
+        let waiting: Vec<&str> = pending.iter().map(|(member, _)| member.name.as_str()).collect();
+        let state = Some((waiting.join(", "), with_data.join(", "), is_quorum_empty));
         if last_logged != state {
-            log_waiting(&waiting, &with_data);
+            log_waiting(&waiting, &with_data, is_quorum_empty);
             last_logged = state;
         }
         // A starting peer will soon know whether it has data, so retry sooner.
-        tokio::time::sleep(if starting { RETRY_DELAY / 10 } else { RETRY_DELAY }).await;
+        tokio::time::sleep(if is_undecided { RETRY_DELAY / 10 } else { RETRY_DELAY }).await;
     }
 }
 
@@ -169,7 +172,7 @@ pub(crate) fn already_bootstrapped(config: &Config, me: NodeId, peer: &Url) -> S
     }
 }
 
-fn log_waiting(waiting: &[&str], with_data: &[&str]) {
+fn log_waiting(waiting: &[&str], with_data: &[&str], is_quorum_empty: bool) {
     if with_data.is_empty() {
         info!(
             waiting_for = waiting.join(", "),
@@ -177,18 +180,46 @@ fn log_waiting(waiting: &[&str], with_data: &[&str]) {
         );
         return;
     }
+
     let names = with_data.join(", ");
+    // Only a quorum of empty members proves that data is lost.
+    let advice = if is_quorum_empty {
+        format!(
+            "A majority of the members are empty. If their disks are lost, run `quorate recover` on the most up-to-date of {names}; \
+             or, to abandon that data, start the empty members with --found-anew"
+        )
+    } else {
+        "Startup continues automatically once that cluster has a leader: start its other members".to_owned()
+    };
+
     warn!(
         waiting_for = names,
-        "this member's data directory is empty, but {names} returned with data from this cluster and without a quorum; \
-         refusing to re-bootstrap, which would fork the cluster's history. Startup continues automatically once more members \
-         return with their data. If their disks are lost, run `quorate recover` on the most up-to-date of {names}; or, to \
-         abandon that data, start the empty members with --found-anew"
+        "this member's data directory is empty, but {names} returned with data from this cluster and without a leader; refusing to \
+         re-bootstrap, which would fork the cluster's history. {advice}"
     );
 }
 
+/// The repeated query of one peer.
+#[derive(Default)]
+struct PeerQuery {
+    task: Option<JoinHandle<PeerVerdict>>,
+    verdict: PeerVerdict,
+}
+
+impl PeerQuery {
+    /// Returns the previous verdict if the query is still in flight at `deadline`.
+    async fn latest_verdict(&mut self, deadline: Instant) -> PeerVerdict {
+        if let Some(task) = &mut self.task
+            && let Ok(result) = timeout_at(deadline, task).await
+        {
+            *self = PeerQuery { task: None, verdict: result.unwrap_or_default() };
+        }
+        self.verdict.clone()
+    }
+}
+
 /// The result of querying whether a peer knows this member.
-#[derive(PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 enum PeerVerdict {
     /// The peer has seen this member run.
     Known(Url),
@@ -207,20 +238,28 @@ enum PeerVerdict {
         /// Whether the peer knows this member's previous data directory id.
         knows_me: bool,
     },
-    /// The peer does not know yet whether it has data.
-    Starting,
+    /// The peer is starting, or has a leader that has not confirmed its member list in time.
+    Undecided,
     /// No usable response.
+    #[default]
     Inconclusive,
 }
 
 /// Queries one peer, trying each of its URLs.
-async fn query_peer(client: &HttpClient, urls: &[Url], me: Identity, own_urls: &[Url], timeout: Duration) -> PeerVerdict {
+async fn query_peer(
+    client: &HttpClient,
+    urls: &[Url],
+    path: &str,
+    me: Identity,
+    own_urls: &[Url],
+    timeout: Duration,
+) -> PeerVerdict {
     let mut fallback = PeerVerdict::Inconclusive;
     for url in urls {
-        let Ok((head, body)) = client.get(url, MEMBERS, timeout).await else { continue };
+        let Ok((head, body)) = client.get(url, path, timeout).await else { continue };
         match interpret_response(url, head.headers(), &body, me, own_urls) {
             PeerVerdict::Inconclusive => {}
-            PeerVerdict::Starting => fallback = PeerVerdict::Starting,
+            PeerVerdict::Undecided => fallback = PeerVerdict::Undecided,
             verdict => return verdict,
         }
     }
@@ -234,11 +273,14 @@ fn interpret_response(url: &Url, headers: &HeaderMap, body: &[u8], me: Identity,
     let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
     // Do not wait for another cluster's data at a misconfigured address.
     if headers.contains_key(HAS_DATA) && cluster == Some(format!("{:x}", me.cluster()).as_str()) {
-        return PeerVerdict::HasData { knows_me: knows_dir_id };
+        let has_leader = body.starts_with(KnownError::Timeout.text().as_bytes());
+        return if has_leader { PeerVerdict::Undecided } else { PeerVerdict::HasData { knows_me: knows_dir_id } };
     }
+
     if body == STARTING.as_bytes() {
-        return PeerVerdict::Starting;
+        return PeerVerdict::Undecided;
     }
+
     let Ok(members) = json::from_slice::<Vec<Member>>("members", body) else { return PeerVerdict::Inconclusive };
     let is_running = members.iter().any(|member| !member.client_urls.is_empty());
     let has_own_urls = |member: &&Member| {
@@ -248,6 +290,7 @@ fn interpret_response(url: &Url, headers: &HeaderMap, body: &[u8], me: Identity,
     if let Some(member) = members.iter().find(has_own_urls).filter(|member| is_running && member.id != me.member().0) {
         return PeerVerdict::Added { peer: url.clone(), id: NodeId(member.id), ran: !member.client_urls.is_empty() };
     }
+
     let announced = members.iter().any(|member| member.id == me.member().0 && !member.client_urls.is_empty());
     if knows_dir_id || announced { PeerVerdict::Known(url.clone()) } else { PeerVerdict::Unknown }
 }
@@ -269,6 +312,26 @@ mod tests {
         assert_eq!(verdict("c1", "1=a,2=b"), PeerVerdict::HasData { knows_me: true });
         assert_eq!(verdict("c1", "2=b"), PeerVerdict::HasData { knows_me: false });
         assert_eq!(verdict("c2", "1=a,2=b"), PeerVerdict::Inconclusive);
+    }
+
+    #[test]
+    fn peer_whose_read_times_out_has_not_lost_its_quorum() {
+        let headers = [("x-etcd-cluster-id", "c1"), ("x-quorate-has-data", "true")];
+        let headers = headers.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
+        let (url, me) = (Url::parse("http://127.0.0.1:2380").unwrap(), Identity::of(0xc1, NodeId(1)));
+        let verdict = interpret_response(&url, &HeaderMap::from_iter(headers), b"etcdserver: request timed out\n", me, &[]);
+        assert_eq!(verdict, PeerVerdict::Undecided);
+    }
+
+    #[tokio::test]
+    async fn slow_query_outlasts_its_round_and_keeps_the_previous_verdict() {
+        let (respond, response) = tokio::sync::oneshot::channel();
+        let task = Some(tokio::spawn(async { response.await.unwrap() }));
+        let mut query = PeerQuery { task, verdict: PeerVerdict::HasData { knows_me: true } };
+        assert_eq!(query.latest_verdict(Instant::now()).await, PeerVerdict::HasData { knows_me: true });
+
+        respond.send(PeerVerdict::Unknown).unwrap();
+        assert_eq!(query.latest_verdict(Instant::now() + Duration::from_secs(60)).await, PeerVerdict::Unknown);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::recovery_flags;
 use crate::config::{ClusterState, Config};
 use crate::error::StartError;
 use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
-use etcd_migrate::import;
+use etcd_migrate::import::{self, V2Keys};
 use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
 use etcd_storage::{
     ConfiguredWalDir, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata, restrict_permissions,
@@ -25,12 +25,14 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>, S
     // The path must be absolute: it is recorded in the WAL directory, and may be read from any working directory.
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     import::resume(&data_dir)?;
+
     let new_disk = config.test_disk.unwrap_or(Disk::private);
     let layout = Layout::current(&data_dir);
     match inspect_data_dir(&data_dir)? {
         Contents::GoEtcd => log_if_slow(format!("importing the etcd data in {}", data_dir.display()), || {
             let _progress = cli::progress::Progress::start("importing the etcd data");
-            import::import_data_dir(&config.data_dir, config.wal_dir.as_deref())
+            let v2_keys = if config.discard_v2_keys { V2Keys::Discard } else { V2Keys::Reject };
+            import::import_data_dir(&config.data_dir, config.wal_dir.as_deref(), v2_keys)
         })?,
         Contents::Legacy | Contents::Migrating => {
             recovery_flags::record_legacy(config, &Disk::private(&data_dir))?;
@@ -39,6 +41,7 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>, S
         }
         Contents::Empty | Contents::Current => {}
     }
+
     let space = SpaceMonitor::new(layout.root(), config.wal_dir.as_deref());
     let wal_dir = |directory| ConfiguredWalDir { disk: space.protect_log(new_disk(directory)), generate_id: random_u64 };
     let member_dirs =
@@ -47,18 +50,23 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>, S
     if config.test_disk.is_some() {
         warn!("using a test disk: unsynced data is discarded when this process exits");
     }
+
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
     let (mut directories, mut mirrors) = (member_dirs(), Vec::new());
+
+    // A mirror keeps a copy of the metadata files in memory, from which the scrub rewrites a corrupt one.
     for disk in [&mut directories.data].into_iter().chain(directories.log.as_mut().map(|log| &mut log.disk)) {
         let mirror = Mirror::new(disk.clone(), METADATA);
         *disk = mirror.disk();
         mirrors.push(mirror);
     }
+
     let disk = directories.data.clone();
     let has_configured_peers = config.initial_cluster.len() > 1 || config.initial_cluster_state == ClusterState::Existing;
     let repair = RepairContext { now: wall().0, has_configured_peers };
     let open = |directories| open_and_repair(directories, LogOptions::default(), config.cache_sizes(), repair);
     let opened = log_if_slow(reading, || with_wal_repair(&directories, wall().0, open))?;
+
     // Any output of an unfinished conversion is now stale.
     clear_staging(&data_dir)?;
     // Restrict permissions only now that the directories are known to belong to a member.
@@ -67,6 +75,7 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>, S
             warn!("{exposed}");
         }
     }
+
     for link in ["log", "data"].map(|name| layout.path(name)).iter().filter(|path| path.is_symlink()) {
         warn!("{} is a symbolic link: a backup of the member directory is complete only if it follows links", link.display());
     }

@@ -21,6 +21,7 @@ pub(super) async fn discover(config: &Config) -> Result<Config, StartError> {
             registry::join(service, &me).await?
         }
     };
+
     info!(cluster = format_members(&config.initial_cluster), "discovered the initial members");
     if let Some(domain) = &config.peer_tls.server_name
         && config.initial_advertise_peer_urls.iter().any(|url| url.is_secure())

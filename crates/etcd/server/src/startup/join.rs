@@ -6,7 +6,7 @@
 use super::bootstrap::already_bootstrapped;
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
-use crate::peer::http::HttpClient;
+use crate::peer::http::{HttpClient, describe_response};
 use crate::peer::known_members;
 use crate::peer::member_list::StoredMemberList;
 use crate::peer::version::check_peers;
@@ -14,17 +14,13 @@ use consensus::{HardState, NodeId};
 use etcd_migrate::initial_cluster::urls_match;
 use etcd_storage::{BlankDir, OpenedMemberDir};
 use etcd_wire::json::{self, Member};
-use etcd_wire::peer::http::{CLUSTER_ID, MEMBERS, parse_id};
+use etcd_wire::peer::http::{CLUSTER_ID, HAS_DATA, MEMBERS_WAIT, parse_id};
 use etcd_wire::url::Url;
 use std::time::Duration;
 use storage::Identity;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-/// Timeout for one member list request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Total time for which unresponsive peers are retried.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Initializes a member in an empty data directory and returns it with the membership.
@@ -36,8 +32,10 @@ pub(crate) async fn join(
     let config = &super::discovery::discover(config).await?;
     let ClusterInfo { cluster, members, me } = fetch_cluster_info(config, client).await?;
     let identity = Identity::of(cluster, me);
+
     info!(%identity, members = members.len(), "joining a cluster");
     let created = blank.create_keyspace(identity, HardState::default(), Vec::new(), config.cache_sizes());
+
     let members = members.into_iter().map(|member| keyspace::Member {
         id: member.id,
         name: member.name,
@@ -65,11 +63,21 @@ async fn fetch_cluster_info(config: &Config, client: &HttpClient) -> Result<Clus
             "--initial-cluster lists no other member; use the value printed by `quorate member add`".to_owned(),
         ));
     }
-    let deadline = Instant::now() + JOIN_TIMEOUT;
+
+    let timeout = config.member_list_timeout();
+    let mut deadline = Instant::now() + timeout;
+    let mut has_logged = false;
     loop {
         let mut failures = Vec::new();
         for &url in &others {
-            match client.get(url, MEMBERS, REQUEST_TIMEOUT).await {
+            match client.get(url, MEMBERS_WAIT, timeout).await {
+                // A running peer is worth waiting for, because a Go peer would have responded without a leader.
+                Ok((head, body)) if head.headers().contains_key(HAS_DATA) => {
+                    deadline = Instant::now() + timeout;
+                    if !std::mem::replace(&mut has_logged, true) {
+                        info!("waiting for the member list of {url}: {}", describe_response(head.status(), &body));
+                    }
+                }
                 Ok((head, body)) => {
                     let cluster = head.headers().get(CLUSTER_ID).and_then(|id| id.to_str().ok()).and_then(parse_id);
                     let members = json::from_slice::<Vec<Member>>("members", &body).unwrap_or_default();
@@ -79,6 +87,7 @@ async fn fetch_cluster_info(config: &Config, client: &HttpClient) -> Result<Clus
                         failures.push(format!("{url}: lists no started member"));
                         continue;
                     };
+
                     let me = find_own_id(config, &members, url)?;
                     let knows_dir_id =
                         known_members::parse_dir_ids(head.headers()).is_some_and(|dir_ids| dir_ids.get(me).is_some());
@@ -86,12 +95,14 @@ async fn fetch_cluster_info(config: &Config, client: &HttpClient) -> Result<Clus
                     if knows_dir_id || started {
                         return Err(already_bootstrapped(config, me, url));
                     }
+
                     check_peers(client, [url]).await?;
                     return Ok(ClusterInfo { cluster, members, me });
                 }
                 Err(error) => failures.push(format!("{url}: {error}")),
             }
         }
+
         if Instant::now() >= deadline {
             let reason = format!("cannot fetch the member list from any member in --initial-cluster ({})", failures.join("; "));
             return Err(StartError::Joining(reason));
@@ -110,6 +121,7 @@ fn find_own_id(config: &Config, members: &[Member], peer_url: &Url) -> Result<No
     if let Some(me) = members.iter().find(listed) {
         return Ok(NodeId(me.id));
     }
+
     let urls = own_urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
     let known = members.iter().map(|member| member.peer_urls.join(",")).collect::<Vec<_>>().join(", ");
     Err(StartError::Joining(format!(

@@ -30,16 +30,20 @@ pub(crate) async fn apply(
     if !config.force_new_cluster {
         return Ok(());
     }
+
     let ignore = |reason: &str| {
         warn!(
             "--force-new-cluster is ignored because {reason}. Remove the flag. To recover from quorum loss, stop all members and run `quorate recover {} --yes`",
             cli::text::shell_word(config.data_dir.display())
         );
     };
+
+    // A flag that stays in a unit file must not remove the members that were added since.
     if has_marker(disk).map_err(marker_error(disk))? {
         ignore("it was also set at the previous start");
         return Ok(());
     }
+
     if let Some(awaited) = &store.awaited_snapshot {
         let advice = "Remove the flag to repair the file from a peer, recover from another member, or run `quorate salvage`";
         return Err(FatalError::Log(format!("--force-new-cluster: {}. {advice}", awaited.damage())).into());
@@ -49,8 +53,10 @@ pub(crate) async fn apply(
         Err(RecoverError::Disk(error)) => return Err(error.into()),
         Err(reason) => return Err(FatalError::Log(reason.to_string()).into()),
     };
-    let get =
-        async |url: &Url, path: &str, timeout| client.get(url, path, timeout).await.ok().map(|(head, body)| head.map(|()| body));
+
+    let get = async |url: &Url, path: &str, timeout| {
+        client.get(url, path, client.scaled(timeout)).await.ok().map(|(head, body)| head.map(|()| body))
+    };
     if summary.is_only_member() {
         info!("--force-new-cluster: this is already the only member");
     } else if let Some(running) = running_quorum(&summary, get).await {

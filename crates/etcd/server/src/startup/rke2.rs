@@ -30,10 +30,8 @@ impl Rke2Dir {
     /// Recognizes the directory by RKE2's files `config` and `name`, and moves the data file accordingly. The directory must be
     /// locked and contain a member.
     pub(crate) fn prepare(config: &Config) -> Result<Option<Rke2Dir>, DiskError> {
-        let path = config.data_dir.clone();
-        // Without `member/wal`, RKE2 does not open the database.
-        let is_managed = config.wal_dir.is_none() && ["config", "name"].iter().all(|name| path.join(name).is_file());
-        let dir = Rke2Dir { path };
+        let is_managed = is_managed(config);
+        let dir = Rke2Dir { path: config.data_dir.clone() };
         Layout::current(&dir.path).set_relocated(is_managed).map_err(|source| dir.error(DiskOperation::Rename, source))?;
         Ok(is_managed.then_some(dir))
     }
@@ -60,16 +58,23 @@ impl Rke2Dir {
         }
     }
 
-    /// Records that the member was removed from the cluster.
-    pub(crate) fn write_tombstone(&self) {
-        if let Err(error) = fs::write(self.path.join("tombstone"), "") {
-            warn!(%error, "cannot write RKE2's tombstone file; move {} aside before this node joins again", self.path.display());
-        }
-    }
-
     fn error(&self, operation: DiskOperation, source: io::Error) -> DiskError {
         DiskError { operation, path: self.path.join("member/snap/db").display().to_string(), source }
     }
+}
+
+/// Tells RKE2, if it manages the directory, that the cluster has continued without this member.
+pub(crate) fn write_tombstone(config: &Config) {
+    if is_managed(config)
+        && let Err(error) = fs::write(config.data_dir.join("tombstone"), "")
+    {
+        warn!(%error, "cannot write RKE2's tombstone file; move {} aside before this node joins again", config.data_dir.display());
+    }
+}
+
+fn is_managed(config: &Config) -> bool {
+    // Without `member/wal`, RKE2 does not open the database.
+    config.wal_dir.is_none() && ["config", "name"].iter().all(|name| config.data_dir.join(name).is_file())
 }
 
 /// Reads the keys locally. `None` if the replica is overloaded or stopping.

@@ -1,21 +1,21 @@
 //! Stops a member whose cluster has continued without its data. A marker file keeps it stopped while that cluster is down.
 
+use super::rke2::write_tombstone;
+use crate::config::Config;
 use crate::error::{FatalError, StartError};
 use crate::peer::Transport;
 use crate::shared::handle::ReplicaHandle;
 use etcd_migrate::recover::SUPERSEDED_MARKER as MARKER;
-
+use etcd_storage::layout::Layout;
 use storage::Disk;
 use tracing::warn;
 
 const MARKER_TEMP: &str = "superseded.tmp";
 
-pub(crate) fn check_marker(disk: &Disk) -> Result<(), StartError> {
-    if disk.open(MARKER).is_ok() {
-        Err(error(disk, "an earlier start found that its cluster has continued without it").into())
-    } else {
-        Ok(())
-    }
+pub(crate) fn check_marker(config: &Config, disk: &Disk) -> Result<(), StartError> {
+    let Ok(reason) = std::fs::read_to_string(Layout::of(&config.data_dir).path(MARKER)) else { return Ok(()) };
+    write_tombstone(config);
+    Err(error(disk, &format!("an earlier start found that {}", reason.trim())).into())
 }
 
 /// Completes with the reason once this member knows that it was superseded.
@@ -23,7 +23,10 @@ pub(crate) async fn detect(transport: &Transport, handle: &ReplicaHandle, disk: 
     let mut superseded_by = transport.shared.superseded_by.subscribe();
     let recovered = async { *superseded_by.wait_for(Option::is_some).await.ok()? };
     let reason = tokio::select! {
-        Some(peer) = recovered => format!("the cluster was recovered on {}", transport.shared.known_members.name(peer)),
+        // Bitnami's start script joins again if it finds etcd's text for a removal.
+        Some(peer) = recovered => {
+            format!("the cluster was recovered on {}, and {}", transport.shared.known_members.name(peer), FatalError::Removed)
+        }
         () = later_members(transport, handle) => "its data is a copy from before the cluster had other members".to_owned(),
     };
 

@@ -3,6 +3,7 @@
 #[path = "../../../../../tests/support/ports.rs"]
 #[allow(unreachable_pub, reason = "shared with other test crates")]
 mod ports;
+pub(crate) mod stalled_disk;
 pub(crate) mod transports;
 
 use etcd_server::{Config, Server};

@@ -1,9 +1,8 @@
 //! Log encoding of auth requests.
 //!
 //! Passwords are stored as base64-encoded bcrypt hashes. etcd 3.4 and older logged the plaintext, and each member hashed it
-//! independently.
+//! independently. Such entries outlive an upgrade, and a new member receives them if the leader has not compacted its log.
 
-use crate::Malformed;
 use crate::pb::authpb;
 use crate::pb::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleListRequest, AuthStatusRequest, AuthUserListRequest,
@@ -14,6 +13,7 @@ use base64::Engine;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use keyspace::{AuthRequest, Caller, PasswordHash, Permission, PermissionKind};
+use sha1::{Digest, Sha1};
 
 /// Accepts nonzero trailing bits, like Go's decoder.
 const BASE64: GeneralPurpose =
@@ -22,15 +22,18 @@ const BASE64: GeneralPurpose =
 /// Invalid base64 that encodes a missing password hash.
 const NO_HASH: &[u8] = b"=";
 
+/// The bcrypt cost for a plaintext password: etcd's default.
+const PLAINTEXT_COST: u32 = 10;
+
 /// Returns the caller, if the header has one.
 pub(super) fn caller(header: Option<&RequestHeader>) -> Option<Caller> {
     let RequestHeader { username, auth_revision, .. } = header?;
     (!username.is_empty() || *auth_revision != 0).then(|| Caller { user: username.clone(), revision: *auth_revision })
 }
 
-/// Extracts the auth request, if any.
-pub(super) fn decode(request: &mut InternalRaftRequest) -> Result<Option<AuthRequest>, Malformed> {
-    Ok(Some(if request.auth_enable.is_some() {
+/// Extracts the auth request, if any, from the request with this `id`.
+pub(super) fn decode(id: u64, request: &mut InternalRaftRequest) -> Option<AuthRequest> {
+    Some(if request.auth_enable.is_some() {
         AuthRequest::Enable
     } else if request.auth_disable.is_some() {
         AuthRequest::Disable
@@ -40,14 +43,14 @@ pub(super) fn decode(request: &mut InternalRaftRequest) -> Result<Option<AuthReq
         AuthRequest::Authenticate { user: name, token: simple_token }
     } else if let Some(LoggedUserAdd { name, password, options, hashed_password }) = request.auth_user_add.take() {
         let no_password = options.is_some_and(|options| options.no_password);
-        let password = if no_password { Some(PasswordHash::default()) } else { hash(&password, &hashed_password)? };
+        let password = if no_password { Some(PasswordHash::default()) } else { hash(id, &password, &hashed_password) };
         AuthRequest::UserAdd { name, password, no_password }
     } else if let Some(LoggedName { name }) = request.auth_user_delete.take() {
         AuthRequest::UserDelete { name }
     } else if let Some(LoggedName { name }) = request.auth_user_get.take() {
         AuthRequest::UserGet { name }
     } else if let Some(LoggedChangePassword { name, password, hashed_password }) = request.auth_user_change_password.take() {
-        AuthRequest::UserChangePassword { name, password: hash(&password, &hashed_password)? }
+        AuthRequest::UserChangePassword { name, password: hash(id, &password, &hashed_password) }
     } else if let Some(LoggedUserRole { user, role }) = request.auth_user_grant_role.take() {
         AuthRequest::UserGrantRole { user, role }
     } else if let Some(LoggedUserRole { user, role }) = request.auth_user_revoke_role.take() {
@@ -67,16 +70,19 @@ pub(super) fn decode(request: &mut InternalRaftRequest) -> Result<Option<AuthReq
     } else if let Some(LoggedRevokePermission { role, key, range_end }) = request.auth_role_revoke_permission.take() {
         AuthRequest::RoleRevokePermission { name: role, key, range_end }
     } else {
-        return Ok(None);
-    }))
+        return None;
+    })
 }
 
-fn hash(plaintext: &[u8], hashed: &[u8]) -> Result<Option<PasswordHash>, Malformed> {
+fn hash(id: u64, plaintext: &[u8], hashed: &[u8]) -> Option<PasswordHash> {
     if hashed.is_empty() && !plaintext.is_empty() {
-        return Err(Malformed::Unsupported("plaintext password logged by etcd 3.4 or older".to_owned()));
+        // The request id is unique, and yields the same salt on every member.
+        let salt = *Sha1::digest(id.to_be_bytes()).first_chunk().expect("a digest is longer than a salt");
+        let hash = bcrypt::hash_with_salt(plaintext, PLAINTEXT_COST, salt).ok()?;
+        return Some(PasswordHash(hash.format_for_version(bcrypt::Version::TwoA).into()));
     }
     let encoded: Vec<u8> = hashed.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect();
-    Ok(BASE64.decode(encoded).ok().map(|hash| PasswordHash(hash.into())))
+    BASE64.decode(encoded).ok().map(|hash| PasswordHash(hash.into()))
 }
 
 fn hashed(password: Option<&PasswordHash>) -> Bytes {

@@ -17,6 +17,8 @@ pub const SNAPSHOT_REQUEST: &str = "/raft/snapshot/request";
 pub const PROBING: &str = "/raft/probing";
 /// GET: a JSON array of [`crate::json::Member`], sorted by id, and a newline.
 pub const MEMBERS: &str = "/members";
+/// Like [`MEMBERS`], for a caller that waits as long as a linearizable read may take. Go etcd ignores the query.
+pub const MEMBERS_WAIT: &str = "/members?wait";
 /// POST to the leader, with a decimal member id appended: promotes a learner.
 pub const PROMOTE: &str = "/members/promote/";
 /// GET: `true` or `false`.

@@ -59,9 +59,26 @@ pub(super) struct ClusterArgs {
     sasl: Option<String>,
 }
 
+/// An option that the command line has.
+pub(super) struct GivenOption<'a> {
+    name: &'static str,
+    value: Option<&'a str>,
+    /// The product whose client accepts the option.
+    owner: Product,
+}
+
 impl ClusterArgs {
     /// The command line for the client of `product`.
     pub(super) fn arguments(&self, product: Product) -> Result<Vec<String>> {
+        let spell = |GivenOption { name, value, owner }| match value {
+            _ if owner != product => Err(RecoverError::OtherProduct { option: name, product: product.name().to_owned() }),
+            Some(value) => Ok(format!("--{name}={value}")),
+            None => Ok(format!("--{name}")),
+        };
+        self.options(product).into_iter().map(spell).collect()
+    }
+
+    pub(super) fn options(&self, product: Product) -> Vec<GivenOption<'_>> {
         let options = [
             ("endpoints", self.endpoints.as_slice(), product),
             ("user", self.credentials.user.as_slice(), product),
@@ -79,24 +96,42 @@ impl ClusterArgs {
             ("sasl", self.sasl.as_slice(), Product::ZooKeeper),
         ];
         let flags = [("insecure-skip-tls-verify", self.insecure_skip_tls_verify, product), ("tls", self.tls, Product::ZooKeeper)];
-        let spell = |option: &'static str, owner: Product| {
-            if owner != product {
-                return Err(RecoverError::OtherProduct { option, product: product.name().to_owned() });
-            }
-            Ok(format!("--{option}"))
-        };
 
-        let mut arguments = Vec::new();
-        for (option, values, owner) in options {
-            for value in values {
-                arguments.push(format!("{}={value}", spell(option, owner)?));
-            }
+        let mut given = Vec::new();
+        for (name, values, owner) in options {
+            given.extend(values.iter().map(|value| GivenOption { name, value: Some(value), owner }));
         }
-        for (flag, is_set, owner) in flags {
-            if is_set {
-                arguments.push(spell(flag, owner)?);
-            }
+        for (name, is_set, owner) in flags {
+            given.extend(is_set.then_some(GivenOption { name, value: None, owner }));
         }
-        Ok(arguments)
+        given
+    }
+}
+
+impl GivenOption<'_> {
+    /// Returns the argument up to its password, and whether it has one.
+    pub(super) fn without_password(&self) -> (String, bool) {
+        let name = self.name;
+        let Some(value) = self.value else { return (format!("--{name}"), false) };
+        let up_to_colon = |number: usize| value.match_indices(':').nth(number).map_or("", |(index, _)| &value[..=index]);
+
+        let (public, has_password) = match name {
+            "endpoints" => (value.split(',').map(without_user_info).collect::<Vec<_>>().join(","), false),
+            "password" => (String::new(), true),
+            "user" if !value.contains(':') => (value.to_owned(), false),
+            "auth" if value.starts_with("digest:") => (up_to_colon(1).to_owned(), true),
+            "user" | "digest" | "sasl" | "auth" => (up_to_colon(0).to_owned(), true),
+            _ => (value.to_owned(), false),
+        };
+        (format!("--{name}={public}"), has_password)
+    }
+}
+
+/// The etcd client ignores a `USER:PASSWORD@` in an endpoint.
+fn without_user_info(endpoint: &str) -> String {
+    let (scheme, rest) = endpoint.split_at(endpoint.find("://").map_or(0, |index| index + "://".len()));
+    match rest.rsplit_once('@') {
+        Some((_, address)) if !endpoint.starts_with("unix") => format!("{scheme}{address}"),
+        _ => endpoint.to_owned(),
     }
 }

@@ -12,6 +12,12 @@ pub(crate) enum RecoverError {
     InvalidPath(String),
     #[error("/zookeeper belongs to the ensemble and cannot be recovered; set quotas with `quorate zk quota set`")]
     ReservedPath,
+    #[error("--exclude leaves nothing of \"{0}\"; remove one of the two")]
+    ExcludedSelection(String),
+    #[error("--exclude \"{0}\" is outside the prefixes or paths to recover; give the whole prefix or path, or remove the option")]
+    OutsideExclusion(String),
+    #[error("--exclude \"{exclusion}\" matches nothing in the archive at {point}; check the name, or remove the option")]
+    EmptyExclusion { exclusion: String, point: String },
     #[error("cannot connect to the cluster: {0}")]
     Connect(String),
     #[error("cannot read from the cluster: {0}")]
@@ -22,4 +28,6 @@ pub(crate) enum RecoverError {
     EmptySelection { selection: String, point: String },
     #[error("{cause}. {written} of {planned} planned writes are confirmed; fix the cause, and repeat the command to continue")]
     Incomplete { cause: String, written: u64, planned: u64 },
+    #[error("not everything is back. {0}")]
+    NotBack(String),
 }

@@ -1,26 +1,57 @@
-//! Recovers an etcd prefix. Each key gets its own revision, as Kubernetes expects. The values are streamed from the data file.
+//! Recovers etcd keys. Each key gets its own revision, as Kubernetes expects. The values are streamed from the data file.
 
 use super::error::{RecoverError, Result};
 use super::report::{Category, Report};
+use super::selection::Selection;
 use super::{PIPELINE_DEPTH, Recovery};
 use crate::etcd::EtcdMachine;
 use archive::Product;
 use bytes::Bytes;
-use etcd_client::{BatchClient, GuardedPut, PutOutcome};
+use etcd_client::{BatchClient, GuardedPut, PutOutcome, prefix_range};
 use etcd_wire::pb::mvccpb;
 use keyspace::{KeyValue, RangeRequest};
 
-pub(super) struct KeyRecovery {
+pub(super) struct KeyRecovery<'a> {
     client: BatchClient,
     machine: EtcdMachine,
-    range: RangeRequest,
-    /// For each archived key in order, the mod revision that its write expects, or `None` if it needs no write.
+    selection: &'a Selection,
+    /// For each selected key in order, the mod revision that its write expects, or `None` if it needs no write.
     guards: Vec<Option<i64>>,
 }
 
-impl KeyRecovery {
-    pub(super) fn new(client: BatchClient, machine: EtcdMachine, key: Bytes, range_end: Bytes) -> KeyRecovery {
-        KeyRecovery { client, machine, range: RangeRequest { key, range_end, ..RangeRequest::default() }, guards: Vec::new() }
+/// Disjoint ranges in key order that contain the selection.
+pub(super) fn ranges(selection: &Selection) -> Vec<RangeRequest> {
+    let mut prefixes = selection.prefixes.clone();
+    prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
+    let exact_keys = selection.exact_keys.iter().filter(|key| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
+
+    let mut ranges: Vec<_> =
+        prefixes.iter().map(|prefix| range(prefix, true)).chain(exact_keys.map(|key| range(key, false))).collect();
+    ranges.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+    ranges
+}
+
+fn range(name: &[u8], is_prefix: bool) -> RangeRequest {
+    let (key, range_end) = if is_prefix { prefix_range(name) } else { (Bytes::copy_from_slice(name), Bytes::new()) };
+    RangeRequest { key, range_end, ..RangeRequest::default() }
+}
+
+impl<'a> KeyRecovery<'a> {
+    pub(super) fn new(client: BatchClient, machine: EtcdMachine, selection: &'a Selection) -> KeyRecovery<'a> {
+        KeyRecovery { client, machine, selection, guards: Vec::new() }
+    }
+
+    /// Visits the selected keys of the archive in order. A batch never spans two ranges.
+    fn for_each_batch(&self, mut visit: impl FnMut(&[KeyValue]) -> Result<()>) -> Result<()> {
+        for range in ranges(self.selection) {
+            let mut cursor = self.machine.open_range(range).map_err(RecoverError::Archive)?;
+            while !cursor.is_done() {
+                let mut chunk = self.machine.next_chunk(&mut cursor).map_err(RecoverError::Archive)?;
+                chunk.retain(|kv| !self.selection.excludes(&kv.key));
+                chunk.chunks(PIPELINE_DEPTH).try_for_each(&mut visit)?;
+            }
+        }
+        Ok(())
     }
 
     /// Reads the cluster's counterparts of consecutive archived keys.
@@ -51,48 +82,47 @@ impl KeyRecovery {
     }
 }
 
-impl Recovery for KeyRecovery {
+impl Recovery for KeyRecovery<'_> {
     const PRODUCT: Product = Product::Etcd;
 
     fn destination(&self) -> String {
         self.client.endpoints()
     }
 
+    fn is_archived(&self, name: &[u8], is_prefix: bool) -> Result<bool> {
+        Ok(!self.machine.open_range(range(name, is_prefix)).map_err(RecoverError::Archive)?.is_done())
+    }
+
     fn plan(&mut self, overwrite: bool) -> Result<Report> {
-        let mut plan = Report::default();
-        let mut cursor = self.machine.open_range(self.range.clone()).map_err(RecoverError::Archive)?;
-        while !cursor.is_done() {
-            let chunk = self.machine.next_chunk(&mut cursor).map_err(RecoverError::Archive)?;
-            for batch in chunk.chunks(PIPELINE_DEPTH) {
-                for (archived, current) in batch.iter().zip(self.read_current(batch)?) {
-                    let (category, guard) = match current {
-                        _ if archived.lease != 0 => (Category::Leased, None),
-                        None => (Category::Create, Some(0)),
-                        Some(current) if current.lease != 0 => (Category::LeasedNow, None),
-                        Some(current) if current.value == archived.value => (Category::Identical, None),
-                        Some(current) if overwrite => (Category::Overwrite, Some(current.mod_revision)),
-                        Some(_) => (Category::Different, None),
-                    };
-                    plan.add(category, &archived.key);
-                    self.guards.push(guard);
-                }
+        let (mut plan, mut guards) = (Report::default(), Vec::new());
+        self.for_each_batch(|batch| {
+            for (archived, current) in batch.iter().zip(self.read_current(batch)?) {
+                let (category, guard) = match current {
+                    _ if archived.lease != 0 => (Category::Leased, None),
+                    None => (Category::Create, Some(0)),
+                    Some(current) if current.lease != 0 => (Category::LeasedNow, None),
+                    Some(current) if current.value == archived.value => (Category::Identical, None),
+                    Some(current) if overwrite => (Category::Overwrite, Some(current.mod_revision)),
+                    Some(_) => (Category::Different, None),
+                };
+                plan.add(category, &archived.key);
+                guards.push(guard);
             }
-        }
+            Ok(())
+        })?;
+        self.guards = guards;
         Ok(plan)
     }
 
     fn execute(&mut self, done: &mut Report) -> Result<()> {
         let mut guards = self.guards.iter().copied();
-        let mut cursor = self.machine.open_range(self.range.clone()).map_err(RecoverError::Archive)?;
-        while !cursor.is_done() {
-            let chunk = self.machine.next_chunk(&mut cursor).map_err(RecoverError::Archive)?;
-            let puts: Vec<GuardedPut> = chunk
-                .into_iter()
+        self.for_each_batch(|batch| {
+            let puts: Vec<GuardedPut> = batch
+                .iter()
                 .zip(&mut guards)
-                .filter_map(|(kv, guard)| Some(GuardedPut { key: kv.key, value: kv.value, mod_revision: guard? }))
+                .filter_map(|(kv, guard)| Some(GuardedPut { mod_revision: guard?, key: kv.key.clone(), value: kv.value.clone() }))
                 .collect();
-            puts.chunks(PIPELINE_DEPTH).try_for_each(|batch| self.write(batch, done))?;
-        }
-        Ok(())
+            if puts.is_empty() { Ok(()) } else { self.write(&puts, done) }
+        })
     }
 }

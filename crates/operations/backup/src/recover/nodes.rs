@@ -1,19 +1,26 @@
-//! Recovers a ZooKeeper subtree and its missing ancestors, in three phases: the nodes, the sequence counters, the ACLs.
+//! Recovers ZooKeeper subtrees and their missing ancestors, in three phases: the nodes, the sequence counters, the ACLs.
 //!
 //! An archived ACL may forbid the creation of the node's children. An authenticated client therefore creates such a node with a
 //! temporary ACL: the archived entries, all permissions for its own identities, and a marker that grants nothing. By the marker,
 //! a repeated run finds the ACLs that an interrupted one has left. A client without credentials skips the node and its subtree, because
 //! the archived ACL would also reject a repeated run with credentials.
+//!
+//! A sequential name does not identify a node: under a recreated parent, the numbers start again. If the ensemble's node of such a name
+//! is not the archived one by its creation, the command writes neither its data nor its descendants, even with `--overwrite`. Equal data
+//! proves nothing, because the jobs of a queue can be equal.
 
 mod archived;
 mod execute;
 mod plan;
 
+pub(super) use archived::is_reserved;
+
 use super::Recovery;
 use super::error::{RecoverError, Result};
 use super::report::Report;
+use super::selection::Selection;
 use archive::Product;
-use archived::ArchivedTree;
+use archived::{ArchivedTree, ancestors};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use znodes::{Acl, ErrorCode, OpResponse, QueryOp, Stat, Tree};
@@ -27,7 +34,7 @@ type Reply<T> = std::result::Result<T, TreeRequestError>;
 
 pub(super) struct NodeRecovery<'a> {
     client: &'a mut BatchClient,
-    archived: ArchivedTree,
+    archived: ArchivedTree<'a>,
     /// Parents precede their children.
     writes: Vec<PlannedWrite>,
     /// The nodes whose sequence counter will lag after the writes.
@@ -36,6 +43,8 @@ pub(super) struct NodeRecovery<'a> {
     temporary_acls: BTreeSet<String>,
     /// The nodes whose children or counter could not be written. They keep a temporary ACL for the next run.
     unfinished: BTreeSet<String>,
+    /// The sequential names that may belong to other nodes in the ensemble.
+    taken_names: BTreeSet<String>,
 }
 
 struct PlannedWrite {
@@ -50,27 +59,22 @@ struct CurrentNode {
     stat: Stat,
 }
 
-/// Validates the path of the subtree. A trailing slash is ignored.
-pub(super) fn parse_root(text: &str) -> Result<String> {
-    if !text.starts_with('/') || text.contains("//") {
-        return Err(RecoverError::InvalidPath(text.to_owned()));
-    }
-    if archived::is_reserved(text) {
-        return Err(RecoverError::ReservedPath);
-    }
-    Ok(format!("/{}", text.trim_matches('/')))
-}
-
 impl<'a> NodeRecovery<'a> {
-    pub(super) fn new(client: &'a mut BatchClient, tree: Tree, root: String) -> NodeRecovery<'a> {
+    pub(super) fn new(client: &'a mut BatchClient, tree: Tree, selection: &'a Selection) -> NodeRecovery<'a> {
         NodeRecovery {
-            archived: ArchivedTree::new(tree, root, client.has_credentials()),
+            archived: ArchivedTree::new(tree, selection, client.has_credentials()),
             client,
             writes: Vec::new(),
             lagging_counters: Vec::new(),
             temporary_acls: BTreeSet::new(),
             unfinished: BTreeSet::new(),
+            taken_names: BTreeSet::new(),
         }
+    }
+
+    /// Whether the node or an ancestor has one of the `taken_names`.
+    fn is_name_taken(&self, path: &str) -> bool {
+        self.taken_names.contains(path) || ancestors(path).any(|ancestor| self.taken_names.contains(ancestor))
     }
 
     fn read_nodes<'p>(&mut self, paths: impl IntoIterator<Item = &'p String>) -> Result<Vec<Reply<CurrentNode>>> {
@@ -97,6 +101,10 @@ impl Recovery for NodeRecovery<'_> {
 
     fn destination(&self) -> String {
         self.client.servers().to_owned()
+    }
+
+    fn is_archived(&self, name: &[u8], _: bool) -> Result<bool> {
+        Ok(self.archived.contains(&String::from_utf8_lossy(name)))
     }
 
     fn plan(&mut self, overwrite: bool) -> Result<Report> {

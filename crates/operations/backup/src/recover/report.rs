@@ -1,12 +1,10 @@
-//! A plan or a result: the number of keys or nodes in each category, and a sample of their names.
+//! A plan or a result: the keys or nodes in each category.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Maximum number of names per category.
+/// Maximum number of names in the JSON field `sample`.
 const SAMPLE_NAMES_MAX: usize = 10;
-/// Maximum length of a printed name.
-const NAME_BYTES_MAX: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Category {
@@ -18,6 +16,8 @@ pub(super) enum Category {
     Different,
     Changed,
     Unreadable,
+    NameTaken,
+    Unconfirmed,
     LeasedNow,
     EphemeralNow,
     Leased,
@@ -44,6 +44,14 @@ impl Category {
             Category::Different => ("different", "kept: the value differs; --overwrite replaces it"),
             Category::Changed => ("changed", "kept: changed by another client since the plan"),
             Category::Unreadable => ("unreadable", "kept: the ACL does not permit a comparison"),
+            Category::NameTaken => (
+                "name_taken",
+                "skipped: another node may have the sequential name of the node or of an ancestor; recover that path once it is free",
+            ),
+            Category::Unconfirmed => (
+                "unconfirmed",
+                "kept: an equal node with a sequential name was created later; unless this command created it, the archived one is missing",
+            ),
             Category::LeasedNow => ("leased_now", "kept: leased in the cluster"),
             Category::EphemeralNow => ("ephemeral_now", "skipped: the node or an ancestor is ephemeral in the cluster"),
             Category::Leased => ("leased", "skipped: leased in the archive"),
@@ -65,6 +73,42 @@ impl Category {
             Category::Failed => ("failed", "failed"),
         }
     }
+
+    /// Whether the cluster stays without a part of the archived state. Leases and sessions belong to their clients.
+    fn is_shortfall(self) -> bool {
+        match self {
+            Category::Different
+            | Category::Changed
+            | Category::Unreadable
+            | Category::NameTaken
+            | Category::Unconfirmed
+            | Category::LeasedNow
+            | Category::EphemeralNow
+            | Category::NeedsCredentials
+            | Category::DifferentAcl
+            | Category::CounterTooHigh
+            | Category::Failed => true,
+            Category::Create
+            | Category::Created
+            | Category::Overwrite
+            | Category::Overwritten
+            | Category::Identical
+            | Category::Leased
+            | Category::Ephemeral
+            | Category::RaiseCounter
+            | Category::RaisedCounter
+            | Category::TemporaryAcl
+            | Category::RestoredAcl => false,
+        }
+    }
+
+    /// Whether the names need no review, because they need no write, or because the plan has listed them.
+    fn is_routine(self) -> bool {
+        matches!(
+            self,
+            Category::Identical | Category::Created | Category::Overwritten | Category::RaisedCounter | Category::RestoredAcl
+        )
+    }
 }
 
 #[derive(Default)]
@@ -72,19 +116,18 @@ pub(super) struct Report(BTreeMap<Category, Group>);
 
 #[derive(Default)]
 struct Group {
-    count: u64,
-    sample: Vec<String>,
+    names: Vec<String>,
     /// The number of creates and deletes that raise sequence counters.
     counter_writes: u64,
 }
 
 impl Report {
     pub(super) fn add(&mut self, category: Category, name: impl AsRef<[u8]>) {
-        self.record(category, || printable_name(name.as_ref()));
+        self.record(category, printable_name(name.as_ref()));
     }
 
     pub(super) fn add_failure(&mut self, name: impl AsRef<[u8]>, reason: &str) {
-        self.record(Category::Failed, || format!("{}: {reason}", printable_name(name.as_ref())));
+        self.record(Category::Failed, format!("{}: {reason}", printable_name(name.as_ref())));
     }
 
     pub(super) fn add_lagging_counter(&mut self, path: &str, lag: u32) {
@@ -97,27 +140,31 @@ impl Report {
     }
 
     pub(super) fn first(&self, category: Category) -> Option<&String> {
-        self.0.get(&category)?.sample.first()
+        self.0.get(&category)?.names.first()
     }
 
     /// The number of values that are to be written, or were written.
     pub(super) fn writes(&self) -> u64 {
         let categories = [Category::Create, Category::Created, Category::Overwrite, Category::Overwritten];
-        categories.iter().filter_map(|category| self.0.get(category)).map(|group| group.count).sum()
+        categories.iter().filter_map(|category| self.0.get(category)).map(|group| group.names.len() as u64).sum()
     }
 
-    pub(super) fn lines(&self, heading: String) -> Vec<String> {
+    /// Describes each category of keys or nodes that are not back.
+    pub(super) fn shortfalls(&self) -> impl Iterator<Item = String> {
+        let groups = self.0.iter().filter(|(category, _)| category.is_shortfall());
+        groups.map(|(category, group)| format!("{} {}", group.names.len(), category.labels().1))
+    }
+
+    pub(super) fn lines(&self, heading: String, list_all: bool) -> Vec<String> {
         let mut lines = vec![heading];
-        for (category, Group { count, sample, counter_writes }) in &self.0 {
+        for (category, Group { names, counter_writes }) in &self.0 {
             let cost = match counter_writes {
                 0 => String::new(),
                 writes => format!(", by {writes} writes in total, which trigger watches"),
             };
-            lines.push(format!("  {count} {}{cost}", category.labels().1));
-            lines.extend(sample.iter().map(|name| format!("      {name}")));
-            let omitted = count - sample.len() as u64;
-            if omitted > 0 {
-                lines.push(format!("      ... and {omitted} more"));
+            lines.push(format!("  {} {}{cost}", names.len(), category.labels().1));
+            if list_all || !category.is_routine() {
+                lines.extend(names.iter().map(|name| format!("      {name}")));
             }
         }
         lines
@@ -125,30 +172,24 @@ impl Report {
 
     pub(super) fn json(&self) -> Value {
         let mut groups = json!({});
-        for (category, group) in &self.0 {
-            let field = category.labels().0;
-            groups[field] = json!({"count": group.count, "sample": group.sample});
-            if group.counter_writes > 0 {
-                groups[field]["writes"] = group.counter_writes.into();
+        for (category, Group { names, counter_writes }) in &self.0 {
+            let (field, sample) = (category.labels().0, &names[..names.len().min(SAMPLE_NAMES_MAX)]);
+            groups[field] = json!({"count": names.len(), "sample": sample, "names": names});
+            if *counter_writes > 0 {
+                groups[field]["writes"] = (*counter_writes).into();
             }
         }
         groups
     }
 
-    fn record(&mut self, category: Category, text: impl FnOnce() -> String) {
-        let group = self.0.entry(category).or_default();
-        group.count += 1;
-        if group.sample.len() < SAMPLE_NAMES_MAX {
-            group.sample.push(text());
-        }
+    fn record(&mut self, category: Category, text: String) {
+        self.0.entry(category).or_default().names.push(text);
     }
 }
 
-/// Shortens a name, and escapes invalid UTF-8 and control characters.
+/// Escapes invalid UTF-8 and control characters.
 pub(super) fn printable_name(name: &[u8]) -> String {
-    let (shown, omitted) = name.split_at(name.len().min(NAME_BYTES_MAX));
-    let text = storage::escape_controls(&cli::text::printable(shown), &[]);
-    if omitted.is_empty() { text } else { text + "..." }
+    storage::escape_controls(&cli::text::printable(name), &[])
 }
 
 #[cfg(test)]
@@ -156,14 +197,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sample_is_bounded_and_escaped() {
+    fn names_are_complete_and_escaped() {
         let mut report = Report::default();
         report.add(Category::Create, b"a\n\x1b\xff");
         (0..99).for_each(|_| report.add(Category::Create, [b'x'; 1000]));
 
-        let lines = report.lines(String::new());
+        let lines = report.lines(String::new(), false);
         assert_eq!(lines[1..3], ["  100 to create", "      a\\n\\u001b\\xff"]);
-        assert_eq!(lines[3].trim(), "x".repeat(256) + "...");
-        assert_eq!(lines[12..], ["      ... and 90 more"]);
+        assert_eq!(lines[101].trim(), "x".repeat(1000));
     }
 }

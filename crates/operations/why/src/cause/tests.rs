@@ -1,7 +1,7 @@
 //! FROZEN: the input lines are in the legacy format; do not reword them. The analysis gets their events with scrambled text.
 
 use super::super::journals::{Journals, parse};
-use super::super::leader_period::{self, LeadershipWitnessRole};
+use super::super::leader_period::{self, LeaderEvidence};
 use super::*;
 use crate::entry::Entry;
 use crate::tests::scramble;
@@ -284,8 +284,8 @@ fn diagnoses_zookeeper_journals() {
 fn leader_without_journal_is_inferred_from_votes() {
     let voted = [(3, "voted for m1 in term 2"), (9, "voted for m4 in term 3")];
     let periods = leader_period::all(&journals(&[("m1", &[WON_TERM_2]), ("m2", &voted)]));
-    let actual: Vec<_> = periods.iter().map(|period| (period.term, period.leader.as_str(), period.witness)).collect();
-    assert_eq!(actual, [(2, "m1", LeadershipWitnessRole::Leader), (3, "m4", LeadershipWitnessRole::Voter)]);
+    let actual: Vec<_> = periods.iter().map(|period| (period.term, period.leader.as_str(), period.evidence)).collect();
+    assert_eq!(actual, [(2, "m1", LeaderEvidence::Leader), (3, "m4", LeaderEvidence::Voter)]);
 }
 
 #[test]

@@ -59,7 +59,7 @@ pub(super) async fn timed<T, E: Into<SampleError>>(request: impl Future<Output =
     Ok(sent_at.elapsed())
 }
 
-async fn with_timeout<T>(future: impl Future<Output = Result<T, SampleError>>) -> Result<T, SampleError> {
+pub(super) async fn with_timeout<T>(future: impl Future<Output = Result<T, SampleError>>) -> Result<T, SampleError> {
     tokio::time::timeout(TIMEOUT, future).await.map_err(|_| SampleError::Timeout)?
 }
 

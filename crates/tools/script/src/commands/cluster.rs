@@ -1,9 +1,12 @@
 //! `cluster 3 [key=value…]`: creates the members, all followers without a leader.
 
 use crate::args::{self, Args, BadArgument};
-use crate::member::Member;
+use crate::member::{Member, StartContext};
 use crate::protocol::{CommandResult, Protocol};
-use crate::world::World;
+use crate::replicated::request;
+use crate::reports::Reports;
+use crate::world::{UnavailableMember, World};
+use checker::Checker;
 use consensus::{Input, NodeId, SmallMap};
 use core::time::Duration;
 
@@ -17,6 +20,7 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     let count = count.ok_or_else(|| BadArgument::boxed(given, "a member count from 1 to 9"))?;
     let mut settings = P::Settings::default();
     let (mut has_detector, mut sends_probes) = (false, false);
+    let (mut has_replicas, mut seed, mut originals) = (false, None, Vec::new());
     let mut timers: SmallMap<NodeId, Duration> = SmallMap::new();
     while let Some((key, value)) = args.any_key() {
         if let Ok(id) = args::node(key) {
@@ -24,13 +28,29 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
         } else if key == "detector" {
             sends_probes = value == "probes";
             has_detector = sends_probes || args::switch(value)?;
+        } else if key == "replica" {
+            has_replicas = args::switch(value)?;
+        } else if key == "seed" {
+            seed = Some(args::number(value)?);
+        } else if key == "originals" {
+            originals = value.split_whitespace().map(args::node).collect::<Result<_, _>>()?;
         } else if !P::set(&mut settings, key, value)? {
             return Err(BadArgument::boxed(key, "a known setting"));
         }
     }
-    let recorder = world.recorder.take();
-    *world = World { has_detector, sends_probes, recorder, ..World::new() };
-    world.configuration = P::configuration(&settings, count);
+    if !has_replicas && !originals.is_empty() {
+        return Err(BadArgument::boxed("originals", "a cluster with replica=on"));
+    }
+
+    let (recorder, is_muted) = (world.recorder.take(), world.transcript.is_muted);
+    let configuration = P::configuration(&settings, count);
+    let reports = Reports::new(has_replicas.then(|| {
+        let record = P::checker_record(&settings, &configuration);
+        Checker::new(count as usize, MEMBERS_MAX as usize, configuration.clone(), record, request::op_of)
+    }));
+    *world = World { has_detector, sends_probes, seed, configuration, reports, recorder, ..World::new() };
+    world.transcript.is_muted = is_muted;
+
     for id in (1..=count).map(NodeId) {
         // Stagger the default timers by id, so that they fire together only if the script sets them that way.
         let timeout = P::election_timeout(&settings);
@@ -40,6 +60,12 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     if let Some((id, _)) = timers.first_key_value() {
         return Err(BadArgument::boxed(&id.to_string(), "a member id"));
     }
+    for id in originals {
+        let member = world.member_mut(id)?;
+        (member.is_original, member.has_detector) = (true, false);
+        member.listens_only_as_leader = P::ORIGINAL_LISTENS_ONLY_AS_LEADER;
+    }
+
     world.settings = settings;
     for id in world.ids() {
         start(world, id)?;
@@ -52,17 +78,29 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 
 /// Starts member `id` from its disk.
 pub(super) fn start<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
-    let (now, configuration) = (world.now, world.configuration.clone());
-    world.member_mut(id)?.start(now, &configuration);
+    let World { now, seed, sends_probes, .. } = *world;
+    let context = StartContext { now, configuration: &world.configuration, seed, sends_probes, checker: world.reports.checker() };
+    world.members.get_mut(&id).ok_or(UnavailableMember::Unknown(id))?.start(&context);
     Ok(())
 }
 
 /// Delivers `Connected` to member `id` for each live, reachable peer.
 pub(super) fn connect<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     for peer in world.ids() {
-        if peer != id && world.member(peer)?.core.is_some() && world.network.can_reach(peer, id) {
+        if peer != id && world.member(peer)?.process.is_some() && world.network.can_reach(peer, id) {
             let incarnation = world.member(peer)?.incarnation;
             world.step(id, Input::Connected { peer, link: P::LINK, incarnation })?;
+        }
+    }
+    Ok(())
+}
+
+/// Delivers `Connected` for member `id` to each running peer that it can reach.
+pub(super) fn announce<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
+    let incarnation = world.member(id)?.incarnation;
+    for peer in world.ids() {
+        if peer != id && world.member(peer)?.is_running() && world.network.can_reach(id, peer) {
+            world.step(peer, Input::Connected { peer: id, link: P::LINK, incarnation })?;
         }
     }
     Ok(())

@@ -1,13 +1,14 @@
 //! `crash 1`, `kill 1`, `wipe 1`, `restart 1`: process failures, disk loss and restarts.
 
-use super::cluster::{connect, start};
+use super::cluster::{announce, connect, start};
 use super::refuse::notify_refused;
 use crate::args::{self, Args, BadArgument};
 use crate::disk::Disk;
 use crate::machine::StateMachine;
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
-use consensus::{Input, NodeId, Position};
+use checker::member_index;
+use consensus::{NodeId, Position};
 
 /// Simulates power loss, discarding unsynced writes. No member is notified.
 pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
@@ -23,7 +24,7 @@ pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> C
 /// Stops the process and erases its disk, so that the member restarts with no state.
 pub(super) fn wipe<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     for id in args.nodes()? {
-        if world.member(id)?.core.is_some() {
+        if world.member(id)?.process.is_some() {
             stop(world, id)?;
         }
         let member = world.member_mut(id)?;
@@ -42,7 +43,7 @@ pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     world.sync(dead, usize::MAX)?;
     for id in world.ids() {
         let reachable = world.network.can_reach(id, dead) && world.network.can_reach(dead, id);
-        if id != dead && reachable && world.member(id)?.is_running() {
+        if id != dead && reachable && world.member(id)?.accepts_input() {
             notify_refused(world, dead, id)?;
         }
     }
@@ -57,7 +58,7 @@ pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
         changes.push(change);
     }
     for id in args.nodes()? {
-        if world.member(id)?.core.is_some() {
+        if world.member(id)?.process.is_some() {
             stop(world, id)?;
             world.sync(id, usize::MAX)?;
         }
@@ -70,28 +71,33 @@ pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
                 return Err(BadArgument::boxed(key, "a known setting"));
             }
         }
-        // Peers still connected to the old process now detect the broken connection.
-        world.break_links(id)?;
-        start(world, id)?;
-        let role = world.member(id)?.describe_role();
-        world.emit(format!("{id} starts and {role}"));
-        connect(world, id)?;
-        let incarnation = world.member(id)?.incarnation;
-        for peer in world.ids() {
-            if peer != id && world.member(peer)?.is_running() && world.network.can_reach(id, peer) {
-                world.step(peer, Input::Connected { peer: id, link: P::LINK, incarnation })?;
-            }
-        }
+        start_again(world, id)?;
     }
     Ok(())
 }
 
+/// Starts a member that is down.
+pub(super) fn start_again<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
+    // Peers still connected to the old process now detect the broken connection.
+    world.break_links(id)?;
+    start(world, id)?;
+    let role = world.member(id)?.describe_role();
+    world.emit(format!("{id} starts and {role}"));
+    connect(world, id)?;
+    announce(world, id)
+}
+
 fn stop<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     let member = world.member_mut(id)?;
-    member.core = None;
+    member.process = None;
     member.received_snapshot = None;
     world.clients.drop_member_requests(id);
+    world.reports.report(|checker| checker.on_exit(member_index(id)));
     world.emit(format!("{id} is down"));
+    if world.is_replicated() {
+        // The next process must not learn the result of this one's snapshot transfer.
+        world.network.take_all(|it| it.from == id && it.snapshot.is_some() && P::link(&it.message) == P::LINK);
+    }
     // In-flight messages to the process are lost with its connections. Messages from it can still be delivered.
     for envelope in world.network.take_all(|envelope| envelope.to == id) {
         world.drop_message(envelope)?;

@@ -88,7 +88,7 @@ fn pairs<P: Protocol>(world: &World<P>) -> Vec<(NodeId, NodeId)> {
     ids.iter().flat_map(|&a| ids.iter().map(move |&b| (a, b))).filter(|(a, b)| a != b).collect()
 }
 
-fn cut_one<P: Protocol>(world: &mut World<P>, from: NodeId, to: NodeId) -> CommandResult {
+pub(super) fn cut_one<P: Protocol>(world: &mut World<P>, from: NodeId, to: NodeId) -> CommandResult {
     world.member(from)?;
     world.member(to)?;
     world.network.cut(from, to);

@@ -10,7 +10,7 @@ pub(super) fn disk<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     let id = args.node()?;
     let (manual, delays_installs) = match args.required("manual, slow-install or instant")? {
         "manual" => (true, false),
-        "slow-install" => (false, true),
+        "slow-install" if !world.is_replicated() => (false, true),
         "instant" => (false, false),
         other => return Err(BadArgument::boxed(other, "manual, slow-install or instant")),
     };
@@ -26,11 +26,11 @@ pub(super) fn sync<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     sync_all(world, id, count)
 }
 
-fn sync_all<P: Protocol>(world: &mut World<P>, id: NodeId, count: usize) -> CommandResult {
+pub(super) fn sync_all<P: Protocol>(world: &mut World<P>, id: NodeId, count: usize) -> CommandResult {
     if let Some(snapshot) = world.member_mut(id)?.unreported_install.take() {
         world.step(id, Input::Installed { snapshot })?;
     }
     let Some(ticket) = world.sync(id, count)? else { return Ok(()) };
-    world.emit(format!("{id} has synced write {}", ticket.0));
-    if world.member(id)?.is_running() { world.step(id, Input::Persisted { ticket }) } else { Ok(()) }
+    world.emit_with(|| format!("{id} has synced write {}", ticket.0));
+    if world.member(id)?.accepts_input() { world.step(id, Input::Persisted { ticket }) } else { Ok(()) }
 }

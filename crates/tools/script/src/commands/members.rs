@@ -1,10 +1,11 @@
 //! `change 1 "add 4"`, `join 4` and `members [1…]`: membership changes.
 
-use super::cluster::{MEMBERS_MAX, connect, start};
+use super::cluster::{MEMBERS_MAX, announce, connect, start};
 use crate::args::{self, Args, BadArgument};
 use crate::member::Member;
 use crate::members::ClusterMembership;
 use crate::protocol::{CommandResult, Protocol};
+use crate::replicated::request;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::Input;
@@ -20,6 +21,10 @@ pub(super) fn change<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
         return Err(BadArgument::boxed(change, "member ids from 1 to 9"));
     }
     world.running(id)?;
+    if world.is_replicated() {
+        request::member_change(change).ok_or_else(|| BadArgument::boxed(change, "a change of one member"))?;
+        return world.call_write(id, change).map(drop);
+    }
     world.step(id, Input::Reconfigure { change: Bytes::copy_from_slice(change.as_bytes()) })
 }
 
@@ -32,18 +37,19 @@ pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     if world.member(id).is_ok() {
         return Err(BadArgument::boxed(&id.to_string(), "an unused member id"));
     }
+    if world.is_replicated() && P::ORDERS_WRITES {
+        return Err(BadArgument::boxed("join", "a Zab cluster without replica=on"));
+    }
+    if world.is_replicated() && id.0 != world.members.len() as u64 + 1 {
+        return Err(BadArgument::boxed(&id.to_string(), "the lowest unused member id"));
+    }
+    world.reports.report(checker::Checker::add_member);
     let timeout = P::election_timeout(&world.settings);
     let timer = args.key("timer").map(args::duration).transpose()?.unwrap_or(timeout + timeout * id.0 as u32 / 10);
     world.members.insert(id, Member::new(id, world.settings.clone(), world.has_detector, timer));
     start(world, id)?;
     connect(world, id)?;
-    let incarnation = world.member(id)?.incarnation;
-    for peer in world.ids() {
-        if peer != id && world.member(peer)?.is_running() && world.network.can_reach(id, peer) {
-            world.step(peer, Input::Connected { peer: id, link: P::LINK, incarnation })?;
-        }
-    }
-    Ok(())
+    announce(world, id)
 }
 
 /// Prints each member's view of the membership.

@@ -10,7 +10,9 @@ mod members;
 mod pause;
 mod propose;
 mod read;
+mod recover;
 mod refuse;
+mod replica;
 mod show;
 mod snapshot;
 mod stabilize;
@@ -21,7 +23,7 @@ mod transfer;
 
 pub(crate) use cluster::MEMBERS_MAX;
 
-use crate::args::Args;
+use crate::args::{Args, BadArgument};
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use core::fmt;
@@ -30,6 +32,7 @@ use std::error::Error;
 /// Runs the command `name`.
 pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<'_>) -> CommandResult {
     match name {
+        "log" | "wipe" if world.is_replicated() => return Err(BadArgument::boxed(name, "a cluster without replica=on")),
         "cluster" => cluster::cluster(world, &mut args)?,
         "log" => log::log(world, &mut args)?,
         "disk" => disk::disk(world, &mut args)?,
@@ -41,10 +44,12 @@ pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<
         "deliver" => deliver::deliver(world, &mut args)?,
         "drop" => deliver::drop(world, &mut args)?,
         "copy" => deliver::copy(world, &mut args)?,
+        "step" => time::step(world, &mut args)?,
         "stabilize" => stabilize::stabilize(world)?,
 
         "propose" => propose::propose(world, &mut args)?,
         "read" => read::read(world, &mut args)?,
+        "cancel" => replica::cancel(world, &mut args)?,
         "transfer" => transfer::transfer(world, &mut args)?,
         "change" => members::change(world, &mut args)?,
         "join" => members::join(world, &mut args)?,
@@ -63,6 +68,8 @@ pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<
         "restart" => crash::restart(world, &mut args)?,
         "pause" => pause::pause(world, &mut args)?,
         "resume" => pause::resume(world, &mut args)?,
+        "replica" => replica::replica(world, &mut args)?,
+        "recover" => recover::recover(world, &mut args)?,
 
         "status" => status::status(world, &mut args)?,
         "members" => members::members(world, &mut args)?,

@@ -21,7 +21,10 @@ pub(super) fn refuse<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
 /// Notifies member `id` that its connection to `peer` was refused.
 pub(super) fn notify_refused<P: Protocol>(world: &mut World<P>, peer: NodeId, id: NodeId) -> CommandResult {
     world.emit(format!("{id} gets connection refused from {peer}"));
-    if let Some(link) = world.forget_link(id, peer) {
+    if world.is_replicated() {
+        // A driver delivers nothing from a connection after its end.
+        world.break_link(id, peer)?;
+    } else if let Some(link) = world.forget_link(id, peer) {
         world.step(id, Input::Disconnected { peer, link, how: LinkLoss::Refused })?;
     }
     world.step(id, Input::Disconnected { peer, link: P::LINK, how: LinkLoss::Refused })

@@ -9,5 +9,8 @@ pub(super) fn transfer<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -
     let id = args.node()?;
     let to = args.next_positional().map(args::node).transpose()?;
     world.running(id)?;
+    if world.is_replicated() {
+        return world.call_transfer(id, to);
+    }
     world.step(id, Input::TransferLeadership { to })
 }

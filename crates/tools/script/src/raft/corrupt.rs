@@ -11,7 +11,7 @@ pub(super) fn corrupt(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandRe
     let after: u64 = args.key_number("after")?.unwrap_or(0);
     let is_bound_known = args.key("bound").map(args::switch).transpose()?.unwrap_or(true);
     let member = world.member_mut(id)?;
-    if member.core.is_some() {
+    if member.process.is_some() {
         return Err(BadArgument::boxed("corrupt", "a member that is down"));
     }
     let after = after.max(member.disk.snapshot.as_ref().map_or(0, |saved| saved.metadata.position.index));

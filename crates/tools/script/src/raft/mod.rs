@@ -2,16 +2,20 @@
 
 mod corrupt;
 mod display;
+mod go;
 mod settings;
 mod table;
 
 use crate::args::Args;
 use crate::commands::MEMBERS_MAX;
+use crate::disk::DiskImage;
 use crate::members::ClusterMembership;
 use crate::protocol::{Protocol, RecoveredState};
+use crate::replicated::request;
 use crate::world::World;
 use bytes::Bytes;
-use consensus::{Consensus as _, Instant, NodeId, Output};
+use checker::{Checker, RaftCheckerState, RaftRules, member_index};
+use consensus::{Configuration, Consensus as _, Instant, NodeId, Output};
 use core::time::Duration;
 use display::ContextNames;
 use raft::{Body, Joint, Message, Recovered};
@@ -19,6 +23,7 @@ use settings::Settings;
 use std::error::Error;
 
 /// Selects Raft as the protocol of a script.
+#[derive(Clone)]
 pub struct Raft;
 
 /// Returns the joint configuration, if one is active. The leader leaves it automatically.
@@ -30,6 +35,8 @@ impl Protocol for Raft {
     type Message = Message;
     type Decision = raft::Decision;
     type Core = raft::Raft;
+    type Rules = RaftRules;
+    type Imitation = go::Go;
     type Settings = Settings;
     type Names = ContextNames;
     type Attachment = ();
@@ -61,9 +68,11 @@ impl Protocol for Raft {
             applied: state.applied,
             configuration: state.members.configuration(),
         };
-        let mut core = raft::Raft::new(settings.config_for(state.id, state.timer), recovered, state.id.0, state.now);
+        let mut config = settings.config_for(state.id, state.timer);
+        config.early_election &= !state.is_original;
+        let mut core = raft::Raft::new(config, recovered, state.seed, state.now);
         Raft::resume(&mut core, state.members);
-        for peer in (1..=MEMBERS_MAX).map(NodeId) {
+        for peer in (1..=MEMBERS_MAX).map(NodeId).filter(|_| !state.has_replica) {
             core.set_accepts_bound_reads(peer, settings.bound_reads());
         }
         if let Some(bound) = log.lost {
@@ -90,6 +99,33 @@ impl Protocol for Raft {
         }
     }
 
+    fn checker_record(settings: &Settings, configuration: &Configuration) -> RaftCheckerState {
+        RaftCheckerState::new(&settings.config_for(NodeId(0), None), configuration.clone())
+    }
+
+    fn on_start(checker: &mut Checker<RaftRules>, id: NodeId, disk: &DiskImage, _: bool) {
+        if disk.lost.is_some() {
+            checker.on_corrupt_wal_opened(member_index(id), disk.lost, disk.hard_state);
+        }
+    }
+
+    fn on_write(checker: &mut Checker<RaftRules>, text: &str, op: u64) {
+        if let Some(change) = request::member_change(text) {
+            checker.on_change_proposed(op, change);
+        }
+    }
+
+    fn check_election(world: &World<Raft>, id: NodeId, term: u64) {
+        let running = world.members.values().filter_map(|member| Some((member.process.as_deref()?, world.now)));
+        world.reports.report(|checker| checker.check_leases(member_index(id), term, running));
+    }
+
+    fn identify_peer(settings: &Settings, core: &mut raft::Raft, peer: NodeId, is_peer_original: bool, is_original: bool) {
+        let has_extensions = !is_peer_original && !is_original;
+        core.set_accepts_bound_reads(peer, has_extensions && settings.bound_reads());
+        core.set_accepts_bound_proposals(peer, has_extensions);
+    }
+
     fn event(decision: &Self::Decision) -> journal::Event {
         decision.into()
     }
@@ -100,6 +136,10 @@ impl Protocol for Raft {
 
     fn describe(names: &mut ContextNames, message: &Message) -> String {
         display::describe(names, message)
+    }
+
+    fn replicates_log(message: &Message) -> bool {
+        matches!(message.body, Body::Append { .. })
     }
 
     fn is_routine(settings: &Settings, message: &Message) -> bool {

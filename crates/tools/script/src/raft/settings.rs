@@ -54,8 +54,8 @@ impl Settings {
         self.bound_reads
     }
 
-    /// Returns the configuration of member `id`, with a fixed election timer.
-    pub(super) fn config_for(&self, id: NodeId, timer: Duration) -> Config {
-        Config { id, election_timer: Some(timer), ..self.config.clone() }
+    /// Returns the configuration of member `id`.
+    pub(super) fn config_for(&self, id: NodeId, election_timer: Option<Duration>) -> Config {
+        Config { id, election_timer, ..self.config.clone() }
     }
 }

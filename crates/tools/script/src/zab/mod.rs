@@ -6,9 +6,11 @@ mod java;
 pub(crate) mod memberships;
 mod settings;
 
-use crate::args::{Args, BadArgument};
+use crate::args::{self, Args, BadArgument};
+use crate::disk::DiskImage;
 use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
+use checker::{Checker, SharedChecker, ZabCheckerState, ZabRules, member_index};
 use consensus::{Configuration, Entry, HardState, LinkKind, NodeId, Position};
 use core::time::Duration;
 use settings::Settings;
@@ -16,12 +18,15 @@ use std::error::Error;
 use zab::{Membership, Message, Packet, ReconfigInfo, Recovered};
 
 /// Selects ZooKeeper's Fast Leader Election and Zab as the protocol of a script.
+#[derive(Clone)]
 pub struct Zab;
 
 impl Protocol for Zab {
     type Message = Message;
     type Decision = zab::Decision;
     type Core = zab::Zab;
+    type Rules = ZabRules;
+    type Imitation = java::Java;
     type Settings = Settings;
     type Names = ();
     type Attachment = ReconfigInfo;
@@ -32,6 +37,8 @@ impl Protocol for Zab {
     const LINK: LinkKind = LinkKind::Election;
     const HAS_INITIAL_SNAPSHOT: bool = true;
     const SNAPSHOT_HAS_MEMBERSHIP: bool = false;
+    const ORDERS_WRITES: bool = true;
+    const ORIGINAL_LISTENS_ONLY_AS_LEADER: bool = true;
 
     fn configuration(settings: &Settings, count: u64) -> Configuration {
         settings.configuration(count)
@@ -53,7 +60,8 @@ impl Protocol for Zab {
     /// if the log starts later, because zxids do not reveal which entries are missing.
     fn fetch_offset(base: Position, log: &[Entry], first: u64) -> Option<usize> {
         let at_or_before = log.iter().rposition(|entry| entry.position.zxid() <= first);
-        at_or_before.or((base.zxid() == first && !log.is_empty()).then_some(0))
+        let is_successor = |entry: &Entry| base.zxid() == first || entry.position.zxid() == first + 1;
+        at_or_before.or(log.first().is_some_and(is_successor).then_some(0))
     }
 
     fn hard_state(hard_state: &HardState) -> String {
@@ -87,12 +95,18 @@ impl Protocol for Zab {
             before: if settings.loads_tail { log.base } else { log.last() },
             trusted: true,
         };
-        let config = settings.config_for(state.id, &state.members.new, state.extra_state);
+        let mut config = settings.config_for(state.id, &state.members.new, state.extra_state);
+        config.early_finalize &= !state.is_original;
+        if let Some(setup) = &mut config.reconfiguration {
+            memberships::add_logged(setup, &log.entries);
+        }
+
         let core = match log.repair_bound {
-            Some(bound) => zab::Zab::repairing(config, log.hard_state, bound, state.id.0, state.now),
-            None => zab::Zab::new(config, recovered, state.id.0, state.now),
+            Some(bound) => zab::Zab::repairing(config, log.hard_state, bound, state.seed, state.now),
+            None => zab::Zab::new(config, recovered, state.seed, state.now),
         };
-        core.with_observing(settings.observer_config)
+        let core = core.with_observing(settings.observer_config);
+        if state.has_replica && !state.is_original { core.with_empty_write("empty".into()) } else { core }
     }
 
     fn attachment(core: &zab::Zab, message: &Message) -> ReconfigInfo {
@@ -103,8 +117,42 @@ impl Protocol for Zab {
         core.receive_reconfig_info(attachment);
     }
 
-    fn extra_state(core: &zab::Zab) -> Vec<Membership> {
-        core.memberships().cloned().collect()
+    fn save_extra_state(core: &zab::Zab, memberships: &mut Vec<Membership>, checker: Option<&SharedChecker<ZabRules>>) {
+        if core.memberships().eq(memberships.iter()) {
+            return;
+        }
+        *memberships = core.memberships().cloned().collect();
+        if let Some(checker) = checker {
+            checker.borrow_mut().on_memberships(member_index(core.id()), memberships);
+        }
+    }
+
+    fn saved_memberships(memberships: &Vec<Membership>) -> Option<Vec<(Position, Configuration)>> {
+        (!memberships.is_empty()).then(|| memberships.iter().map(|it| (it.version, it.configuration.clone())).collect())
+    }
+
+    fn checker_record(settings: &Settings, configuration: &Configuration) -> ZabCheckerState {
+        ZabCheckerState::new(settings.reconfig.then(|| configuration.clone()), false, true)
+    }
+
+    fn on_start(checker: &mut Checker<ZabRules>, id: NodeId, disk: &DiskImage, is_original: bool) {
+        if is_original {
+            checker.set_java_server(member_index(id));
+        }
+        checker.on_recovered(member_index(id), disk.repair_bound);
+    }
+
+    fn identify_peer(_: &Settings, core: &mut zab::Zab, peer: NodeId, is_peer_original: bool, _: bool) {
+        core.set_peer_is_java(peer, is_peer_original);
+    }
+
+    fn follows_forwarded_writes(message: &Message) -> bool {
+        matches!(message, Message::Packet(Packet::SyncRequest))
+    }
+
+    /// An observer that changes its master must not: its writes may still be on their way through the former master.
+    fn resubmits_writes(settings: &Settings) -> bool {
+        !settings.observer_config.masters
     }
 
     fn describe_membership(memberships: &Vec<Membership>) -> Option<String> {
@@ -124,17 +172,24 @@ impl Protocol for Zab {
         display::describe(message)
     }
 
+    fn replicates_log(message: &Message) -> bool {
+        message.link() == LinkKind::Quorum
+    }
+
     fn is_routine(_: &Settings, message: &Message) -> bool {
         matches!(message, Message::Packet(Packet::Ping { .. }))
     }
 
-    /// `reconfig 3 1 2 4`: a client of member 3 sets the voters to 1, 2 and 4.
+    /// `reconfig 3 1 2 4 [observers="3"]`: a client of member 3 sets the voters to 1, 2 and 4.
     fn command(world: &mut World<Zab>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>> {
         if name == "corrupt" {
             return corrupt::run(world, args).map(|()| true);
         }
         if name == "java" {
-            return java::run(world, args).map(|()| true);
+            return java::java(world, args).map(|()| true);
+        }
+        if name == "gap" {
+            return java::gap(world, args).map(|()| true);
         }
         if name != "reconfig" {
             return Ok(false);
@@ -144,7 +199,8 @@ impl Protocol for Zab {
         if voters.is_empty() {
             return Err(BadArgument::boxed("", "the ids of the new voters"));
         }
-        world.write(id, vec![memberships::change(&voters)])?;
+        let observers = args.key("observers").unwrap_or_default().split_whitespace().map(args::node);
+        world.write(id, vec![memberships::change(&voters, &observers.collect::<Result<Vec<_>, _>>()?)])?;
         Ok(true)
     }
 }

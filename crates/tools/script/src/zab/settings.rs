@@ -18,7 +18,7 @@ pub struct Settings {
     /// Groups and weights, or `None` for a majority quorum.
     hierarchy: Option<Hierarchy>,
     /// Whether dynamic reconfiguration is enabled.
-    reconfig: bool,
+    pub(super) reconfig: bool,
     /// Whether a server starts with its log in memory. A real one loads only the end.
     pub(super) loads_tail: bool,
     /// Whether a server has saved its memberships. A real one can crash before it saves the initial version.

@@ -1,8 +1,6 @@
 //! Links between members: how each end learns that a link is connected or lost.
 
-use crate::checker::SharedChecker;
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::on_raft::operator::Operator;
 use crate::on_raft::snapshot_transfer::SnapshotTransfer;
@@ -14,6 +12,7 @@ use crate::topology::BlockedPaths;
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id};
 use crate::{member_copy, system_under_test};
+use checker::{Invariant, RaftRules, SharedChecker};
 use consensus::{DirId, DirIds, Input, Instant, LinkKind, LinkLoss, Rng};
 use etcd_member::{LinkState, SinglePeerLinkTracker};
 use raft::Message;
@@ -155,7 +154,7 @@ impl Links {
     }
 
     /// Merges the data directory ids known to both ends of a new link.
-    fn exchange_dir_ids<S: Stack>(&mut self, checker: &SharedChecker<Raft<S>>, member: usize, peer: usize) {
+    fn exchange_dir_ids(&mut self, checker: &SharedChecker<RaftRules>, member: usize, peer: usize) {
         match self.dir_ids[member].merge(&self.dir_ids[peer]) {
             Ok(merged) => {
                 self.dir_ids[peer].clone_from(&merged);
@@ -312,7 +311,7 @@ fn lose_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize, c
     link.disconnect(cause);
     let last_incarnation = link.incarnation();
     if cause == LinkLoss::Refused {
-        world.checker.borrow_mut().members[member].protocol.exited_incarnations[peer] = last_incarnation;
+        world.checker.borrow_mut().on_peer_exited(member, peer, last_incarnation);
     }
     world.trace.record(world.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
         TraceLine::Disconnect(format!("m{}: the link to m{} is {cause:?}", member + 1, peer + 1))

@@ -1,17 +1,12 @@
-//! Raft as the system under test: settings, links, storage and invariants.
+//! Raft as the system under test: settings, links and storage.
 
 mod config;
 mod copies;
 mod describe;
 mod etcd_stack;
-mod input_record;
-mod invariant;
 mod links;
 mod machine_storage;
-mod observe;
 mod operator;
-mod rare_states;
-mod record;
 mod recreated_cluster;
 mod send;
 mod snapshot_storage;
@@ -21,28 +16,21 @@ mod store;
 mod stream_faults;
 mod streams;
 
-use crate::checker::Checker;
 use crate::codec::RegisterMapCodec;
 use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::fault::Fault;
-use crate::history::EntryRecord;
-use crate::invariant::durable::RecoveredState;
 use crate::linear::ClientOperationRecord;
-use crate::member_change::MemberChange;
-use crate::on_raft::invariant::lease;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::protocol_io::Exited;
-use crate::rare_state::StateSet;
 use crate::registers::{PlainFormat, RegisterMachine, RegisterMap};
-use crate::system_under_test::{CoreOutput, ResponseOf, SystemUnderTest};
+use crate::system_under_test::{ResponseOf, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
-use consensus::{Configuration, Entry, HardState, Input, Instant, LinkKind, NodeId, Position, Rng, SmallMap, Snapshot};
-use input_record::InputSummary;
+use checker::{Checker, MemberChange, RaftCheckerState, RaftRules, RecoveredState, Standing};
+use consensus::{Configuration, Entry, HardState, Instant, LinkKind, Position, Rng, SmallMap, Snapshot};
 use links::{Links, RaftWorldEvent};
 use machine_storage::MachineStorage;
 use raft::Message;
-use record::{RaftCheckerState, RaftMemberCheckerState};
 use replica::RequestResult;
 use snapshot_storage::SnapshotStorage;
 use std::marker::PhantomData;
@@ -161,24 +149,19 @@ impl Stack for RaftRegisterStack {
 
 impl<S: Stack> SystemUnderTest for Raft<S> {
     type Core = raft::Raft;
+    type Rules = RaftRules;
     type Script = script::Raft;
     type Codec = S::Codec;
     type Machine = S::Machine;
     type Clients = S::Clients;
     type Config = raft::Config;
-    type InputSummary = InputSummary;
-    type ProtocolRecord = RaftCheckerState;
-    type ProtocolMemberRecord = RaftMemberCheckerState;
     type Links = Links;
     type LinkEvent = RaftWorldEvent;
     type Store = RaftStore<S::MachineStorage>;
 
-    const EPOCH: &str = "term";
     const SESSIONS: bool = false;
-    const OUTPUTS_MAX: usize = 20_000;
     // Allows for several split votes.
     const TIMEOUT_FAILOVER_MAX: Duration = Duration::from_secs(10);
-    const SNAPSHOTS_ARE_COMMITTED: bool = true;
     const HAS_DATA_FILE: bool = S::HAS_DATA_FILE;
     const LINK: LinkKind = LinkKind::Peer;
 
@@ -290,11 +273,6 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn corrupt_data_file(world: &mut World<Raft<S>>, member: usize) {
         S::corrupt_data_file(world, member);
-    }
-
-    /// A repair can install a snapshot of a term that the member has not seen.
-    fn accepts_recovered_hard_state(synced: HardState, recovered: HardState, last: Position) -> bool {
-        S::HAS_DATA_FILE && recovered.epoch > synced.epoch && (recovered.epoch, recovered.vote) == (last.epoch, None)
     }
 
     fn check_clients_in_calm(world: &mut World<Raft<S>>, core: &[usize]) {
@@ -463,6 +441,13 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world.checker.borrow().protocol.newest().clone()
     }
 
+    /// The operator has completed all membership changes before the calm phase, and a quorum has lost no entries.
+    fn standing(world: &World<Raft<S>>, member: usize) -> Option<Standing> {
+        let rank = (0, world.checker.borrow().members[member].last());
+        let memberships = vec![(Position::ZERO, Self::final_configuration(world))];
+        Some(Standing { id: id(member), rank, lost_rank: None, memberships, shares_commits: true })
+    }
+
     fn accepts_copy(world: &World<Raft<S>>, member: usize, original: usize, caller: u64) -> bool {
         copies::accepts_caller(world, member, original, caller)
     }
@@ -472,103 +457,24 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn protocol_record(plan: &Plan<Raft<S>>) -> RaftCheckerState {
-        RaftCheckerState::new(plan)
+        RaftCheckerState::new(&plan.config, plan.configuration()).with_data_file(S::HAS_DATA_FILE)
     }
 
-    fn on_reconfigured(checker: &mut Checker<Raft<S>>, member: usize, now: Instant) {
-        checker.on_reconfigured(member, now);
-    }
-
-    fn is_quorum_for(checker: &Checker<Raft<S>>, member: usize, holds: impl Fn(NodeId) -> bool) -> bool {
-        checker.configuration_of(member).is_quorum(holds)
-    }
-
-    fn on_committed(checker: &mut Checker<Raft<S>>, ordinal: u64, logged: EntryRecord) {
-        checker.protocol.on_committed(ordinal, logged);
-    }
-
-    fn check_commit_decision(checker: &mut Checker<Raft<S>>, member: usize) {
-        checker.check_overlap(member);
-    }
-
-    fn protocol_member_record(members: usize) -> RaftMemberCheckerState {
-        RaftMemberCheckerState::new(members)
-    }
-
-    fn input_record(input: &Input<Message>) -> InputSummary {
-        input_record::input_record(input)
-    }
-
-    fn after_step(
-        checker: &mut Checker<Raft<S>>,
-        member: usize,
-        now: Instant,
-        input_record: InputSummary,
-        outputs: &[CoreOutput<Raft<S>>],
-        core: &raft::Raft,
-    ) {
-        // With debug assertions, Raft checks itself.
-        if !cfg!(debug_assertions) {
-            core.check();
-        }
-        checker.on_step(member, now, input_record, outputs, core);
-    }
-
-    fn track_states(
-        checker: &Checker<Self>,
-        member: usize,
-        _outputs: &[CoreOutput<Self>],
-        core: &Self::Core,
-        states: &mut StateSet,
-    ) {
-        checker.track_raft_states(member, core, states);
-    }
-
-    fn on_hard_state(checker: &mut Checker<Raft<S>>, member: usize, before: HardState, hard_state: HardState) {
-        checker.check_vote(member, before, hard_state);
-    }
-
-    fn is_in_transfer_term(checker: &Checker<Raft<S>>, member: usize) -> bool {
+    fn is_in_transfer_term(checker: &Checker<RaftRules>, member: usize) -> bool {
         let record = &checker.members[member];
         record.protocol.transfer_term > 0 && record.term == record.protocol.transfer_term + 1
-    }
-
-    fn on_hard_state_synced(checker: &mut Checker<Raft<S>>, member: usize, hard_state: HardState) {
-        checker.vote_synced(member, hard_state);
-    }
-
-    fn on_start(checker: &mut Checker<Raft<S>>, member: usize, state: &RecoveredState) {
-        let record = &mut checker.members[member];
-        // A write can carry a commit index that covers its own entries. If they are lost in a torn write, the index is clamped.
-        let commit = state.hard_state.committed.min(state.last.index);
-        (record.hard_state.committed, record.hard_state_synced.committed) = (commit, commit);
-        let protocol = &mut record.protocol;
-        protocol.reported_applied = state.applied.index;
-        protocol.transfer_term = 0;
-        protocol.rounds.clear();
-        protocol.reads.clear();
-        protocol.before_snapshot = None;
-        protocol.linked_incarnations.fill(0);
-        protocol.written_commit = state.hard_state.committed;
-        protocol.exited_incarnations.fill(0);
-        protocol.received_incarnations.fill(0);
-        protocol.vote_requests.fill([(0, Position::ZERO); 2]);
-        checker.recover_votes(member, state.hard_state);
-    }
-
-    fn on_commit_advanced(checker: &mut Checker<Raft<S>>, member: usize, logged: EntryRecord) {
-        checker.check_commit_by_counting(member, logged);
     }
 
     fn op_of(entry: &Entry) -> u64 {
         S::op_of(entry)
     }
 
-    fn follows(before: Position, next: Position) -> bool {
-        next.index == before.index + 1 && next.epoch >= before.epoch
-    }
-
     fn on_leadership(world: &mut World<Raft<S>>, member: usize, epoch: u64) {
-        lease::check_leases(&world.members, &world.checker, world.time.now(), member, epoch);
+        let now = world.time.now();
+        let running = world
+            .members
+            .iter()
+            .filter_map(|node| Some((node.process.as_ref()?.protocol.consensus().core(), node.clock.read(now))));
+        world.checker.borrow_mut().check_leases(member, epoch, running);
     }
 }

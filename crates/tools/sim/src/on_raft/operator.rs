@@ -8,11 +8,8 @@
 //! active. A removed member keeps running until it is certainly no longer needed, whether or not it has learned of its removal.
 
 use crate::chaos::{FaultInjector, Phase};
-use crate::checker::SharedChecker;
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
-use crate::member_change::MemberChange;
 use crate::members::Members;
 use crate::on_raft::links::RaftWorldEvent;
 use crate::on_raft::{Raft, Stack, links, recreated_cluster};
@@ -23,6 +20,7 @@ use crate::timeline::Timeline;
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id, member_index};
 use crate::{chaos, liveness};
+use checker::{Invariant, MemberChange, RaftRules, SharedChecker};
 use consensus::{Configuration, NodeId, Position, Rng, StateMachine};
 use replica::Event;
 use std::time::Duration;
@@ -77,7 +75,7 @@ impl Operator {
         &self,
         faults: &FaultInjector,
         members: &Members<Raft<S>>,
-        shared_checker: &SharedChecker<Raft<S>>,
+        shared_checker: &SharedChecker<RaftRules>,
     ) -> Vec<Configuration> {
         let checker = shared_checker.borrow();
         let mut live = vec![checker.protocol.newest().clone()];
@@ -160,7 +158,7 @@ fn decommission<S: Stack>(world: &mut World<Raft<S>>, member: usize) {
 }
 
 /// Whether every intact voter has durably recorded that the last change is committed.
-fn is_settled<S: Stack>(faults: &FaultInjector, members: &Members<Raft<S>>, checker: &SharedChecker<Raft<S>>) -> bool {
+fn is_settled<S: Stack>(faults: &FaultInjector, members: &Members<Raft<S>>, checker: &SharedChecker<RaftRules>) -> bool {
     let checker = checker.borrow();
     let changed_at = checker.protocol.changed_at();
     checker
@@ -263,7 +261,7 @@ fn try_add_pending<S: Stack>(world: &mut World<Raft<S>>, change: MemberChange) -
 fn has_caught_up<S: Stack>(
     faults: &FaultInjector,
     members: &Members<Raft<S>>,
-    checker: &SharedChecker<Raft<S>>,
+    checker: &SharedChecker<RaftRules>,
     learner: usize,
 ) -> bool {
     let checker = checker.borrow();
@@ -334,7 +332,7 @@ fn submit_change<S: Stack>(
     op: u64,
     request: <S::Machine as StateMachine>::Request,
 ) {
-    world.checker.borrow_mut().protocol.changes.insert(op, change);
+    world.checker.borrow_mut().on_change_proposed(op, change);
     let token = world.operator_tokens.issue();
     world.fault(Fault::ServerListChange, || format!("{change}, proposed through m{} (operation {op})", member + 1));
     world.feed(member, Event::Requests(vec![(token, request)]));

@@ -6,8 +6,6 @@
 
 use crate::chaos::Phase;
 use crate::fault::Fault;
-use crate::history::EntryRecord;
-use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
 use crate::on_raft::describe::describe_message;
 use crate::on_raft::{Raft, Stack};
@@ -15,6 +13,7 @@ use crate::options::SimOptions;
 use crate::topology::shuffle;
 use crate::world::{SimEvent, World, id};
 use crate::{chaos, liveness};
+use checker::{EntryRecord, Invariant};
 use consensus::Rng;
 use std::time::Duration;
 

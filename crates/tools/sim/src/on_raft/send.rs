@@ -7,11 +7,18 @@ use crate::on_raft::links::{RaftWorldEvent, Route, StreamKind};
 use crate::on_raft::{Raft, Stack, stalled_links, streams};
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id};
-use consensus::Input;
+use consensus::{Entry, Input, Position};
 use raft::{Body, Message};
 use std::time::Duration;
 
 pub(super) fn send_message<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, message: Message) {
+    if let Message { term: 0, body: Body::Propose { proposals } } = &message
+        && !world.faults.is_active()
+    {
+        let entries = proposals.iter().map(|(kind, data)| Entry { position: Position::ZERO, kind: *kind, data: data.clone() });
+        world.workload.unbound_writes.extend(entries.map(|entry| (S::op_of(&entry), to)));
+    }
+
     if world.links.in_other_cluster[to] {
         return world.links.sent_to_other_cluster.push((from, to, message));
     }
@@ -115,7 +122,7 @@ pub(crate) fn on_deliver<S: Stack>(
     world.trace.record(world.time.now(), (from << 8 | to << 16 | 2 << 24) as u64 ^ message.term << 32, || {
         format!("m{} receives from m{}: {}", to + 1, from + 1, describe_message(&message))
     });
-    world.checker.borrow_mut().members[to].protocol.received_incarnations[from] = from_incarnation;
+    world.checker.borrow_mut().on_peer_message(to, from, from_incarnation);
     world.step(to, Input::Receive { from: id(from), message });
 }
 

@@ -76,7 +76,7 @@ pub(crate) fn start_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, from
     let link = world.links.current_link(&world.members, from, to);
     let millis_max = if world.rng.one_in(1, 5) { TRANSFER_MILLIS_MAX } else { 50 };
     let latency = world.rng.between(Duration::from_millis(1), Duration::from_millis(millis_max));
-    world.checker.borrow_mut().members[to].snapshot_transfer = Some((world.time.now(), latency));
+    world.checker.borrow_mut().on_snapshot_transfer(to, latency);
     world.trace.record(world.time.now(), (from << 8 | to << 16 | 14) as u64, || {
         format!("m{} sends m{} the snapshot at {}", from + 1, to + 1, snapshot.position)
     });

@@ -1,7 +1,5 @@
 //! The storage of a Raft member: its log, and its state machine.
 
-use crate::invariant::Invariant;
-use crate::invariant::durable::RecoveredState;
 use crate::on_raft::machine_storage::{MachineStorage, OpenedDir, StorageFailure};
 use crate::on_raft::{Raft, Stack};
 use crate::registers::RegisterMachine;
@@ -9,6 +7,7 @@ use crate::system_under_test::Store;
 use crate::world::{World, id};
 use crate::{log_thread, member};
 use bytes::Bytes;
+use checker::{Invariant, RecoveredState};
 use consensus::{Entry, Fetch, Persist, Position, SmallMap, Snapshot, StateMachine};
 use etcd_storage::{OpenError, WalRepairError};
 use storage::{DiskError, Log, LogReader, RecoveredLogMetadata, RecoveryError};
@@ -91,7 +90,7 @@ pub(super) fn open<S: Stack>(
     };
     let OpenedDir { recovered, log, machine_storage, lock, configuration } = opened;
     if world.members[member].corrupt {
-        world.checker.borrow_mut().on_corrupt_wal_opened(member, &recovered);
+        world.checker.borrow_mut().on_corrupt_wal_opened(member, recovered.lost, recovered.hard_state);
     }
     S::on_opened(world, member);
     let state = RecoveredState {

@@ -1,7 +1,6 @@
 //! Faults that affect only some of the connections between two members, and the bound on the time to recover from them.
 
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::network::Network;
 use crate::on_raft::links::{RaftWorldEvent, StreamKind};
 use crate::on_raft::streams::{IDLE_TIMEOUT, Stream};
@@ -11,6 +10,7 @@ use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths};
 use crate::world::{SimEvent, World};
 use crate::{liveness, recovery};
+use checker::Invariant;
 use std::time::Duration;
 
 /// Maximum time until a sender's write to a dead stream times out. With little traffic, its buffers take minutes to fill.

@@ -13,15 +13,15 @@ use super::tree_history::SharedTreeHistory;
 use super::tree_model::is_modeled;
 use super::{Stack, Zab, session_clients, tree_checks};
 use crate::driver::{ReplicaEffect, ReplicaEvent};
-use crate::history::mix_bytes;
 use crate::protocol_io::Exited;
 use crate::registers::{
     ApplyListener, Change, Command, InMemoryMachine, RegisterMachine, RegisterObservation, SnapshotFormat, SnapshotWriteCursor,
-    mix, restore_error,
+    restore_error,
 };
 use crate::system_under_test::ResponseOf;
 use crate::world::World;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use checker::{mix, mix_bytes};
 use consensus::{
     Configuration, DetachedSnapshot, Entry, EntryKind, Instant, NodeId, Position, Restore, RestoreError, SessionMessage,
     SmallMap, SmallSet, StateMachine, WallTime,

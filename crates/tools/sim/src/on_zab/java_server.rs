@@ -6,11 +6,10 @@
 
 use super::checked_tree::ZooKeeperStack;
 use super::{Zab, session_kinds};
-use crate::checker::SharedChecker;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::plan::Plan;
 use crate::world::{World, member_index};
+use checker::{Invariant, SharedChecker, ZabRules};
 use consensus::{Consensus, Instant, SmallMap};
 use std::time::Duration;
 use zookeeper_member::ConnectionId;
@@ -94,7 +93,7 @@ impl JavaServerRecord {
     pub(super) fn check_java_sessions(
         &mut self,
         members: &mut Members<Zab<ZooKeeperStack>>,
-        checker: &SharedChecker<Zab<ZooKeeperStack>>,
+        checker: &SharedChecker<ZabRules>,
         now: Instant,
         member: usize,
         expired: &[i64],
@@ -107,7 +106,7 @@ impl JavaServerRecord {
         }
     }
 
-    fn check_one_holder(&self, checker: &SharedChecker<Zab<ZooKeeperStack>>, now: Instant, session: i64) {
+    fn check_one_holder(&self, checker: &SharedChecker<ZabRules>, now: Instant, session: i64) {
         let (Some(&output), Some(&epoch)) = (self.outputs.get(&session), self.expired.get(&session)) else { return };
         if epoch > output.epoch && now < output.trusted_until && self.starts.1 < output.last_contact {
             let detail = format!(

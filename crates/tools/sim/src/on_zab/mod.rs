@@ -1,4 +1,4 @@
-//! Zab as the system under test: settings, connections, storage and invariants.
+//! Zab as the system under test: settings, connections and storage.
 
 mod blocked_port;
 mod busy_clients;
@@ -11,15 +11,10 @@ mod copies;
 mod damage;
 mod describe;
 mod impatient_clients;
-mod input_record;
-mod invariant;
 mod java_server;
 mod links;
-mod observe;
 mod prepared_requests;
-mod rare_states;
 mod reconfigure;
-mod record;
 mod replica_loop;
 mod restore;
 mod rollout;
@@ -37,27 +32,21 @@ mod tree_history;
 mod tree_model;
 mod tree_settings;
 
-use crate::checked_core::CheckedCore;
-use crate::checker::Checker;
 use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::fault::Fault;
 use crate::feature::Feature;
-use crate::history::EntryRecord;
-use crate::invariant::durable::RecoveredState;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::protocol_io::Exited;
-use crate::rare_state::StateSet;
 use crate::registers::{InMemoryMachine, RegisterMap};
-use crate::system_under_test::{CoreOutput, MachineEventOf, ResponseOf, SystemUnderTest};
+use crate::system_under_test::{MachineEventOf, ResponseOf, SystemUnderTest};
 use crate::world::{World, id};
 use bytes::Bytes;
+use checker::{CheckedCore, Checker, RecoveredState, Standing, ZabCheckerState, ZabRules};
 use client_ports::ClientPortEvent;
 use config::EnsembleSettings;
 use connections::{LinkOrClientEvent, ServerConnections};
 use consensus::{Configuration, Entry, HardState, Input, Instant, LinkKind, Position, Rng, SessionMessage, SmallMap, Snapshot};
-use input_record::InputSummary;
-use record::{ZabCheckerState, ZabMemberCheckerState};
 use replica::{OverloadPolicy, ProtocolEffects, ProtocolRunner, RequestResult};
 use snapshot_format::{RegisterTxnCodec, RegistersAsZnodesFormat};
 use std::marker::PhantomData;
@@ -173,25 +162,19 @@ impl Stack for ZabRegisterStack {
 
 impl<S: Stack> SystemUnderTest for Zab<S> {
     type Core = zab::Zab;
+    type Rules = ZabRules;
     type Script = script::Zab;
     type Machine = S::Machine;
     type Codec = S::Codec;
     type Clients = S::Clients;
     type Config = EnsembleSettings;
-    type InputSummary = InputSummary;
-    type ProtocolRecord = ZabCheckerState;
-    type ProtocolMemberRecord = ZabMemberCheckerState;
     type Links = ServerConnections;
     type LinkEvent = LinkOrClientEvent;
     type Store = ZabStore;
 
-    const EPOCH: &str = "epoch";
     const SESSIONS: bool = true;
-    // A learner gets all missing transactions from the leader's memory at once. Their size is limited, but not their number.
-    const OUTPUTS_MAX: usize = 500_000;
     // Allows for `syncLimit`, and for one failed attempt of `initLimit` ticks.
     const TIMEOUT_FAILOVER_MAX: Duration = Duration::from_secs(40);
-    const SNAPSHOTS_ARE_COMMITTED: bool = false;
     const LINK: LinkKind = LinkKind::Quorum;
 
     fn describe_message(message: &Message) -> String {
@@ -279,7 +262,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn shutdown_plan() -> replica::ShutdownPlan {
-        zookeeper_member::replica_loop::shutdown_plan(false)
+        zookeeper_member::replica_loop::shutdown_plan(false, std::time::Duration::from_secs(2))
     }
 
     fn begin_restore(world: &mut World<Zab<S>>) -> bool {
@@ -287,10 +270,10 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn pass_to_protocol(
-        protocol: &mut ProtocolRunner<CheckedCore<Self>>,
+        protocol: &mut ProtocolRunner<CheckedCore<Self::Rules>>,
         now: Instant,
         input: Input<zab::Message>,
-        effects: &mut ProtocolEffects<CheckedCore<Self>>,
+        effects: &mut ProtocolEffects<CheckedCore<Self::Rules>>,
     ) {
         zookeeper_member::iteration::pass_to_protocol(protocol, now, input, effects);
     }
@@ -318,7 +301,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn restarts_for_repair(world: &World<Zab<S>>, member: usize) -> bool {
-        damage::is_damaged(&world.checker, member)
+        world.checker.borrow().is_damaged(member)
     }
 
     fn interrupts_run(world: &mut World<Zab<S>>, _options: &SimOptions) -> bool {
@@ -354,6 +337,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         let core = core.with_observing(world.plan.config.observer_config).with_empty_write(empty_write());
         let core = core.with_read_only_after(world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick));
         if world.plan.config.java_server == Some(member) {
+            world.checker.borrow_mut().set_java_server(member);
             world.plan.hosts.remove_detector(member);
             return core;
         }
@@ -523,10 +507,9 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         S::after_protocol(world, member);
     }
 
-    fn is_changing(world: &World<Zab<S>>) -> bool {
-        // A repair may need all servers, too.
-        world.links.rollout.is_changing_membership(&world.members, &world.plan)
-            || (0..world.members.len()).any(|member| damage::is_damaged(&world.checker, member))
+    fn standing(world: &World<Zab<S>>, member: usize) -> Option<Standing> {
+        let memberships = world.links.rollout.versioned_memberships(member)?;
+        Some(world.checker.borrow().standing(member, memberships))
     }
 
     fn after_event(world: &mut World<Zab<S>>, member: usize) {
@@ -544,55 +527,11 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn protocol_record(plan: &Plan<Zab<S>>) -> ZabCheckerState {
-        ZabCheckerState {
-            has_read_only_mode: plan.uses(Feature::ReadOnlyMode),
-            active_membership: plan.config.reconfigures.then(|| plan.configuration()),
-            ..ZabCheckerState::default()
-        }
+        let reconfigures = plan.config.reconfigures.then(|| plan.configuration());
+        ZabCheckerState::new(reconfigures, plan.uses(Feature::ReadOnlyMode), S::VALIDATES_RECONFIGS)
     }
 
-    fn protocol_member_record(members: usize) -> ZabMemberCheckerState {
-        ZabMemberCheckerState::new(members)
-    }
-
-    fn input_record(input: &Input<Message>) -> InputSummary {
-        input_record::input_record(input)
-    }
-
-    fn after_step(
-        checker: &mut Checker<Zab<S>>,
-        member: usize,
-        _now: Instant,
-        input_record: InputSummary,
-        outputs: &[CoreOutput<Zab<S>>],
-        core: &zab::Zab,
-    ) {
-        core.check();
-        checker.on_step(member, input_record, outputs, core);
-    }
-
-    fn track_states(
-        _checker: &Checker<Self>,
-        _member: usize,
-        outputs: &[CoreOutput<Self>],
-        core: &Self::Core,
-        states: &mut StateSet,
-    ) {
-        rare_states::track(outputs, core, states);
-    }
-
-    fn on_hard_state(checker: &mut Checker<Zab<S>>, member: usize, before: HardState, hard_state: HardState) {
-        checker.check_epochs(member, before, hard_state);
-    }
-
-    fn on_hard_state_synced(_checker: &mut Checker<Zab<S>>, _member: usize, _hard_state: HardState) {}
-
-    fn accepts_recovered_hard_state(synced: HardState, recovered: HardState, last: Position) -> bool {
-        // A server with any transaction of an epoch has its entire initial history, so recovery completes `currentEpoch.tmp`.
-        recovered.epoch >= synced.epoch && recovered.current == last.epoch
-    }
-
-    fn legitimate_leader_changes(checker: &Checker<Zab<S>>) -> u64 {
+    fn legitimate_leader_changes(checker: &Checker<ZabRules>) -> u64 {
         checker.protocol.epochs_exhausted
     }
 
@@ -600,24 +539,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         config.zab.epoch_entries_max < 1 << 20
     }
 
-    fn on_start(checker: &mut Checker<Zab<S>>, member: usize, _recovered: &RecoveredState) {
-        checker.members[member].read_only_limit = Position::ZERO;
-        checker.members[member].protocol = ZabMemberCheckerState::new(checker.members.len());
-    }
-
-    fn on_committed(checker: &mut Checker<Zab<S>>, ordinal: u64, logged: EntryRecord) {
-        checker.check_membership_quorum(ordinal, logged);
-    }
-
-    fn on_commit_advanced(_checker: &mut Checker<Zab<S>>, _member: usize, _logged: EntryRecord) {}
-
     fn op_of(entry: &Entry) -> u64 {
         S::op_of(entry)
-    }
-
-    fn follows(before: Position, next: Position) -> bool {
-        let same_epoch = next.epoch == before.epoch && next.index == before.index + 1;
-        same_epoch || next.epoch > before.epoch && next.index == 1
     }
 
     fn on_leadership(_world: &mut World<Zab<S>>, _member: usize, _epoch: u64) {}

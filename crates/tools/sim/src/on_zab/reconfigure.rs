@@ -3,9 +3,7 @@
 //!
 //! The operator chooses a membership of which a quorum is already following.
 
-use crate::checker::SharedChecker;
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::rollout::{MembershipRollout, VOTERS_MIN};
@@ -15,6 +13,7 @@ use crate::plan::Plan;
 use crate::registers::{Change, Command, RegisterMachine, ServerList};
 use crate::timeline::Timeline;
 use crate::world::{SimEvent, World, member_index};
+use checker::{Invariant, SharedChecker, ZabRules};
 use consensus::{Configuration, Entry, Position, Rng};
 use replica::Event;
 use std::time::Duration;
@@ -116,7 +115,7 @@ impl MembershipRollout {
     pub(super) fn save_memberships<S: Stack>(
         &mut self,
         members: &Members<Zab<S>>,
-        checker: &SharedChecker<Zab<S>>,
+        checker: &SharedChecker<ZabRules>,
         member: usize,
     ) {
         let Some(process) = &members[member].process else { return };
@@ -132,7 +131,7 @@ impl MembershipRollout {
     pub(super) fn check_membership_converged<S: Stack>(
         &self,
         members: &Members<Zab<S>>,
-        checker: &SharedChecker<Zab<S>>,
+        checker: &SharedChecker<ZabRules>,
         plan: &Plan<Zab<S>>,
         core: &[usize],
     ) {
@@ -177,13 +176,13 @@ impl MembershipRollout {
         std::iter::once(self.final_membership(plan)).chain(stored).collect()
     }
 
-    /// Whether any server has a different or additional membership, or a reconfig may still be queued for its protocol.
-    pub(super) fn is_changing_membership<S: Stack>(&self, members: &Members<Zab<S>>, plan: &Plan<Zab<S>>) -> bool {
-        if !plan.config.reconfigures {
-            return self.is_changing();
+    /// A server's active membership and its pending ones, each with its version. `None` during a rolling restart, whose memberships
+    /// have no order that a server could know.
+    pub(super) fn versioned_memberships(&self, member: usize) -> Option<Vec<(Position, Configuration)>> {
+        let known = &self.members[member].memberships;
+        if known.is_empty() {
+            return (!self.is_changing()).then(|| vec![(Position::ZERO, self.target.clone())]);
         }
-        let last = self.final_membership(plan);
-        self.memberships().any(|membership| membership.configuration != last)
-            || members.iter().filter_map(|member| member.process.as_ref()).any(|process| !process.queues.commands.is_empty())
+        Some(known.iter().map(|membership| (membership.version, membership.configuration.clone())).collect())
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! Every server is in every membership, as a voter or an observer. Only voters count toward quorums.
 
-use crate::checker::SharedChecker;
 use crate::fault::Fault;
 use crate::member::RestartPolicy;
 use crate::members::Members;
@@ -11,6 +10,7 @@ use crate::on_zab::{Stack, Zab};
 use crate::topology::shuffle;
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id, member_index};
+use checker::{SharedChecker, ZabRules};
 use consensus::Configuration;
 use std::time::Duration;
 use zab::Membership;
@@ -83,7 +83,7 @@ impl MembershipRollout {
     }
 
     /// A server may drop an earlier membership only after a quorum of it was restarted with the server's current one.
-    fn check_obsolete<S: Stack>(&self, checker: &SharedChecker<Zab<S>>, member: usize, dropped: &Configuration) {
+    fn check_obsolete(&self, checker: &SharedChecker<ZabRules>, member: usize, dropped: &Configuration) {
         let members = &self.members;
         let is_current = |membership: &Configuration| membership.voters == members[member].current.voters;
         if !is_current(dropped) && !dropped.is_quorum(|voter| members[member_index(voter)].configured.iter().any(is_current)) {
@@ -108,7 +108,7 @@ pub(super) fn hold_back_server<S: Stack>(world: &mut World<Zab<S>>) {
     membership.voters.remove(&id(late_joiner));
     membership.learners.insert(id(late_joiner));
     world.members[late_joiner].restart_policy = RestartPolicy::StayDown;
-    world.checker.borrow_mut().configurations = vec![membership.clone()];
+    world.checker.borrow_mut().set_initial_configuration(membership.clone());
     world.links.rollout =
         MembershipRollout { late_joiner: Some(late_joiner), ..MembershipRollout::new(world.members.len(), membership) };
 }
@@ -133,7 +133,7 @@ pub(super) fn start_rollout<S: Stack>(world: &mut World<Zab<S>>) {
     }
     let voters: Vec<String> = membership.voters.iter().map(|voter| format!("m{voter}")).collect();
     world.fault(Fault::ServerListChange, || format!("new voters: {}", voters.join(", ")));
-    world.checker.borrow_mut().configurations.push(membership.clone());
+    world.checker.borrow_mut().add_configuration(membership.clone());
     world.links.rollout.target = membership;
     world.links.rollout.remaining = (0..world.members.len()).collect();
     shuffle(&mut world.links.rollout.remaining, &mut world.rng);

@@ -15,11 +15,10 @@ use super::checked_tree::ZooKeeperStack;
 use super::server_changes::is_rejection;
 use super::session_clients::{PendingRequest, SessionClient, SessionClientsAndPorts, SessionOperation, predecessor};
 use super::{Zab, impatient_clients, session_clients, session_safety};
-use crate::checker::SharedChecker;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::world::World;
 use bytes::Bytes;
+use checker::{Invariant, SharedChecker, ZabRules};
 use consensus::Position;
 use znodes::{ErrorCode, Event, MultiOpResult, OpResponse};
 use zookeeper_wire::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, ReplyBody, decode, frame};
@@ -253,7 +252,7 @@ impl SessionClientsAndPorts {
     pub(super) fn check_write_order(
         &mut self,
         members: &Members<Zab<ZooKeeperStack>>,
-        checker: &SharedChecker<Zab<ZooKeeperStack>>,
+        checker: &SharedChecker<ZabRules>,
         member: usize,
         events: &[Event],
     ) {
@@ -268,7 +267,7 @@ impl SessionClientsAndPorts {
     }
 
     /// Records the committed changes to the clients' registers. Tree events would miss those that a server applies with a snapshot.
-    fn record_register_changes(&mut self, checker: &SharedChecker<Zab<ZooKeeperStack>>) {
+    fn record_register_changes(&mut self, checker: &SharedChecker<ZabRules>) {
         let (checker, mut history) = (checker.borrow(), self.tree_history.borrow_mut());
         let last = checker.committed.last().map_or(Position::ZERO, |last| last.position);
         while let Some(entry) = history.pending_set_data.first_entry().filter(|entry| *entry.key() <= last) {

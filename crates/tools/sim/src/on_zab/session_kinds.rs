@@ -5,11 +5,10 @@ use super::session_checks::{CheckError, ends_session};
 use super::session_clients::SessionClientsAndPorts;
 use super::tree_history::SharedTreeHistory;
 use super::{Zab, session_safety};
-use crate::checker::SharedChecker;
 use crate::feature::Feature;
-use crate::invariant::Invariant;
 use crate::plan::Plan;
 use crate::world::World;
+use checker::{Invariant, SharedChecker, ZabRules};
 use consensus::{Position, SmallMap};
 use std::collections::{BTreeMap, BTreeSet};
 use znodes::Event;
@@ -60,7 +59,7 @@ pub(super) fn is_global_session(tree_history: &SharedTreeHistory, session: i64) 
 
 impl SessionClientsAndPorts {
     /// Passes a transaction's events to the checks that assume a single history, as soon as it is committed.
-    pub(super) fn record_events(&mut self, checker: &SharedChecker<Zab<ZooKeeperStack>>, position: Position, events: &[Event]) {
+    pub(super) fn record_events(&mut self, checker: &SharedChecker<ZabRules>, position: Position, events: &[Event]) {
         self.settle_uncommitted_events(checker);
         if checker.borrow().is_committed(position) {
             session_safety::check_abandoned_writes(self, checker, position, events);
@@ -71,7 +70,7 @@ impl SessionClientsAndPorts {
         }
     }
 
-    pub(super) fn settle_uncommitted_events(&mut self, checker: &SharedChecker<Zab<ZooKeeperStack>>) {
+    pub(super) fn settle_uncommitted_events(&mut self, checker: &SharedChecker<ZabRules>) {
         let last = checker.borrow().committed.last().map_or(Position::ZERO, |last| last.position);
         while let Some(entry) = self.read_only.uncommitted_events.first_entry().filter(|entry| *entry.key() <= last) {
             let (position, events) = entry.remove_entry();
@@ -82,12 +81,7 @@ impl SessionClientsAndPorts {
     }
 
     /// Checks an accepted connect request.
-    pub(super) fn check_session_opened(
-        &mut self,
-        checker: &SharedChecker<Zab<ZooKeeperStack>>,
-        client: usize,
-        response: &ConnectResponse,
-    ) {
+    pub(super) fn check_session_opened(&mut self, checker: &SharedChecker<ZabRules>, client: usize, response: &ConnectResponse) {
         let (session, is_global) = (response.session, is_global_session(&self.tree_history, response.session));
         let session_client = &mut self.session_clients[client];
         let Some((member, incarnation, _)) = session_client.connection.as_ref().map(|connection| connection.to) else { return };

@@ -3,10 +3,9 @@
 use super::checked_tree::ZooKeeperStack;
 use super::session_clients::SessionClientsAndPorts;
 use super::{Zab, java_server, session_kinds};
-use crate::checker::SharedChecker;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::world::World;
+use checker::{Invariant, SharedChecker, ZabRules};
 use consensus::Position;
 use znodes::{Event, NodeEventKind};
 use zookeeper_member::ConnectionId;
@@ -95,7 +94,7 @@ pub(super) fn settle_writes_at_same_server(
 /// Checks that no abandoned write was applied after its client had learned the outcome.
 pub(super) fn check_abandoned_writes(
     clients: &SessionClientsAndPorts,
-    checker: &SharedChecker<Zab<ZooKeeperStack>>,
+    checker: &SharedChecker<ZabRules>,
     position: Position,
     events: &[Event],
 ) {

@@ -2,7 +2,7 @@
 
 use crate::log_thread;
 use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
-use crate::on_zab::{Stack, Zab, damage, links};
+use crate::on_zab::{Stack, Zab, links};
 use crate::world::{SimEvent, World, id};
 use bytes::{Bytes, BytesMut};
 use consensus::{Input, LinkKind, Position};
@@ -27,9 +27,9 @@ pub(super) fn send_snapshot<S: Stack>(world: &mut World<Zab<S>>, from: usize, to
         Ok(bytes) => bytes,
         Err(error)
             if matches!(error, SnapshotError::NotFound { .. })
-                || damage::is_damaged(&world.checker, from) && error.damage().is_some() =>
+                || world.checker.borrow().is_damaged(from) && error.damage().is_some() =>
         {
-            let damage = error.damage().filter(|_| damage::is_damaged(&world.checker, from));
+            let damage = error.damage().filter(|_| world.checker.borrow().is_damaged(from));
             world.process(from).store.report(damage);
             let sent = LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: false };
             return world.schedule_after(Duration::from_millis(1), SimEvent::Link(sent));

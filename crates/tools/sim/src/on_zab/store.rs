@@ -1,7 +1,5 @@
 //! The storage of a ZooKeeper server: transaction log and snapshots, in ZooKeeper's file formats.
 
-use crate::invariant::Invariant;
-use crate::invariant::durable::RecoveredState;
 use crate::log_thread;
 use crate::on_zab::snapshot_transfer::join;
 use crate::on_zab::{Stack, Zab};
@@ -9,6 +7,7 @@ use crate::registers::{InMemoryMachine, RegisterMachine};
 use crate::system_under_test::Store;
 use crate::world::World;
 use bytes::Bytes;
+use checker::{Invariant, RecoveredState};
 use consensus::{Entry, Fetch, Instant, NodeId, Persist, Position, Restore, Snapshot, StateMachine};
 use replica::{Codec, Undecodable};
 use std::time::Duration;

@@ -10,11 +10,10 @@ use super::session_clients::SessionClientsAndPorts;
 use super::tree_clients::{TreeClient, WatchEvent, WatchKind, creates_ephemeral};
 use super::tree_history::{TreeHistory, permission_invariant};
 use super::tree_model::{ModelNode, TreeModel, Trigger, parent, permits};
-use crate::checker::SharedChecker;
-use crate::invariant::Invariant;
 use crate::liveness;
 use crate::plan::Plan;
 use crate::world::World;
+use checker::{Invariant, SharedChecker, ZabRules};
 use consensus::Position;
 use std::time::Duration;
 use znodes::{AddMode, ErrorCode, OpResponse, Permissions, QueryOp, WatchEventKind, WatcherType};
@@ -43,7 +42,7 @@ pub(super) fn await_node_expiry(world: &mut World<Zab<ZooKeeperStack>>, core: &[
 }
 
 /// A leader reports the start of its epoch in place of the last transaction before it.
-fn last_transaction(checker: &SharedChecker<Zab<ZooKeeperStack>>, zxid: i64) -> i64 {
+fn last_transaction(checker: &SharedChecker<ZabRules>, zxid: i64) -> i64 {
     let position = Position::from_zxid(zxid as u64);
     if position.index > 0 {
         return zxid;
@@ -138,7 +137,7 @@ fn compare(request: &RequestBody, zxid: i64, reply: &Reply, expected: &Reply) ->
 impl SessionClientsAndPorts {
     pub(super) fn check_tree_frame(
         &mut self,
-        checker: &SharedChecker<Zab<ZooKeeperStack>>,
+        checker: &SharedChecker<ZabRules>,
         plan: &Plan<Zab<ZooKeeperStack>>,
         client: usize,
         frame: FrameFromServer,

@@ -5,7 +5,7 @@
 use super::prepared_requests::PreparedRequests;
 use super::session_checks::{CheckError, ends_session};
 use super::tree_model::{TreeModel, Trigger};
-use crate::invariant::Invariant;
+use checker::Invariant;
 use consensus::Position;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

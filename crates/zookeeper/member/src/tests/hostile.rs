@@ -61,33 +61,3 @@ fn unread_watch_events_are_buffered() {
     let buffered = harness.connections.table.get(watcher).expect("connection is still open").output.len();
     assert!(buffered > 30_000, "only {buffered} bytes buffered: events must not be throttled");
 }
-
-#[test]
-fn burst_of_events_disconnects_only_a_watcher_that_reads_nothing() {
-    use crate::{ConnectionId, PublishedUpdate, ReadPermit, SendResult, Sockets};
-    use core::time::Duration;
-
-    /// Accepts this many bytes of each write.
-    struct Slow(usize);
-    impl Sockets for Slow {
-        fn send(&mut self, _: ConnectionId, output: &mut BytesMut, _: Option<ReadPermit>) -> SendResult {
-            bytes::Buf::advance(output, self.0);
-            SendResult::Partial
-        }
-        fn update(&mut self, _: PublishedUpdate) {}
-        fn hang_up(&mut self, _: ConnectionId, _: consensus::Instant) {}
-        fn resume_reading(&mut self, _: ConnectionId, _: bool) {}
-    }
-    let mut harness = Harness::new();
-    let watcher = harness.client();
-    let connections = &mut harness.connections;
-    let connection = connections.table.get_mut(watcher).unwrap();
-    (connection.output, connection.event_bytes, connection.lease) = (BytesMut::zeroed(70 << 20), 70 << 20, None);
-    for (accepted, stalled, is_open) in [(1, 0, true), (1, 0, true), (0, 1, true), (0, 0, false)] {
-        connections.now = connections.now + Duration::from_secs(3);
-        connections.table.mark_dirty(watcher);
-        connections.flush(&mut Slow(accepted));
-        assert_eq!(connections.stalled_watchers(connections.now, Duration::from_secs(3)).count(), stalled);
-        assert_eq!(connections.session_of(watcher).is_some(), is_open);
-    }
-}

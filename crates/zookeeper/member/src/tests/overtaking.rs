@@ -119,7 +119,10 @@ fn write_overtakes_large_replies_only_if_they_fit_in_memory() {
 #[test]
 fn number_of_overtaken_reads_is_limited_for_all_connections_together() {
     let (mut harness, first) = client_with_node();
-    for id in [first, harness.client()] {
+    let second = harness.client();
+    // The pipeline limit no longer applies.
+    harness.advance(2_000);
+    for id in [first, second] {
         for xid in (2..400).step_by(2) {
             harness.call(id, &RequestWithHeader::write(xid, set("/a", "one")));
             harness.call(id, &RequestWithHeader::read(xid + 1, get("/a"), false));

@@ -41,7 +41,7 @@ fn slow_requests(harness: &mut Harness, id: ConnectionId) -> Vec<RequestTrace> {
 
 /// Leaves one request at the replica, one in the queue and one in the input buffer, until they are slow.
 fn stall_three_requests(harness: &mut Harness, id: ConnectionId) {
-    harness.connections.settings.outstanding_max = 1;
+    harness.connections.settings.outstanding_max = 4;
     harness.call(id, &RequestWithHeader::write(1, create("/a", "")));
     harness.call(id, &RequestWithHeader::read(2, QueryOp::GetAcl { path: "/b".to_owned() }, false));
     harness.call(id, &RequestWithHeader::write(3, create("/c", "")));

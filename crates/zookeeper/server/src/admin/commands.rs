@@ -154,7 +154,7 @@ fn configuration(clients: &Clients, _: &str) -> CommandReply {
     let (data, log) = data_dirs(config);
     let millis = |duration: std::time::Duration| Json::from(duration.as_millis() as u64);
     Ok(fields([
-        ("client_port", config.client_address.map_or(-1, |address| i64::from(address.port())).into()),
+        ("client_port", clients.core().client_address.get().map_or(-1, |address| i64::from(address.port())).into()),
         ("data_dir", data.display().to_string().into()),
         ("data_log_dir", log.display().to_string().into()),
         ("tick_time", millis(config.tick)),
@@ -380,7 +380,7 @@ fn zab_state(clients: &Clients) -> Fields {
         ("is_leader", (core.mode() == Mode::Leader).into()),
         ("quorum_address", first_address(QuorumAndElectionAddress::quorum).into()),
         ("election_address", first_address(QuorumAndElectionAddress::election).into()),
-        ("client_address", config.client_address.map_or(String::new(), |address| address.to_string()).into()),
+        ("client_address", core.client_address.get().map_or(String::new(), |address| address.to_string()).into()),
         ("voting", (!me.observer).into()),
         ("last_zxid", format!("0x{:x}", last.zxid()).into()),
         ("zab_epoch", last.epoch.into()),

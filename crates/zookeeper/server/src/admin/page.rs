@@ -32,7 +32,7 @@ pub(super) async fn status(clients: &Clients) -> String {
         .collect();
     let page = json!({
         "id": core.config().me().to_string(),
-        "client": core.config().client_address,
+        "client": core.client_address.get(),
         "pid": std::process::id(),
         "role": role(core),
         "term": status.epoch,

@@ -4,9 +4,9 @@
 use super::backup::{Caller, identify};
 use super::body::{ResponseBody, text_response};
 use crate::clients::Clients;
-use crate::config::Config;
 use crate::four_letter_words::NOT_SERVING;
 use crate::net::encryption::ClientTls;
+use crate::replica_state::ReplicaThreadState;
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::{Method, Request, Response, StatusCode};
 use std::net::SocketAddr;
@@ -34,7 +34,7 @@ pub(super) fn response<B>(clients: &Rc<Clients>, request: &Request<B>, caller: &
             "not authenticated: send a header such as `Authorization: digest USER:PASSWORD`",
         );
     }
-    if let Some(demand) = unmet_demand(core.config(), caller, &ids) {
+    if let Some(demand) = unmet_demand(core, caller, &ids) {
         return reject(
             StatusCode::FORBIDDEN,
             &format!("the client port demands {demand}, and so does this route; run `quorate zk top`"),
@@ -50,10 +50,11 @@ pub(super) fn response<B>(clients: &Rc<Clients>, request: &Request<B>, caller: &
 }
 
 /// What the caller lacks to open a session. The digest scheme accepts any name and password, so it proves nothing by itself.
-fn unmet_demand(config: &Config, caller: &Caller, ids: &[Id]) -> Option<String> {
+fn unmet_demand(core: &ReplicaThreadState, caller: &Caller, ids: &[Id]) -> Option<String> {
+    let config = core.config();
     let is_reachable = |address: SocketAddr| !address.ip().is_loopback() || caller.address.ip().is_loopback();
     let [plaintext, secure] =
-        [config.client_address, config.secure_client_address].map(|address| address.is_some_and(is_reachable));
+        [core.client_address.get(), config.secure_client_address].map(|address| address.is_some_and(is_reachable));
     let has_certificate = caller.subject.is_some();
     let has_scheme =
         |scheme: &String| scheme == "ip" || scheme == "x509" && has_certificate || ids.iter().any(|id| id.scheme == *scheme);

@@ -2,7 +2,7 @@
 
 use super::Clients;
 use health::{ClusterFacts, Contact, Member, MemberFacts};
-use replica::{Availability, Impairment, PeerAbility, SUSPECT_SYNC_AGE, SpaceLevel};
+use replica::{Availability, Impairment, PeerAbility, SpaceLevel};
 use runtime::withdrawal::log_change;
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,6 +11,8 @@ use zookeeper_member::{Connections, disk_impairment};
 
 /// Interval between samples while the server does not serve, and the maximum age of the peers' facts.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// Age of a pending sync from which its server is not relied on.
+const SUSPECT_SYNC_AGE: Duration = Duration::from_secs(1);
 
 /// Runs for the server's lifetime.
 pub(super) async fn monitor(clients: Rc<Clients>) {
@@ -38,7 +40,7 @@ pub(super) async fn monitor(clients: Rc<Clients>) {
 fn impairment(clients: &Clients) -> Option<Impairment> {
     let storage = clients.core.shared.integrity().status();
     let space = SpaceLevel::ALL.into_iter().rfind(|&level| storage.has_reached(level)).unwrap_or_default();
-    disk_impairment(clients.core.serving(), space, sync_age(clients))
+    disk_impairment(clients.core.serving(), space)
 }
 
 fn sync_age(clients: &Clients) -> Duration {

@@ -5,6 +5,7 @@ use super::{Clients, socket_task};
 use crate::error::StartError;
 use crate::net::address::ReservedPort;
 use crate::net::encryption::{ClientStream, ClientTls};
+use crate::net::movable::MovablePort;
 use runtime::descriptors::ClientDescriptors;
 use runtime::task::spawn_local;
 use runtime::withdrawal::{reopen, reserve_port};
@@ -37,12 +38,26 @@ pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: 
     let tls = &core.config().client_tls;
     let plain_port_mode = tls.clone().filter(|tls| tls.port_unification).map_or(Encryption::None, Encryption::Optional);
     let secure_port_mode = tls.clone().map_or(Encryption::None, Encryption::Required);
-    for (port, encryption) in [(plain, plain_port_mode), (secure, secure_port_mode)] {
-        if let Some(port) = port {
-            let listener = port.listen(core.config().client_backlog)?;
-            spawn_local(panic_watch.task(accept(clients.clone(), listener, encryption)));
-        }
+    let backlog = core.config().client_backlog;
+    if let Some(port) = secure {
+        spawn_local(panic_watch.task(accept(clients.clone(), port.listen(backlog)?, secure_port_mode)));
     }
+
+    let serve_plain = {
+        let clients = clients.clone();
+        move |listener: TcpListener| {
+            clients.core.client_address.set(listener.local_addr().ok());
+            spawn_local(clients.core.panic_watch.task(accept(clients.clone(), listener, plain_port_mode.clone())))
+        }
+    };
+    let mut plain_port = MovablePort::new("client", false, backlog, serve_plain);
+    match plain.map(|port| port.listen(backlog)) {
+        Some(Ok(listener)) => plain_port.adopt(listener),
+        Some(Err(error)) if !core.config().is_reconfigured() => return Err(error),
+        _ => {}
+    }
+    spawn_local(panic_watch.task(plain_port.follow(clients.plaintext_endpoints.subscribe(), core.shared.recorders.clone())));
+
     spawn_local(panic_watch.task(close_idle_connections(clients.clone())));
     spawn_local(panic_watch.task(super::availability::monitor(clients.clone())));
     spawn_local(panic_watch.task(sweep_watches(clients.clone())));
@@ -51,6 +66,7 @@ pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: 
 }
 
 /// The TLS mode of a client port.
+#[derive(Clone)]
 enum Encryption {
     None,
     Optional(ClientTls),
@@ -97,6 +113,7 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
             Encryption::Required(_) => info!(%address, "listening for clients (TLS)"),
         }
     }
+
     let (encryption, handshake_permits) = (Rc::new(encryption), Arc::new(Semaphore::new(HANDSHAKES_MAX)));
     let (handshakes_per_ip, descriptors) = (Rc::default(), ClientDescriptors::new(0));
     let mut stopping = clients.stopping.subscribe();
@@ -104,6 +121,7 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
     if clients.core.config().management.is_some() {
         listener = pause(&clients, listener).await;
     }
+
     loop {
         let accepted = tokio::select! {
             _ = stopping.wait_for(|&stopping| stopping) => return,
@@ -117,6 +135,7 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
             };
             continue;
         };
+
         match accepted {
             Ok((stream, address)) if !descriptors.admit(&stream) => clients.on_descriptors_exhausted(address, descriptors),
             Ok((stream, address)) => {
@@ -135,6 +154,7 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
                     Encryption::Optional(tls) => (tls.clone(), true),
                     Encryption::Required(tls) => (tls.clone(), false),
                 };
+
                 // Limit pending handshakes per address, so that idle connections cannot starve other clients.
                 let per_ip_limit = clients.core.config().max_client_connections as usize;
                 let Some(guard) = HandshakeCountGuard::new(&handshakes_per_ip, address.ip(), per_ip_limit) else { continue };
@@ -142,6 +162,7 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
                     _ = stopping.wait_for(|&stopping| stopping) => return,
                     permit = handshake_permits.clone().acquire_owned() => permit,
                 };
+
                 let clients = clients.clone();
                 spawn_local(async move {
                     let result = handshake(&clients, stream, address, tls, is_optional).await;

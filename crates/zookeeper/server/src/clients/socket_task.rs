@@ -152,10 +152,12 @@ pub(super) async fn serve(
     let (mut reader, writer) = halves;
     let socket = Rc::new(SocketWriter::new(writer, reader.mailbox()));
     let Some(id) = clients.connect(address, &socket, certificate) else { return };
+
     while std::future::poll_fn(|context| poll(&clients, id, &socket, &mut reader, context)).await == YieldOrEnd::Yield {
         // An immediate self-wake would starve tasks waiting for I/O or timers.
         yield_now().await;
     }
+
     socket.shutdown();
     clients.remove(id);
     let until_reset = || socket.reset_at.get().since(clients.core.clock().now());
@@ -166,6 +168,7 @@ pub(super) async fn serve(
                 .await;
         clients.flushing_count.update(|count| count - 1);
     }
+
     let drain = async {
         let mut unread = [0; 4096];
         while reader.read(&mut unread).await.is_ok_and(|read| read > 0) {}
@@ -173,6 +176,7 @@ pub(super) async fn serve(
     if tokio::time::timeout(LINGER_TIMEOUT.min(until_reset()), drain).await.is_err() && until_reset().is_zero() {
         reader.reset_on_close();
     }
+
     drop(reader);
     // Release the slot only now: a lingering socket still holds a file descriptor.
     clients.on_socket_closed(address);
@@ -217,6 +221,7 @@ fn poll_once(
     if socket.has_more.take() || is_writable {
         clients.resume(id);
     }
+
     for _ in 0..READS_PER_POLL {
         if socket.is_shut_down() {
             return Poll::Ready(YieldOrEnd::End);
@@ -226,6 +231,7 @@ fn poll_once(
         if socket.is_read_paused.get() {
             return Poll::Pending;
         }
+
         let read = clients.with_scratch(|scratch| {
             let mut buffer = ReadBuf::new(scratch);
             ready!(Pin::new(&mut *reader).poll_read(context, &mut buffer))?;

@@ -13,11 +13,12 @@ use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, RwLock};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::task::yield_now;
 use zookeeper_member::{PublishedNodes, WriteDecoder};
 
 /// Maximum output buffer capacity retained between replies.
@@ -128,9 +129,8 @@ impl ClientThreadSocket {
                 (_, true) => ready!(SCRATCH.with_borrow_mut(|scratch| self.poll_receive(context, scratch)))?,
             }
         }
-        // Yield to other tasks.
-        context.waker().wake_by_ref();
-        Poll::Pending
+        // An immediate self-wake would starve the tasks that wait for I/O.
+        pin!(yield_now()).poll(context).map(Ok)
     }
 
     fn poll_receive(&mut self, context: &mut Context<'_>, scratch: &mut [u8]) -> Poll<io::Result<()>> {

@@ -4,6 +4,7 @@ use super::error::ConfigError;
 use super::keys::{DIGEST_PROVIDER, ENSEMBLE_PROVIDER};
 use super::sources::ConfiguredValues;
 use crate::{Config, DigestAlgorithm};
+use znodes::Charset;
 
 const ENABLED: &str = "DigestAuthenticationProvider.enabled";
 const ALGORITHM: &str = "DigestAuthenticationProvider.digestAlg";
@@ -17,6 +18,8 @@ pub(super) fn apply(values: &ConfiguredValues, config: &mut Config, warnings: &m
         values.invalid(ALGORITHM, &format!("is not supported: expected one of {names}"))
     })?;
     config.logins.digest_algorithm = algorithm;
+    let file_encoding = values.system_properties.get("file.encoding").unwrap_or_default();
+    config.charset = charset(file_encoding.as_deref(), warnings);
     config.logins.ensemble_names = ensemble_names(values, warnings);
     config.digest_scheme = values.is_true(ENABLED) || values.has_provider(DIGEST_PROVIDER);
     if config.digest_scheme && !values.is_true(ENABLED) {
@@ -34,6 +37,21 @@ pub(super) fn apply(values: &ConfiguredValues, config: &mut Config, warnings: &m
         _ => {}
     }
     Ok(())
+}
+
+/// The default charset of Java. As since Java 18, the locale has no effect, because ASCII weakens non-ASCII passwords.
+fn charset(file_encoding: Option<&str>, warnings: &mut Vec<String>) -> Charset {
+    match file_encoding.map(str::to_ascii_uppercase).as_deref() {
+        None | Some("UTF-8" | "UTF8") => Charset::Utf8,
+        Some("US-ASCII" | "ASCII" | "ANSI_X3.4-1968") => Charset::Ascii,
+        Some(name) => {
+            warnings.push(format!(
+                "-Dfile.encoding={} is not supported, so non-ASCII passwords and paths are hashed as UTF-8: use UTF-8 or US-ASCII",
+                name.escape_debug()
+            ));
+            Charset::Utf8
+        }
+    }
 }
 
 fn ensemble_names(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Option<Vec<String>> {

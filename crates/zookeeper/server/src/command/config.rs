@@ -88,7 +88,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.failure_detector = values.is_true("quorate.failureDetector");
     config.leader_priority = LeaderPriority::new(values.number("quorate.leaderPriority")).expect("the key's range was checked");
     config.enforce_quota = values.is_true("enforceQuota");
-    config.extended_types = values.is_true("extendedTypesEnabled");
+    apply_ttl_settings(values, &mut config, warnings);
     config.local_sessions = distributed && values.is_true("localSessionsEnabled");
     config.upgrade_local_sessions = values.is_true("localSessionsUpgradingEnabled");
     config.skip_acl = values.is_yes("skipACL");
@@ -117,10 +117,11 @@ fn recover_membership(values: &ConfiguredValues, config: &mut Config, warnings: 
             .map_err(ConfigError::DataDir)?;
     (config.ensemble, reconfig.pending) = (chosen.active, chosen.pending);
     let local = config.own_server().unwrap_or(&configured).for_listening(&configured);
+    let has_moved = local.addresses != configured.addresses || config.is_reconfigured() && local.client != configured.client;
     if let Some(client) = &local.client
-        && (config.client_address.is_none_or(|address| address.port() != client.port) || local.addresses != configured.addresses)
+        && (has_moved || config.client_address.is_none_or(|address| address.port() != client.port))
     {
-        config.client_address = Some(resolve(client, values, "server.N")?);
+        config.client_address = member_client_address(client, values, &config.ensemble)?;
     }
     config.local_server = Some(local);
     Ok(())
@@ -178,7 +179,7 @@ fn client_address(values: &ConfiguredValues, id: Option<u64>, ensemble: &Ensembl
         if values.is_set("clientPortAddress") {
             return Err(values.invalid("clientPortAddress", "requires clientPort"));
         }
-        return member_address.map(|member_address| resolve(member_address, values, "server.N")).transpose();
+        return member_address.map_or(Ok(None), |member_address| member_client_address(member_address, values, ensemble));
     }
     let port = values.number("clientPort") as u16;
     let host = match values.text("clientPortAddress") {
@@ -196,6 +197,18 @@ fn client_address(values: &ConfiguredValues, id: Option<u64>, ensemble: &Ensembl
         let problem =
             format!("conflicts with {member_address} in this server's server.N line: make them match, or remove clientPort");
         Err(values.invalid("clientPort", &problem))
+    }
+}
+
+/// Resolves the client address in this server's line. If a reconfig has set it, the running server retries and logs the error.
+fn member_client_address(
+    address: &HostPort,
+    values: &ConfiguredValues,
+    ensemble: &Ensemble,
+) -> Result<Option<SocketAddr>, ConfigError> {
+    match resolve(address, values, "server.N") {
+        Err(_) if members::is_reconfigured(values, ensemble) => Ok(None),
+        result => result.map(Some),
     }
 }
 
@@ -279,6 +292,20 @@ fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> 
     config.notification_interval_min = millis("fastleader.minNotificationInterval").expect("validated as positive");
     config.notification_interval_max = millis("fastleader.maxNotificationInterval").expect("validated as positive");
     Ok(())
+}
+
+fn apply_ttl_settings(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) {
+    config.extended_types = values.is_true("extendedTypesEnabled");
+    config.emulate_353_ttl = values.is_true("emulate353TTLNodes");
+    if config.emulate_353_ttl && !config.extended_types {
+        warnings.push("emulate353TTLNodes=true has no effect: extendedTypesEnabled is false".to_owned());
+    } else if config.emulate_353_ttl && config.id > 127 {
+        warnings.push(format!(
+            "emulate353TTLNodes=true turns the ephemeral nodes of this server's clients into TTL nodes that outlive their sessions, \
+             because its id {} is above 127: use a lower id, or remove the setting if no data comes from ZooKeeper 3.5.3",
+            config.id
+        ));
+    }
 }
 
 fn apply_storage_settings(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) {

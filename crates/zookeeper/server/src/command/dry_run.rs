@@ -62,6 +62,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     });
     facts.extend([("autopurge", purge), ("quotas", if config.enforce_quota { "enforced" } else { "only logged" }.to_owned())]);
     facts.push(("backup", config.backup.as_ref().map_or("off".to_owned(), ToString::to_string)));
+    warnings.extend(config.backup.iter().flat_map(|backup| backup.warnings(&[])));
     Ok(CheckReport { facts, warnings })
 }
 

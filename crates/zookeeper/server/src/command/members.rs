@@ -5,6 +5,7 @@ use super::error::{ConfigError, KeySource};
 use super::properties::{Property, load};
 use super::sources::{ConfiguredValues, without_duplicates};
 use crate::ReconfigSettings;
+use consensus::Position;
 use std::path::{Path, PathBuf};
 use zookeeper_wire::config::Ensemble;
 
@@ -15,6 +16,7 @@ pub(super) fn ensemble(values: &ConfiguredValues, warnings: &mut Vec<String>) ->
         None => from_static_file(values)?,
     };
     if !values.is_true("multiAddress.enabled")
+        && !is_reconfigured(values, &ensemble)
         && let Some((id, server)) = ensemble.servers.iter().find(|(_, server)| server.addresses.len() > 1)
     {
         let message = format!("server.{}={server} has multiple addresses, which requires multiAddress.enabled=true", id.0);
@@ -59,6 +61,11 @@ pub(super) fn is_distributed(values: &ConfiguredValues, ensemble: &Ensemble) -> 
     !ensemble.servers.is_empty() && (!values.is_true("standaloneEnabled") || ensemble.configuration().voters.len() > 1)
 }
 
+/// Whether the ensemble has committed this membership in a reconfig, so that this server must start with it.
+pub(super) fn is_reconfigured(values: &ConfiguredValues, ensemble: &Ensemble) -> bool {
+    values.is_true("reconfigEnabled") && Position::from_zxid(ensemble.version).index > 0
+}
+
 /// The path of `dynamicConfigFile`, if set.
 fn dynamic_file(values: &ConfiguredValues) -> Result<Option<PathBuf>, ConfigError> {
     if !values.is_set("dynamicConfigFile") {
@@ -84,6 +91,7 @@ pub(super) fn reconfig(values: &ConfiguredValues, current: &Ensemble) -> Result<
             file_version: current.version,
             pending: pending.into_iter().collect(),
             voters_min,
+            multi_address: values.is_true("multiAddress.enabled"),
         }));
     }
     // Only a server with reconfig enabled can determine which of the two memberships is active.

@@ -68,7 +68,7 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
             {
                 return Err(ConfigError::DataDir(format!(
                     "Java ZooKeeper has used {} since Quorate stored a membership of {} servers there, and the size is now {size}. \
-                     Return to Java, scale to the earlier size, and change the size after the adoption",
+                     If Java last ran with {size} servers, remove {DATA}/quorate.servers there. Otherwise scale to the earlier size",
                     data_dir.display(),
                     stored.servers.len()
                 )));
@@ -159,6 +159,13 @@ pub fn configure(config: &mut Config, names: &PodNames, start: &Start) {
 /// Makes this server the only member of a restored data directory, which would otherwise pass for Java's.
 pub fn store_initial_membership(config: &Config, data_dir: &Path) -> Result<(), String> {
     store_membership(data_dir, &format!("{}\n", config.ensemble))
+}
+
+/// Makes the first leader of a restored data directory choose an epoch above `epoch`.
+pub fn store_accepted_epoch(data_dir: &Path, epoch: u64) -> Result<(), String> {
+    let disk = Disk::private(&data_dir.join(DATA));
+    storage::replace_file(&disk, "acceptedEpoch.tmp", "acceptedEpoch", epoch.to_string().as_bytes())
+        .map_err(|error| error.to_string())
 }
 
 /// Durably makes the stopped server the only member.

@@ -42,7 +42,7 @@ pub(crate) enum LogCommand {
     Purge,
     /// Make later purges keep the log files that this backup needs.
     KeepForBackup(Backup),
-    /// Close the files that zkCleanup.sh has removed, purge if the disk is filling up, and sync the log's witness.
+    /// Close the files that zkCleanup.sh has removed, purge if the disk is filling up, and sync the log's summary.
     Maintain,
     /// Set a damaged file aside if `snapshot` covers it, and reply whether it does.
     DiscardDamaged { damage: Damage, snapshot: PublishedSnapshot, reply: oneshot::Sender<bool> },
@@ -139,7 +139,7 @@ impl LogWriter for LogWorker {
             }
             LogCommand::Maintain => {
                 self.free_space();
-                self.log.sync_witness()
+                self.log.sync_summary()
             }
             LogCommand::DiscardDamaged { damage, snapshot, reply } => {
                 let _ = reply.send(self.log.repair_from_snapshot(&damage, &snapshot, wall().0)?);
@@ -216,9 +216,11 @@ impl LogWorker {
         let pending_sync = self.syncs.start();
         self.log.write(batch)?;
         LogWorker::log_set_aside_data(&mut self.log);
+
         let started = Instant::now();
         self.log.sync()?;
         drop(pending_sync);
+
         let synced = Instant::now();
         if let Some(last) = last_position(batch) {
             self.timeline.record(Stage::Synced, last.zxid(), synced);

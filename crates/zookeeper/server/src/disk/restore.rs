@@ -7,7 +7,8 @@ use bytes::Bytes;
 use consensus::{RestoreError, StateMachine};
 use runtime::clock::wall;
 use std::sync::Arc;
-use znodes::Settings;
+use tracing::info;
+use znodes::{Charset, Settings};
 use zookeeper_storage::SnapshotReader;
 
 /// Builds trees with this server's settings.
@@ -20,6 +21,13 @@ pub(crate) struct TreeFactory {
 
 impl TreeFactory {
     pub(crate) fn new(config: &Config, settings: Settings) -> TreeFactory {
+        if settings.charset == Charset::Ascii {
+            info!(
+                "the charset is ASCII, because of -Dfile.encoding: as on Java 17, new `auth` ACLs ignore the non-ASCII \
+                 characters of a password. Once no such Java server is needed, remove that flag"
+            );
+        }
+
         // With reconfig enabled, the tree gets the membership from the log.
         let is_static = !config.is_standalone() && config.reconfig.is_none();
         let configuration = is_static.then(|| config.ensemble.to_string().into());

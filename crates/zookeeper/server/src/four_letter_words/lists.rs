@@ -64,14 +64,9 @@ pub(super) fn dump(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>
         }
     }
     text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", tree.ephemerals().len());
-    (
-        text,
-        Some(Box::new(RemainingOutput {
-            cursor: PathListCursor::Ephemerals(None),
-            heading_suffix: ":",
-            footer: connection_expiries,
-        })),
-    )
+    let ephemerals =
+        RemainingOutput { cursor: PathListCursor::Ephemerals(None), heading_suffix: ":", footer: connection_expiries };
+    ephemerals.first_page(clients, text)
 }
 
 /// Appends the sessions, grouped by expiry time.
@@ -119,27 +114,17 @@ pub(super) fn wchs(clients: &Clients) -> String {
 }
 
 /// `wchc`: watches by session.
-pub(super) fn wchc() -> (String, Option<Box<dyn PagedResponse>>) {
-    (
-        String::new(),
-        Some(Box::new(RemainingOutput {
-            cursor: PathListCursor::Watchers(None),
-            heading_suffix: "",
-            footer: |_| "\n".to_owned(),
-        })),
-    )
+pub(super) fn wchc(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
+    watches(clients, PathListCursor::Watchers(None))
 }
 
 /// `wchp`: watches by path.
-pub(super) fn wchp() -> (String, Option<Box<dyn PagedResponse>>) {
-    (
-        String::new(),
-        Some(Box::new(RemainingOutput {
-            cursor: PathListCursor::Watched(None),
-            heading_suffix: "",
-            footer: |_| "\n".to_owned(),
-        })),
-    )
+pub(super) fn wchp(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
+    watches(clients, PathListCursor::Watched(None))
+}
+
+fn watches(clients: &Clients, cursor: PathListCursor) -> (String, Option<Box<dyn PagedResponse>>) {
+    RemainingOutput { cursor, heading_suffix: "", footer: |_| "\n".to_owned() }.first_page(clients, String::new())
 }
 
 /// The remaining pages of a response.
@@ -147,6 +132,14 @@ struct RemainingOutput {
     cursor: PathListCursor,
     heading_suffix: &'static str,
     footer: fn(&Clients) -> String,
+}
+
+impl RemainingOutput {
+    /// Joins `header` and the first page. Java sends up to 8 KiB in one write, and kazoo's `command` reads only once.
+    fn first_page(mut self, clients: &Clients, header: String) -> (String, Option<Box<dyn PagedResponse>>) {
+        let (page, has_more) = self.next(clients);
+        (header + &page, if has_more { Some(Box::new(self)) } else { None })
+    }
 }
 
 impl PagedResponse for RemainingOutput {

@@ -135,6 +135,7 @@ pub(crate) fn with_metrics<T>(clients: &Clients, render: impl FnOnce(&MetricsInp
     let storage = clients.core().shared.integrity().status();
     let quotas = QuotaGauges::sample(&clients.core().tree());
     clients.core().metrics().retain_quota_namespaces(&quotas);
+    clients.update_connections(|connections| connections.prune_namespaces(&clients.core().tree()));
     let (connections, member_counters) = (clients.connections(), clients.core().metrics());
     render(&MetricsInput {
         gauges,

@@ -28,7 +28,7 @@ pub(super) fn conf(clients: &Clients) -> String {
     let mut text = format!(
         "clientPort={}\nsecureClientPort={}\ndataDir={}\ndataDirSize={}\ndataLogDir={}\ndataLogSize={}\ntickTime={}\nmaxClientCnxns={}\n\
          minSessionTimeout={}\nmaxSessionTimeout={}\nclientPortListenBacklog={}\nserverId={id}\n",
-        port(config.client_address),
+        port(clients.core().client_address.get()),
         port(config.secure_client_address),
         data.display(),
         dir_size(&data),

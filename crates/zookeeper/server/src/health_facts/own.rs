@@ -18,6 +18,8 @@ const FILES_AGE_MAX: Duration = Duration::from_secs(3);
 const FILES_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time for which a rejected write marks its quota as full. The usage of a byte quota rarely equals its limit.
 const REJECTION_WINDOW: Duration = Duration::from_secs(15);
+/// Time for which a write that has timed out is reported. ZooKeeper has no write without effect that could show the recovery.
+const WRITE_TIMEOUT_WINDOW: Duration = Duration::from_secs(60);
 /// Minimum silence after which a link counts as down.
 const SILENCE_LIMIT_MIN: Duration = Duration::from_secs(2);
 
@@ -43,6 +45,8 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         is_disk_full: storage.has_reached(SpaceLevel::Low),
         is_suspended: withdrawal == Some(replica::Impairment::DiskFull),
         is_withdrawn: withdrawal.is_some(),
+        has_stalled_writes: status.write_timed_out_at.is_some_and(|at| core.clock().now().since(at) < WRITE_TIMEOUT_WINDOW),
+        unbound_ports: recorders.unbound_ports(),
         certificates,
         reload_failures: monitors(core.config())
             .flat_map(|(port, files)| ReloadFailure::of_port(port, files.unusable_files()))

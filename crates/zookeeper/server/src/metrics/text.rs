@@ -2,7 +2,8 @@
 
 use super::{ByNamespace, GaugeNumber, MetricsInput};
 use std::fmt::{self, Write};
-use zookeeper_member::Distribution;
+use storage::escape_controls;
+use zookeeper_member::{Distribution, NamespaceSizes};
 
 /// A metric's value, as passed to the code that lists the metrics.
 pub(super) enum MetricValueByType<'a> {
@@ -12,6 +13,8 @@ pub(super) enum MetricValueByType<'a> {
     CounterSet(&'a ByNamespace),
     /// Count, sum, mean, minimum and maximum.
     Summary(&'a Distribution),
+    /// A summary for each namespace.
+    SummarySet(&'a NamespaceSizes),
     /// A summary with percentiles.
     Distribution(&'a Distribution),
 }
@@ -38,6 +41,11 @@ pub(super) fn flatten(name: &str, value: MetricValueByType<'_>, lines: &mut Vec<
             lines.push((format!("cnt_{name}"), integer(summary.count())));
             lines.push((format!("sum_{name}"), integer(summary.sum())));
         }
+        MetricValueByType::SummarySet(namespaces) => {
+            for (key, distribution) in namespaces.iter() {
+                flatten(&format!("{}_{name}", escape_controls(key, &[])), MetricValueByType::Summary(distribution), lines);
+            }
+        }
         MetricValueByType::Distribution(distribution) => {
             flatten(name, MetricValueByType::Summary(distribution), lines);
             for (key, quantile) in QUANTILES {
@@ -60,6 +68,12 @@ pub(super) fn prometheus(metrics: &MetricsInput<'_>) -> String {
         MetricValueByType::GaugeSet(values) => labeled(&mut text, name, "gauge", values),
         MetricValueByType::CounterSet(values) => labeled(&mut text, name, "counter", values),
         MetricValueByType::Summary(distribution) => summary(&mut text, name, distribution, BASIC_QUANTILES),
+        MetricValueByType::SummarySet(namespaces) => {
+            put(&mut text, format_args!("# TYPE {name} summary\n"));
+            for (key, distribution) in namespaces.iter() {
+                summary_samples(&mut text, name, Some(&key_label(&escape_controls(key, &[]))), distribution, BASIC_QUANTILES);
+            }
+        }
         MetricValueByType::Distribution(distribution) => summary(&mut text, name, distribution, ADVANCED_QUANTILES),
     });
     text
@@ -68,20 +82,30 @@ pub(super) fn prometheus(metrics: &MetricsInput<'_>) -> String {
 fn labeled(text: &mut String, name: &str, kind: &str, values: &ByNamespace) {
     put(text, format_args!("# TYPE {name} {kind}\n"));
     for (key, value) in values {
-        let key = key.replace('\\', r"\\").replace('"', "\\\"");
-        put(text, format_args!("{name}{{key=\"{key}\"}} {value}\n"));
+        put(text, format_args!("{name}{{{}}} {value}\n", key_label(key)));
     }
 }
 
+fn key_label(key: &str) -> String {
+    format!("key=\"{}\"", key.replace('\\', r"\\").replace('"', "\\\""))
+}
+
 fn summary(text: &mut String, name: &str, distribution: &Distribution, quantiles: &[f64]) {
-    let summary = distribution.summary();
     put(text, format_args!("# TYPE {name} summary\n"));
+    summary_samples(text, name, None, distribution, quantiles);
+}
+
+fn summary_samples(text: &mut String, name: &str, label: Option<&str>, distribution: &Distribution, quantiles: &[f64]) {
+    let summary = distribution.summary();
+    let first_label = label.map(|label| format!("{label},")).unwrap_or_default();
     for &quantile in quantiles {
         // Quantiles of an empty summary are undefined.
         let value = if summary.count() == 0 { f64::NAN } else { distribution.quantile(quantile) as f64 };
-        put(text, format_args!("{name}{{quantile=\"{quantile}\"}} {value}\n"));
+        put(text, format_args!("{name}{{{first_label}quantile=\"{quantile}\"}} {value}\n"));
     }
-    put(text, format_args!("{name}_count {}\n{name}_sum {}\n", summary.count(), summary.sum()));
+
+    let labels = label.map(|label| format!("{{{label}}}")).unwrap_or_default();
+    put(text, format_args!("{name}_count{labels} {}\n{name}_sum{labels} {}\n", summary.count(), summary.sum()));
 }
 
 fn put(text: &mut String, line: fmt::Arguments<'_>) {

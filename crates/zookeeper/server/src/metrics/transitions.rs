@@ -31,13 +31,16 @@ impl MetricsTransitionTracker {
         elapsed
     }
 
-    /// Called when the server starts or stops serving.
-    pub(crate) fn on_serving(&mut self, metrics: &mut MemberCounters, now: Instant, serving: bool) {
+    /// Called when the server starts or stops serving, and when a member of an ensemble starts (Java: `QuorumPeer.setZabState`).
+    pub(crate) fn on_serving(&mut self, metrics: &mut MemberCounters, now: Instant, role: Role, serving: bool) {
         self.is_serving = serving;
         if !serving {
-            self.unavailable_since = Some(now);
+            self.unavailable_since.get_or_insert(now);
         } else if let Some(since) = self.unavailable_since.take() {
             metrics.unavailable_time.add(millis(now.since(since)));
+            if role == Role::Leader {
+                metrics.leader_unavailable_time.add(millis(now.since(since)));
+            }
         }
     }
 
@@ -95,10 +98,10 @@ mod tests {
         let (mut tracker, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
         let at = |millis| Instant::ZERO + Duration::from_millis(millis);
         tracker.on_role(&mut metrics, at(0), Role::Candidate);
-        tracker.on_serving(&mut metrics, at(0), false);
+        tracker.on_serving(&mut metrics, at(0), Role::Candidate, false);
         tracker.on_role(&mut metrics, at(30), Role::Candidate);
         tracker.on_role(&mut metrics, at(200), Role::Follower { leader: Some(NodeId(1)) });
-        tracker.on_serving(&mut metrics, at(250), true);
+        tracker.on_serving(&mut metrics, at(250), Role::Follower { leader: Some(NodeId(1)) }, true);
         assert_eq!(
             (metrics.looking_count, metrics.election_time.summary().sum(), metrics.unavailable_time.summary().sum()),
             (1, 200, 250)
@@ -110,7 +113,7 @@ mod tests {
         let (mut tracker, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
         tracker.on_applied(&mut metrics, Role::Leader, Position::new(1, 3));
         assert_eq!(metrics.commit_count, 0, "replayed entries are not counted");
-        tracker.on_serving(&mut metrics, Instant::ZERO, true);
+        tracker.on_serving(&mut metrics, Instant::ZERO, Role::Leader, true);
         for (epoch, index) in [(1, 5), (1, 5), (1, 9), (2, 2)] {
             tracker.on_applied(&mut metrics, Role::Leader, Position::new(epoch, index));
         }

@@ -70,9 +70,11 @@ pub(crate) fn candidates<'a>(listed: &'a [HostPort], source: Option<&'a HostPort
     listed.iter().filter(move |address| source.is_none() || !address.is_wildcard()).chain(source)
 }
 
-const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A warning is logged once per this many failed attempts.
-const ATTEMPTS_PER_WARNING: u32 = 30;
+pub(super) const ATTEMPTS_PER_WARNING: u32 = 30;
+/// Listen backlog of the peer ports.
+pub(crate) const PEER_BACKLOG: u32 = 1024;
 
 /// A port that is bound but not listening yet. Connections to it are refused.
 pub(crate) struct ReservedPort {
@@ -95,6 +97,11 @@ impl ReservedPort {
         self.address
     }
 
+    /// Lets connections wait in the kernel until the listener exists. [`Self::listen`] reports a conflict.
+    pub(crate) fn queue_connections(&self, backlog: u32) {
+        let _ = rustix::net::listen(&self.socket, backlog.try_into().unwrap_or(i32::MAX));
+    }
+
     pub(crate) fn listen(self, backlog: u32) -> Result<TcpListener, StartError> {
         let ReservedPort { socket, address } = self;
         socket.listen(backlog).map_err(|source| StartError::Listen { address, source })
@@ -105,8 +112,7 @@ impl ReservedPort {
 pub(crate) async fn bind(endpoints: &[HostPort], all_ips: bool) -> Result<Vec<ReservedPort>, StartError> {
     let mut bound = Vec::new();
     for endpoint in endpoints {
-        let address = if all_ips { (Ipv4Addr::UNSPECIFIED, endpoint.port).into() } else { resolve(endpoint).await? };
-        bound.push(ReservedPort::new(address)?);
+        bound.push(ReservedPort::new(local_address(endpoint, all_ips).await?)?);
     }
     Ok(bound)
 }
@@ -144,11 +150,14 @@ async fn retry_bind(
 
 /// Starts listening on the bound peer ports.
 pub(crate) fn listen(bound: Vec<ReservedPort>) -> Result<Vec<TcpListener>, StartError> {
-    const BACKLOG: u32 = 1024;
-    bound.into_iter().map(|port| port.listen(BACKLOG)).collect()
+    bound.into_iter().map(|port| port.listen(PEER_BACKLOG)).collect()
 }
 
-async fn resolve(endpoint: &HostPort) -> Result<SocketAddr, StartError> {
+/// The address to bind for `endpoint`.
+pub(super) async fn local_address(endpoint: &HostPort, all_ips: bool) -> Result<SocketAddr, StartError> {
+    if all_ips {
+        return Ok((Ipv4Addr::UNSPECIFIED, endpoint.port).into());
+    }
     let resolve_error = |source: io::Error| StartError::Resolve { name: endpoint.to_string(), source };
     let mut addresses = lookup_host((endpoint.host.as_str(), endpoint.port)).await.map_err(resolve_error)?;
     addresses.next().ok_or_else(|| resolve_error(ErrorKind::NotFound.into()))

@@ -124,6 +124,9 @@ impl ClientTls {
                 return Ok((ClientStream::Plain(socket), None));
             }
             let (tls_stream, certificate) = self.acceptor.secure(socket, from.ip()).await?;
+            // kazoo and the C client read one frame whenever the socket is readable, so a second frame in a record would wait in
+            // their TLS library until more data arrives. The text of a four-letter word passes as the start of one huge frame.
+            tls_stream.align_records_with_frames();
             Ok((ClientStream::Secure(Box::new(tls_stream)), certificate))
         };
         timeout(HANDSHAKE_TIMEOUT, accept).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))

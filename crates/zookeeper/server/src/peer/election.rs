@@ -65,7 +65,7 @@ pub(crate) struct ElectionTransport {
     me: i64,
     identities: Rc<RefCell<PeerIdentities>>,
     /// The address advertised in this server's initial message.
-    address: Option<HostPort>,
+    address: RefCell<Option<HostPort>>,
     /// The encoded membership, sent with each notification.
     configuration: RefCell<Bytes>,
     /// Also sent with each notification.
@@ -153,7 +153,7 @@ impl ElectionTransport {
         Rc::new(ElectionTransport {
             me: config.id as i64,
             identities,
-            address: config.own_server().and_then(|server| endpoints(server).into_iter().next()),
+            address: RefCell::new(config.own_server().and_then(|server| endpoints(server).into_iter().next())),
             configuration: RefCell::new(memberships.encode()),
             priority: Cell::new(PriorityAnnouncement::not_ready(config.leader_priority)),
             connect_timeout: config.election_connect_timeout,
@@ -194,11 +194,14 @@ impl ElectionTransport {
         self.priority.set(announcement);
     }
 
-    /// Starts accepting connections.
-    pub(crate) fn open(self: &Rc<ElectionTransport>, listeners: Vec<TcpListener>) {
-        for listener in listeners {
-            spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener)));
-        }
+    /// Advertises the address that a reconfig has given this server.
+    pub(crate) fn set_own_server(&self, server: &Server) {
+        self.address.replace(server.addresses.first().map(QuorumAndElectionAddress::election));
+    }
+
+    /// Accepts connections until the returned task is aborted.
+    pub(crate) fn open(self: &Rc<ElectionTransport>, listener: TcpListener) -> tokio::task::JoinHandle<()> {
+        spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener)))
     }
 
     /// Starts recording the peers with which TLS fails.
@@ -317,7 +320,7 @@ impl ElectionTransport {
         if peer.pending.is_none() {
             peer.pending = peer.last_sent.clone();
         }
-        keep_alive::enable(stream.tcp());
+        keep_alive::enable(stream.tcp(), self.handshake_timeout);
         let id = self.inbox.next_connection_id();
         let wake = peer.wake.clone();
         wake.notify_one();

@@ -11,8 +11,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use storage::Disk;
 use tracing::{info, warn};
-use zookeeper_member::stored_membership::is_relocated;
-use zookeeper_storage::{identity_file, read_identity, write_identity};
+use zookeeper_storage::{read_identity, write_identity};
 
 /// Minimum interval between warnings about strangers.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
@@ -35,17 +34,18 @@ pub(crate) enum Retained {
     Everything,
     /// Java, a standalone server or an operator may have given the directory other data.
     DirId,
-    /// The data is gone, or it is at entirely new addresses and may be a copy.
+    /// The data is gone.
     Nothing,
 }
 
 impl Retained {
     /// Must be called before the start rewrites the data directory.
     pub(crate) fn inspect(config: &Config) -> Retained {
-        match stored_memberships(&config.data_dir).ok().and_then(|stored| stored.all.into_iter().next()) {
-            Some(stored) if is_relocated(&config.ensemble, &stored) => Retained::Nothing,
-            Some(_) if !was_used_by_java(&config.data_dir, &config.data_log_dir) => Retained::Everything,
-            _ => Retained::DirId,
+        let was_member = stored_memberships(&config.data_dir).is_ok_and(|stored| !stored.all.is_empty());
+        if was_member && !was_used_by_java(&config.data_dir, &config.data_log_dir) {
+            Retained::Everything
+        } else {
+            Retained::DirId
         }
     }
 }
@@ -136,10 +136,7 @@ impl PeerIdentities {
             self.warned_at = Some(Instant::now());
             let host = address.map_or("an unknown address".to_owned(), |address| address.ip().to_canonical().to_string());
             warn!(
-                "rejected the process at {host} as server {sid}: {stranger}. Check DNS and the server lines. If the other servers \
-                 have lost their data, this server keeps its own: recover from it, or empty its data directory to join them. Its \
-                 ensemble is recorded in {}",
-                identity_file(&self.disk)
+                "rejected the process at {host} as server {sid}: {stranger}. Check DNS and the server lines; see docs/identity.md"
             );
         }
         io::Error::other(stranger)

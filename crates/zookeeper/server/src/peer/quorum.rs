@@ -48,6 +48,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, lookup_host};
 use tokio::task::AbortHandle;
+use tokio::time::sleep;
 use tracing::{debug, info, warn};
 use zab::{Packet, ReconfigInfo};
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server, ensemble_from_membership};
@@ -57,7 +58,7 @@ use zookeeper_wire::quorum::{ReceivedPacket, SenderInfo};
 const HANDSHAKES_MAX: usize = 64;
 /// Maximum number of learners that are not (yet) in this server's membership.
 const UNLISTED_MAX: usize = 32;
-/// Timeout for a learner to identify itself.
+/// Minimum timeout for a learner to identify itself. It grows with `initLimit`, which Java allows.
 const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The quorum port and its peer links.
@@ -69,6 +70,7 @@ pub(crate) struct QuorumTransport {
     /// Addresses reported by peers that differ from the local membership.
     fallback_endpoints: RefCell<SmallMap<NodeId, HostPort>>,
     observer_port: Option<ObserverPort>,
+    tick: Duration,
     connect_timeout: Duration,
     tls: Option<PeerTls>,
     logins: Option<Arc<PeerAuth>>,
@@ -120,6 +122,7 @@ impl QuorumTransport {
             endpoints: RefCell::new(endpoints(memberships, config.me())),
             fallback_endpoints: RefCell::default(),
             observer_port: ObserverPort::from_config(config),
+            tick: config.tick,
             connect_timeout: config.init_timeout(),
             tls: config.peer_tls.clone(),
             logins: config.peer_logins.clone(),
@@ -135,10 +138,8 @@ impl QuorumTransport {
     }
 
     /// Starts accepting learners.
-    pub(crate) fn open(self: &Rc<QuorumTransport>, listeners: Vec<TcpListener>) {
-        for listener in listeners {
-            spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener, PortKind::Quorum)));
-        }
+    pub(crate) fn open(self: &Rc<QuorumTransport>, listener: TcpListener) -> tokio::task::JoinHandle<()> {
+        spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener, PortKind::Quorum)))
     }
 
     /// Opens a link to the leader.
@@ -267,6 +268,7 @@ impl QuorumTransport {
                 self.inbox.put(PeerEvent::Drained { peer, connection: handle.link.id });
             }
         }
+
         for (peer, connection) in overflowed {
             info!(%peer, "closing quorum link: the peer is not reading and its send queue is full");
             self.close(peer);
@@ -339,15 +341,11 @@ impl QuorumTransport {
             self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|handle| handle.outgoing);
         let is_listed = |peer: &NodeId| self.endpoints.borrow().contains_key(peer);
         let unlisted = self.links.borrow().keys().filter(|peer| !is_listed(peer)).count();
+
         if peer == self.me {
             warn!(%peer, "rejected learner: it uses this server's id");
         } else if !is_listed(&peer) && unlisted >= UNLISTED_MAX && !self.links.borrow().contains_key(&peer) {
             warn!(%peer, "rejected learner: it is not in the membership, and {UNLISTED_MAX} such learners are already connected");
-        } else if let Some(established) = self.conflicting_address(peer, &stream) {
-            warn!(
-                %peer, %established, newcomer = stream.peer_addr().ok().map(tracing::field::display),
-                "two processes claim the same server id; keeping the existing connection. Check for a cloned server"
-            );
         } else if is_following {
             // Two servers cannot follow each other. Keep this server's choice of leader.
             debug!(%peer, "rejected learner: this server is trying to follow it");
@@ -356,12 +354,15 @@ impl QuorumTransport {
         }
     }
 
-    /// Returns the address of the learner's existing link if `incoming` claims its id from another host. The existing link wins:
-    /// a dead server's link times out soon, whereas a clone's acknowledgements would be attributed to the original.
-    fn conflicting_address(&self, peer: NodeId, incoming: &PartitionableSocket) -> Option<SocketAddr> {
-        let established = self.links.borrow().get(&peer).filter(|handle| !handle.outgoing)?.link.address()?;
-        let from = incoming.peer_addr().ok()?;
-        (established.ip() != from.ip()).then_some(established)
+    /// The address of another process of `peer` that still responds to this leader. Its link wins, because a clone's
+    /// acknowledgements would be attributed to the original. A server that has moved leaves only a silent link behind.
+    async fn find_rival(&self, peer: NodeId, from: SocketAddr) -> Option<SocketAddr> {
+        let link = Rc::downgrade(&self.links.borrow().get(&peer).filter(|handle| !handle.outgoing)?.link);
+        let address = link.upgrade()?.address().filter(|address| address.ip() != from.ip())?;
+        let before = link.upgrade()?.received_bytes();
+        // A leader pings twice per tick.
+        sleep(self.tick).await;
+        (link.upgrade()?.received_bytes() > before).then_some(address)
     }
 
     fn establish(

@@ -7,7 +7,7 @@ use crate::status::lock;
 use consensus::{LinkKind, NodeId, Position};
 use std::net::IpAddr;
 use std::sync::Arc;
-use tracing::warn;
+use tracing::{error, warn};
 use zab::{Message, Packet, ReconfigInfo};
 use zookeeper_wire::config::{Ensemble, ensemble_from_membership, membership};
 use zookeeper_wire::quorum::PacketExtras;
@@ -64,27 +64,20 @@ impl ProtocolLoop {
             .map(|ensemble| self.memberships.resolve_wildcards(ensemble))
             .collect();
         let current = pending.remove(0);
-        if let Some(files) = &mut self.files {
-            files.store(&current, pending.last()).map_err(|error| {
-                FatalError::Setting(format!(
-                    "failed to write the dynamic configuration next to zoo.cfg (reconfigEnabled=true): {error}"
-                ))
-            })?;
+        // The data directory has the memberships too, and takes precedence over outdated files.
+        if let Some(Err(error)) = self.files.as_mut().map(|files| files.store(&current, pending.last())) {
+            error!(
+                "failed to write the dynamic configuration next to zoo.cfg: {error}. The membership is stored only in the data \
+                 directory, where Java ZooKeeper does not read it: make the directory writable, then restart this server"
+            );
         }
         self.membership_text = current.to_string().into();
-        let (config, mut has_moved) = (&self.config, false);
-        if let (Some(new), Some(old)) = (current.servers.get(&config.me()), config.own_server()) {
-            // The client port may also be set in zoo.cfg.
-            let port = config.client_address.map(|address| address.port());
-            has_moved = new.for_listening(old).addresses != old.addresses
-                || new.client.as_ref().is_some_and(|new| Some(new.port) != port);
-        }
-        let moved_by = has_moved.then(|| Position::from_zxid(current.version));
+        let client = self.ports.on_membership(&current);
         *lock(&self.status.servers) = Arc::new(current.clone());
         self.memberships.update_from_log(current, pending).map_err(|error| FatalError::Data(error.to_string()))?;
         self.election.update_memberships(&self.memberships);
         self.quorum.update_memberships(&self.memberships);
-        Ok(Some(MessageFromProtocol::MembershipChanged { moved_by }))
+        Ok(Some(MessageFromProtocol::MembershipChanged { client }))
     }
 
     /// Handles a peer's reported memberships, which affect vote counting and may contain new addresses.
@@ -106,19 +99,77 @@ impl ProtocolLoop {
         if !self.connections.contains_key(&(peer, LinkKind::Election)) {
             return;
         }
-        if self.config.reconfig.is_some() {
-            self.peer_memberships.insert(peer, ensembles.to_vec());
-        }
+        self.peer_memberships.insert(peer, ensembles.to_vec());
+        let remainder = self.memberships.remainder(ensembles);
         // Do not take leader addresses from an unlisted peer.
         let is_listed = self.memberships.servers().any(|(id, _)| id == peer);
-        if is_listed && (self.memberships.record_reported(ensembles) | self.memberships.record_peer_current(peer, ensemble)) {
+        if is_listed && (self.memberships.record_reported(&remainder) | self.memberships.record_peer_current(peer, ensemble)) {
             self.membership_text = self.memberships.resolve_wildcards(Ensemble::clone(&self.status.servers())).to_string().into();
             self.election.update_memberships(&self.memberships);
             self.quorum.update_memberships(&self.memberships);
         }
-        let configurations: Vec<_> = ensembles.iter().map(Ensemble::configuration).collect();
-        self.protocol.consensus_mut().record_peer_configurations(peer, &configurations);
+
+        self.deferred_reports.remove(&peer);
+        self.count_report(peer, ensembles.to_vec());
+        self.count_deferred_reports();
+        if self.deferred_reports.contains_key(&peer) {
+            warn!(
+                "not following server {peer}, whose membership omits this empty server. If the ensemble grows, start the other \
+                 new servers, or restart server {peer} with the new lines. If it has split off, delete its line"
+            );
+        } else if self.has_split_off(peer) {
+            warn!("ignoring the votes of server {peer}, which is configured as a separate ensemble: compare the server lines");
+        }
+    }
+
+    /// Must be called before the protocol counts the vote, which could elect a leader without data.
+    pub(super) fn note_empty_peer(&mut self, peer: NodeId, message: &Message) {
+        let Message::Notification(notification) = message else { return };
+        if (notification.vote.epoch, notification.vote.zxid) == (0, 0) {
+            self.empty_peers.insert(peer);
+            self.count_deferred_reports();
+        } else if !notification.is_poll() {
+            self.empty_peers.remove(&peer);
+        }
+    }
+
+    fn count_deferred_reports(&mut self) {
+        for (peer, ensembles) in std::mem::take(&mut self.deferred_reports) {
+            self.count_report(peer, ensembles);
+        }
+    }
+
+    /// Passes a peer's memberships to the protocol, unless this server would adopt those of a separate ensemble.
+    fn count_report(&mut self, peer: NodeId, mut ensembles: Vec<Ensemble>) {
+        let protocol = self.protocol.consensus_mut();
+        if protocol.last() == Position::ZERO && protocol.current_epoch() == 0 {
+            let me = self.config.me();
+            let is_empty = |id| id == me || self.empty_peers.contains(&id);
+            if self.memberships.has_split_off(me, &ensembles[0]) && !self.memberships.grows_from(&ensembles[0], is_empty) {
+                self.deferred_reports.insert(peer, ensembles);
+                return;
+            }
+            // A server without history adopts the report, and must not wait for servers that its membership leaves behind.
+            ensembles = self.memberships.remainder(&ensembles);
+        }
+        protocol.record_peer_configurations(peer, &ensembles.iter().map(Ensemble::configuration).collect::<Vec<_>>());
         self.persist_previous_memberships();
+    }
+
+    /// Whether the latest report of `peer` shows that its votes are for another ensemble's leader.
+    pub(super) fn has_split_off(&self, peer: NodeId) -> bool {
+        let theirs = self.peer_memberships.get(&peer).and_then(|reported| reported.first());
+        theirs.is_some_and(|theirs| self.memberships.has_split_off(self.config.me(), theirs))
+    }
+
+    /// Warns if this server's membership omits its leader, whom Java would not follow.
+    pub(super) fn check_leader_is_listed(&self) {
+        if let Some(leader) = self.protocol.consensus().leader().filter(|id| !self.status.servers().servers.contains_key(id)) {
+            warn!(
+                "following server {leader}, which this server's membership omits: restart all remaining servers with the \
+                 new lines, and only then stop the removed ones"
+            );
+        }
     }
 
     /// Persists and advertises the previous memberships that still count toward quorums.

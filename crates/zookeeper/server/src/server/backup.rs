@@ -15,7 +15,7 @@ use std::time::Duration;
 use storage::Disk;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
-use znodes::{Query, QueryOp};
+use znodes::{ClientWriteRequest, Query, QueryOp, WriteOp};
 use zookeeper_member::Outcome;
 use zookeeper_storage::{LogReader, read_identity};
 use zookeeper_wire::config::{Ensemble, Server};
@@ -103,6 +103,13 @@ impl Source for BackupSource {
         };
         self.replica.send(Box::new(request)).ok()?;
         synced.recv_timeout(SYNC_TIMEOUT).ok()
+    }
+
+    fn log_empty_write(&self) {
+        // A check outside a multi becomes an error transaction, also under a Java leader.
+        let op = WriteOp::Check { path: "/".to_owned(), version: -1 };
+        let write = ClientWriteRequest { session: 0, cxid: 0, ids: Vec::new(), op };
+        let _ = self.replica.send(Box::new(|core| drop(core.own_request(|token| Event::Requests(vec![(token, write)])))));
     }
 
     fn addresses(&self) -> Option<Vec<String>> {

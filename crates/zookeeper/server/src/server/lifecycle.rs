@@ -82,18 +82,21 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
     if config.test_disk.is_some() {
         warn!("using a lossy disk (tests only): unsynced writes are lost when the process exits");
     }
+
     let disk = config.test_disk.unwrap_or(Disk::real);
     let log_dir = Some(config.data_log_dir.as_path()).filter(|&dir| dir != config.data_dir);
     let space = SpaceMonitor::new(&config.data_dir, log_dir);
     let data = space.protect_data(disk(&config.data_dir));
     // Use one `Disk` per directory, because a `Disk` may keep state beyond the files.
     let log = log_dir.map_or_else(|| data.clone(), |dir| space.protect_log(disk(dir)));
+
     let (data_disk, id) = (data.clone(), config.id);
     let audit = config.audit.as_ref().map(AuditLog::open).transpose()?.map(Rc::new);
     let local = LocalSet::new();
     let result = local.run_until(start_and_serve(data, log, space, config, control, audit.as_ref())).await;
     // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
     drop(local);
+
     let (stopped, threads) = result.inspect_err(|error| {
         if let Some(audit) = &audit {
             audit.record_start(AuditResult::Failure);
@@ -105,6 +108,7 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
             warn!(%journal_error, "failed to write to the journal");
         }
     })?;
+
     let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
     Ok(if panicked { Err(FatalError::Panicked) } else { stopped })
 }
@@ -127,12 +131,14 @@ async fn start_and_serve(
         // Binding may retry indefinitely, so give up if the caller cancels the start.
         () = started.closed() => return Ok((Ok(()), Vec::new())),
     };
+
     skip_read_only_files(&mut config);
     let config = Rc::new(config);
     let factory = TreeFactory::new(&config, tree_settings(&config));
     let mirror = Mirror::new(data, scrub::METADATA);
     let (data, data_disk) = (mirror.disk(), mirror.disk());
     let repairs = repair::history(&data);
+
     let retained = Retained::inspect(&config);
     let activity = format!("reading the log in {}", config.data_log_dir.display());
     let store = log_if_slow(activity, || {
@@ -142,12 +148,14 @@ async fn start_and_serve(
     for warning in &store.warnings {
         warn!("{warning}");
     }
+
     let has_history =
         store.recovered.repair_bound.unwrap_or(store.recovered.last) > Position::ZERO || store.recovered.hard_state.epoch > 0;
     let mut identities = PeerIdentities::new(&config, data_disk.clone());
     if !config.is_standalone() {
         identities.load(if has_history { retained } else { Retained::Nothing })?;
     }
+
     let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
     if config.reconfig.is_none() && !has_history {
         for id in standalone_peers::find(&config).await {
@@ -157,6 +165,7 @@ async fn start_and_serve(
     } else if config.reconfig.is_none() && memberships.was_standalone() {
         memberships.require_former_standalone(config.me())?;
     }
+
     mirror.load();
     let replayed = store.recovered.last;
     let RunningServerParts {
@@ -171,19 +180,24 @@ async fn start_and_serve(
         backup: _backup,
     } = assemble(&config, (memberships, identities), factory, (store, space.clone()), ports, ready, reports)?;
     let _scrub = scrub::start(&core, mirror, log_commands, journal.clone()).map_err(StartError::Thread)?;
+
     if let Some(audit) = audit {
         info!("ZooKeeper audit is enabled.");
         audit.record_start(AuditResult::Success);
         clients.enable_audit(audit, replayed);
     }
+
     let record = move |event, text| {
         warn!("{text}");
         journal.record(event, text);
     };
-    let space_guard = space.start(core.shared.integrity().clone(), record.clone()).map_err(StartError::Thread)?;
+    let space_guard = space.start(core.shared.integrity().space_reporter(), record.clone()).map_err(StartError::Thread)?;
+
     let _ = started.send(client_addresses);
     spawn_local(core.panic_watch.task(managed::run(core.clone())));
     spawn_local(core.shared.integrity().clone().monitor(data_disk.clone(), repairs, record.clone()));
+
+    // Run until a task fails, or until the server is told to stop.
     let mut replica_loop = tokio::task::spawn_local(replica_loop);
     let stopped = tokio::select! {
         stopped = &mut replica_loop => Err(stopped.unwrap_or(FatalError::Panicked)),
@@ -207,6 +221,7 @@ async fn start_and_serve(
             }
         }
     };
+
     drop(space_guard);
     drop(protocol);
     if stopped.is_ok() {
@@ -214,10 +229,12 @@ async fn start_and_serve(
         // Wait for the task to drop its senders to the disk threads.
         let _ = replica_loop.await;
     }
+
     if let Some(audit) = audit {
         audit.record(clients.update_connections(Connections::finish_audit));
         audit.record_stop();
     }
+
     if let Err(FatalError::Damaged(damage)) = &stopped
         && let Err(reason) = core.shared.integrity().prepare_restart(&data_disk, damage)
     {
@@ -254,6 +271,7 @@ fn assemble(
     let tree =
         log_if_slow(activity, || assemble::load_tree(&store, &factory)).map_err(|error| StartError::Data(error.to_string()))?;
     let OpenedStoreParts { recovered, log, newest, snapshots, journal, lock, .. } = store;
+
     let (protocol, replica) = assemble::member(config, &memberships, recovered, tree, clock);
     let status = Arc::new(SharedStatus::new(config.ensemble.clone(), protocol.consensus()));
     let core = ReplicaThreadState::new(
@@ -268,6 +286,7 @@ fn assemble(
     let (reader, backup) = (log.reader(), config.backup.clone().map(Backup::new));
     let backup_guard =
         backup.as_ref().map(|backup| backup::start(backup, &core, reader.clone())).transpose().map_err(StartError::Thread)?;
+
     let log = disk::log::start(
         log,
         lock,
@@ -282,6 +301,7 @@ fn assemble(
         // This must precede the purge at startup.
         let _ = log.commands.send(disk::log::LogCommand::KeepForBackup(backup.clone()));
     }
+
     let schedule = |command: fn() -> disk::log::LogCommand, interval| {
         spawn_local(core.panic_watch.task(disk::log::send_periodically(log.commands.clone(), command, interval)));
     };
@@ -290,6 +310,7 @@ fn assemble(
     if let Some(interval) = config.purge_interval {
         schedule(|| disk::log::LogCommand::Purge, interval);
     }
+
     let data =
         disk::data::start(reader, snapshots.clone(), journal, log.commands.clone(), disk_events).map_err(StartError::Thread)?;
 
@@ -297,6 +318,7 @@ fn assemble(
     let detach = |ports: Vec<TcpListener>| ports.into_iter().map(TcpListener::into_std).collect::<Result<Vec<_>, _>>();
     let election_ports = detach(listen(ports.election)?).map_err(StartError::Thread)?;
     let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
+
     let clients = Clients::new(core.clone(), four_letter_words::execute);
     SnapshotNodes::install(&clients);
     if let Some(bytes) = clients.core().config().memory_limit.bytes {
@@ -308,6 +330,7 @@ fn assemble(
     spawn_local(core.panic_watch.task(health_facts::run(clients.clone())));
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
     let journal = DecisionLog::start(config, status.clone(), data.commands.clone());
+
     let parts = ProtocolLoopParts {
         config: Config::clone(config),
         clock,
@@ -327,6 +350,7 @@ fn assemble(
         journal: journal.clone(),
         panic_watch: core.panic_watch.clone(),
     };
+
     let run = |parts: ProtocolLoopParts| parts.panic_watch.clone().task(protocol_loop::run(parts));
     let protocol = if loops_have_own_threads(config.threads) {
         SpawnedLoopHandle::on_thread("zk-protocol".to_owned(), Box::new(move || Box::pin(run(parts))))
@@ -334,6 +358,7 @@ fn assemble(
     } else {
         SpawnedLoopHandle::from_task(&spawn_local(run(parts)))
     };
+
     let replica_loop = ReplicaLoop::new(
         core.clone(),
         clients.clone(),
@@ -385,5 +410,5 @@ async fn shut_down_gracefully(core: &ReplicaThreadState, clients: &Clients) {
             ShutdownStep::Flush | ShutdownStep::Exit => {}
         }
     };
-    runtime::shutdown::run(shutdown_plan(core.config().is_standalone()), || core.status(), execute).await;
+    runtime::shutdown::run(shutdown_plan(core.config().is_standalone(), core.config().tick), || core.status(), execute).await;
 }

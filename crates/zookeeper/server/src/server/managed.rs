@@ -6,14 +6,14 @@ use crate::replica_state::{Mode, ReplicaThreadState};
 use consensus::NodeId;
 use reconciler::{Change, Member, ServerState};
 use replica::RequestResult;
-use runtime::management::{CONFIRM_TIMEOUT, ManagedServer};
+use runtime::management::{ManagedServer, confirm_timeout};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::timeout;
 use znodes::{ClientWriteRequest, Query, QueryOp, Reconfig};
 use zookeeper_wire::config::{Ensemble, Server};
 
-/// Timeout for a `reconfig`.
+/// Minimum timeout for a `reconfig`. It grows with `syncLimit`.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until the server stops. Returns at once if the server is not managed.
@@ -90,7 +90,12 @@ impl ManagedServer for ManagedZooKeeper {
         let reconfig = Reconfig { joining: None, leaving: None, members: Some(members.join(",")), from_version: version as i64 };
         self.changes += 1;
         let request = ClientWriteRequest::own_reconfig(self.changes, reconfig);
-        match timeout(CHANGE_TIMEOUT, core.own_request(|token| Event::Requests(vec![(token, request)]))).await {
+        match timeout(
+            CHANGE_TIMEOUT.max(core.config().sync_timeout()),
+            core.own_request(|token| Event::Requests(vec![(token, request)])),
+        )
+        .await
+        {
             Ok(Ok(RequestResult::Applied(_, response))) => {
                 response.map(drop).map_err(|code| format!("reconfig failed: {code:?}"))
             }
@@ -102,7 +107,11 @@ impl ManagedServer for ManagedZooKeeper {
 impl ManagedZooKeeper {
     async fn sync(&self) -> bool {
         let query = Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } };
-        let synced = timeout(CONFIRM_TIMEOUT, self.core.own_request(|token| Event::Queries(vec![(token, query)]))).await;
+        let synced = timeout(
+            confirm_timeout(self.core.config().tick),
+            self.core.own_request(|token| Event::Queries(vec![(token, query)])),
+        )
+        .await;
         matches!(synced, Ok(Ok(RequestResult::Read(..))))
     }
 

@@ -19,6 +19,7 @@ pub(super) struct Ports {
     /// Not listening until this server can vote: peers wait for a connected server that does not vote, but not for one that
     /// refuses connections.
     pub(super) election: Vec<ReservedPort>,
+    /// Empty after a reconfig: the protocol loop then binds the port, and the server follows and votes even if that fails.
     pub(super) quorum: Vec<TcpListener>,
     pub(super) clients: ReservedClientHttpPorts,
 }
@@ -29,20 +30,21 @@ impl Ports {
         if config.is_standalone() {
             return Ok(Ports { election: Vec::new(), quorum: Vec::new(), clients });
         }
+
         let me = config.own_server().ok_or(StartError::NotAMember { id: config.id })?;
         let endpoints = |port: fn(&QuorumAndElectionAddress) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
         let bind =
             async |endpoints: Vec<_>| bind_with_retry(&endpoints, config.quorum_listen_on_all_ips, config.bind_attempts).await;
-        Ok(Ports {
-            election: bind(endpoints(QuorumAndElectionAddress::election)).await?,
-            quorum: listen(bind(endpoints(QuorumAndElectionAddress::quorum)).await?)?,
-            clients,
-        })
+        // Java takes no lock on the data directory. A conflict on this port is the only sign that it still runs there.
+        let election = bind(endpoints(QuorumAndElectionAddress::election)).await?;
+        let quorum =
+            if config.is_reconfigured() { Vec::new() } else { listen(bind(endpoints(QuorumAndElectionAddress::quorum)).await?)? };
+        Ok(Ports { election, quorum, clients })
     }
 }
 
-/// The client, admin and metrics ports. They are bound first to detect conflicts early, although two servers that start
-/// simultaneously conflict only after loading their data. Clients that connect during loading are refused and try another server.
+/// The client, admin and metrics ports. They are bound first to detect conflicts early.
+/// Clients that connect during loading wait, as with Java, so TCP probes pass.
 pub(super) struct ReservedClientHttpPorts {
     clients: Option<ReservedPort>,
     secure_clients: Option<ReservedPort>,
@@ -62,19 +64,32 @@ impl ReservedClientHttpPorts {
             }
             result => result?,
         };
-        let (clients, secure_clients) = (bind(config.client_address)?, bind(config.secure_client_address)?);
+
+        let clients = match bind(config.client_address) {
+            // The running server retries, and logs the error.
+            Err(_) if config.is_reconfigured() => None,
+            result => result?,
+        };
+        let secure_clients = bind(config.secure_client_address)?;
+
+        // New servers query each other's client ports before they serve, and a pod opens its ports only after a comparison.
+        let has_data = std::fs::read_dir(config.data_dir.join("version-2")).is_ok_and(|mut files| files.next().is_some());
+        if has_data && config.management.is_none() {
+            clients.iter().chain(&secure_clients).for_each(|port| port.queue_connections(config.client_backlog));
+        }
         Ok(ReservedClientHttpPorts { clients, secure_clients, admin, metrics: bind(config.metrics_address)? })
     }
 
     /// Starts serving on the ports, and returns the bound client addresses. Must run on a [`tokio::task::LocalSet`].
     pub(super) fn open(self, clients: &Rc<Clients>) -> Result<Vec<SocketAddr>, StartError> {
         let addresses = self.clients.iter().chain(&self.secure_clients).map(ReservedPort::address).collect();
-        clients::serve(clients, self.clients, self.secure_clients)?;
         for (port, service) in [(self.admin, HttpServiceKind::Commands), (self.metrics, HttpServiceKind::Metrics)] {
             if let Some(port) = port {
                 spawn_local(clients.core().panic_watch.task(admin::serve(clients.clone(), port.listen(HTTP_BACKLOG)?, service)));
             }
         }
+        // Last, because a reconfig may have given the client port the address of another port.
+        clients::serve(clients, self.clients, self.secure_clients)?;
         Ok(addresses)
     }
 }
@@ -84,6 +99,22 @@ mod tests {
     use super::*;
     use std::net::{Ipv4Addr, TcpListener as Listener};
     use zookeeper_wire::config::Server;
+
+    #[test]
+    fn client_port_accepts_connections_while_there_is_data_to_load() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = Config::new(dir.path());
+        (config.client_address, config.admin_address) = (Some((Ipv4Addr::LOCALHOST, 0).into()), None);
+        let accepts = || {
+            let port = ReservedClientHttpPorts::bind(&config).unwrap().clients.unwrap();
+            std::net::TcpStream::connect(port.address()).is_ok()
+        };
+        assert!(!accepts());
+
+        std::fs::create_dir(dir.path().join("version-2")).unwrap();
+        std::fs::write(dir.path().join("version-2/snapshot.0"), "").unwrap();
+        assert!(accepts());
+    }
 
     #[test]
     fn admin_port_conflict_is_fatal_only_in_standalone_mode() {

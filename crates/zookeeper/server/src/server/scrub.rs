@@ -70,7 +70,7 @@ impl ServerFiles {
         if let Some(damage) = self.mirror.scrub(scrubber, &[SERVERS])? {
             self.integrity.record_rewrite(&self.mirror.disk(), &damage)?;
         }
-        if let Some(damage) = self.on_log_thread(Log::scrub_witness)? {
+        if let Some(damage) = self.on_log_thread(Log::scrub_summary)? {
             self.integrity.record_rewrite(&self.mirror.disk(), &damage)?;
         }
         // Newest log first: replacing it also makes the other files obsolete.

@@ -12,17 +12,20 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use zookeeper_wire::config::{HostPort, Server};
 
-/// Timeout for a query, including name resolution. An unreachable peer delays a server's first start by this time.
+/// Minimum timeout for a query, including name resolution. An unreachable peer delays a server's first start by this time.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum size of a response to `srvr`.
 const RESPONSE_BYTES_MAX: u64 = 4096;
 
 /// The other voters that report standalone mode.
 pub(super) async fn find(config: &Config) -> Vec<NodeId> {
+    let query_timeout = QUERY_TIMEOUT.max(config.tick);
     let mut queries = JoinSet::new();
     for (&id, server) in config.ensemble.servers.iter().filter(|&(&id, server)| id != config.me() && !server.observer) {
         if let Some(endpoint) = client_endpoint(config, server) {
-            queries.spawn(async move { (timeout(QUERY_TIMEOUT, is_standalone(endpoint)).await == Ok(Some(true))).then_some(id) });
+            queries.spawn(async move {
+                (timeout(query_timeout, is_standalone(endpoint, query_timeout)).await == Ok(Some(true))).then_some(id)
+            });
         }
     }
     queries.join_all().await.into_iter().flatten().collect()
@@ -35,8 +38,8 @@ fn client_endpoint(config: &Config, server: &Server) -> Option<HostPort> {
 }
 
 /// Uses `srvr`, which no whitelist disables.
-async fn is_standalone(endpoint: HostPort) -> Option<bool> {
-    let mut stream = connect(&[endpoint], QUERY_TIMEOUT).await.ok()?;
+async fn is_standalone(endpoint: HostPort, connect_timeout: Duration) -> Option<bool> {
+    let mut stream = connect(&[endpoint], connect_timeout).await.ok()?;
     stream.write_all(b"srvr").await.ok()?;
     let mut response = String::new();
     stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.ok()?;

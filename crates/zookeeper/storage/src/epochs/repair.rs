@@ -10,7 +10,7 @@ use super::{ACCEPTED, CURRENT, Epochs, PENDING, read};
 use crate::damage::is_damage;
 use crate::directory::{ACCEPT_LOSS, path, read_small};
 use crate::error::OpenError;
-use crate::witness::Head;
+use crate::summary::Head;
 use consensus::Position;
 use std::fmt;
 use storage::{Disk, DiskError};

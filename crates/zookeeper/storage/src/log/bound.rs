@@ -1,10 +1,10 @@
 //! Finds an upper bound of a damaged history.
 //!
-//! The witness alone is only a lower bound after a power failure. The end of the history is known in three cases:
+//! The summary alone is only a lower bound after a power failure. The end of the history is known in three cases:
 //!
-//! - The witness saw the last file closed, and no later file exists.
+//! - The summary saw the last file closed, and no later file exists.
 //! - The last record is valid, and recovery would accept the rest of its file as a torn tail.
-//! - The last record is corrupt, but its end and the sync mark after it are intact, where the witness expects them.
+//! - The last record is corrupt, but its end and the sync mark after it are intact, where the summary expects them.
 
 use super::mark;
 use super::record::{self, FILE_HEADER_BYTES, TERMINATOR, WrittenBy};
@@ -12,7 +12,7 @@ use super::recovery::{file_zxids, is_zeroed};
 use super::tail_scan::{is_torn, scan_tail};
 use crate::damage::is_damage;
 use crate::directory::log_path;
-use crate::witness::Head;
+use crate::summary::Head;
 use consensus::Position;
 use std::io;
 use storage::{Disk, DiskError, DiskOperation, File, ReadBuffer, disk_error};

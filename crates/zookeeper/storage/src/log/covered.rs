@@ -97,7 +97,7 @@ impl Log {
     /// Returns the index of the new file.
     fn replace_with_suffix(&mut self, damaged: &LogFile, Suffix { start, records }: &Suffix) -> Result<Index, DiskError> {
         let (first, end, base) = (records[0].0, records[records.len() - 1].1, self.base);
-        self.with_witness(|witness| witness.link(first, base))?;
+        self.with_summary(|summary| summary.link(first, base))?;
         let (disk, number, temp, old_path) = (&self.disk, first.zxid(), temp_path("suffix"), log_path(damaged.number));
         let moved = |offset: u64| offset - start + FILE_HEADER_BYTES;
         set_aside_copy(disk, &old_path)?;

@@ -20,11 +20,11 @@
 //!
 //! The format has per-record checksums but does not record which records were durable. An invalid record counts as corruption if:
 //!
-//! - the witness ([`crate::witness`]) names a later transaction;
+//! - the summary ([`crate::summary`]) names a later transaction;
 //! - a later sync mark ([`super::mark`]) covers it;
 //! - the next file does not continue at the next zxid, since zxids are contiguous within an epoch;
 //! - in a Quorate file, a valid record starts more than [`Options::batch_bytes`] later, the limit on unsynced data, or
-//!   more than the higher limit in the witness;
+//!   more than the higher limit in the summary;
 //! - in Quorate's last file, all of the record's sectors were written, so it is not torn;
 //! - in a Java file, whose batches are unbounded, any valid record follows (Java also rejects this, unless the invalid record
 //!   looks like EOF), or the record has a terminator but a wrong checksum, as in Java;
@@ -36,7 +36,7 @@
 //!
 //! - in a Java file, corruption that destroys the last record's terminator, if the file is the last one or the next starts a new
 //!   epoch;
-//! - in a Quorate file, corruption of a last transaction that has a sector of zeros, if power failed before the witness and the
+//! - in a Quorate file, corruption of a last transaction that has a sector of zeros, if power failed before the summary and the
 //!   sync mark reached the disk.
 
 use super::LogFile;
@@ -52,7 +52,7 @@ use super::tail_scan::{TailScan, is_torn, scan_tail};
 use crate::directory::{self, VERSION_DIR, log_path};
 use crate::error::{LogError, Warning};
 use crate::options::Options;
-use crate::witness::{Evidence, Links};
+use crate::summary::{Evidence, Links};
 use consensus::{Entry, Position};
 use std::collections::VecDeque;
 use std::io;
@@ -178,7 +178,7 @@ pub(super) fn recover(
     Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), reconfigs, warnings })
 }
 
-/// Whether the log was copied from a running server, before its witness. The open file then ends between two records, which a lost
+/// Whether the log was copied from a running server, before its summary. The open file then ends between two records, which a lost
 /// sector cannot explain.
 fn is_earlier_copy(
     disk: &Disk,

@@ -7,7 +7,7 @@ use super::record::{self, FILE_HEADER_BYTES};
 use super::{Log, file_zxids};
 use crate::directory::{self, log_path, snapshot_path};
 use crate::snapshot::verify_uncached;
-use crate::witness::{Evidence, WITNESS, Witness};
+use crate::summary::{Evidence, LOG_SUMMARY, Summary};
 use consensus::Position;
 use std::sync::{Arc, Weak};
 use storage::repair::{Component, Damage};
@@ -49,7 +49,7 @@ impl Log {
 
     /// If a file that failed verification is still needed, returns the position that a snapshot must reach to replace it.
     pub fn confirm(&mut self, target: &ScrubTarget) -> Result<Option<Position>, DiskError> {
-        self.witness.as_ref().map_or(Ok(()), Witness::check_directory)?;
+        self.summary.as_ref().map_or(Ok(()), Summary::check_directory)?;
         let (newest, _) = self.newest_snapshot()?;
         if let Kind::Snapshot(position) = target.kind {
             return Ok((position == newest).then_some(position));
@@ -63,13 +63,13 @@ impl Log {
         Ok(Some(last))
     }
 
-    /// Verifies the witness, which changes with every sync. Returns the damage if it had to be rewritten.
-    pub fn scrub_witness(&mut self) -> Result<Option<Damage>, DiskError> {
-        self.witness.as_ref().map_or(Ok(()), Witness::check_directory)?;
-        if self.repair.is_some() || self.witness.is_none() {
+    /// Verifies the summary, which changes with every sync. Returns the damage if it had to be rewritten.
+    pub fn scrub_summary(&mut self) -> Result<Option<Damage>, DiskError> {
+        self.summary.as_ref().map_or(Ok(()), Summary::check_directory)?;
+        if self.repair.is_some() || self.summary.is_none() {
             return Ok(None);
         }
-        let path = directory::path(WITNESS);
+        let path = directory::path(LOG_SUMMARY);
         evict(&self.disk, &path);
         let evidence = Evidence::read(&self.disk)?;
         if evidence.head.is_some() {

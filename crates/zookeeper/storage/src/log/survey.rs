@@ -37,7 +37,7 @@ pub struct CorruptRange {
 }
 
 impl LogSurvey {
-    /// The log is known to have been durable up to `synced`. `batch_bytes` is the witness's limit on unsynced data.
+    /// The log is known to have been durable up to `synced`. `batch_bytes` is the summary's limit on unsynced data.
     pub(crate) fn read(disk: &Disk, snapshot: Position, synced: Position, batch_bytes: u64) -> Result<LogSurvey, DiskError> {
         let numbers = if list_dir(disk, VERSION_DIR)?.is_some() { file_zxids(disk)? } else { Vec::new() };
         let mut reader = Reader { survey: LogSurvey::default(), snapshot, synced, batch_bytes, last: Position::ZERO };

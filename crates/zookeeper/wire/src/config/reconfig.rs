@@ -22,7 +22,7 @@ pub fn reconfigure(servers: &EnsembleState, request: &Reconfig, version: Positio
     new.resolve_wildcards([&current]);
     new.version = version.zxid();
     let configuration = new.configuration();
-    if configuration.voters.len() < servers.voters_min {
+    if configuration.voters.len() < servers.voters_min || !new.servers.values().all(has_storable_hosts) {
         return Err(ErrorCode::BadArguments);
     }
     // Without a synced quorum, neither this change nor any later transaction could commit (`Leader.isQuorumSynced`).
@@ -30,6 +30,22 @@ pub fn reconfigure(servers: &EnsembleState, request: &Reconfig, version: Positio
         return Err(ErrorCode::NewConfigNoQuorum);
     }
     Ok(new.to_string())
+}
+
+/// Like [`reconfigure`], without `multiAddress.enabled`. A Java server could not parse a line with several addresses.
+pub fn reconfigure_single_address(servers: &EnsembleState, request: &Reconfig, version: Position) -> Result<String, ErrorCode> {
+    let lines = request.members.as_ref().or(request.joining.as_ref());
+    if lines.is_some_and(|lines| lines.contains('|')) {
+        return Err(ErrorCode::BadArguments);
+    }
+    reconfigure(servers, request, version)
+}
+
+/// Whether the servers can read the hosts back from the transaction and from the dynamic configuration file. Otherwise they could
+/// neither apply the membership nor restart with it.
+fn has_storable_hosts(server: &Server) -> bool {
+    let hosts = server.addresses.iter().map(|address| &address.host).chain(server.client.iter().map(|client| &client.host));
+    !hosts.flat_map(|host| host.chars()).any(|char| char.is_whitespace() || char.is_control() || matches!(char, '[' | ']' | '\\'))
 }
 
 /// Removes the leaving servers, then adds or updates the joining ones.
@@ -74,7 +90,13 @@ mod tests {
     const CONFIG: &str =
         "server.1=h:1:2:participant;h:3\nserver.2=h:4:5:participant;h:6\nserver.3=h:7:8:participant;h:9\nversion=100000000";
 
+    type ChangeFn = fn(&EnsembleState, &Reconfig, Position) -> Result<String, ErrorCode>;
+
     fn run_reconfig(joining: &str, leaving: &str, members: &str) -> Result<String, ErrorCode> {
+        run_with(reconfigure, joining, leaving, members)
+    }
+
+    fn run_with(change: ChangeFn, joining: &str, leaving: &str, members: &str) -> Result<String, ErrorCode> {
         let text = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         let request = Reconfig { joining: text(joining), leaving: text(leaving), members: text(members), from_version: -1 };
         let servers = EnsembleState {
@@ -83,9 +105,9 @@ mod tests {
             is_changing: false,
             synced: [1, 2, 3, 4].map(NodeId).into(),
             voters_min: 2,
-            change: reconfigure,
+            change,
         };
-        reconfigure(&servers, &request, Position::new(1, 9))
+        change(&servers, &request, Position::new(1, 9))
     }
 
     #[test]
@@ -112,6 +134,23 @@ mod tests {
             run_reconfig("", "", "server.1=[::]:1:2,server.2=h:4:5"),
             run_reconfig("", "", "server.1=h:1:2,server.2=h:4:5")
         );
+    }
+
+    #[test]
+    fn host_that_cannot_be_read_back_is_rejected() {
+        for host in ["a\nb", "[[a]", "a\\u", "a\rb", "[ ]"] {
+            for line in [format!("server.4={host}:10:11;12"), format!("server.4=h:10:11;{host}:12")] {
+                assert_eq!(run_reconfig(&line, "", ""), Err(ErrorCode::BadArguments), "{line:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn several_addresses_require_the_setting() {
+        let line = "server.4=a:1:2|b:1:2;3";
+        assert!(run_reconfig(line, "", "").is_ok());
+        assert_eq!(run_with(reconfigure_single_address, line, "", ""), Err(ErrorCode::BadArguments));
+        assert!(run_with(reconfigure_single_address, "server.4=a:1:2;3", "", "").is_ok());
     }
 
     #[test]

@@ -1,4 +1,12 @@
 //! The record that follows a transaction's header (Java: `SerializeUtils.deserializeTxn`).
+//!
+//! Java before 3.8.2 silently skips a `create2` in a multi, and all operations after it (ZOOKEEPER-4026). Such an operation is
+//! therefore written as `create`, which makes the same change. Its real type follows the record, where Java ignores it, so that
+//! a Quorate server still replies with the Stat.
+//!
+//! ```text
+//! │ type: create │ length: int │ record │ create2: int │
+//! ```
 
 use crate::Malformed;
 use crate::jute::{Reader, Writer};
@@ -48,11 +56,20 @@ pub(super) fn write(kind: TxnOpCode, change: &Change, writer: &mut Writer) {
             writer.int(*version);
         }
         Change::Error { code } => writer.int(*code),
-        Change::Multi(parts) => writer.vector(parts, |writer, (kind, change)| {
-            writer.int(kind.0);
-            writer.framed(|writer| write(*kind, change, writer));
-        }),
+        Change::Multi(parts) => writer.vector(parts, |writer, (kind, change)| write_sub_txn(*kind, change, writer)),
     }
+}
+
+fn write_sub_txn(kind: TxnOpCode, change: &Change, writer: &mut Writer) {
+    let is_create2 = kind == TxnOpCode::CREATE2;
+    writer.int(if is_create2 { TxnOpCode::CREATE.0 } else { kind.0 });
+    writer.framed(|writer| {
+        write(kind, change, writer);
+        if is_create2 {
+            // `Change::encoded_size` covers this, because it counts a TTL for every create.
+            writer.int(kind.0);
+        }
+    });
 }
 
 /// Reads a sub-transaction of a multi: its type, then its record as a buffer.
@@ -67,7 +84,8 @@ fn sub_txn(reader: &mut Reader<'_>) -> Result<(TxnOpCode, Change), Malformed> {
     }
     let mut inner = Reader::new(&record, record.len());
     let change = simple(kind, &mut inner).map_err(|malformed| Malformed { offset: offset + malformed.offset, ..malformed })?;
-    Ok((kind, change))
+    let is_create2 = kind == TxnOpCode::CREATE && inner.peek_int() == Some(TxnOpCode::CREATE2.0);
+    Ok((if is_create2 { TxnOpCode::CREATE2 } else { kind }, change))
 }
 
 /// Reads a record that is valid both standalone and in a multi. This excludes session operations and multis.

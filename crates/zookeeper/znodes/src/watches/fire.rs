@@ -75,7 +75,7 @@ impl<W: Ord + Copy> Watches<W> {
     /// Fires the watches for `event`, and returns the notifications in send order. They carry the transaction's zxid. A watcher
     /// that fails the ACL check `may_read` is not notified, but its watch is still consumed (CVE-2024-23944).
     pub fn fire(&mut self, event: &Event, mut may_read: impl FnMut(W, &str, &[Acl]) -> bool) -> Vec<FiredWatch<W>> {
-        let Event::Node { path, kind, acl, parent_acl } = event else { return Vec::new() };
+        let Event::Node { path, kind, acl, parent_acl, .. } = event else { return Vec::new() };
         let mut fired = Vec::new();
         let mut notify = |watchers: BTreeSet<W>, event: WatchEventKind, path: &Arc<str>, acl: &[Acl]| {
             let readers = watchers.into_iter().filter(|&watcher| may_read(watcher, path, acl));

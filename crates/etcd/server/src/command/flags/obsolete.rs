@@ -22,9 +22,8 @@ pub(super) const FLAGS: &[Flag] = &[
         "v2-deprecation",
         FlagKind::OneOf(&["not-yet", "write-only", "write-only-skip-check", "write-only-drop-data", "gone"]),
         "write-only",
-        "Deprecation stage of the v2 store.",
-    )
-    .ignored(V2),
+        "With write-only-skip-check, write-only-drop-data or gone, import a Go member's data even if it has v2 keys, and DISCARD them.",
+    ),
     flag("proxy", FlagKind::OneOf(&["off", "readonly", "on"]), "off", "Run as a v2 proxy instead of a member.")
         .removed_in_36()
         .rejected("a voting member would start instead of a proxy"),

@@ -1,8 +1,8 @@
 //! Forwards each client connection to one endpoint, chosen by SRV priority and weight.
 
+use crate::net::address::configure;
 use runtime::srv::Record;
 use runtime::task::spawn;
-use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -14,8 +14,6 @@ use tracing::{info, warn};
 
 /// Timeout for connecting to an endpoint.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval between TCP keepalive probes, as in Go.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Delay after a failed accept, which usually means that file descriptors ran out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -109,13 +107,6 @@ pub(super) async fn connect(record: &Record) -> io::Result<TcpStream> {
 
 pub(super) fn address(Record { host, port, .. }: &Record) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
-
-fn configure(socket: &TcpStream) -> io::Result<()> {
-    set_socket_keepalive(socket, true)?;
-    set_tcp_keepidle(socket, KEEPALIVE_INTERVAL)?;
-    set_tcp_keepintvl(socket, KEEPALIVE_INTERVAL)?;
-    socket.set_nodelay(true)
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! Turns a reached limit into a wait, and never into an error that clients treat as final.
 //!
-//! A step that finds a limit reached fails with [`overloaded`] before it has any effect. The call is then charged to its connection's
-//! stream budget and repeats the step after a [`Backoff`]. The error reaches the client only if there is no memory to receive the
-//! request or to let it wait.
+//! A step that finds a queue of the replica full fails with [`overloaded`] before it has any effect, and its call repeats it after a
+//! [`Backoff`]. The error reaches the client only if there is no memory to receive the request or to let it wait.
 //!
 //! | Error | What Go's clientv3 does |
 //! |---|---|
@@ -63,7 +62,7 @@ fn retry_of(status: &Status) -> Option<Retry> {
     status.source()?.downcast_ref().copied()
 }
 
-/// Repeats a step while the member is overloaded. The call must already be charged to a stream budget.
+/// Repeats a step while the member is overloaded.
 pub(crate) async fn wait_for_capacity<T, F: Future<Output = Result<T, Status>>>(
     mut step: impl FnMut() -> F,
 ) -> Result<T, Status> {

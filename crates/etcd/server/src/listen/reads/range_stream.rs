@@ -1,18 +1,18 @@
 //! `KV.RangeStream`: streams a range in chunks, all at one revision.
 //!
-//! Each chunk is a new read that starts after the last key sent, issued once the client has received the previous chunk. Merging
-//! the chunks yields the `KV.Range` response: the last one carries the header, `more` and `count` (etcd 3.7:
-//! `EtcdServer.rangeStream`).
+//! Each chunk is read from the newest view, once the client has received the previous chunk. Merging the chunks yields the
+//! `KV.Range` response: the last one carries the header, `more` and `count` (etcd 3.7: `EtcdServer.rangeStream`).
 
-use super::streamed;
+use super::{check_read, streamed};
+use crate::budget::Reservation;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::unexpected_response;
 use crate::listen::limits::retry::wait_for_capacity;
-use crate::shared::unsent::ResponseReservation;
 use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use futures_util::stream::{self, StreamExt};
-use keyspace::{KeyspaceResponse, Query, RangeRequest, RangeResult, SortOrder, SortTarget};
+use keyspace::{KeyValue, KeyspaceResponse, Query, RangeCursor, RangeRequest, RangeResult, SortOrder, SortTarget};
+use std::mem::take;
 use std::time::Instant;
 use tonic::Status;
 use tonic::codegen::BoxStream;
@@ -26,17 +26,28 @@ pub(crate) async fn begin(ctx: CallerContext, request: RangeRequest) -> Result<B
     ctx.metrics.range();
     // Only the first chunk needs a read index: it determines the revision.
     if !request.serializable {
-        wait_for_capacity(|| ctx.wait_read_index(request.bytes())).await?;
+        wait_for_capacity(|| ctx.wait_read_index()).await?;
     }
-    let remaining = if request.limit > 0 { request.limit } else { i64::MAX };
-    let mut chunks = RangeStream { ctx, request, remaining, summary: None, reservation: ResponseReservation::default() };
-    let first = chunks.next().await?;
+
+    let query = Query::Range(request);
+    let started = Instant::now();
+    let read = wait_for_capacity(|| streamed::begin(&ctx, query.clone(), CHUNK_BYTES)).await;
+    ctx.metrics.record_range_duration(started.elapsed(), read.is_ok());
+    let (response, reservation, rest) = read?;
+    let KeyspaceResponse::Range(mut summary) = response else { return Err(unexpected_response(&response)) };
+    let (cursor, reservation) = rest.map_or((None, reservation), |mut rest| (rest.cursors.pop(), Some(rest.reservation)));
+    let reservation = reservation.expect("a read is charged");
+
+    let kvs = take(&mut summary.kvs);
+    let chunks = RangeStream { ctx, cursor, summary, reservation };
+    let first = chunks.chunk(kvs);
     let rest = stream::try_unfold(chunks, async |mut chunks: RangeStream| Ok(chunks.next().await?.map(|chunk| (chunk, chunks))));
-    Ok(Box::pin(stream::iter(first.map(Ok)).chain(rest)))
+    Ok(Box::pin(stream::iter([Ok(first)]).chain(rest)))
 }
 
 fn check(request: &RangeRequest) -> Result<(), Status> {
-    if request.sort_target != SortTarget::Key || request.sort_order == SortOrder::Descend {
+    // A sort target without an order is accepted, although it sorts (etcd: IsDefaultOrdering).
+    if !matches!((request.sort_order, request.sort_target), (SortOrder::None, _) | (SortOrder::Ascend, SortTarget::Key)) {
         return Err(Status::unimplemented("RangeStream does not support custom sort orders"));
     }
     let filters = [request.min_mod_revision, request.max_mod_revision, request.min_create_revision, request.max_create_revision];
@@ -49,54 +60,39 @@ fn check(request: &RangeRequest) -> Result<(), Status> {
 /// The unsent remainder of a streamed range.
 struct RangeStream {
     ctx: CallerContext,
-    /// The request, advanced to the next key.
-    request: RangeRequest,
-    /// Number of keys left before the limit.
-    remaining: i64,
-    /// Revision and total count, from the first chunk.
-    summary: Option<RangeSummary>,
-    /// Charges the previous chunk until the next one is requested.
-    reservation: ResponseReservation,
-}
-
-#[derive(Clone, Copy)]
-struct RangeSummary {
-    revision: i64,
-    count: i64,
+    /// `None` once all keys have been read.
+    cursor: Option<RangeCursor>,
+    /// The response without its keys.
+    summary: RangeResult,
+    /// Covers the cursor, and the previous chunk until the next one has been read.
+    reservation: Reservation,
 }
 
 impl RangeStream {
     async fn next(&mut self) -> Result<Option<pb::RangeStreamResponse>, Status> {
-        self.reservation = ResponseReservation::default();
-        if self.remaining == 0 {
-            return Ok(None);
-        }
-        wait_for_capacity(|| self.ctx.budgets.permit(false)).await?;
-        let query = Query::Range(RangeRequest { limit: self.remaining, ..self.request.clone() });
+        let Some(mut cursor) = self.cursor.take() else { return Ok(None) };
+        let view = self.ctx.view().await?.into_owned();
         let started = Instant::now();
-        let read = wait_for_capacity(|| streamed::begin(&self.ctx, query.clone(), CHUNK_BYTES)).await;
+        // The chunk replaces the previous one, so it needs no further admission.
+        let bytes = streamed::limit_read_bytes(CHUNK_BYTES, &self.ctx.budgets.responses);
+        let read = self.ctx.workers.background.run(move || {
+            let kvs = check_read(&view, view.next_chunk(&mut cursor, bytes))?;
+            Ok::<_, Status>((RangeResult { kvs, ..RangeResult::default() }, cursor))
+        });
+        let read = read.await;
         self.ctx.metrics.record_range_duration(started.elapsed(), read.is_ok());
-        let (response, reservation, rest) = read?;
-        let is_last = rest.is_none();
-        self.reservation = rest.map_or(reservation, |rest| rest.reservation);
-        let KeyspaceResponse::Range(RangeResult { revision, kvs, more, count }) = response else {
-            return Err(unexpected_response(&response));
-        };
-        let summary = *self.summary.get_or_insert(RangeSummary { revision, count });
-        self.remaining -= kvs.len() as i64;
-        let Some(last) = kvs.last().filter(|_| !is_last) else {
-            let response = RangeResult { revision: summary.revision, kvs, more, count: summary.count };
-            self.remaining = 0;
-            return Ok(Some(chunk(kv::range_response(self.ctx.header(), response))));
-        };
-        self.request.key = [&last.key[..], &[0]].concat().into();
-        if self.request.revision <= 0 {
-            self.request.revision = summary.revision;
-        }
-        Ok(Some(chunk(pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() })))
-    }
-}
 
-fn chunk(response: pb::RangeResponse) -> pb::RangeStreamResponse {
-    pb::RangeStreamResponse { range_response: Some(response) }
+        let (keys, cursor) = read?;
+        self.reservation.resize(keys.bytes() + cursor.bytes());
+        self.cursor = Some(cursor).filter(|cursor| !cursor.is_done());
+        Ok(Some(self.chunk(keys.kvs)))
+    }
+
+    fn chunk(&self, kvs: Vec<KeyValue>) -> pb::RangeStreamResponse {
+        let response = match self.cursor {
+            Some(_) => pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() },
+            None => kv::range_response(self.ctx.header(), RangeResult { kvs, ..self.summary }),
+        };
+        pb::RangeStreamResponse { range_response: Some(response) }
+    }
 }

@@ -7,15 +7,15 @@ mod json;
 mod protobuf;
 
 use super::check_read;
+use crate::budget::{Budget, Reservation};
 use crate::listen::caller::CallerContext;
 use crate::listen::context::ClientServiceContext;
-use crate::shared::unsent::{ResponseReservation, UnsentResponses};
+use crate::listen::limits::SMALL_MESSAGE_BYTES;
 use crate::shared::views::{BorrowedView, ReadView};
 use crate::shared::workers::offload_if;
 use bytes::Bytes;
-use consensus::StateMachine;
 use etcd_wire::transcode::MessageType;
-use keyspace::{KeyValue, Keyspace, KeyspaceResponse, Query, RangeCursor};
+use keyspace::{KeyValue, KeyspaceResponse, Query, RangeCursor};
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
@@ -25,16 +25,13 @@ use tonic::Status;
 /// Approximate maximum of the bytes read up front. Smaller responses are not streamed.
 pub(crate) const FIRST_BYTES: usize = 8 << 20;
 const CHUNK_BYTES: usize = 512 << 10;
-/// Time that a client may take to receive a chunk before its view is released. The call then fails if its revision is compacted
-/// before the client resumes.
-const READ_STALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Like [`READ_STALL_TIMEOUT`], for the response to a write.
-const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Size of a chunk while memory is scarce.
+const SCARCE_CHUNK_BYTES: usize = 32 << 10;
 /// How long a response keeps its old view after it finds its revision compacted. Meanwhile the data file cannot reuse freed pages.
 const STALE_VIEW_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A response with its first keys. If more remain, `UnreadKeys` holds the reservation.
-pub(crate) type StartedResponse = (KeyspaceResponse, ResponseReservation, Option<UnreadKeys>);
+pub(crate) type StartedResponse = (KeyspaceResponse, Option<Reservation>, Option<UnreadKeys>);
 
 /// The keys of a response that have not been read yet.
 pub(crate) struct UnreadKeys {
@@ -42,7 +39,7 @@ pub(crate) struct UnreadKeys {
     /// One cursor per key list in the response. At least one is unfinished.
     pub(crate) cursors: Vec<RangeCursor>,
     /// Covers the cursors and the response's first keys.
-    pub(crate) reservation: ResponseReservation,
+    pub(crate) reservation: Reservation,
     /// Whether the response is to a write, which the client cannot request again.
     pub(crate) is_write: bool,
 }
@@ -86,47 +83,70 @@ pub(crate) struct StreamedResponse {
     is_split: bool,
     encode: EncodeKeys,
     is_write: bool,
-    parts_reservation: ResponseReservation,
-    /// Covers the most recently read chunk.
-    chunk_reservation: ResponseReservation,
+    /// Covers the parts, and the chunk that is being sent.
+    reservation: Reservation,
 }
 
 /// Runs a query against local state, reading about `first_bytes` of its keys.
+///
+/// Only the read reveals the size of its response. If that is not admitted, the keys are dropped, and read again when it is.
 pub(crate) async fn begin(ctx: &CallerContext, query: Query, first_bytes: usize) -> Result<StartedResponse, Status> {
-    let bytes = <Keyspace>::query_bytes(&query);
     let query = ctx.query_with_identity(query).await?;
-    let has_identity = matches!(query, Query::AsUser { .. });
-    let pool = ctx.workers.for_query(&query);
-    let first = ctx.read_on_worker(pool, ctx.view().await?.into_owned(), bytes, move |view, unsent| {
-        let (response, cursors) = check_read(&view, view.begin_chunked(&query, limit_first_bytes(first_bytes, unsent)))?;
-        Ok(started_response(response, cursors, view, unsent, false))
-    });
-    let first = first.await?;
-    if !has_identity {
+    let mut admitted = None;
+    let first = loop {
+        let responses = ctx.budgets.responses.clone();
+        let attempt = ctx.read_on_worker(query.clone(), move |view, query| {
+            let (response, cursors) = check_read(&view, view.begin_chunked(query, limit_read_bytes(first_bytes, &responses)))?;
+            let reservation = reserve_response(&responses, admitted, started_bytes(&response, &cursors));
+            Ok(reservation.map(|reservation| started_response(response, cursors, view, reservation, false)))
+        });
+        match attempt.await? {
+            Ok(first) => break first,
+            Err(bytes) => admitted = Some(ctx.budgets.responses.reserve(bytes).await),
+        }
+    };
+    if !matches!(query, Query::AsUser { .. }) {
         ctx.reject_if_auth_enabled().await?;
     }
     Ok(first)
 }
 
-/// Lowers the bytes to read up front, so that a few slow clients cannot fill the budget and block small reads.
-pub(super) fn limit_first_bytes(bytes: usize, unsent: &UnsentResponses) -> usize {
-    bytes.min(if unsent.has_capacity() { CHUNK_BYTES.max(unsent.limit() / 16) } else { CHUNK_BYTES })
+/// The reservation for a response of `bytes` that has been read, or else the bytes to wait for. A second attempt is `admitted`.
+pub(crate) fn reserve_response(responses: &Budget, admitted: Option<Reservation>, bytes: usize) -> Result<Reservation, usize> {
+    let mut reservation = admitted.or_else(|| try_reserve_response(responses, bytes)).ok_or(bytes)?;
+    reservation.resize(bytes);
+    Ok(reservation)
 }
 
-/// Reserves memory for the keys read so far, and retains the view if more remain.
-pub(crate) fn started_response(
+/// A small response passes the stalled streams of its own connection.
+pub(super) fn try_reserve_response(responses: &Budget, bytes: usize) -> Option<Reservation> {
+    let headroom = if bytes <= SMALL_MESSAGE_BYTES { responses.limit() / 2 } else { 0 };
+    responses.admits_with_headroom(bytes, headroom).then(|| responses.charge(bytes))
+}
+
+/// Lowers the bytes to read at once as the memory fills, so that slow clients leave room for responses that cannot be divided.
+pub(super) fn limit_read_bytes(bytes: usize, responses: &Budget) -> usize {
+    let room = responses.room();
+    bytes.min(if room > responses.limit() / 8 { CHUNK_BYTES.max(room / 32) } else { SCARCE_CHUNK_BYTES })
+}
+
+/// The memory of a response with its first keys.
+pub(super) fn started_bytes(response: &KeyspaceResponse, cursors: &[RangeCursor]) -> usize {
+    response.bytes() + cursors.iter().filter(|cursor| !cursor.is_done()).map(RangeCursor::bytes).sum::<usize>()
+}
+
+/// Retains the view if keys remain.
+pub(super) fn started_response(
     response: KeyspaceResponse,
     cursors: Vec<RangeCursor>,
     view: Arc<ReadView>,
-    unsent: &UnsentResponses,
+    reservation: Reservation,
     is_write: bool,
 ) -> StartedResponse {
     if cursors.iter().all(RangeCursor::is_done) {
-        let reservation = ResponseReservation::of(unsent, response.bytes());
-        return (response, reservation, None);
+        return (response, Some(reservation), None);
     }
-    let reservation = ResponseReservation::of(unsent, response.bytes() + cursors.iter().map(RangeCursor::bytes).sum::<usize>());
-    (response, ResponseReservation::none(), Some(UnreadKeys { view, cursors, reservation, is_write }))
+    (response, None, Some(UnreadKeys { view, cursors, reservation, is_write }))
 }
 
 /// The error for an applied write whose response cannot be completed. A standard etcd error would imply that the write was
@@ -148,10 +168,9 @@ impl PartialResponse {
 }
 
 impl StreamedResponse {
-    /// `rest.cursors` is ignored: `parts` holds them. `rest.reservation` covers the parts until the first call to `read_next`.
+    /// `rest.cursors` is ignored: `parts` holds them.
     fn new(rest: UnreadKeys, parts: Vec<ResponsePart>, encode: EncodeKeys, message_bytes: usize) -> Self {
         let UnreadKeys { view, reservation, is_write, .. } = rest;
-        let chunk_reservation = ResponseReservation::none();
         StreamedResponse {
             message_bytes,
             view: Some(view),
@@ -160,8 +179,7 @@ impl StreamedResponse {
             is_split: false,
             encode,
             is_write,
-            parts_reservation: reservation,
-            chunk_reservation,
+            reservation,
         }
     }
 
@@ -170,7 +188,7 @@ impl StreamedResponse {
         while let Some(chunk) =
             self.read_next(ctx).await.map_err(|error| if self.is_write { incomplete_response(&error) } else { error })?
         {
-            if !self.wait_for_client(sink.send_chunk(chunk)).await {
+            if !self.wait_for_client(ctx.config.response_stall_timeout, sink.send_chunk(chunk)).await {
                 break;
             }
         }
@@ -178,11 +196,10 @@ impl StreamedResponse {
     }
 
     async fn read_next(&mut self, ctx: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
-        self.chunk_reservation = ResponseReservation::none();
-        // The remainder of a split part pins the whole allocation, so keep its reservation.
-        if !std::mem::take(&mut self.is_split) {
-            self.parts_reservation =
-                ResponseReservation::of(&ctx.budgets.unsent, self.parts.iter().map(ResponsePart::bytes).sum());
+        // The remainder of a split part pins the whole allocation, and the next chunk takes the place of the previous one.
+        let is_split = std::mem::take(&mut self.is_split);
+        if !is_split && matches!(self.parts.front(), Some(ResponsePart::Encoded(_))) {
+            self.reservation.resize(self.parts_bytes());
         }
         let mut cursor = match self.parts.pop_front() {
             None => return Ok(None),
@@ -196,24 +213,27 @@ impl StreamedResponse {
             }
             Some(ResponsePart::Keys(cursor)) => cursor,
         };
-        let (view, unsent, encode) = (self.view_for(ctx, &cursor).await?, ctx.budgets.unsent.clone(), self.encode);
-        // The chunk replaces the previous one, so a response that has begun needs no further admission.
+        let (view, encode) = (self.view_for(ctx, &cursor).await?, self.encode);
+        let bytes = limit_read_bytes(CHUNK_BYTES, &ctx.budgets.responses);
         let next = ctx.workers.background.run(move || {
-            let chunk = encode(check_read(&view, view.next_chunk(&mut cursor, CHUNK_BYTES))?, &cursor);
-            Ok::<_, Status>((ResponseReservation::of(&unsent, chunk.len()), chunk, cursor))
+            let chunk = encode(check_read(&view, view.next_chunk(&mut cursor, bytes))?, &cursor);
+            Ok::<_, Status>((chunk, cursor))
         });
-        let (reservation, chunk, cursor) = next.await?;
-        self.chunk_reservation = reservation;
+        let (chunk, cursor) = next.await?;
         if !cursor.is_done() {
             self.parts.push_front(ResponsePart::Keys(cursor));
         }
+        self.reservation.resize(self.parts_bytes() + chunk.len());
         Ok(Some(chunk))
     }
 
+    fn parts_bytes(&self) -> usize {
+        self.parts.iter().map(ResponsePart::bytes).sum()
+    }
+
     /// Waits until a chunk is sent. Releases the view if the client stalls.
-    async fn wait_for_client<T>(&mut self, sent: impl Future<Output = T>) -> T {
+    async fn wait_for_client<T>(&mut self, timeout: Duration, sent: impl Future<Output = T>) -> T {
         let mut sent = pin!(sent);
-        let timeout = if self.is_write { WRITE_STALL_TIMEOUT } else { READ_STALL_TIMEOUT };
         if let Ok(result) = tokio::time::timeout(timeout, &mut sent).await {
             return result;
         }
@@ -251,12 +271,20 @@ impl ResponsePart {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use replica::FairShare;
 
     #[test]
-    fn slow_readers_leave_room_for_small_reads() {
-        assert_eq!(limit_first_bytes(FIRST_BYTES, &UnsentResponses::new(512 << 20)), FIRST_BYTES);
-        let unsent = UnsentResponses::new(16 << 20);
-        let _unread = [(); 40].map(|()| unsent.reserve(limit_first_bytes(FIRST_BYTES, &unsent)));
-        assert!(!unsent.is_full());
+    fn small_response_passes_the_stalled_stream_of_its_connection() {
+        let responses = Budget::new(FairShare::bytes(64 << 20, 0));
+        let _unread = [responses.charge(1 << 20), responses.for_new_connection().charge(69 << 20)];
+        assert!(try_reserve_response(&responses, 100).is_some() && try_reserve_response(&responses, 100_000).is_none());
+    }
+
+    #[test]
+    fn slow_readers_of_ranges_leave_room_for_a_large_value() {
+        assert_eq!(limit_read_bytes(FIRST_BYTES, &Budget::new(FairShare::bytes(512 << 20, 0))), FIRST_BYTES);
+        let responses = Budget::new(FairShare::bytes(64 << 20, 0));
+        let _unread = [(); 300].map(|()| responses.for_new_connection().charge(limit_read_bytes(FIRST_BYTES, &responses)));
+        assert!(responses.admits(2 << 20));
     }
 }

@@ -16,7 +16,7 @@ mod guard;
 
 use crate::listen::caller::{CallerContext, CallerIdentity};
 use crate::listen::context::{known_error, unexpected_response};
-use crate::listen::limits::retry::{Backoff, is_overloaded, wait_for_capacity};
+use crate::listen::limits::retry::{is_overloaded, wait_for_capacity};
 use crate::listen::reads::deferred::write_txn;
 use crate::shared::quota;
 use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
@@ -31,11 +31,10 @@ use keyspace::{
     LeaseGrantRequest, Op, PermissionQuery, Query, RangeRequest, RangeResult, SortOrder, SortTarget, StreamId, TxnRequest,
     TxnResult, WatchEvent, WatchPayload, WatchRejection, WatchResponse, check_txn,
 };
-use replica::CallGuard;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// The TTL in seconds of the lease granted to a client that supplied none (concurrency's defaultSessionTTL).
 const TTL: i64 = 60;
@@ -60,61 +59,56 @@ impl LockOrElectionHandle {
         LockOrElectionHandle { ctx, prefix: [name, b"/"].concat().into() }
     }
 
-    /// Enqueues the key of `lease`, and waits until it is the oldest. Returns `None` if it was deleted meanwhile.
+    /// Enqueues the key of `lease`, and waits until it is the oldest. Returns `None` if it was deleted meanwhile. Only a campaign has a
+    /// `value`.
     pub(super) async fn acquire(&self, lease: i64, value: Option<Bytes>) -> Result<Option<Ownership>, Status> {
-        let key = CandidateKey::new(self.oldest(), lease);
-        let (candidate, mut guard) = wait_for_capacity(|| self.enqueue(key.clone(), value.clone())).await?;
-        guard.attach_to_call();
+        let is_campaign = value.is_some();
+        let key = CandidateKey::new(self.oldest(), lease, value);
+        let candidate = self.enqueue(&key).await?;
 
-        match self.wait_for_turn(&key, candidate).await {
-            Ok(revision) => {
-                guard.keep();
-                self.ctx.granted_locks.insert(&key.key, candidate.created);
-                Ok(revision.map(|revision| Ownership { key: key.key, candidate, revision }))
-            }
-            Err(status) => {
+        let mut revision = Some(candidate.enqueued.max(candidate.modified));
+        if candidate.must_wait {
+            let guard = CandidateGuard::new(&self.ctx, &key, candidate);
+            let result = self.wait_for_turn(&key, candidate).await;
+            // Go etcd deletes the key of a failed Lock, but that of a Campaign only after a cancellation, which includes a stop.
+            if result.as_ref().is_err_and(|status| !is_campaign || status.code() == Code::Unavailable) {
                 guard.withdraw().await;
-                Err(status)
+            } else {
+                guard.keep();
             }
+            revision = result?;
         }
+
+        let Some(revision) = revision else { return Ok(None) };
+        self.ctx.granted_locks.insert(&key.key, candidate.created);
+        Ok(Some(Ownership { key: key.key, candidate, revision }))
     }
 
-    /// The write runs in a task, so that its key gets a guard even if the write is applied after the end of the call.
-    async fn enqueue(&self, key: CandidateKey, value: Option<Bytes>) -> Result<(Candidate, CandidateGuard), Status> {
-        let call = CallGuard::begin_tracking_outcome();
-        let ctx = self.ctx.bound_to(call.handle());
-        let write = tokio::spawn(async move {
-            let candidate = Candidate::new(&txn(&ctx, key.enqueue(value, ctx.granted_locks.get(&key.key))).await?);
-            Ok((candidate, CandidateGuard::new(&ctx, key, candidate)))
-        });
-
-        // The replica ends the call at the request timeout, which starts only when the write is admitted.
-        let timed_out = async {
-            tokio::time::sleep(self.ctx.config.request_timeout()).await;
-            let mut backoff = Backoff::default();
-            while !call.handle().has_ended() {
-                backoff.wait().await;
+    /// Creates or claims the key.
+    async fn enqueue(&self, key: &CandidateKey) -> Result<Candidate, Status> {
+        loop {
+            let result = wait_for_capacity(|| txn(&self.ctx, key.enqueue())).await?;
+            let candidate = key.on_enqueued(&result, self.ctx.granted_locks.get(&key.key));
+            if !candidate.must_claim {
+                return Ok(candidate);
             }
-        };
-        tokio::select! {
-            biased;
-            result = write => result.map_err(|error| unknown(error.to_string()))?,
-            () = timed_out => Err(unknown(KnownError::Timeout.text())),
+
+            let result = wait_for_capacity(|| txn(&self.ctx, key.claim(candidate))).await?;
+            if let Some(candidate) = candidate.on_claimed(&result) {
+                return Ok(candidate);
+            }
         }
     }
 
     /// Returns a revision at which the key is the oldest and has this call's claim, or `None` if it was deleted.
     async fn wait_for_turn(&self, key: &CandidateKey, candidate: Candidate) -> Result<Option<i64>, Status> {
-        if !candidate.must_wait {
-            return Ok(Some(candidate.claimed));
-        }
         self.wait_for_older(candidate.created).await?;
 
         // The lease may have expired, or another call with the same lease may have claimed or deleted the key.
         let own = range_when_admitted(&self.ctx, RangeRequest { key: key.key.clone(), ..RangeRequest::default() }).await?;
         match own.kvs.first().filter(|kv| kv.create_revision == candidate.created) {
             None => Ok(None),
-            Some(kv) if kv.mod_revision == candidate.claimed => Ok(Some(own.revision)),
+            Some(kv) if kv.mod_revision == candidate.modified => Ok(Some(own.revision)),
             Some(_) => {
                 let result = wait_for_capacity(|| txn(&self.ctx, key.reclaim(candidate))).await?;
                 Ok(result.succeeded.then_some(result.revision))

@@ -54,7 +54,7 @@ impl Election for ElectionService {
         let lease = lease(ctx, &self.ids, requested).await?;
         let ownership = campaign.acquire(lease, Some(value)).await?.ok_or_else(|| unknown("election: not leader"))?;
         let leader = Some(pb::LeaderKey { name, key: ownership.key, rev: ownership.candidate.created, lease });
-        Ok(Response::new(pb::CampaignResponse { header: self.header(ownership.candidate.reported), leader }))
+        Ok(Response::new(pb::CampaignResponse { header: self.header(ownership.candidate.enqueued), leader }))
     }
 
     async fn proclaim(&self, request: Request<pb::ProclaimRequest>) -> Result<Response<pb::ProclaimResponse>, Status> {
@@ -84,15 +84,16 @@ impl Election for ElectionService {
     async fn observe(&self, request: Request<pb::LeaderRequest>) -> Result<Response<BoxStream<pb::LeaderResponse>>, Status> {
         let needs_leader = self.ctx.admit_stream(request.metadata())?;
         let ctx = CallerContext::for_request(&self.ctx, &request);
+        let budgets = ctx.budgets.clone();
         let campaign = LockOrElectionHandle::new(ctx, &request.into_inner().name);
         let observer = ObserveStream { campaign, leader: None };
         let service = self.clone();
         let responses = stream::try_unfold(observer, move |mut observer| {
-            let service = service.clone();
+            let (service, budgets) = (service.clone(), budgets.clone());
             async move {
                 let (revision, kv) = observer.next().await?;
                 let mut backoff = Backoff::default();
-                while !service.ctx.budgets.may_stream(kv.key.len() + kv.value.len()) {
+                while !budgets.may_stream(kv.key.len() + kv.value.len()) {
                     backoff.wait().await;
                 }
                 let response = pb::LeaderResponse { header: service.header(revision), kv: Some(kv.into()) };

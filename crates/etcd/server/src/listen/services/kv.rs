@@ -6,9 +6,8 @@ use crate::listen::caller::CallerContext;
 use crate::listen::context::{
     ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
 };
-use crate::listen::limits::responses::{ResponsePermit, is_large, is_large_txn};
 use crate::listen::reads::reply::Reply;
-use crate::listen::reads::streamed::{self, FIRST_BYTES, StartedResponse};
+use crate::listen::reads::streamed::{self, FIRST_BYTES, StartedResponse, reserve_response};
 use crate::listen::reads::{deferred, range_stream};
 use crate::metrics::RequestType;
 use crate::request_log::audit::Origin;
@@ -44,18 +43,19 @@ pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: &Request<Byt
     let serializable = message.serializable;
     ctx.admit(request.metadata(), if serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter })?;
     let request = validated_range(message)?;
+
     ctx.metrics.range();
     let timer = ctx.metrics.time_request(RequestType::Range);
     if !serializable {
-        ctx.wait_read_index(request.bytes()).await?;
+        ctx.wait_read_index().await?;
     }
-    let large = is_large(&request);
+
     let started = progress::with(|progress| progress.confirmed).flatten().unwrap_or_else(Instant::now);
     let record = |success| ctx.metrics.record_range_duration(started.elapsed(), success);
-    let (response, permit) = read_local(ctx, Query::Range(request), large).await.inspect_err(|_| record(false))?;
+    let response = read_local(ctx, Query::Range(request)).await.inspect_err(|_| record(false))?;
     record(true);
     timer.finish(true);
-    Reply::with_keys(ctx, response, permit).await
+    Reply::with_keys(ctx, response).await
 }
 
 fn validated_range(request: pb::RangeRequest) -> Result<RangeRequest, Status> {
@@ -79,13 +79,19 @@ fn check_txn_sort_options(txn: &pb::TxnRequest) -> Result<(), KnownError> {
     })
 }
 
-/// Reads keys from local state. A query that cannot run inline and may be `large` first waits for a permit.
-async fn read_local(ctx: &CallerContext, query: Query, large: bool) -> Result<(StartedResponse, ResponsePermit), Status> {
-    if let Some((response, reservation)) = ctx.try_read_inline(&query).await? {
-        return Ok(((response, reservation, None), ResponsePermit::none()));
+/// Reads keys from local state. Like [`streamed::begin`], it drops a response that has to wait for memory.
+async fn read_local(ctx: &CallerContext, query: Query) -> Result<StartedResponse, Status> {
+    let mut admitted = None;
+    while let Some(response) = ctx.try_read_inline(&query).await? {
+        let bytes = match reserve_response(&ctx.budgets.responses, admitted, response.bytes()) {
+            Ok(reservation) => return Ok((response, Some(reservation), None)),
+            Err(bytes) => bytes,
+        };
+        drop(response);
+        admitted = Some(ctx.budgets.responses.reserve(bytes).await);
     }
-    let permit = ctx.budgets.permit(large).await?;
-    Ok((Box::pin(streamed::begin(ctx, query, FIRST_BYTES)).await?, permit))
+    drop(admitted);
+    Box::pin(streamed::begin(ctx, query, FIRST_BYTES)).await
 }
 
 /// `KV.Put`.
@@ -102,7 +108,7 @@ pub(super) async fn put(
     ctx.check_quota(quota::put_cost(&request)).await?;
     check_put(&request).map_err(keyspace_error_status)?;
     check_size(ctx, size)?;
-    match ctx.write(Command::Put(request), None).await?.0 {
+    match ctx.write(Command::Put(request), None).await? {
         KeyspaceResponse::Put(response) => Ok(Reply::Complete(kv::put_response(ctx.header(), response).framed(), None)),
         other => Err(unexpected_response(&other)),
     }
@@ -122,7 +128,7 @@ pub(super) async fn delete_range(
     check_delete_range(&request).map_err(keyspace_error_status)?;
     check_size(ctx, size)?;
     let response = deferred::write(ctx, Command::DeleteRange(request), Some(FIRST_BYTES)).await?;
-    Reply::with_keys(ctx, response, ResponsePermit::none()).await
+    Reply::with_keys(ctx, response).await
 }
 
 /// `KV.Txn`.
@@ -134,33 +140,27 @@ pub(super) async fn txn(
     let message: pb::TxnRequest = decode_message(request)?;
     let ctx = &CallerContext::new(ctx, request, origin);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+
     let size = message.encoded_len();
     let sort_options = check_txn_sort_options(&message);
     let request = TxnRequest::from(message);
     ctx.check_quota(quota::txn_cost(&request)).await?;
     check_txn(&request, ctx.config.max_txn_ops).map_err(keyspace_error_status)?;
     sort_options.map_err(known_error)?;
+
     // Read-only transactions bypass the log.
-    let is_read_only = request.is_read_only();
-    if !is_read_only {
+    if !request.is_read_only() {
         check_size(ctx, size)?;
+        return Reply::with_keys(ctx, deferred::write_txn(ctx, request, Some(FIRST_BYTES)).await?).await;
     }
-    let (large, serializable) = (is_large_txn(&request), is_read_only && request.is_serializable());
-    let timer = is_read_only.then(|| ctx.metrics.time_request(RequestType::ReadonlyTxn));
-    // Wait for the read index before taking the permit: the wait can be long, and a permit holder blocks other requests.
-    if (large || is_read_only) && !serializable {
-        ctx.wait_read_index(size).await?;
+
+    let timer = ctx.metrics.time_request(RequestType::ReadonlyTxn);
+    if !request.is_serializable() {
+        ctx.wait_read_index().await?;
     }
-    if !is_read_only {
-        let permit = ctx.budgets.permit(large).await?;
-        let response = deferred::write_txn(ctx, request, Some(FIRST_BYTES)).await?;
-        return Reply::with_keys(ctx, response, permit).await;
-    }
-    let (response, permit) = read_local(ctx, Query::Txn(request), large).await?;
-    if let Some(timer) = timer {
-        timer.finish(true);
-    }
-    Reply::with_keys(ctx, response, permit).await
+    let response = read_local(ctx, Query::Txn(request)).await?;
+    timer.finish(true);
+    Reply::with_keys(ctx, response).await
 }
 
 impl Kv for KvService {
@@ -178,6 +178,7 @@ impl Kv for KvService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
+
         let request = CompactRequest::from(request.into_inner());
         let physical = request.physical;
         let response = ctx.submit(Command::Compact(request)).await;
@@ -185,6 +186,7 @@ impl Kv for KvService {
         if physical && response.as_ref().err().is_none_or(|status| status.message() == KnownError::Compacted.text()) {
             ctx.handle.wait_for_sweep().await.map_err(|reason| replica_error_status(reason, false))?;
         }
+
         match response? {
             KeyspaceResponse::Compact { revision } => Ok(Response::new(kv::compaction_response(ctx.header(), revision))),
             other => Err(unexpected_response(&other)),

@@ -1,11 +1,11 @@
 //! etcdserverpb.Lease.
 
 use super::leaderless::require_leader;
+use crate::budget::Reservation;
 use crate::cluster::lessor::LeaseQueryError;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known_error, unexpected_response};
 use crate::listen::limits::retry::wait_for_capacity;
-use crate::listen::limits::streams::{StreamBudget, StreamReservation};
 use crate::peer::lease::{LeaderReply, LeaseQuery};
 use crate::shared::quota::LEASE_BYTES;
 use etcd_wire::error::KnownError;
@@ -85,7 +85,7 @@ impl Lease for LeaseService {
     ) -> Result<Response<BoxStream<pb::LeaseKeepAliveResponse>>, Status> {
         let needs_leader = self.ctx.admit_stream(request.metadata())?;
         let ctx = CallerContext::for_request(&self.ctx, &request);
-        let reservation = StreamBudget::from_extensions(request.extensions()).reserve(0)?;
+        let reservation = ctx.budgets.calls.charge(0);
         let renewals = request.into_inner().map(move |request| {
             let ctx = ctx.clone();
             async move { LeaseService::keep_alive(&ctx, request?.id).await }
@@ -133,10 +133,10 @@ impl Lease for LeaseService {
     }
 }
 
-/// Runs renewals concurrently. All but the first count as stream memory, so an exhausted budget slows a stream but expires no lease.
+/// Runs renewals concurrently. All but the first count as call memory, so an exhausted budget slows a stream but expires no lease.
 fn run_in_order<F: Future>(
     renewals: impl Stream<Item = F> + Unpin,
-    mut reservation: StreamReservation,
+    mut reservation: Reservation,
 ) -> impl Stream<Item = F::Output> {
     let (mut renewals, mut running, mut waiting) = (renewals.fuse(), FuturesOrdered::new(), None);
     stream::poll_fn(move |cx| {
@@ -144,14 +144,14 @@ fn run_in_order<F: Future>(
             && let Poll::Ready(Some(renewal)) =
                 waiting.take().map_or_else(|| renewals.poll_next_unpin(cx), |renewal: Box<F>| Poll::Ready(Some(*renewal)))
         {
-            if !reservation.resize(running.len() * RENEWAL_BYTES) {
+            if !reservation.try_resize(running.len() * RENEWAL_BYTES, 0) {
                 waiting = Some(Box::new(renewal));
                 break;
             }
             running.push_back(renewal);
         }
         let next = running.poll_next_unpin(cx);
-        if running.is_empty() && reservation.bytes() > 0 {
+        if running.is_empty() && reservation.amount() > 0 {
             // An idle stream must not keep the queue of its largest burst.
             running = FuturesOrdered::new();
             reservation.resize(0);
@@ -174,13 +174,13 @@ mod tests {
 
     #[tokio::test]
     async fn renewals_are_charged_and_survive_budget_exhaustion() {
-        let budget = StreamBudget::new(Default::default());
-        let renewals = || run_in_order(stream::iter(0..300).map(std::future::ready), budget.reserve(0).unwrap());
+        let budget = crate::budget::Budget::new(replica::FairShare::bytes(16 << 20, 0));
+        let renewals = || run_in_order(stream::iter(0..300).map(std::future::ready), budget.charge(0));
         let mut unread = renewals();
         assert_eq!(unread.next().await, Some(0));
-        assert!(budget.reserve(128 << 20).is_err());
+        assert!(!budget.holds_little());
         assert_eq!(unread.by_ref().count().await, 299);
-        let _all = budget.reserve(128 << 20).unwrap();
+        let _all = budget.charge(16 << 20);
         assert_eq!(renewals().collect::<Vec<_>>().await, Vec::from_iter(0..300));
     }
 }

@@ -136,7 +136,7 @@ impl Maintenance for MaintenanceService {
         ctx.require(PermissionQuery::Root).await?;
         // Include all acknowledged writes. Without a quorum, fall back to local state, which is what etcd always uses.
         if ctx.status.status().leader.is_some()
-            && let Err(error) = ctx.wait_read_index(0).await
+            && let Err(error) = ctx.wait_read_index().await
         {
             warn!("read index failed; the client's snapshot may be stale: {}", error.message());
         }

@@ -1,6 +1,7 @@
 //! The table of all RPCs, with their gRPC paths, gateway paths, message types and limits.
 
 use super::call_metrics::MethodMetrics;
+use crate::listen::limits::CallKind;
 use crate::metrics::{Metrics, RpcMethodLabels};
 use etcd_wire::transcode::{MethodDescriptor, to_redacted_text};
 use std::sync::Arc;
@@ -167,10 +168,6 @@ pub(crate) fn unknown_method(path: &str) -> Status {
 }
 
 impl Method {
-    pub(crate) fn is_kv(&self) -> bool {
-        self.name.grpc_service == super::KV
-    }
-
     /// A request message for the log, without values and passwords.
     pub(super) fn request_text(&self, message: &[u8]) -> String {
         self.descriptor.map(|descriptor| to_redacted_text(descriptor.input, message)).unwrap_or_default()
@@ -181,13 +178,16 @@ impl Method {
     }
 
     /// Whether a call may stay open indefinitely.
-    pub(crate) fn is_long_lived(&self) -> bool {
+    pub(super) fn is_long_lived(&self) -> bool {
         !self.is_unary() || matches!(self.name.grpc_method, "Lock" | "Campaign")
     }
 
-    /// Whether a call may wait for the password threads.
-    pub(super) fn may_hash_password(&self) -> bool {
-        matches!(self.name.grpc_method, "Authenticate" | "UserAdd" | "UserChangePassword")
+    pub(crate) fn call_kind(&self) -> CallKind {
+        match self.name.grpc_method {
+            "Authenticate" | "LeaseKeepAlive" => CallKind::Session,
+            _ if self.is_long_lived() => CallKind::LongLived,
+            _ => CallKind::Short,
+        }
     }
 
     /// Whether a stream renews leases. It has exactly one response for each request.

@@ -2,10 +2,8 @@
 
 use super::call_metrics::{CallMetricsGuard, MethodMetrics};
 use super::observer::CallObserver;
-use crate::budget::BudgetReservation;
-use crate::listen::limits::response_too_large;
-use crate::listen::limits::responses::ClientBudgets;
-use crate::listen::limits::streams::StreamReservation;
+use crate::budget::Reservation;
+use crate::listen::limits::{Budgets, response_too_large};
 use bytes::Bytes;
 use etcd_wire::grpc::{OutgoingMessage, PREFIX_BYTES};
 use futures_util::StreamExt;
@@ -19,7 +17,7 @@ use tonic::{Code, Status};
 pub(super) const BATCH_BYTES: usize = 32 << 10;
 
 /// The reservations for a stream and, unless its requests are streamed too, for its request.
-pub(super) type Reservations = (StreamReservation, Option<BudgetReservation>);
+pub(super) type Reservations = (Reservation, Option<Reservation>);
 
 /// An open streaming call. Dropping it cancels the call.
 pub(crate) struct ResponseStream {
@@ -29,7 +27,7 @@ pub(crate) struct ResponseStream {
     pub(super) rest: Bytes,
     pub(super) call: CallMetricsGuard<Arc<MethodMetrics>>,
     /// Counts the unread responses of a subscription. Other methods reserve memory before they read.
-    pub(super) budgets: Option<Arc<ClientBudgets>>,
+    pub(super) budgets: Option<Arc<Budgets>>,
     /// Present for a snapshot or a range.
     pub(super) observer: Option<Box<CallObserver<'static>>>,
     /// Present for a subscription.

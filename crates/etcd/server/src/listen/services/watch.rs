@@ -10,10 +10,10 @@ use super::campaign::watch_for;
 use super::leaderless::require_leader;
 use super::methods::message_bytes_max;
 use super::response_stream::BATCH_BYTES;
+use crate::budget::Reservation;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, known_error};
 use crate::listen::limits::retry::{Backoff, wait_for_capacity};
-use crate::listen::limits::streams::{StreamBudget, StreamReservation, WATCHER_BYTES};
 use crate::metrics::{WatchSendKind, WatchSender};
 use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle, count_events};
 use etcd_member::{TokenGrace, WatchStreamRequest};
@@ -38,6 +38,8 @@ use tonic::{Code, Request, Response, Status};
 const IN_FLIGHT_REQUESTS_MAX: usize = 16;
 /// Maximum waiting requests per stream. Reading continues behind one waiting create request, because a cancellation frees memory.
 const WAITING_REQUESTS_MAX: usize = 2;
+/// Approximate memory of a watcher, without its keys.
+const WATCHER_BYTES: usize = 512;
 
 /// The [`TokenGrace`] of a connection. The transport attaches it to clientv3's streams.
 #[derive(Clone)]
@@ -78,7 +80,7 @@ impl WatchService {
         if request.extensions().get::<ConnectionTokenGrace>().is_some_and(|grace| grace.should_reopen(is_token_valid)) {
             return Err(Status::unavailable("quorate: the auth token is no longer valid; authenticate again"));
         }
-        let reservation = StreamBudget::from_extensions(request.extensions()).reserve(0)?;
+        let reservation = ctx.budgets.calls.charge(0);
         let (id, responses) = ctx.open_watch().await?;
         let client = *request.extensions().get().expect("the dispatcher attaches the client's address");
         let watch_stream = WatchStream {
@@ -129,9 +131,9 @@ struct WatchStream {
     ctx: CallerContext,
 }
 
-/// Charges a stream's watchers to the stream budget, from their create request until they end.
+/// Charges a stream's watchers to its connection, from their create request until they end.
 struct WatcherMemory {
-    reservation: StreamReservation,
+    reservation: Reservation,
     /// Bytes reserved for each request in flight, in order.
     pending: VecDeque<usize>,
     /// Bytes reserved for each watcher, by id.
@@ -145,7 +147,7 @@ impl WatcherMemory {
             WatchStreamRequest::CreateAsUser { request, .. } => WATCHER_BYTES + request.key.len() + request.range_end.len(),
             _ => 0,
         };
-        let fits = self.reservation.resize(self.reservation.bytes() + bytes);
+        let fits = self.reservation.try_resize(self.reservation.amount() + bytes, 0);
         self.pending.extend(fits.then_some(bytes));
         fits
     }
@@ -156,7 +158,7 @@ impl WatcherMemory {
         if let Some(WatchResponse { watch_id, payload: WatchPayload::Created, .. }) = response {
             self.watchers.insert(*watch_id, bytes);
         } else {
-            self.reservation.resize(self.reservation.bytes() - bytes);
+            self.reservation.resize(self.reservation.amount() - bytes);
         }
     }
 
@@ -164,7 +166,7 @@ impl WatcherMemory {
         if matches!(response.payload, WatchPayload::Canceled | WatchPayload::Compacted { .. })
             && let Some(bytes) = self.watchers.remove(&response.watch_id)
         {
-            self.reservation.resize(self.reservation.bytes() - bytes);
+            self.reservation.resize(self.reservation.amount() - bytes);
         }
     }
 }

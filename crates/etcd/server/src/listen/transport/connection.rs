@@ -1,26 +1,28 @@
 //! The lifecycle of a client connection.
 
+use super::chunk_aligned_writer::ChunkAlignedWriter;
 use super::guards::Guards;
 use super::metered_reader::{BufferedBytes, MeteredReader};
 use super::router::PerConnectionRouter;
-use super::stall_limited_writer::StallLimitedWriter;
 use super::{ClientPortApis, boxed};
 use crate::config::Config;
-use crate::listen::limits::requests::RequestBudget;
-use crate::listen::limits::streams::StreamBudget;
+use crate::listen::limits::frozen::{FROZEN_TIME, harms_others};
+use crate::listen::limits::{Budgets, SMALL_MESSAGE_BYTES};
 use crate::listen::services::Services;
 use crate::listen::services::observer::Client;
 use crate::net::acceptor::{PortAcceptor, Schemes};
 use crate::net::connection_slots::{ClientSlot, ClientSlots};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
-use http2::{ConnectionSettings, KeepAlive, MemoryReservation, PREFACE};
+use http2::{ConnectionSettings, KeepAlive, PREFACE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
+use runtime::send_progress::idle_time;
 use std::convert::Infallible;
 use std::io::{self, Cursor};
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -31,19 +33,20 @@ use tokio::sync::mpsc;
 use tokio::sync::watch as signal;
 use tokio::time::{sleep, timeout};
 use tonic::body::Body;
-use tracing::debug;
+use tracing::{debug, warn};
 
-/// Receive windows per stream and per connection. A reconnecting client may re-create 100,000 watches across many streams.
+/// Receive window per stream.
 const STREAM_WINDOW: u32 = 256 << 10;
-const CONNECTION_WINDOW: u32 = 64 << 20;
+/// Receive window per connection. Memory limits apply first: requests that wait must not fill it, because admitted ones need it too.
+const CONNECTION_WINDOW: u32 = 1 << 30;
+/// Minimum number of a connection's large requests that can wait. Each pins the initial window of its stream.
+const WAITING_REQUESTS_MIN: usize = 2048;
+/// The maximum is the initial window of Go's gRPC.
+const INITIAL_WINDOW_MAX: usize = 64 << 10;
 /// Maximum size of a request's headers, as in Go's gRPC.
 const HEADER_BYTES_MAX: u32 = 16 << 20;
 /// Maximum size of an HTTP/1.1 request head, as in Go's net/http.
 const HTTP1_HEAD_BYTES: usize = (1 << 20) + 4096;
-/// Timeout for the first bytes, which identify the HTTP version. The client holds a connection slot meanwhile.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for reading an HTTP/1.1 request head.
-const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeouts for a client over the connection limit: to send its request, and to receive the response.
 const OVER_LIMIT_TIMEOUT: Duration = Duration::from_millis(250);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,8 +63,7 @@ pub(crate) struct ConnectionServer {
     pub(crate) closing: signal::Receiver<bool>,
     pub(crate) connected: mpsc::Sender<Infallible>,
     pub(crate) slots: Arc<ClientSlots>,
-    pub(crate) request_budget: RequestBudget,
-    pub(crate) stream_budget: StreamBudget,
+    pub(crate) budgets: Arc<Budgets>,
 }
 
 pub(crate) async fn serve(
@@ -70,9 +72,10 @@ pub(crate) async fn serve(
     (apis, schemes): (ClientPortApis, Schemes),
     server: ConnectionServer,
 ) {
-    let ConnectionServer { acceptor, config, services, mut closing, connected, request_budget, stream_budget, .. } = server;
-    let address = caller.1;
-    let handshake_timeout = if slot.is_over_limit() { OVER_LIMIT_TIMEOUT } else { HANDSHAKE_TIMEOUT };
+    let ConnectionServer { acceptor, config, services, mut closing, connected, budgets, .. } = server;
+    let (descriptor, address) = (caller.0.as_raw_fd(), caller.1);
+
+    let handshake_timeout = if slot.is_over_limit() { OVER_LIMIT_TIMEOUT } else { Duration::MAX };
     // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of neither.
     let handshake = Box::pin(async {
         let (mut stream, user) = acceptor.accept(caller, schemes, handshake_timeout, |socket| socket).await?;
@@ -84,19 +87,29 @@ pub(crate) async fn serve(
         () = closed(&mut closing) => None,
     };
     let Some((stream, user, first)) = accepted else { return };
+
     // The certificate name identifies a user only if client certificates are required (etcd: AuthInfoFromTLS).
     let user = user.filter(|_| config.client_tls.require_client_certificate);
     let guards =
         Guards { apis, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: slot.is_over_limit() };
     let client = Client { address, certificate_user: user };
-    let router = Arc::new(PerConnectionRouter::new(services, guards, client, stream_budget.for_new_connection()));
-    let result = if first == PREFACE {
-        serve_http2(stream, &config, &request_budget, &router, &mut closing).await
-    } else {
-        Box::pin(serve_http1(first, stream, request_budget.connection(), &router, &mut closing)).await
+    let router = Arc::new(PerConnectionRouter::new(services, guards, client, budgets.for_new_connection()));
+
+    let serving = async {
+        if first == PREFACE {
+            serve_http2(stream, &config, &router, &mut closing).await
+        } else {
+            Box::pin(serve_http1(first, stream, &router, &mut closing)).await
+        }
     };
-    if let Err(error) = result {
-        debug!(%error, "client connection closed with an error");
+    tokio::select! {
+        biased;
+        result = serving => if let Err(error) = result {
+            debug!(%error, "client connection closed with an error");
+        },
+        () = harms_others(&router.budgets.responses, FROZEN_TIME, || idle_time(descriptor)) => {
+            warn!(remote = %address, "disconnecting a client that is not reading: other clients wait for the memory of its responses");
+        }
     }
     drop((connected, slot));
 }
@@ -117,44 +130,46 @@ async fn first_bytes(stream: &mut Stream) -> io::Result<Vec<u8>> {
 async fn serve_http2(
     stream: Stream,
     config: &Config,
-    budget: &RequestBudget,
     router: &Arc<PerConnectionRouter>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
     let pings = KeepAlive { interval: config.grpc_keepalive_interval, timeout: config.grpc_keepalive_timeout };
+    let initial_window =
+        (router.budgets.request_bytes_max() / WAITING_REQUESTS_MIN).clamp(SMALL_MESSAGE_BYTES, INITIAL_WINDOW_MAX);
     let settings = ConnectionSettings {
         stream_window: STREAM_WINDOW,
-        withheld_window: budget.uploads.withheld_window(STREAM_WINDOW),
+        withheld_window: STREAM_WINDOW - initial_window as u32,
         connection_window: CONNECTION_WINDOW,
         streams_max: config.max_concurrent_streams,
         head_bytes_max: HEADER_BYTES_MAX,
         // As in etcd, setting either value to 0 disables pings.
         pings: (!pings.interval.is_zero() && !pings.timeout.is_zero()).then_some(pings),
     };
+
     let routing = router.clone();
     let service = Box::new(move |head, body, responder| routing.call(head, body, responder));
     let mut connection = pin!(http2::Connection::new(Box::new(stream), settings, service));
-    connection.limit_memory(budget.connection());
-    connection.limit_stalls(router.stall_limit());
+    connection.limit_memory(router.budgets.buffers());
     if let Some(status) = router.starting() {
         // As with Go etcd, gRPC clients use their other endpoints meanwhile, or wait.
         connection.delay_handshake(Box::pin(async move { status.serving().await }));
     }
+
     drive_connection(connection, |connection| connection.get_mut().shut_down(), router, closing).await
 }
 
 async fn serve_http1(
     first: Vec<u8>,
     stream: Stream,
-    reservation: MemoryReservation,
     router: &Arc<PerConnectionRouter>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
     let (reader, writer) = tokio::io::split(stream);
     let buffered = BufferedBytes::default();
-    let reader = MeteredReader::new(Cursor::new(first).chain(reader), buffered.clone(), reservation);
-    let writer = StallLimitedWriter { writer, limit: router.stall_limit() };
+    let reader = MeteredReader::new(Cursor::new(first).chain(reader), buffered.clone(), router.budgets.buffers());
+    let writer = ChunkAlignedWriter(writer);
     let stream = Stream::plain(tokio::io::join(reader, writer));
+
     let service = service_fn(|request| {
         buffered.clear();
         let buffered = buffered.clone();
@@ -165,11 +180,9 @@ async fn serve_http1(
         let response = router.clone().route_http(boxed(request).map(|body| Body::new(body.map_frame(delivered))));
         async { Ok::<_, Infallible>(response.await) }
     });
+
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new())
-        .header_read_timeout(HEADER_READ_TIMEOUT)
-        .max_buf_size(HTTP1_HEAD_BYTES)
-        .max_headers(http2::FIELDS_MAX);
+    http.header_read_timeout(None).max_buf_size(HTTP1_HEAD_BYTES).max_headers(http2::FIELDS_MAX);
     let connection = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
     drive_connection(connection, |connection| connection.graceful_shutdown(), router, closing).await.map_err(io::Error::other)?;
 
@@ -214,6 +227,7 @@ async fn drive_connection<E, C: Future<Output = Result<(), E>>>(
             if first_request.is_ok() { DRAIN_TIMEOUT } else { OVER_LIMIT_TIMEOUT }
         }
     };
+
     shut_down(connection.as_mut());
     timeout(drain_timeout, connection).await.unwrap_or(Ok(()))
 }

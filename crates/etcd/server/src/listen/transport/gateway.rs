@@ -15,9 +15,8 @@ mod responses;
 pub(super) mod websocket;
 
 use super::deadline::Deadline;
-use crate::listen::limits::requests::CallPermit;
-use crate::listen::limits::streams::StreamBudget;
-use crate::listen::limits::uploads;
+use crate::listen::context::ClientServiceContext;
+use crate::listen::limits::SMALL_MESSAGE_BYTES;
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::Format;
 use crate::listen::services::call_metrics::CallMetricsGuard;
@@ -33,7 +32,6 @@ use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMa
 use hyper::{Method, Request, Response, StatusCode};
 use requests::JsonRequestReader;
 use responses::{failure, lines, stream_failure, streamed_body};
-use std::pin::pin;
 use std::sync::Arc;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
@@ -58,7 +56,7 @@ pub(super) fn reject(status: &Status) -> Response<Body> {
 pub(super) async fn response(
     request: Request<Body>,
     services: &Services,
-    streams: &StreamBudget,
+    ctx: &Arc<ClientServiceContext>,
     client: &Client,
     deadline: Deadline,
 ) -> Response<Body> {
@@ -71,7 +69,7 @@ pub(super) async fn response(
         return response;
     }
     deadline
-        .limit(Box::pin(call(request, method, services, streams, client, deadline)))
+        .limit(Box::pin(call(request, method, services, ctx, client, deadline)))
         .await
         .unwrap_or_else(|status| failure(&status))
 }
@@ -80,56 +78,39 @@ async fn call(
     request: Request<Body>,
     (method, types): (&Arc<methods::Method>, MethodDescriptor),
     services: &Services,
-    streams: &StreamBudget,
+    ctx: &Arc<ClientServiceContext>,
     client: &Client,
     deadline: Deadline,
 ) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
     let request = tonic::Request::from_parts(MetadataMap::from_headers(metadata(&head.headers)), Extensions::new(), ());
-    let permit = if method.is_keep_alive() {
-        CallPermit::LongLived { _reservation: streams.reserve_for_session()? }
-    } else {
-        services.request_budget.call(method.is_long_lived(), streams)?
-    };
+    let permit = ctx.budgets.open_call(method.call_kind())?;
 
-    let uploads = &services.request_budget.uploads;
-    let declared_bytes = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    let bytes_max = declared_bytes.unwrap_or(method.message_bytes_max);
     // Allow for field names and for base64's one-third overhead.
-    let reader =
-        JsonRequestReader::new(body, &services.request_budget, types.input, method.message_bytes_max.saturating_mul(3) / 2);
-    let mut upload_permit = None;
+    let reader = JsonRequestReader::new(body, &ctx.budgets, types.input, method.message_bytes_max.saturating_mul(3) / 2);
     let ((first, reservation), rest) = if types.is_client_streaming {
         reader.stream(method.is_subscription()).await?
-    } else if uploads.applies_to(bytes_max) && method.is_kv() {
-        let receive =
-            uploads.receive(&streams.uploads, bytes_max, reader.single(), |(message, _)| message.as_ref().map_or(0, Bytes::len));
-        let (message, admitted) = Box::pin(receive).await?;
-        upload_permit = admitted;
-        (message, stream::empty().boxed())
     } else {
-        (reader.single().await?, stream::empty().boxed())
+        let declared_bytes = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        (reader.single(declared_bytes).await?, stream::empty().boxed())
     };
 
     let slot = services.gateway_calls.clone().acquire_owned().await.expect("semaphore is never closed");
-    // The dispatcher takes its own reservations for messages and for streams.
-    drop(reservation);
     if method.is_unary() {
         let mut call = CallMetricsGuard::begin(&*method.metrics, services.ctx.config.extensive_metrics);
-        let response =
-            pin!(call_unary(services, method, streams, client, request.map(|()| first.unwrap_or_default()), types.output));
-        let response = uploads::execute(upload_permit, response).await;
+        let response = call_unary(services, method, ctx, client, request.map(|()| first.unwrap_or_default()), types.output).await;
         let (body, bytes) = response.inspect_err(|status| call.finish(status.code()))?;
         call.succeed(bytes);
         return Ok(json(body));
     }
-    drop(permit);
+    // The dispatcher takes its own reservations for a stream and its messages.
+    drop((permit, reservation));
     let request = request.map(|()| stream::iter(first.map(Ok)).chain(rest).boxed());
     let response = async {
-        let mut responses = services.streaming(method, request, streams, client).await?;
+        let mut responses = services.streaming(method, request, ctx, client).await?;
         // An error before the first message sets the HTTP status.
         let first = responses.next().await?;
-        Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, services.ctx.clone()))))
+        Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, ctx.clone()))))
     };
     Ok(response.await.unwrap_or_else(|status: Status| stream_failure(&status)))
 }
@@ -138,21 +119,16 @@ async fn call(
 async fn call_unary(
     services: &Services,
     method: &Arc<methods::Method>,
-    streams: &StreamBudget,
+    ctx: &Arc<ClientServiceContext>,
     client: &Client,
     request: tonic::Request<Bytes>,
     output: &'static MessageType,
 ) -> Result<(Body, usize), Status> {
-    let ctx = &services.ctx;
     let mut observer = CallObserver::owning(ctx, method, client);
-    match services
-        .unary(ctx, method, request, false, streams, &mut observer)
-        .await
-        .inspect_err(|status| observer.finish(Err(status)))?
-    {
-        Reply::Complete(message, reservation) => {
+    match services.unary(ctx, method, request, &mut observer).await.inspect_err(|status| observer.finish(Err(status)))? {
+        Reply::Complete(message, _reservation) => {
             observer.begin_sending();
-            if reservation.is_some() {
+            if message.len() > SMALL_MESSAGE_BYTES {
                 // Encoding took a while, and the replica may be waiting for this thread.
                 tokio::task::yield_now().await;
             }

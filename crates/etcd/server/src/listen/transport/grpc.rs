@@ -6,11 +6,12 @@
 mod framing;
 
 use super::body_error_status;
+use crate::budget::Reservation;
 use crate::listen::caller::TOKEN_KEYS;
 use crate::listen::context::{API_VERSION, ClientServiceContext, HAS_LEADER};
-use crate::listen::limits::retry::{for_clientv3, overloaded};
-use crate::listen::limits::streams::{STREAM_BYTES, StreamBudget};
-use crate::listen::limits::uploads;
+use crate::listen::limits::retry::for_clientv3;
+use crate::listen::limits::upload::{RequestBuffer, Upload, append};
+use crate::listen::limits::{CALL_BYTES, SMALL_MESSAGE_BYTES};
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{ChunkSink, Format, PartialResponse};
 use crate::listen::services::call_metrics::CallMetricsGuard;
@@ -28,7 +29,6 @@ use http2::{EncodedResponseHeaders, Head, RequestBody, Responder};
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use tokio::task::coop::consume_budget;
 use tonic::body::Body;
@@ -50,7 +50,6 @@ pub(super) struct GrpcCall<'a> {
     pub(super) method: &'a Arc<Method>,
     pub(super) ctx: &'a Arc<ClientServiceContext>,
     pub(super) client: &'a Client,
-    pub(super) streams: &'a StreamBudget,
     pub(super) is_clientv3: bool,
     pub(super) token_grace: &'a ConnectionTokenGrace,
 }
@@ -73,14 +72,18 @@ impl GrpcCall<'_> {
                 return reject(responder, if self.is_clientv3 { for_clientv3(status) } else { status });
             }
         };
+
+        // If the response has to wait for the client, its memory stays charged until it is sent.
         let bytes = message.len();
         if !responder.try_send_response(&HEAD, &message, &TRAILERS) {
             observer.begin_sending();
-            let _reservation = reservation.unwrap_or_else(|| self.ctx.budgets.reserve_blocked(bytes));
+            let _unsent = self.ctx.budgets.responses.charge(CALL_BYTES + bytes);
+            drop(reservation);
             responder.send_headers(&HEAD);
             responder.send_chunk(message.into()).await;
             responder.end_with(&TRAILERS);
         }
+
         call.succeed(bytes);
         observer.finish(Ok(bytes));
     }
@@ -97,6 +100,7 @@ impl GrpcCall<'_> {
         if !defers_headers {
             responder.send_headers(&HEAD);
         }
+
         loop {
             // A stream that is always ready must not starve the connection's other calls.
             consume_budget().await;
@@ -127,9 +131,11 @@ impl GrpcCall<'_> {
                 return Err(code);
             }
         };
+
         responder.send_headers(&HEAD);
         observer.begin_sending();
         let (bytes, sent) = (response.message_bytes, response.send(self.ctx, &mut responder).await);
+
         let outcome = sent.as_ref().map(|()| bytes).map_err(Status::code);
         observer.finish(sent.as_ref().map(|()| bytes));
         finish(responder, sent);
@@ -137,23 +143,18 @@ impl GrpcCall<'_> {
     }
 
     async fn call_unary(&self, head: Head, body: &mut RequestBody, observer: &mut CallObserver<'_>) -> Result<Reply, Status> {
-        let _reservation = self.method.is_long_lived().then(|| self.streams.reserve(STREAM_BYTES)).transpose()?;
+        let _call = self.ctx.budgets.open_call(self.method.call_kind())?;
         let is_gzip = is_gzip(head.field(ENCODING))?;
         let (is_compressed, length) = parse_prefix(self.peek_prefix(body).await?, is_gzip, self.method.message_bytes_max)?;
 
-        let uploads = &self.services.request_budget.uploads;
         let bytes_max =
             if is_compressed { length.saturating_mul(GZIP_RATIO_MAX).min(self.method.message_bytes_max) } else { length };
-        let (message, permit) = if uploads.applies_to(bytes_max) && self.method.is_kv() {
-            let read = self.read_message(body, PREFIX_BYTES + length, is_compressed);
-            Box::pin(uploads.receive(&self.streams.uploads, bytes_max, read, Bytes::len)).await?
+        let (message, _reservation) = if bytes_max > SMALL_MESSAGE_BYTES {
+            Box::pin(self.read_large_message(body, PREFIX_BYTES + length, bytes_max, is_compressed)).await?
         } else {
-            (self.read_message(body, PREFIX_BYTES + length, is_compressed).await?, None)
+            (self.read_small_message(body, PREFIX_BYTES + length, is_compressed).await?, None)
         };
-
-        let call =
-            pin!(self.services.unary(self.ctx, self.method, self.request(head, message), is_compressed, self.streams, observer));
-        uploads::execute(permit, call).await
+        self.services.unary(self.ctx, self.method, self.request(head, message), observer).await
     }
 
     async fn call_streaming(&self, head: Head, body: RequestBody) -> Result<ResponseStream, Status> {
@@ -162,62 +163,69 @@ impl GrpcCall<'_> {
             received_bytes.inc_by(frame.data_ref().map_or(0, Bytes::len) as u64);
             frame
         });
+
         let reader = MessageReader {
-            buffer: self.services.request_budget.buffer(Body::new(body)),
+            buffer: RequestBuffer::new(Body::new(body), &self.ctx.budgets),
             limit: self.method.message_bytes_max,
             is_gzip: is_gzip(head.field(ENCODING))?,
             received: self.method.metrics.counters.received.clone(),
         };
+
         let mut request = self.request(head, reader.into_stream());
         if self.is_clientv3 {
             request.extensions_mut().insert(self.token_grace.clone());
         }
-        self.services.streaming(self.method, request, self.streams, self.client).await
+        self.services.streaming(self.method, request, self.ctx, self.client).await
     }
 
     async fn peek_prefix(&self, body: &RequestBody) -> Result<[u8; PREFIX_BYTES], Status> {
-        let mut peek = poll_fn(|cx| body.poll_peek(cx));
-        let prefix = match (&mut peek).now_or_never() {
-            Some(prefix) => prefix,
-            None => {
-                // A call that never sends its message holds memory, too.
-                let _reservation = self.services.request_budget.short_call()?;
-                peek.await
-            }
-        };
-        match prefix.map_err(body_error_status)? {
+        match poll_fn(|cx| body.poll_peek(cx)).await.map_err(body_error_status)? {
             Some(prefix) => Ok(prefix),
             None if poll_fn(|cx| body.poll_peek::<1>(cx)).await.map_err(body_error_status)?.is_some() => Err(truncated()),
             None => Err(missing_message()),
         }
     }
 
-    /// Reads a message of `bytes` bytes, including its prefix. A fragmented message is charged to the request budget during
-    /// reassembly.
-    async fn read_message(&self, body: &mut RequestBody, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
-        let mut next =
-            async || match body.frame().await.transpose().map_err(body_error_status)?.and_then(|frame| frame.into_data().ok()) {
-                Some(chunk) => {
-                    self.ctx.metrics.grpc_received_bytes().inc_by(chunk.len() as u64);
-                    Ok(chunk)
-                }
-                None => Err(truncated()),
-            };
-        let mut message = next().await?;
+    /// Reads a message of `bytes` bytes, including its prefix.
+    async fn read_small_message(&self, body: &mut RequestBody, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
+        let mut message = self.next_chunk(body).await?.ok_or_else(truncated)?;
         if message.len() < bytes {
-            let (mut reservation, mut buffer, mut chunk) = (self.services.request_budget.short_call()?, BytesMut::new(), message);
-            loop {
-                if !reservation.grow(chunk.len()) {
-                    return Err(overloaded());
-                }
-                buffer.extend_from_slice(&std::mem::take(&mut chunk));
-                if buffer.len() >= bytes {
-                    break;
-                }
-                chunk = next().await?;
+            let (_reservation, mut buffer) = (self.ctx.budgets.calls.charge(bytes), BytesMut::from(message));
+            while buffer.len() < bytes {
+                buffer.extend_from_slice(&self.next_chunk(body).await?.ok_or_else(truncated)?);
             }
             message = buffer.freeze();
         }
+        self.unwrap_message(&message, bytes, is_compressed)
+    }
+
+    /// Like [`Self::read_small_message`], when there is memory for `bytes_max`.
+    async fn read_large_message(
+        &self,
+        body: &mut RequestBody,
+        bytes: usize,
+        bytes_max: usize,
+        is_compressed: bool,
+    ) -> Result<(Bytes, Option<Reservation>), Status> {
+        let (mut upload, mut buffer) = (Upload::begin(&self.ctx.budgets.requests, bytes_max).await, Vec::new());
+        while buffer.len() < bytes {
+            let chunk = upload.receive(buffer.len(), bytes_max, self.next_chunk(body)).await?;
+            append(&mut buffer, &chunk.ok_or_else(truncated)?, bytes);
+        }
+        let message = self.unwrap_message(&buffer.into(), bytes, is_compressed)?;
+        let reservation = upload.finish(message.len());
+        Ok((message, Some(reservation)))
+    }
+
+    async fn next_chunk(&self, body: &mut RequestBody) -> Result<Option<Bytes>, Status> {
+        let chunk = body.frame().await.transpose().map_err(body_error_status)?.and_then(|frame| frame.into_data().ok());
+        Ok(chunk.inspect(|chunk| {
+            self.ctx.metrics.grpc_received_bytes().inc_by(chunk.len() as u64);
+        }))
+    }
+
+    /// The content of the first `bytes` of `message`.
+    fn unwrap_message(&self, message: &Bytes, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
         self.method.metrics.counters.received.inc();
         let content = &message[PREFIX_BYTES..bytes];
         if is_compressed {

@@ -14,8 +14,8 @@
 use super::deadline::Deadline;
 use super::gateway::{self, websocket};
 use super::{ClientPortApis, access, http, startup};
+use crate::listen::limits::Budgets;
 use crate::listen::limits::retry::retry_elsewhere;
-use crate::listen::limits::streams::StreamBudget;
 use crate::listen::services::Services;
 use hyper::header::{CONTENT_TYPE, ORIGIN};
 use hyper::{Method, Request, Response, Version};
@@ -59,7 +59,7 @@ impl Guards {
     }
 
     /// Admits any request except a gRPC call on a port that offers gRPC.
-    pub(super) async fn admit(&self, request: &Request<()>, services: &Services, streams: &StreamBudget) -> Route {
+    pub(super) async fn admit(&self, request: &Request<()>, services: &Services, budgets: &Budgets) -> Route {
         let (config, path) = (&services.ctx.config, request.uri().path());
         match self.apis {
             ClientPortApis::GrpcOnly if path == usage::ROUTE => {}
@@ -67,11 +67,13 @@ impl Guards {
             ClientPortApis::MetricsOnly => return Route::Metrics,
             ClientPortApis::All | ClientPortApis::HttpOnly => {}
         }
+
         if !self.is_secure
             && let Some(rejection) = access::reject_unknown_host(request, config)
         {
             return Route::Rejected(rejection);
         }
+
         if path == usage::ROUTE {
             return Route::Top;
         }
@@ -82,10 +84,10 @@ impl Guards {
         if !config.json_gateway || !gateway::is_gateway_path(path) || request.method() == Method::OPTIONS {
             return Route::Http;
         }
-        self.admit_gateway(request, services, streams).await.unwrap_or_else(Route::GatewayError)
+        self.admit_gateway(request, services, budgets).await.unwrap_or_else(Route::GatewayError)
     }
 
-    async fn admit_gateway(&self, request: &Request<()>, services: &Services, streams: &StreamBudget) -> Result<Route, Status> {
+    async fn admit_gateway(&self, request: &Request<()>, services: &Services, budgets: &Budgets) -> Result<Route, Status> {
         let is_websocket = websocket::is_upgrade_request(request);
         // Browsers send no preflight request for a WebSocket, so the server has to enforce the origin.
         if is_websocket
@@ -94,8 +96,10 @@ impl Guards {
         {
             return Ok(Route::Rejected(websocket::forbidden_origin()));
         }
+
         let deadline = Deadline::from_gateway(request.headers())?;
-        deadline.limit(self.admit_rpc(request.uri().path(), services, streams)).await?;
+        deadline.limit(self.admit_rpc(request.uri().path(), services, budgets)).await?;
+
         // Whether auth is enabled is known only after startup completes.
         if self.has_certificate_user && services.ctx.authenticator.is_enabled() {
             return Err(Status::invalid_argument(CERTIFICATE_USER_ERROR));
@@ -104,12 +108,12 @@ impl Guards {
     }
 
     /// Admits a gRPC or gateway call.
-    pub(super) async fn admit_rpc(&self, path: &str, services: &Services, streams: &StreamBudget) -> Result<(), Status> {
+    pub(super) async fn admit_rpc(&self, path: &str, services: &Services, budgets: &Budgets) -> Result<(), Status> {
         if self.is_over_limit && path != HEALTH_CHECK_PATH {
             services.ctx.metrics.recorders.clients.record_rejection();
             return Err(retry_elsewhere(CONNECTION_LIMIT_ERROR));
         }
-        startup::admit(services, path, streams).await
+        startup::admit(services, path, budgets).await
     }
 
     pub(super) fn offers_grpc(&self) -> bool {

@@ -18,7 +18,7 @@ pub(super) enum HealthCheck {
     DataCorruption,
     /// A read from local state succeeds.
     SerializableRead,
-    /// A quorum-confirmed read succeeds.
+    /// A quorum-confirmed read succeeds, and writes complete. They share a check, so that the list of checks is etcd's.
     LinearizableRead,
     /// The member is a voter. Learners reject most client requests.
     NonLearner,
@@ -50,7 +50,10 @@ impl HealthCheck {
                 Err(status) => Err(status.message().to_owned()),
             },
             HealthCheck::SerializableRead => read(ctx, true).await,
-            HealthCheck::LinearizableRead => read(ctx, false).await.map_err(|reason| reason + &peer_rejection_hints(ctx)),
+            HealthCheck::LinearizableRead => {
+                read(ctx, false).await.map_err(|reason| reason + &peer_rejection_hints(ctx))?;
+                check_writes(ctx).await
+            }
             HealthCheck::NonLearner if matches!(ctx.status.status().role, Role::Learner { .. }) => {
                 Err("not supported for learner".to_owned())
             }
@@ -82,9 +85,20 @@ pub(super) async fn check_health(ctx: &ClientServiceContext, excluded: &[&str], 
     if let Some(reason) = startup.not_ready_reason().filter(|_| !serializable || startup == StartupState::Replaying) {
         return Health::unhealthy(reason);
     }
-    match read(ctx, serializable).await {
-        Ok(()) => Health::healthy(),
-        Err(reason) => Health::unhealthy(format!("RANGE ERROR:{reason}")),
+    if let Err(reason) = read(ctx, serializable).await {
+        return Health::unhealthy(format!("RANGE ERROR:{reason}"));
+    }
+    if !serializable && let Err(reason) = check_writes(ctx).await {
+        return Health::unhealthy(reason);
+    }
+    Health::healthy()
+}
+
+async fn check_writes(ctx: &ClientServiceContext) -> Result<(), String> {
+    if ctx.diagnosis.completes_writes().await {
+        Ok(())
+    } else {
+        Err("writes time out at this member; run `quorate status` to find the cause".to_owned())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Charges the read buffers of HTTP/1.1 and WebSocket connections to the request budget.
+//! Charges the read buffers of HTTP/1.1 and WebSocket connections to their call memory.
 //!
 //! Those buffers belong to libraries. They grow to hold the largest request head or WebSocket message, and never shrink. So a connection
 //! is charged the peak number of bytes that were read from the socket and not yet delivered.

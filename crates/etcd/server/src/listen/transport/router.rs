@@ -6,39 +6,29 @@ use super::grpc::{self, GrpcCall};
 use super::guards::{Guards, Route, is_grpc};
 use super::{ClientPortApis, access, body_error_status, gateway, http, top};
 use crate::listen::context::ClientServiceContext;
-use crate::listen::limits::requests::CALL_BYTES;
-use crate::listen::limits::responses::CHARGED_RESPONSE_BYTES_MIN;
 use crate::listen::limits::retry::for_clientv3;
-use crate::listen::limits::streams::StreamBudget;
+use crate::listen::limits::{Budgets, CALL_BYTES, SMALL_MESSAGE_BYTES};
 use crate::listen::services::Services;
 use crate::listen::services::methods::unknown_method;
 use crate::listen::services::observer::Client;
 use crate::listen::services::watch::ConnectionTokenGrace;
 use crate::shared::status::SharedStatus;
 use http_body_util::BodyExt;
-use http2::{CallFuture, EncodedResponseHeaders, Head, RequestBody, Responder, StallLimit};
+use http2::{CallFuture, EncodedResponseHeaders, Head, RequestBody, Responder};
 use hyper::body::Body as _;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Version};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 use tokio::sync::Notify;
 use tonic::body::Body;
-use tracing::warn;
-
-/// Minimum time without progress after which a response counts as stalled.
-const STALL_INTERVAL: Duration = Duration::from_secs(5);
-/// A connection whose stalled responses are smaller is closed only if even small responses must wait.
-const STALLED_BYTES_MIN: usize = 256 << 10;
 
 /// The state that all requests of one connection share.
 pub(super) struct PerConnectionRouter {
     /// Set once the member has started.
     services: Arc<OnceLock<Services>>,
-    /// See [`PerConnectionRouter::connection_context`].
     ctx: OnceLock<Arc<ClientServiceContext>>,
     pub(super) guards: Guards,
-    streams: StreamBudget,
+    pub(super) budgets: Arc<Budgets>,
     token_grace: ConnectionTokenGrace,
     pub(super) client: Client,
     /// Signals that a request has arrived, for connections over the limit.
@@ -52,14 +42,14 @@ impl PerConnectionRouter {
         services: Arc<OnceLock<Services>>,
         guards: Guards,
         client: Client,
-        streams: StreamBudget,
+        budgets: Budgets,
     ) -> PerConnectionRouter {
         let (ctx, request_received, upgrade) = (OnceLock::new(), Notify::new(), Mutex::new(None));
         PerConnectionRouter {
             services,
             ctx,
             guards,
-            streams,
+            budgets: Arc::new(budgets),
             token_grace: ConnectionTokenGrace::new(),
             client,
             request_received,
@@ -89,24 +79,8 @@ impl PerConnectionRouter {
         }
     }
 
-    /// Disconnects a client that has stopped reading, but only while responses to other clients wait for memory.
-    pub(super) fn stall_limit(&self) -> StallLimit {
-        let (services, remote) = (self.services.clone(), self.client.address);
-        StallLimit::new(STALL_INTERVAL, move |stalled_bytes| {
-            let is_exhausted = services.get().map(|services| &services.ctx.budgets.unsent).is_some_and(|unsent| {
-                // Closing a connection that holds little would cost its leases and watches, and free nothing.
-                unsent.is_full() || (!unsent.has_capacity() && stalled_bytes >= STALLED_BYTES_MIN)
-            });
-            if is_exhausted {
-                warn!(%remote, "disconnecting a client that is not reading: the memory limit for unread responses is reached");
-            }
-            is_exhausted
-        })
-    }
-
-    /// This connection's copy of the context. Every call clones the `Arc`, and threads must not contend for its reference count.
     fn connection_context(&self, services: &Services) -> &Arc<ClientServiceContext> {
-        self.ctx.get_or_init(|| Arc::new(ClientServiceContext::clone(&services.ctx)))
+        self.ctx.get_or_init(|| Arc::new(services.ctx.for_connection(self.budgets.clone())))
     }
 
     /// Routes an HTTP/2 request.
@@ -123,7 +97,7 @@ impl PerConnectionRouter {
             if !router.guards.admit_all_grpc(services) {
                 router.request_received.notify_one();
                 let path = method.map_or("", |method| method.path);
-                if let Err(status) = Box::pin(router.guards.admit_rpc(path, services, &router.streams)).await {
+                if let Err(status) = Box::pin(router.guards.admit_rpc(path, services, &router.budgets)).await {
                     return grpc::reject(responder, if is_clientv3 { for_clientv3(status) } else { status });
                 }
             }
@@ -133,7 +107,6 @@ impl PerConnectionRouter {
                 method,
                 ctx: router.connection_context(services),
                 client: &router.client,
-                streams: &router.streams,
                 is_clientv3,
                 token_grace: &router.token_grace,
             };
@@ -165,7 +138,7 @@ impl PerConnectionRouter {
                 None => bad_request(),
             };
             let bytes = response.body().size_hint().lower() as usize;
-            let is_counted = is_gateway && response.status().is_success() && bytes >= CHARGED_RESPONSE_BYTES_MIN;
+            let is_counted = is_gateway && response.status().is_success() && bytes > SMALL_MESSAGE_BYTES;
             if bytes == 0 || is_counted || responder.charge(CALL_BYTES + bytes) {
                 responder.respond(if wants_body { response } else { response.map(|_| Body::empty()) }).await;
             }
@@ -181,17 +154,18 @@ impl PerConnectionRouter {
             // Only metrics ports accept connections this early.
             let Some(services) = self.services.get() else { return http::handle_during_startup(&request).await };
             let origin = access::allowed_origin(&request, &services.ctx.config);
-            let mut response = match self.guards.admit(&request, services, &self.streams).await {
+            let mut response = match self.guards.admit(&request, services, &self.budgets).await {
                 Route::Rejected(rejection) => return rejection,
                 Route::Metrics => return http::response(&request, &services.ctx, false).await,
                 Route::Top => return Box::pin(top::response(request, &services.ctx, &self.guards, &self.client)).await,
                 Route::Preflight => Response::default(),
                 Route::GatewayError(status) => gateway::reject(&status),
                 Route::Gateway(deadline) => {
-                    Box::pin(gateway::response(request.map(|()| body), services, &self.streams, &self.client, deadline)).await
+                    let ctx = self.connection_context(services);
+                    Box::pin(gateway::response(request.map(|()| body), services, ctx, &self.client, deadline)).await
                 }
                 Route::WebSocket => {
-                    let (response, call) = websocket::accept(request, self.streams.clone());
+                    let (response, call) = websocket::accept(request, self.connection_context(services).clone());
                     *self.upgrade.lock().expect("lock is not poisoned") = call;
                     response
                 }

@@ -1,7 +1,7 @@
 //! Delays client requests until startup completes ([`etcd_member::Startup`]).
 
 use crate::listen::limits::retry::retry_elsewhere;
-use crate::listen::limits::streams::StreamBudget;
+use crate::listen::limits::{Budgets, CallKind};
 use crate::listen::services::Services;
 use etcd_member::StartupState;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use tonic::Status;
 const STATUS_WAIT: Duration = Duration::from_millis(500);
 
 /// Waits until the gRPC or gateway request for `path` may proceed.
-pub(super) async fn admit(services: &Services, path: &str, streams: &StreamBudget) -> Result<(), Status> {
+pub(super) async fn admit(services: &Services, path: &str, budgets: &Budgets) -> Result<(), Status> {
     let ctx = &services.ctx;
     if ctx.status.is_serving() {
         return Ok(());
     }
     let is_watch = path == "/etcdserverpb.Watch/Watch" || path.ends_with("/watch");
-    let _permit = services.request_budget.call(is_watch, streams)?;
+    let _permit = budgets.open_call(if is_watch { CallKind::LongLived } else { CallKind::Short })?;
     if path == "/etcdserverpb.Maintenance/Status" || path.ends_with("/maintenance/status") {
         let _ = timeout(STATUS_WAIT, ctx.status.serving()).await;
         if ctx.config.anonymous_cluster_info || has_auth_state(services).await {

@@ -1,7 +1,9 @@
-//! The selected subtree of the archive, and the requests that create its nodes.
+//! The selected subtrees of the archive, and the requests that create their nodes.
 
+use crate::recover::selection::Selection;
 use bytes::Bytes;
-use znodes::{Acl, CreateMode, EphemeralOwner, Id, OpResponse, Permissions, QueryOp, Tree, WriteOp};
+use std::collections::BTreeSet;
+use znodes::{Acl, CreateMode, EphemeralOwner, Id, OpResponse, Permissions, QueryOp, Stat, Tree, WriteOp};
 use zookeeper_client::sequence_counter;
 use zookeeper_wire::opcode;
 
@@ -9,31 +11,56 @@ use zookeeper_wire::opcode;
 const SEQUENCE_DIGITS: usize = 10;
 
 /// The methods that take a path require one of [`ArchivedTree::paths`].
-pub(super) struct ArchivedTree {
+pub(super) struct ArchivedTree<'a> {
     tree: Tree,
-    root: String,
+    selection: &'a Selection,
+    /// The tops of the selected subtrees. None is below another.
+    roots: BTreeSet<String>,
+    /// The ancestors of the roots, which are only created if they are missing.
+    above_roots: BTreeSet<String>,
     has_credentials: bool,
 }
 
-impl ArchivedTree {
-    pub(super) fn new(mut tree: Tree, root: String, has_credentials: bool) -> ArchivedTree {
+impl<'a> ArchivedTree<'a> {
+    pub(super) fn new(mut tree: Tree, selection: &'a Selection, has_credentials: bool) -> ArchivedTree<'a> {
         tree.settings_mut().skip_acl = true;
-        ArchivedTree { tree, root, has_credentials }
+        let mut archived =
+            ArchivedTree { tree, selection, roots: BTreeSet::new(), above_roots: BTreeSet::new(), has_credentials };
+
+        // An ancestor sorts before its descendants.
+        for root in selection.prefixes.iter().map(|path| String::from_utf8_lossy(path)) {
+            if ancestors(&root).any(|ancestor| archived.roots.contains(ancestor)) {
+                continue;
+            }
+            if !archived.is_ephemeral(&root) {
+                archived.above_roots.extend(ancestors(&root).map(str::to_owned));
+            }
+            archived.roots.insert(root.into_owned());
+        }
+        archived
     }
 
-    /// The subtree and its ancestors, in pre-order with sorted siblings, so that a queue reappears in its order.
+    /// Accepts any path.
+    pub(super) fn contains(&self, path: &str) -> bool {
+        self.tree.stat(path).is_some()
+    }
+
+    /// The subtrees and their ancestors, in pre-order with sorted siblings, so that a queue reappears in its order.
     pub(super) fn paths(&self) -> Vec<String> {
-        let mut paths = self.tree.paths(&self.root);
-        if !paths.is_empty() && !self.is_ephemeral(&self.root) {
-            paths.extend(ancestors(&self.root).map(str::to_owned));
-        }
-        paths.retain(|path| !is_reserved(path));
+        let mut paths: Vec<String> = self.roots.iter().flat_map(|root| self.tree.paths(root)).collect();
+        paths.extend(self.above_roots.iter().cloned());
+        paths.retain(|path| !is_reserved(path) && !self.selection.excludes(path.as_bytes()));
         paths.sort_unstable_by(|one, other| one.split('/').cmp(other.split('/')));
         paths
     }
 
     pub(super) fn is_above_root(&self, path: &str) -> bool {
-        path.len() < self.root.len()
+        self.above_roots.contains(path)
+    }
+
+    /// Whether `current` belongs to the archived node itself. Two timelines can share a zxid, so the time counts too.
+    pub(super) fn is_same_node(&self, path: &str, current: &Stat) -> bool {
+        self.tree.stat(path).is_some_and(|archived| (archived.czxid, archived.ctime) == (current.czxid, current.ctime))
     }
 
     pub(super) fn is_ephemeral(&self, path: &str) -> bool {
@@ -60,7 +87,8 @@ impl ArchivedTree {
     pub(super) fn counter(&self, path: &str) -> u32 {
         let (mut children, stat) = self.tree.children(path, &[]).expect("the node is archived");
         let is_needed = if self.is_above_root(path) {
-            self.root[path.len()..].split('/').find(|name| !name.is_empty()).is_some_and(is_sequential)
+            let leads_to_root = |child: &String| self.roots.contains(child) || self.above_roots.contains(child);
+            children.any(|name| is_sequential(name) && leads_to_root(&child_path(path, name)))
         } else {
             // Raising the counter of an empty container would make the leader delete it.
             children.any(is_sequential)
@@ -103,9 +131,12 @@ impl ArchivedTree {
         WriteOp::Create { path: path.to_owned(), data: self.data(path), acl, mode, op }
     }
 
+    /// Ignores the excluded children.
     fn has_persistent_child(&self, path: &str) -> bool {
-        let (mut children, _) = self.tree.children(path, &[]).expect("the node is archived");
-        children.any(|name| !self.is_ephemeral(&format!("{}/{name}", path.trim_end_matches('/'))))
+        let (children, _) = self.tree.children(path, &[]).expect("the node is archived");
+        children
+            .map(|name| child_path(path, name))
+            .any(|child| !self.is_ephemeral(&child) && !self.selection.excludes(child.as_bytes()))
     }
 }
 
@@ -114,7 +145,7 @@ pub(super) fn temporary_acl_marker() -> Acl {
     Acl { permissions: Permissions(0), id: Id { scheme: "ip".to_owned(), id: "0.0.0.0/32".to_owned() } }
 }
 
-pub(super) fn is_reserved(path: &str) -> bool {
+pub(in crate::recover) fn is_reserved(path: &str) -> bool {
     path == "/zookeeper" || path.starts_with("/zookeeper/")
 }
 
@@ -127,6 +158,11 @@ pub(super) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(parent(path), |&path| parent(path))
 }
 
-fn is_sequential(name: &str) -> bool {
+fn child_path(path: &str, name: &str) -> String {
+    format!("{}/{name}", path.trim_end_matches('/'))
+}
+
+/// Accepts a name or a path.
+pub(super) fn is_sequential(name: &str) -> bool {
     name.bytes().rev().take_while(u8::is_ascii_digit).count() >= SEQUENCE_DIGITS
 }

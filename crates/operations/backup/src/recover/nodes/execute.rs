@@ -1,6 +1,6 @@
 //! Performs the planned writes. A rejection affects only its node and that node's descendants.
 
-use super::archived::{ancestors, parent, temporary_acl_marker};
+use super::archived::{ancestors, is_sequential, parent, temporary_acl_marker};
 use super::{COUNTER_LAG_MAX, NodeRecovery, PlannedWrite};
 use crate::recover::PIPELINE_DEPTH;
 use crate::recover::error::{RecoverError, Result};
@@ -18,8 +18,17 @@ impl PlannedWrite {
 impl NodeRecovery<'_> {
     pub(super) fn write_nodes(&mut self, done: &mut Report) -> Result<()> {
         for batch in mem::take(&mut self.writes).chunks(PIPELINE_DEPTH) {
-            let unchanged = self.filter_unchanged(batch, done)?;
-            self.write_batch(&unchanged, done)?;
+            // A producer may take a sequential name first, so the descendants wait for the reply to its creation.
+            let stage = |write: &PlannedWrite| ancestors(&write.path).filter(|ancestor| is_sequential(ancestor)).count();
+            let mut unchanged = self.filter_unchanged(batch, done)?;
+            unchanged.sort_by_cached_key(|write| stage(write));
+
+            for writes in unchanged.chunk_by(|one, other| stage(one) == stage(other)) {
+                let (taken, free): (Vec<&PlannedWrite>, Vec<&PlannedWrite>) =
+                    writes.iter().partition(|write| self.is_name_taken(&write.path));
+                taken.iter().for_each(|write| done.add(Category::NameTaken, &write.path));
+                self.write_batch(&free, done)?;
+            }
         }
         Ok(())
     }
@@ -126,7 +135,12 @@ impl NodeRecovery<'_> {
         let nodes = self.read_nodes(conflicts.iter().map(|write| &write.path))?;
         for (write, current) in conflicts.into_iter().zip(nodes) {
             let is_written = current.is_ok_and(|node| node.data == self.archived.data(&write.path) && !is_ephemeral(&node.stat));
-            done.add(if is_written { write.success() } else { Category::Changed }, &write.path);
+            if write.seen.is_none() && is_sequential(&write.path) {
+                self.taken_names.insert(write.path.clone());
+                done.add(if is_written { Category::Unconfirmed } else { Category::NameTaken }, &write.path);
+            } else {
+                done.add(if is_written { write.success() } else { Category::Changed }, &write.path);
+            }
         }
         Ok(())
     }

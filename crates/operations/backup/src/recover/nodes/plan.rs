@@ -1,6 +1,6 @@
 //! Compares the archived nodes with the ensemble's.
 
-use super::archived::{ancestors, parent, temporary_acl_marker};
+use super::archived::{ancestors, is_sequential, parent, temporary_acl_marker};
 use super::{COUNTER_LAG_MAX, CurrentNode, NodeRecovery, PlannedWrite};
 use crate::recover::PIPELINE_DEPTH;
 use crate::recover::error::Result;
@@ -43,6 +43,14 @@ impl NodeRecovery<'_> {
     fn compare_batch(&mut self, paths: &[String], overwrite: bool, comparison: &mut Comparison) -> Result<()> {
         let mut existing = Vec::new();
         for (path, current) in paths.iter().zip(self.read_nodes(paths)?) {
+            let may_be_another_node = match &current {
+                Ok(current) => !self.archived.is_same_node(path, &current.stat),
+                Err(error) => error.is(ErrorCode::NoAuth),
+            };
+            if may_be_another_node && is_sequential(path) {
+                self.taken_names.insert(path.clone());
+            }
+
             match current {
                 _ if self.archived.is_ephemeral(path) => comparison.plan.add(Category::Ephemeral, path),
                 _ if ancestors(path).any(|ancestor| comparison.ephemerals.contains(ancestor)) => {
@@ -52,10 +60,18 @@ impl NodeRecovery<'_> {
                     comparison.plan.add(Category::EphemeralNow, path);
                     comparison.ephemerals.insert(path.clone());
                 }
+                Ok(current) if self.is_name_taken(path) && current.data != self.archived.data(path) => {
+                    comparison.plan.add(Category::NameTaken, path);
+                    // An interrupted run may have left a temporary ACL.
+                    existing.push(path.clone());
+                }
                 Ok(current) => {
                     self.compare_data(path, &current, overwrite, &mut comparison.plan);
                     self.compare_counter(path, sequence_counter(&current.stat), comparison);
                     existing.push(path.clone());
+                }
+                Err(error) if error.is(ErrorCode::NoNode) && self.is_name_taken(path) => {
+                    comparison.plan.add(Category::NameTaken, path)
                 }
                 Err(error) if error.is(ErrorCode::NoNode) => self.plan_creation(path, comparison),
                 Err(error) if error.is(ErrorCode::NoAuth) && self.archived.is_above_root(path) => {}
@@ -99,7 +115,7 @@ impl NodeRecovery<'_> {
             return;
         }
         if current.data == self.archived.data(path) {
-            plan.add(Category::Identical, path);
+            plan.add(if self.is_name_taken(path) { Category::Unconfirmed } else { Category::Identical }, path);
         } else if overwrite {
             plan.add(Category::Overwrite, path);
             self.writes.push(PlannedWrite { path: path.to_owned(), seen: Some(current.stat) });
@@ -118,7 +134,10 @@ impl NodeRecovery<'_> {
     fn compare_acl(&mut self, path: &str, current: &[Acl], plan: &mut Report) {
         if current.contains(&temporary_acl_marker()) {
             self.temporary_acls.insert(path.to_owned());
-        } else if !self.archived.is_above_root(path) && !hides_hashes(current) && self.archived.acl(path) != current {
+            return;
+        }
+        let is_comparable = !self.archived.is_above_root(path) && !self.is_name_taken(path) && !hides_hashes(current);
+        if is_comparable && self.archived.acl(path) != current {
             plan.add(Category::DifferentAcl, path);
         }
     }

@@ -3,10 +3,9 @@
 use super::auth_clients::as_root;
 use super::keyspace_checker::{KeyspaceChecker, SharedKeyspaceChecker};
 use super::lease_audit::LeaseAudit;
-use crate::history::mix_bytes;
-use crate::member_change::MemberChange;
-use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterMachine, RegisterObservation, mix};
+use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterMachine, RegisterObservation};
 use bytes::{BufMut, Bytes, BytesMut};
+use checker::{MemberChange, mix, mix_bytes};
 use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, StateMachine, WallTime};
 use etcd_storage::DataValues;
 use etcd_wire::request_id::RequestIdGenerator;

@@ -4,9 +4,7 @@ use super::keyspace_checker::SharedKeyspaceChecker;
 use super::server::EtcdEvent;
 use super::{EtcdStack, EtcdWorld};
 use crate::chaos::Phase;
-use crate::checker::SharedChecker;
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::network::Network;
 use crate::on_raft::machine_storage::{MachineStorage, OutgoingSnapshot};
@@ -14,6 +12,7 @@ use crate::on_raft::snapshot_transfer::TRANSFER_MILLIS_MAX;
 use crate::on_raft::{Raft, store};
 use crate::world::{id, member_index};
 use crate::{chaos, liveness, log_thread, topology};
+use checker::{Invariant, RaftRules, SharedChecker};
 use consensus::{Configuration, Input, NodeId, Snapshot};
 use etcd_member::{SearchAction, SnapshotSearch};
 use etcd_storage::SealedData;
@@ -65,7 +64,7 @@ pub(super) fn report_corruption(members: &Members<Raft<EtcdStack>>, member: usiz
 pub(super) fn on_data_file_opened(
     keyspace_checker: &SharedKeyspaceChecker,
     members: &mut Members<Raft<EtcdStack>>,
-    checker: &SharedChecker<Raft<EtcdStack>>,
+    checker: &SharedChecker<RaftRules>,
     member: usize,
 ) {
     // If the WAL has lost its first segments, the data file is outdated and is replaced too.
@@ -74,7 +73,7 @@ pub(super) fn on_data_file_opened(
     if !node.silently_corrupt {
         return;
     }
-    checker.borrow_mut().members[member].snapshot = 0;
+    checker.borrow_mut().on_snapshot_lost(member);
     let disk = members[member].disk.disk();
     if members[member].space.has_discarded {
         let is_missing = disk.open(FILE).is_err();
@@ -171,13 +170,7 @@ pub(super) fn repair_with(world: &mut EtcdWorld, member: usize, sealed: SealedDa
         }
         Err(error) => log_thread::disk_failed(world, member, &error),
     }
-    // Only entries that conflict with the snapshot may be discarded.
-    let checker = &mut *world.checker.borrow_mut();
-    let record = &mut checker.members[member];
-    let covered = checker.committed.iter().take(position.index as usize);
-    if let Some(conflict) = record.log.iter().zip(covered).position(|(own, committed)| own != committed) {
-        record.synced = record.synced.min(conflict as u64);
-    }
+    world.checker.borrow_mut().on_snapshot_replaced(member, position.index);
     None
 }
 

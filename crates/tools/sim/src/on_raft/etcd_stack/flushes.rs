@@ -3,10 +3,10 @@
 use super::data_file_storage::failure;
 use super::server::EtcdEvent;
 use super::{EtcdClientsAndServers, EtcdStack, EtcdWorld};
-use crate::invariant::Invariant;
 use crate::member::Process;
 use crate::members::Members;
 use crate::on_raft::{Raft, store};
+use checker::Invariant;
 use consensus::{Rng, Snapshot, StateMachine};
 use etcd_member::DataFileId;
 use etcd_storage::DataFile;

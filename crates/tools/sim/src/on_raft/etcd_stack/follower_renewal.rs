@@ -1,7 +1,7 @@
 //! A keep-alive that the leader renews while the client's follower confirms it ([`RenewedBatch`]).
 
 use super::EtcdWorld;
-use crate::invariant::Invariant;
+use checker::Invariant;
 use consensus::{Instant, Position};
 use etcd_member::RenewedBatch;
 use keyspace::{KeyspaceError, KeyspaceResponse, KeyspaceResult};

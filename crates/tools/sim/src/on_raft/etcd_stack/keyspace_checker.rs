@@ -7,7 +7,7 @@ use super::alarms::AlarmModel;
 use super::auth_model::AuthModel;
 use super::checked_keyspace::op_of;
 use super::model::{Model, ReadableRevisions};
-use crate::invariant::Invariant;
+use checker::Invariant;
 use consensus::{Instant, Position, SmallMap};
 use keyspace::{Caller, Command, KeyChange, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, Revision};
 use std::cell::RefCell;

@@ -4,9 +4,9 @@ use super::follower_renewal::FollowerRenewal;
 use super::server::EtcdEvent;
 use super::{EtcdClientsAndServers, EtcdWorld, Requester, send_command, send_query};
 use crate::fault::Fault;
-use crate::invariant::Invariant;
 use crate::world::{FaultEnd, SimEvent, member_index};
 use bytes::Bytes;
+use checker::Invariant;
 use consensus::{Instant, StateMachine};
 use keyspace::{
     Command, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, LeaseGrantRequest, PutRequest, Query, Renewal,

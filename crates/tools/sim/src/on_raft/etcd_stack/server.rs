@@ -13,12 +13,12 @@ use super::{
     read_index, startup, views, watch_clients,
 };
 use crate::aimed_faults;
-use crate::invariant::Invariant;
 use crate::member::{LogJob, Process};
 use crate::on_raft::{Raft, store};
 use crate::pacing::{FLUSH_INTERVAL, FlushPacer};
 use crate::protocol_io::Exited;
 use crate::system_under_test::SystemUnderTest;
+use checker::Invariant;
 use consensus::{Instant, Position, SmallMap};
 use etcd_member::{
     DataFileId, HashJob, Housekeeping, HousekeepingEffect, HousekeepingExecutor, Options, Publisher, ReadIndexRequest,

@@ -11,7 +11,6 @@ use consensus::{Input, NodeId, Role};
 use etcd_member::{ImpairmentDetector, SpaceAction, SpaceView, StartupState, StorageCondition, Symptoms};
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, Query, RangeRequest};
 use replica::{Availability, PeerAbility};
-use std::time::Duration;
 
 /// The space decisions of one process.
 #[derive(Default)]
@@ -101,9 +100,7 @@ fn update_availability(world: &mut EtcdWorld, member: usize, view: &SpaceView<'_
         phase: startup.machine.state(),
         is_removed: false,
         is_suspended: state.condition.is_suspended,
-        sync_age: Duration::ZERO,
-        data_sync_age: Duration::ZERO,
-        needs_snapshot: false,
+        has_failed_transfer: view.has_failed_transfer,
         has_read: std::mem::take(&mut state.has_read),
     });
     let peers = PeerAbility {
@@ -115,7 +112,7 @@ fn update_availability(world: &mut EtcdWorld, member: usize, view: &SpaceView<'_
     let now = world.members[member].clock.read(world.time.now());
     let grace = ImpairmentDetector::grace(world.plan.config.election_timeout);
     let withdrawal = state.availability.get_or_insert_with(|| Availability::new(grace)).decide(now, impairment, peers);
-    state.condition.is_impaired = impairment.is_some();
+    state.condition.is_impaired = impairment.is_some() || startup.machine.state() != StartupState::Serving;
     state.condition.is_withdrawn = withdrawal.is_some();
     if withdrawal.is_some() && !view.own.is_withdrawn {
         world.clients.keyspace_checker.borrow_mut().count("withdrawals");

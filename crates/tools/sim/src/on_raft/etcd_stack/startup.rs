@@ -3,11 +3,10 @@
 
 use super::server::{EtcdEvent, SimEtcdServer};
 use super::{EtcdStack, EtcdWorld, Requester, data_repair, send_command};
-use crate::checker::SharedChecker;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::on_raft::Raft;
 use crate::world::id;
+use checker::{Invariant, RaftRules, SharedChecker};
 use consensus::StateMachine;
 use etcd_member::{Startup, StartupState};
 use keyspace::{Command, KeyspaceResult};
@@ -59,7 +58,7 @@ pub(super) fn on_announce_response(world: &mut EtcdWorld, member: usize, respons
 pub(super) fn advance_startup(
     servers: &mut [SimEtcdServer],
     members: &Members<Raft<EtcdStack>>,
-    checker: &SharedChecker<Raft<EtcdStack>>,
+    checker: &SharedChecker<RaftRules>,
     member: usize,
 ) {
     let (Some(startup), Some(process)) = (&mut servers[member].startup, &members[member].process) else {

@@ -6,10 +6,9 @@
 
 use super::server::{EtcdEvent, SimEtcdServer};
 use super::{EtcdStack, EtcdWorld, deliver_response};
-use crate::checker::SharedChecker;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::on_raft::Raft;
+use checker::{Invariant, RaftRules, SharedChecker};
 use consensus::Position;
 use etcd_storage::FrozenValues;
 use keyspace::{KeyspaceError, KeyspaceResponse, Query, RangeCursor, ReadView};
@@ -41,7 +40,7 @@ pub(super) fn publish_view(servers: &mut [SimEtcdServer], members: &mut Members<
 pub(super) fn check_published(
     servers: &[SimEtcdServer],
     members: &Members<Raft<EtcdStack>>,
-    checker: &SharedChecker<Raft<EtcdStack>>,
+    checker: &SharedChecker<RaftRules>,
     member: usize,
 ) {
     let (Some(view), Some(process)) = (&servers[member].view, &members[member].process) else { return };

@@ -8,12 +8,11 @@ use super::keyspace_checker::KeyspaceChecker;
 use super::model::is_within;
 use super::server::EtcdEvent;
 use super::{EtcdClientsAndServers, EtcdStack, EtcdWorld};
-use crate::checker::SharedChecker;
-use crate::invariant::Invariant;
 use crate::members::Members;
 use crate::on_raft::Raft;
 use crate::trace::Trace;
 use bytes::Bytes;
+use checker::{Invariant, RaftRules, SharedChecker};
 use consensus::{Instant, Rng};
 use etcd_member::WatchStreamRequest;
 use keyspace::{CreateWatchRequest, KeyChange, Revision, StreamId, WatchEvent, WatchPayload, WatchResponse};
@@ -302,7 +301,7 @@ impl EtcdClientsAndServers {
 
     fn read_response(
         &mut self,
-        checker: &SharedChecker<Raft<EtcdStack>>,
+        checker: &SharedChecker<RaftRules>,
         trace: &mut Trace,
         now: Instant,
         client: usize,
@@ -341,7 +340,7 @@ impl EtcdClientsAndServers {
     /// Checks that `events` are exactly the watch's outstanding events up to `revision`.
     fn on_events(
         &mut self,
-        checker: &SharedChecker<Raft<EtcdStack>>,
+        checker: &SharedChecker<RaftRules>,
         client: usize,
         index: usize,
         revision: i64,
@@ -362,7 +361,7 @@ impl EtcdClientsAndServers {
         }
     }
 
-    fn on_progress(&mut self, checker: &SharedChecker<Raft<EtcdStack>>, client: usize, index: usize, revision: i64) {
+    fn on_progress(&mut self, checker: &SharedChecker<RaftRules>, client: usize, index: usize, revision: i64) {
         let watch = &mut self.watch_clients[client].watches[index];
         let (true, Some(from)) = (watch.created, watch.next_revision) else { return };
         let mut keyspace_checker = self.keyspace_checker.borrow_mut();
@@ -380,7 +379,7 @@ impl EtcdClientsAndServers {
     /// Handles a compacted watch, and resumes it at the oldest remaining revision.
     fn on_compaction(
         &mut self,
-        checker: &SharedChecker<Raft<EtcdStack>>,
+        checker: &SharedChecker<RaftRules>,
         trace: &mut Trace,
         now: Instant,
         client: usize,

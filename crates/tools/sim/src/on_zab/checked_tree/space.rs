@@ -3,10 +3,10 @@
 use super::ZooKeeperStack;
 use crate::disk_space::{DATA_SCALE, SAMPLE_INTERVAL};
 use crate::feature::Feature;
-use crate::invariant::Invariant;
 use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::{Zab, replica_loop};
 use crate::world::{SimEvent, World, member_index};
+use checker::Invariant;
 use consensus::Input;
 use replica::{Availability, PeerAbility, SpaceLevel};
 use std::time::Duration;
@@ -50,7 +50,7 @@ fn update_availability(world: &mut ZooKeeperWorld, member: usize) {
     let now = node.clock.read(world.time.now());
     let zab = process.protocol.consensus().core();
     let sync_age = zab.write_pending_since().map_or(Duration::ZERO, |since| now.since(since));
-    let impairment = disk_impairment(process.replica.serving(), node.space.level, sync_age);
+    let impairment = disk_impairment(process.replica.serving(), node.space.level);
 
     let voters = &zab.configuration().voters;
     let is_able = |&peer: &usize| {

@@ -18,8 +18,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("jute.maxbuffer.extrasize", COUNT, ""),
     key("enforceQuota", ValueKind::Bool, "false"),
     key("extendedTypesEnabled", ValueKind::Bool, "false"),
-    key("emulate353TTLNodes", ValueKind::Bool, "false")
-        .rejected("TTL nodes use the 3.5.4 format, so nodes written by 3.5.3 would be misread"),
+    key("emulate353TTLNodes", ValueKind::Bool, "false"),
     key("znode.container.checkIntervalMs", POSITIVE, "60000").with_lookup(JavaKeyLookup::Flags),
     key("znode.container.maxPerMinute", POSITIVE, "10000").with_lookup(JavaKeyLookup::Flags),
     key("znode.container.maxNeverUsedIntervalMs", COUNT, "0").with_lookup(JavaKeyLookup::EnsembleWideFlags),

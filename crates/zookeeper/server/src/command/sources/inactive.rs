@@ -21,7 +21,6 @@ impl ConfiguredValues {
     fn inactive_reason(&self, name: &str, entry: &LocatedValue, ensemble: Option<&Ensemble>) -> Option<&'static str> {
         let (is_active, reason) = match name {
             "authProvider.*" => (may_be_provider(&entry.value), "the value is not the class name of a provider"),
-            "emulate353TTLNodes" => (self.is_true("extendedTypesEnabled"), "extendedTypesEnabled is false"),
             "IPAuthenticationProvider.usexforwardedfor" => (self.is_true("admin.enableServer"), "the admin server is disabled"),
             // With an oracle, Java also disregards groups and weights.
             "oraclePath" => (

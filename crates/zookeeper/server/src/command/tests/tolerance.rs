@@ -63,6 +63,13 @@ fn inactive_settings_only_warn() {
 }
 
 #[test]
+fn ttl_emulation_reaches_the_tree_only_with_extended_types() {
+    let is_emulated = |lines| crate::assemble::tree_settings(&ConfigDir::new(None).read(lines).unwrap().0).emulate_353_ttl;
+    assert!(is_emulated("extendedTypesEnabled=true\nemulate353TTLNodes=true"));
+    assert!(!is_emulated("extendedTypesEnabled=true") && !is_emulated("emulate353TTLNodes=true"));
+}
+
+#[test]
 fn incomplete_client_tls_keeps_the_x509_scheme() {
     for line in ["secureClientPort=2281", "client.portUnification=true"] {
         assert!(warns(line, "", "has no effect").x509_in_acls, "{line}");
@@ -74,7 +81,6 @@ fn incomplete_client_tls_keeps_the_x509_scheme() {
 fn active_settings_that_cannot_be_honored_are_rejected() {
     for (lines, expected) in [
         ("sslQuorum=true\nssl.quorum.ocsp=true", "not supported"),
-        ("extendedTypesEnabled=true\nemulate353TTLNodes=true", "not supported"),
         ("server.3=c:1:2:observer\noraclePath=/oracle", "not supported"),
         ("sslQuorum=true\nportUnification=true", "requires ssl.quorum.keyStore.location"),
         ("group1=1:2:3", "expected server.N, group.N"),

@@ -59,7 +59,7 @@ async fn handshake(election: &ElectionTransport, stream: TcpStream, endpoints: &
         Some(tls) => tls.connect(stream, endpoints).await?,
         None => ClientOrPeerSocket::Plain(stream),
     };
-    let initial = InitialMessage { sid: election.me, addresses: election.address.iter().cloned().collect() };
+    let initial = InitialMessage { sid: election.me, addresses: election.address.borrow().iter().cloned().collect() };
     // Use a single write: Java accepts no other connection until it has read the initial message.
     (&socket).write_all(&initial.encode()).await?;
     if let Some(logins) = &election.logins {

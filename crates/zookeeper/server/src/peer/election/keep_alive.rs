@@ -14,22 +14,22 @@ use tracing::debug;
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 /// Timeout for a probe. With `TCP_USER_TIMEOUT` set, Linux closes the connection instead of probing again.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum time that a vote may remain unacknowledged. Allows four retransmissions, and is about as long as a follower waits for
-/// its leader (`syncLimit`).
-#[cfg(target_os = "linux")]
-const USER_TIMEOUT_MS: u32 = 5_000;
+/// Minimum time that a vote may remain unacknowledged. Allows four retransmissions on a local network.
+const USER_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
-pub(super) fn enable(stream: &TcpStream) {
-    if let Err(error) = set_options(stream) {
+/// `sync_timeout` is the time for which a follower waits for its leader.
+pub(super) fn enable(stream: &TcpStream, sync_timeout: Duration) {
+    if let Err(error) = set_options(stream, USER_TIMEOUT_MIN.max(sync_timeout / 2)) {
         debug!(%error, "failed to enable TCP keep-alive on an election connection");
     }
 }
 
-fn set_options(stream: &TcpStream) -> Result<()> {
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+fn set_options(stream: &TcpStream, user_timeout: Duration) -> Result<()> {
     set_tcp_keepidle(stream, KEEPALIVE_IDLE)?;
     set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
     #[cfg(target_os = "linux")]
-    rustix::net::sockopt::set_tcp_user_timeout(stream, USER_TIMEOUT_MS)?;
+    rustix::net::sockopt::set_tcp_user_timeout(stream, user_timeout.as_millis().try_into().unwrap_or(0))?;
     // Other systems have no TCP_USER_TIMEOUT. Close an idle connection after one failed probe, as Linux does with it.
     #[cfg(not(target_os = "linux"))]
     rustix::net::sockopt::set_tcp_keepcnt(stream, 1)?;
@@ -46,11 +46,11 @@ mod tests {
     async fn sets_keep_alive_and_user_timeout() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
         let stream = TcpStream::connect(listener.local_addr().expect("get local address")).await.expect("connect");
-        enable(&stream);
+        enable(&stream, Duration::from_secs(40));
         assert_eq!(socket_keepalive(&stream), Ok(true));
         assert_eq!(tcp_keepidle(&stream), Ok(KEEPALIVE_IDLE));
         assert_eq!(tcp_keepintvl(&stream), Ok(KEEPALIVE_INTERVAL));
         #[cfg(target_os = "linux")]
-        assert_eq!(rustix::net::sockopt::tcp_user_timeout(&stream), Ok(USER_TIMEOUT_MS));
+        assert_eq!(rustix::net::sockopt::tcp_user_timeout(&stream), Ok(20_000));
     }
 }

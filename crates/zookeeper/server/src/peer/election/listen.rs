@@ -20,7 +20,7 @@ use zookeeper_wire::election::InitialMessage;
 /// The id shared by anonymous observers (`QuorumPeer.OBSERVER_ID`). The receiver assigns each a unique one.
 const OBSERVER_ID: i64 = -1;
 
-/// Accepts connections for as long as the server runs.
+/// Accepts connections until its task ends.
 pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListener) {
     let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     loop {

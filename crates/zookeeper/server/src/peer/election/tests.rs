@@ -59,7 +59,7 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
             PanicWatch::default(),
             Default::default(),
         );
-        election.open(listen(bind(&[endpoint], false).await.expect("rebind the port")).expect("listen"));
+        election.open(listen(bind(&[endpoint], false).await.expect("rebind the port")).expect("listen").remove(0));
         test(Fixture { election, port, events, others: [one, three] }).await;
     });
 }

@@ -9,16 +9,14 @@ use crate::net::encryption::PeerTls;
 use health::TlsFailures;
 use std::io;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 use zookeeper_wire::config::HostPort;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Timeout for the connection, and for the handshake.
-const STEP_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for the peer to reject this server's certificate, which TLS 1.3 does after the handshake. Java accepts no other
-/// connection meanwhile.
+/// Time for the peer to reject this server's certificate, which TLS 1.3 does after the handshake. The handshake's duration
+/// is added. Java accepts no other connection meanwhile.
 const ALERT_TIMEOUT: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(election: Rc<ElectionTransport>, tls: PeerTls, failures: TlsFailures) {
@@ -32,15 +30,16 @@ pub(super) async fn run(election: Rc<ElectionTransport>, tls: PeerTls, failures:
         failures.retain(|id| peers.iter().any(|peer| peer.0 == id));
         for (peer, endpoints, is_connected) in peers {
             if has_failed || failures.reason(peer).is_some() {
-                let error = if is_connected { None } else { handshake(&tls, &endpoints).await.err() };
+                let error = if is_connected { None } else { handshake(&tls, &endpoints, election.connect_timeout).await.err() };
                 failures.record(peer, error.filter(tls::is_rejection).map(|error| error.to_string()));
             }
         }
     }
 }
 
-async fn handshake(tls: &PeerTls, endpoints: &[HostPort]) -> io::Result<()> {
-    let socket = connect(endpoints, STEP_TIMEOUT).await.map_err(|_| io::ErrorKind::NotConnected)?;
-    let socket = timeout(STEP_TIMEOUT, tls.connect(socket, endpoints)).await??;
-    timeout(ALERT_TIMEOUT, (&socket).read(&mut [0])).await?.map(drop)
+async fn handshake(tls: &PeerTls, endpoints: &[HostPort], step_timeout: Duration) -> io::Result<()> {
+    let socket = connect(endpoints, step_timeout).await.map_err(|_| io::ErrorKind::NotConnected)?;
+    let started = Instant::now();
+    let socket = timeout(step_timeout, tls.connect(socket, endpoints)).await??;
+    timeout(ALERT_TIMEOUT + started.elapsed(), (&socket).read(&mut [0])).await?.map(drop)
 }

@@ -190,14 +190,17 @@ async fn read(
     let decode = if is_from_learner { decode } else { decode_from_leader };
     let (mut messages, mut batch_extras): (Vec<_>, Vec<_>) =
         first.into_iter().map(|first| (Message::Packet(first.packet), (0, first.extras))).unzip();
+
     loop {
         while is_from_learner && is_uplink_congested(quorum) {
             tokio::time::sleep(UPLINK_POLL_INTERVAL).await;
         }
+
         // Deliver all packets from one read as a batch.
         let (buffered, mut snapshot) = (buffer.len(), None);
+        let mut invalid = None;
         messages.reserve(buffered.min(READ_BYTES) / PACKET_BYTES_AVERAGE);
-        while snapshot.is_none() {
+        while snapshot.is_none() && invalid.is_none() {
             match decode(&mut buffer, quorum.length_max) {
                 Ok(Some(ReceivedPacket { packet: Packet::Snapshot { position }, .. })) => snapshot = Some(position),
                 Ok(Some(ReceivedPacket { packet, extras })) => match validate(&packet, quorum.reconfig_enabled) {
@@ -213,18 +216,25 @@ async fn read(
                         }
                         messages.push(Message::Packet(packet));
                     }
-                    Err(malformed) => return io::Error::new(ErrorKind::InvalidData, malformed),
+                    Err(malformed) => invalid = Some(io::Error::new(ErrorKind::InvalidData, malformed)),
                 },
                 Ok(None) => break,
-                Err(malformed) => return io::Error::new(ErrorKind::InvalidData, malformed),
+                Err(malformed) => invalid = Some(io::Error::new(ErrorKind::InvalidData, malformed)),
             }
         }
+
         if !messages.is_empty() {
             let permit = limit.reserve(buffered - buffer.len()).await;
             let (messages, extras) = (std::mem::take(&mut messages), std::mem::take(&mut batch_extras));
             let (link, connection) = (LinkKind::Quorum, link.id);
             quorum.inbox.put(PeerEvent::Received { peer, link, connection, messages, extras, permit });
         }
+
+        // The valid packets come first, so that the protocol sees where a DIFF fails, and falls back to a snapshot.
+        if let Some(error) = invalid {
+            return error;
+        }
+
         if let Some(position) = snapshot {
             debug!(%peer, "receiving snapshot");
             if let Err(error) = incoming_snapshot::receive(quorum, (peer, link.id), position, &link.stream, &mut buffer).await {

@@ -37,7 +37,8 @@ pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, p
         let (stream, from) = accept(&listener).await;
         let quorum = quorum.clone();
         spawn_local(async move {
-            let result = timeout(FIRST_PACKET_TIMEOUT, handshake(&quorum, stream, from, port_kind)).await;
+            let result =
+                timeout(quorum.connect_timeout.max(FIRST_PACKET_TIMEOUT), handshake(&quorum, stream, from, port_kind)).await;
             drop(permit);
             match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                 Ok(()) => {}
@@ -78,6 +79,13 @@ async fn handshake(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: Socket
         PacketExtras::Learner { sid: Some(sid), protocol, claim } if sid >= 0 && protocol >= PROTOCOL_VERSION => {
             let peer = NodeId(sid as u64);
             quorum.verify(peer, Some(from), &claim)?;
+            if let Some(established) = quorum.find_rival(peer, from).await {
+                warn!(
+                    %peer, %established, newcomer = %from,
+                    "two processes claim the same server id; keeping the existing connection. Check for a cloned server"
+                );
+                return Ok(());
+            }
             quorum.on_learner(peer, stream, unread, ReceivedPacket { packet: first.packet, extras: PacketExtras::Claim(claim) });
             Ok(())
         }

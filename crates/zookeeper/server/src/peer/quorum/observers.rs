@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{info, warn};
 use zab::Packet;
-use zookeeper_wire::config::HostPort;
+use zookeeper_wire::config::{HostPort, Server};
 
 const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -24,7 +24,7 @@ const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct ObserverPort {
     number: u16,
     /// The local addresses to bind.
-    endpoints: Vec<HostPort>,
+    endpoints: RefCell<Vec<HostPort>>,
     all_ips: bool,
     /// The listener task, while the port is open.
     task: RefCell<Option<tokio::task::AbortHandle>>,
@@ -33,12 +33,22 @@ pub(super) struct ObserverPort {
 impl ObserverPort {
     pub(super) fn from_config(config: &Config) -> Option<ObserverPort> {
         let (number, all_ips) = (config.observer_master_port?, config.quorum_listen_on_all_ips);
-        let addresses = &config.own_server()?.addresses;
+        let port = ObserverPort { number, endpoints: RefCell::default(), all_ips, task: RefCell::default() };
+        port.set_hosts(config.own_server()?);
+        Some(port)
+    }
+
+    /// Uses the hosts of `server`. If they differ, closes the port until the next [`QuorumTransport::serve_observers`].
+    fn set_hosts(&self, server: &Server) {
         let mut endpoints: Vec<_> =
-            addresses.iter().map(|address| HostPort { host: address.host.clone(), port: number }).collect();
+            server.addresses.iter().map(|address| HostPort { host: address.host.clone(), port: self.number }).collect();
         endpoints.sort_by(|left, right| left.host.cmp(&right.host));
-        endpoints.dedup_by(|left, right| all_ips || left.host == right.host);
-        Some(ObserverPort { number, endpoints, all_ips, task: RefCell::default() })
+        endpoints.dedup_by(|left, right| self.all_ips || left.host == right.host);
+        if self.endpoints.replace(endpoints.clone()) != endpoints
+            && let Some(task) = self.task.take()
+        {
+            task.abort();
+        }
     }
 }
 
@@ -52,6 +62,11 @@ impl QuorumTransport {
         } else if !enabled && let Some(task) = task.take() {
             task.abort();
         }
+    }
+
+    /// Moves the observer port to the hosts that a reconfig has given this server.
+    pub(crate) fn set_own_server(&self, server: &Server) {
+        self.observer_port.iter().for_each(|port| port.set_hosts(server));
     }
 
     /// Opens this observer's link to a follower.
@@ -70,9 +85,10 @@ impl QuorumTransport {
 /// Binds the port, retrying on failure, and listens. The server keeps following even if the port is unavailable.
 async fn bind_and_listen(quorum: Rc<QuorumTransport>) {
     let Some(port) = &quorum.observer_port else { return };
+    let endpoints = port.endpoints.borrow().clone();
     let mut has_warned = false;
     let listeners = loop {
-        match bind(&port.endpoints, port.all_ips).await.and_then(listen) {
+        match bind(&endpoints, port.all_ips).await.and_then(listen) {
             Ok(listeners) => break listeners,
             Err(error) if !has_warned => {
                 warn!(%error, "failed to bind observerMasterPort, retrying: observers cannot connect yet")

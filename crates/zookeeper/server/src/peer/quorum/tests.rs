@@ -14,7 +14,7 @@ use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::timeout;
@@ -76,7 +76,7 @@ async fn open(config: &Config, id: u64, port: u16) -> TestServer {
         PanicWatch::default(),
     );
     let endpoint = HostPort { host: "127.0.0.1".to_owned(), port };
-    quorum.open(listen(bind(&[endpoint], false).await.expect("bind")).expect("listen"));
+    quorum.open(listen(bind(&[endpoint], false).await.expect("bind")).expect("listen").remove(0));
     TestServer { quorum, events, port, snapshot_bytes }
 }
 
@@ -182,6 +182,20 @@ fn only_the_leader_may_send_oversized_transactions() {
                 other => panic!("{other:?}"),
             }
         }
+    });
+}
+
+#[test]
+fn packets_before_an_undecodable_transaction_are_delivered() {
+    with_two_servers(|mut one, mut two| async move {
+        join(&mut one, &mut two).await;
+        let mut truncated = entry(2, 100);
+        truncated.data.truncate(60);
+        let valid = [Packet::Diff { upto: truncated.position }, Packet::Proposal { entry: entry(1, 100) }];
+
+        two.send(1, &[&valid[..], &[Packet::Proposal { entry: truncated }]].concat());
+        assert_eq!(one.packets(2).await, valid);
+        assert!(matches!(one.event().await, PeerEvent::Disconnected { .. }));
     });
 }
 
@@ -339,6 +353,31 @@ fn second_connection_replaces_the_first() {
         };
         assert_eq!(packet, Packet::LeaderInfo { epoch: 3 });
         assert_eq!(streams[0].read(&mut [0; 1]).await.expect("read EOF"), 0);
+    });
+}
+
+#[test]
+fn learner_at_another_address_replaces_only_a_silent_link() {
+    with_two_servers(|mut one, mut two| async move {
+        join(&mut one, &mut two).await;
+        let port = two.port;
+        let connect_from_elsewhere = async || {
+            let socket = TcpSocket::new_v4().expect("create socket");
+            socket.bind(([127, 0, 0, 2], 0).into()).expect("bind");
+            let mut stream = socket.connect(([127, 0, 0, 1], port).into()).await.expect("connect");
+            let packet = SenderInfo { sid: 1, configuration: Bytes::new() }.encode(&learner_info());
+            stream.write_all(&packet).await.expect("write to socket");
+            stream
+        };
+
+        let mut clone = connect_from_elsewhere().await;
+        while timeout(Duration::from_millis(50), clone.read(&mut [0; 1])).await.is_err() {
+            one.send(2, &[Packet::Ack { position: Position::new(1, 1) }]);
+            two.packets(1).await;
+        }
+
+        let _moved = connect_from_elsewhere().await;
+        two.connected().await;
     });
 }
 

@@ -1,36 +1,26 @@
-//! Deletes the key of a Lock or Campaign call that fails or is canceled. [`CandidateKey`] makes a late deletion safe.
+//! Deletes the key of a Lock or Campaign call that ends while it waits.
+//!
+//! A retry at a Go member writes no claim that would stop the deletion ([`CandidateKey`]). So the deletion is never sent later than Go
+//! etcd's: it goes to one leader, within the request timeout. If it fails, the key remains until its lease ends.
 
 use crate::listen::caller::CallerContext;
-use crate::listen::limits::retry::Backoff;
-use etcd_member::{Candidate, CandidateKey, Withdrawal};
-use etcd_wire::error::KnownError;
+use crate::listen::limits::retry::wait_for_capacity;
+use etcd_member::{Candidate, CandidateKey};
 use keyspace::Command;
 use runtime::task::spawn;
 use tokio::time::timeout;
-use tonic::{Code, Status};
 
 /// Withdraws a candidate when it is dropped.
-pub(super) struct CandidateGuard(Option<Box<Cleanup>>);
+pub(super) struct CandidateGuard(Option<Box<Withdrawal>>);
 
-struct Cleanup {
+struct Withdrawal {
     ctx: CallerContext,
-    key: CandidateKey,
-    candidate: Candidate,
-    /// Whether the cleanup starts at the end of the call. Otherwise, the call ended before the key was written.
-    is_prompt: bool,
+    command: Command,
 }
 
 impl CandidateGuard {
-    pub(super) fn new(ctx: &CallerContext, key: CandidateKey, candidate: Candidate) -> CandidateGuard {
-        let cleanup = || Box::new(Cleanup { ctx: ctx.for_cleanup(), key, candidate, is_prompt: false });
-        CandidateGuard(candidate.needs_withdrawal().then(cleanup))
-    }
-
-    /// Records that the call has received the guard.
-    pub(super) fn attach_to_call(&mut self) {
-        if let Some(cleanup) = &mut self.0 {
-            cleanup.is_prompt = true;
-        }
+    pub(super) fn new(ctx: &CallerContext, key: &CandidateKey, candidate: Candidate) -> CandidateGuard {
+        CandidateGuard(Some(Box::new(Withdrawal { ctx: ctx.for_cleanup(), command: Command::Txn(key.withdraw(candidate)) })))
     }
 
     /// Disarms the guard, keeping the key.
@@ -38,49 +28,35 @@ impl CandidateGuard {
         self.0 = None;
     }
 
-    /// Waits for the deletion, because a stopping member waits only for calls. It continues after a timeout or a cancellation.
+    /// Waits for the deletion, because a stopping member waits only for calls. It continues after a cancellation.
     pub(super) async fn withdraw(mut self) {
-        if let Some(cleanup) = self.0.take() {
-            let _ = timeout(cleanup.ctx.config.request_timeout(), tokio::spawn(cleanup.run())).await;
+        if let Some(withdrawal) = self.0.take() {
+            let _ = tokio::spawn(withdrawal.run()).await;
         }
     }
 }
 
 impl Drop for CandidateGuard {
     fn drop(&mut self) {
-        if let Some(cleanup) = self.0.take() {
-            spawn(cleanup.run());
+        if let Some(withdrawal) = self.0.take() {
+            spawn(withdrawal.run());
         }
     }
 }
 
-impl Cleanup {
+impl Withdrawal {
     async fn run(self) {
-        if self.ctx.transport.all_claim_lock_keys() {
-            return self.delete(Withdrawal::IfUnclaimed).await;
-        }
-        let config = &self.ctx.config;
-        for (condition, limit) in Withdrawal::without_claims(self.is_prompt, config.election_timeout, config.request_timeout()) {
-            if timeout(limit, self.delete(condition)).await.is_ok() {
-                return;
-            }
-        }
+        let _ = timeout(self.ctx.config.request_timeout(), self.send_to_one_leader()).await;
     }
 
-    /// After a permanent error, the key remains until its lease expires.
-    async fn delete(&self, condition: Withdrawal) {
-        let command = Command::Txn(self.key.withdraw(self.candidate, condition));
-        let mut backoff = Backoff::default();
-        while self.ctx.submit(command.clone()).await.is_err_and(|status| is_transient(&status)) {
-            backoff.wait().await;
-        }
-    }
-}
+    /// Ends with the leadership, or the replica would submit a lost deletion to the next leader.
+    async fn send_to_one_leader(&self) {
+        let mut leadership = self.ctx.status.leadership();
+        let Ok(term) = leadership.wait_for(|state| state.leader.is_some()).await.map(|state| state.term) else { return };
 
-fn is_transient(status: &Status) -> bool {
-    match KnownError::from_text(status.message()) {
-        Some(KnownError::Stopped) => false,
-        Some(KnownError::AuthOldRevision) => true,
-        _ => matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded),
+        tokio::select! {
+            _ = wait_for_capacity(|| self.ctx.submit(self.command.clone())) => {}
+            _ = leadership.wait_for(|state| state.term != term || state.leader.is_none()) => {}
+        }
     }
 }

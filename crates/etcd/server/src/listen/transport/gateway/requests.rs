@@ -1,8 +1,9 @@
 //! Reads a sequence of JSON values from a request body and converts each to a protobuf message.
 
 use super::OFFLOAD_BYTES;
-use crate::budget::BudgetReservation;
-use crate::listen::limits::requests::{RequestBudget, RequestBuffer};
+use crate::budget::Reservation;
+use crate::listen::limits::upload::RequestBuffer;
+use crate::listen::limits::{Budgets, SMALL_MESSAGE_BYTES};
 use crate::shared::workers::offload_if;
 use bytes::Bytes;
 use etcd_wire::transcode::{MessageType, from_json};
@@ -12,27 +13,26 @@ use tonic::codegen::BoxStream;
 use tonic::{Code, Status};
 
 /// A message, and its reservation if it needs one.
-type CountedMessage = (Bytes, Option<BudgetReservation>);
-/// A call's first message, if any, and the reservation to hold until the call is dispatched.
-type FirstMessage = (Option<Bytes>, Option<BudgetReservation>);
+type CountedMessage = (Bytes, Option<Reservation>);
+/// A call's first message, if any, and the reservation for a large one.
+type FirstMessage = (Option<Bytes>, Option<Reservation>);
 
 /// Reads JSON values from the body of a request.
 pub(super) struct JsonRequestReader {
     buffer: RequestBuffer,
-    budget: RequestBudget,
     /// Maximum size of one value.
     limit: usize,
     kind: &'static MessageType,
 }
 
 impl JsonRequestReader {
-    pub(super) fn new(body: Body, budget: &RequestBudget, kind: &'static MessageType, limit: usize) -> JsonRequestReader {
-        JsonRequestReader { buffer: budget.buffer(body), budget: budget.clone(), limit, kind }
+    pub(super) fn new(body: Body, budgets: &Budgets, kind: &'static MessageType, limit: usize) -> JsonRequestReader {
+        JsonRequestReader { buffer: RequestBuffer::new(body, budgets), limit, kind }
     }
 
     /// Reads the body as a single message. An empty body is an empty message.
-    pub(super) async fn single(mut self) -> Result<FirstMessage, Status> {
-        while self.buffer.fill().await? {
+    pub(super) async fn single(mut self, declared_bytes: Option<usize>) -> Result<FirstMessage, Status> {
+        while self.fill(declared_bytes).await? {
             self.check_size(self.buffer.unread().len())?;
         }
         let length = self.buffer.unread().trim_ascii_end().len();
@@ -71,18 +71,23 @@ impl JsonRequestReader {
             }
             let is_complete = scanner.scan(self.buffer.unread());
             self.check_size(scanner.length)?;
-            if is_complete || !self.buffer.fill().await? {
+            if is_complete || !self.fill(None).await? {
                 return if scanner.length == 0 { Ok(None) } else { self.convert(scanner.length).await.map(Some) };
             }
         }
+    }
+
+    /// A value of unknown size counts as small until it has outgrown that.
+    async fn fill(&mut self, declared_bytes: Option<usize>) -> Result<bool, Status> {
+        let assumed_bytes = if self.buffer.unread().len() > SMALL_MESSAGE_BYTES { self.limit } else { 0 };
+        self.buffer.fill(declared_bytes.unwrap_or(assumed_bytes).min(self.limit)).await
     }
 
     /// Consumes `length` bytes, and converts the first value in them.
     async fn convert(mut self, length: usize) -> Result<(CountedMessage, JsonRequestReader), Status> {
         offload_if(length > OFFLOAD_BYTES, move || {
             let message = from_json(self.kind, &self.buffer.unread()[..length]).map_err(Status::invalid_argument)?;
-            self.buffer.consume(length);
-            let reservation = self.budget.message(message.len(), false)?;
+            let reservation = self.buffer.consume(length);
             // Stored values are slices of the message, so it must have no spare capacity.
             Ok(((Bytes::copy_from_slice(&message), reservation), self))
         })

@@ -4,14 +4,14 @@
 //! The call is proxied to the regular gateway over an in-process HTTP connection.
 
 use super::{JSON, plain_text, response};
-use crate::listen::limits::streams::StreamBudget;
+use crate::listen::context::ClientServiceContext;
 use crate::listen::services::Services;
 use crate::listen::services::methods::message_bytes_max;
 use crate::listen::services::observer::Client;
 use crate::listen::transport::boxed;
 use crate::listen::transport::deadline::Deadline;
 use crate::listen::transport::metered_reader::BufferedBytes;
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use futures_util::future::{join, pending};
 use futures_util::stream::unfold;
 use futures_util::{SinkExt, StreamExt};
@@ -29,6 +29,8 @@ use hyper::upgrade::{OnUpgrade, on};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use std::convert::Infallible;
+use std::mem::take;
+use std::sync::Arc;
 use tokio::io::duplex;
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
@@ -46,17 +48,18 @@ const BEARER: &str = "Bearer";
 const READ_BYTES: usize = 4 << 10;
 /// Capacity of the in-process pipe.
 const PIPE_BYTES: usize = 64 << 10;
+/// Size above which a response is sent in several frames. etcd always sends one, and some clients take each frame for a message.
+const FRAGMENT_BYTES: usize = 60 << 10;
 /// Maximum size of unwritten frames. Without it, pongs pile up for a client that does not read.
 const UNWRITTEN_BYTES_MAX: usize = 2 * PIPE_BYTES;
 /// Size of the header of a client's ping or pong (RFC 6455 §5.2).
 const CONTROL_HEADER_BYTES: usize = 6;
 
 /// A gateway call whose WebSocket upgrade is pending.
-#[derive(Debug)]
 pub(crate) struct WebSocketCall {
     upgrade: OnUpgrade,
     path: PathAndQuery,
-    streams: StreamBudget,
+    ctx: Arc<ClientServiceContext>,
     authorization: Option<HeaderValue>,
 }
 
@@ -72,7 +75,7 @@ pub(crate) fn forbidden_origin() -> Response<Body> {
 }
 
 /// Validates the handshake. Returns the response, and the call if the upgrade is accepted.
-pub(crate) fn accept(mut request: Request<()>, streams: StreamBudget) -> (Response<Body>, Option<WebSocketCall>) {
+pub(crate) fn accept(mut request: Request<()>, ctx: Arc<ClientServiceContext>) -> (Response<Body>, Option<WebSocketCall>) {
     let headers = request.headers();
     if !has_token(headers, &SEC_WEBSOCKET_VERSION, VERSION) {
         let mut rejection =
@@ -99,7 +102,7 @@ pub(crate) fn accept(mut request: Request<()>, streams: StreamBudget) -> (Respon
     }
     let authorization = token.or_else(|| headers.get(AUTHORIZATION).cloned());
     let path = request.uri().path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/"));
-    (response, Some(WebSocketCall { upgrade: on(&mut request), path, streams, authorization }))
+    (response, Some(WebSocketCall { upgrade: on(&mut request), path, ctx, authorization }))
 }
 
 impl WebSocketCall {
@@ -121,7 +124,7 @@ impl WebSocketCall {
 
         let (client_io, server_io) = duplex(PIPE_BYTES);
         let service = service_fn(|request| async {
-            Ok::<_, Infallible>(response(boxed(request), services, &self.streams, client, Deadline::NONE).await)
+            Ok::<_, Infallible>(response(boxed(request), services, &self.ctx, client, Deadline::NONE).await)
         });
         let server = server::Builder::new().serve_connection(TokioIo::new(server_io), service);
         let Ok((mut sender, connection)) = client::handshake(TokioIo::new(client_io)).await else { return };
@@ -156,25 +159,26 @@ impl WebSocketCall {
         let forward_responses = async {
             let Ok(response) = sender.send_request(request).await else { return };
             let mut response = response.into_body();
-            // Forward fragments as they arrive, so that unread data stays in the gateway, where it is charged to the response
+            // Forward a large response in fragments, so that unread data stays in the gateway, where it is charged to the response
             // budget.
             let mut in_message = false;
+            let mut unsent = Vec::new();
             while let Some(frame) = response.frame().await {
                 // Close without a final fragment, so that a truncated response does not look complete.
                 let Ok(frame) = frame else { return };
-                let Ok(mut data) = frame.into_data() else { continue };
-                while !data.is_empty() {
-                    let end = data.iter().position(|&byte| byte == b'\n');
-                    let line = data.split_to(end.unwrap_or(data.len()));
-                    data.advance(usize::from(end.is_some()));
-                    if outgoing.send(fragment(&mut in_message, line, end.is_some())).await.is_err() {
+                let Ok(data) = frame.into_data() else { continue };
+                for part in data.chunks(READ_BYTES).flat_map(|chunk| chunk.split_inclusive(|&byte| byte == b'\n')) {
+                    let line = part.strip_suffix(b"\n");
+                    unsent.extend_from_slice(line.unwrap_or(part));
+                    let is_due = line.is_some() || unsent.len() > FRAGMENT_BYTES;
+                    if is_due && outgoing.send(fragment(&mut in_message, take(&mut unsent), line.is_some())).await.is_err() {
                         return;
                     }
                 }
             }
             // A unary response or an error has no trailing newline.
-            if in_message {
-                let _ = outgoing.send(fragment(&mut in_message, Bytes::new(), true)).await;
+            if in_message || !unsent.is_empty() {
+                let _ = outgoing.send(fragment(&mut in_message, unsent, true)).await;
             }
             let _ = outgoing.close().await;
         };
@@ -191,7 +195,7 @@ impl WebSocketCall {
 }
 
 /// Builds a message fragment. `in_message` tracks whether it continues an earlier one.
-fn fragment(in_message: &mut bool, data: Bytes, is_last: bool) -> Message {
+fn fragment(in_message: &mut bool, data: Vec<u8>, is_last: bool) -> Message {
     let kind = if std::mem::replace(in_message, !is_last) { Data::Continue } else { Data::Text };
     Message::Frame(Frame::message(data, OpCode::Data(kind), is_last))
 }

@@ -1,7 +1,7 @@
 //! Splits a request body into gRPC messages.
 
 use crate::listen::limits::check_message_size;
-use crate::listen::limits::requests::RequestBuffer;
+use crate::listen::limits::upload::RequestBuffer;
 use crate::metrics::ShardedCounter;
 use bytes::Bytes;
 use etcd_wire::grpc::PREFIX_BYTES;
@@ -75,8 +75,10 @@ impl MessageReader {
 
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
+            let mut bytes_max = 0;
             if let Some((&prefix, rest)) = self.buffer.unread().split_first_chunk() {
                 let (is_compressed, length) = parse_prefix(prefix, self.is_gzip, self.limit)?;
+                bytes_max = PREFIX_BYTES + length;
                 if let Some(message) = rest.get(..length) {
                     let message = if is_compressed { decompress(message, self.limit)? } else { Bytes::copy_from_slice(message) };
                     self.buffer.consume(PREFIX_BYTES + length);
@@ -84,7 +86,7 @@ impl MessageReader {
                     return Ok(Some(message));
                 }
             }
-            match self.buffer.fill().await {
+            match self.buffer.fill(bytes_max).await {
                 Ok(true) => {}
                 Ok(false) if !self.buffer.unread().is_empty() => return Err(truncated()),
                 Err(status) if status.code() != Code::Cancelled => return Err(status),
@@ -97,7 +99,8 @@ impl MessageReader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::listen::limits::requests::RequestBudget;
+    use crate::config::Config;
+    use crate::listen::limits::Budgets;
     use futures_util::StreamExt;
     use http_body_util::StreamBody;
     use hyper::body::Frame;
@@ -106,10 +109,11 @@ mod tests {
     #[tokio::test]
     async fn reads_messages_across_chunk_boundaries() {
         let bytes = [0, 9, 1, 0].map(|length: u8| [&[0, 0, 0, 0, length][..], &vec![7; usize::from(length)]].concat()).concat();
+        let budgets = Budgets::new(&Config::new("m1", "unused"));
         for size in 1..=bytes.len() {
             let frames =
                 Vec::from_iter(bytes.chunks(size).map(|chunk| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(chunk)))));
-            let buffer = RequestBudget::new(0, Default::default()).buffer(Body::new(StreamBody::new(stream::iter(frames))));
+            let buffer = RequestBuffer::new(Body::new(StreamBody::new(stream::iter(frames))), &budgets);
             let received = ShardedCounter::default();
             let messages = MessageReader { buffer, limit: 9, is_gzip: false, received: received.clone() }.into_stream();
             assert_eq!(messages.map(|message| message.unwrap().len()).collect::<Vec<_>>().await, [0, 9, 1, 0]);

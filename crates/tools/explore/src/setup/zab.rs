@@ -1,0 +1,106 @@
+//! Zab's clusters and actions.
+
+use super::{Explored, Scenario, Setup};
+use crate::action::Action;
+use consensus::{NodeId, Rng};
+use script::{ClusterView, MemberView, MessageView, Zab};
+
+/// `syncLimit` ticks of 400 ms.
+const TIMEOUT_MS: u64 = 2000;
+
+/// `syncLimit` ticks of 2 s.
+const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+
+impl Explored for Zab {
+    const NAME: &'static str = "zab";
+
+    fn random_setup(rng: &mut Rng) -> Setup {
+        let (count, observers) =
+            [(3, 0), (3, 0), (3, 0), (3, 1), (4, 0), (4, 1), (4, 1), (5, 0), (5, 1), (5, 2)][rng.below(10) as usize];
+        let mut setup = Setup::new(&[&format!("cluster {count} replica=on seed={} tick=400ms", rng.below(1000))], TIMEOUT_MS);
+        setup.changes_members = setup.maybe_set(rng, 2, "reconfig=on");
+
+        if observers > 0 {
+            setup.set(&[format!("observers={observers}")]);
+            setup.maybe_set(rng, 3, "masters=on");
+        }
+        if rng.one_in(1, 4) {
+            setup.set_originals(rng, count);
+        }
+        setup.maybe_set(rng, 2, "detector=probes");
+        setup.maybe_set(rng, 8, "early=off");
+        setup.maybe_set(rng, 3, "history=1");
+        setup.maybe_set(rng, 4, "tail=off");
+
+        if rng.one_in(7, 8) {
+            setup.commands.push("run 1s".into());
+            setup.commands.extend(rng.one_in(1, 2).then(|| ["propose 1 x".into(), "stabilize".into()]).into_iter().flatten());
+        }
+        setup
+    }
+
+    fn scripted_setup(commands: Vec<String>) -> Option<Setup> {
+        let timeout_ms = if commands[0].contains("tick=400ms") { TIMEOUT_MS } else { DEFAULT_TIMEOUT_MS };
+        let supported = ["tick=400ms", "reconfig=", "observers=", "masters=", "history=", "tail="];
+
+        let mut setup = Setup::scripted(commands, &supported, timeout_ms)?;
+        setup.changes_members = setup.commands[0].contains("reconfig=on");
+        Some(setup)
+    }
+
+    /// The voter with the highest id is the first leader.
+    fn scenarios() -> Vec<Scenario> {
+        let on = |verb, id, rest| Action::OnMember(verb, NodeId(id), rest);
+        let scenario = |name, settings: &str, commands: &[&str], schedule| {
+            let cluster = format!("cluster {settings} replica=on tick=400ms");
+            let mut setup = Setup::new(&[&[&cluster, "run 1s", "propose 1 x", "stabilize"], commands].concat(), TIMEOUT_MS);
+            setup.changes_members = settings.contains("reconfig=on");
+            Scenario { name, setup, schedule }
+        };
+        let requests = || vec![(on("propose", 1, "x"), 7), (on("read", 2, ""), 2), (on("read", 3, ""), 4)];
+        let failover = || vec![(on("propose", 1, "x"), 2), (on("kill", 3, ""), 24)];
+        let lagging = ["kill 1", "propose 2 x", "propose 2 x", "stabilize"];
+
+        vec![
+            scenario("requests", "3 detector=probes", &[], requests()),
+            scenario("observer", "4 observers=1 masters=on", &[], vec![(on("propose", 4, "x"), 9), (on("read", 4, ""), 4)]),
+            scenario("failover", "3 detector=probes", &[], failover()),
+            scenario("mixed", "3 originals=\"2 3\"", &[], failover()),
+            scenario("diff", "3", &lagging, vec![(on("restart", 1, ""), 24)]),
+            scenario("repair", "3", &["kill 1", "corrupt 1"], vec![(on("restart", 1, ""), 22)]),
+            scenario("transfer", "3", &[], vec![(Action::Transfer(NodeId(3), NodeId(1)), 30)]),
+            scenario(
+                "reconfig",
+                "3 reconfig=on",
+                &[],
+                vec![(Action::Reconfig { at: NodeId(1), voters: 0b110, observers: 0 }, 22)],
+            ),
+        ]
+    }
+
+    /// One server becomes a voter, an observer or no member, or a voter trades places with another server.
+    fn changes(member: &MemberView, view: &ClusterView) -> Vec<Action> {
+        let (_, known) = member.standing.memberships.last().expect("a member has a membership");
+        let bit = |id: &NodeId| 1u16 << id.0;
+        let (voters, observers) = (known.voters.iter().map(bit).sum::<u16>(), known.learners.iter().map(bit).sum::<u16>());
+        let servers = || view.members.iter().map(|it| bit(&it.id));
+
+        let moves = servers()
+            .flat_map(|it| [(voters | it, observers & !it), (voters & !it, observers | it), (voters & !it, observers & !it)]);
+        let joiners = servers().filter(|it| voters & it == 0);
+        let trades = joiners
+            .flat_map(|new| servers().filter(|old| voters & old != 0).map(move |old| (voters ^ old ^ new, observers & !new)));
+        // As with `standaloneEnabled=true`, two voters must remain.
+        let changes = moves.chain(trades).filter(|&change| change != (voters, observers) && change.0.count_ones() >= 2);
+        changes.map(|(voters, observers)| Action::Reconfig { at: member.id, voters, observers }).collect()
+    }
+
+    fn corruptions(member: &MemberView) -> Vec<Action> {
+        ["", "bound=off"].map(|rest| Action::OnMember("corrupt", member.id, rest)).into()
+    }
+
+    /// A server sends its last notification again on a new election connection.
+    fn may_copy(message: &MessageView, _: &ClusterView) -> bool {
+        !message.is_on_connection
+    }
+}
