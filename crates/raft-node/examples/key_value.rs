@@ -1,6 +1,6 @@
 //! A durable, linearizable key-value service. A client sends one request per line, and gets one line back.
 
-use raft_node::{Error, Node, Options, Snapshot, StateMachine, parse_peers, tokio};
+use raft_node::{ApplyError, Error, Node, Options, Snapshot, StateMachine, parse_peers, tokio};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -19,13 +19,14 @@ impl StateMachine for Store {
     type Query = String;
     type Response = String;
 
-    fn apply(&mut self, command: &[u8]) -> String {
-        match String::from_utf8_lossy(command).split_whitespace().collect::<Vec<_>>()[..] {
-            ["cas", key, old, _] if self.0.get(key).is_none_or(|value| value != old) => return "mismatch".into(),
+    fn try_apply(&mut self, _index: u64, command: &[u8]) -> Result<String, ApplyError> {
+        match str::from_utf8(command)?.split_whitespace().collect::<Vec<_>>()[..] {
+            ["cas", key, old, _] if self.0.get(key).is_none_or(|value| value != old) => return Ok("mismatch".into()),
             ["put", key, value] | ["cas", key, _, value] => self.0.insert(key.into(), value.into()),
-            _ => return "not applied: invalid command".into(),
+            // A newer member may know this command, so skipping it would make the states differ.
+            _ => return Err("unknown command; upgrade this member".into()),
         };
-        "ok".into()
+        Ok("ok".into())
     }
 
     fn query(&self, key: String) -> String {
@@ -39,7 +40,7 @@ impl StateMachine for Store {
 
     fn restore(&mut self, input: &mut dyn BufRead) -> io::Result<()> {
         self.0.clear();
-        input.lines().try_for_each(|line| line.map(|line| drop(self.apply(line.as_bytes()))))
+        input.lines().try_for_each(|line| self.try_apply(0, line?.as_bytes()).map(drop).map_err(io::Error::other))
     }
 }
 

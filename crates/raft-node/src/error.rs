@@ -108,7 +108,7 @@ pub enum NodeError {
     /// A new member's peers belong to another cluster, do not know it, or are unreachable.
     #[error("cannot join the cluster: {0}")]
     CannotJoin(String),
-    /// The state machine panicked, hung during a stop, or failed to write or restore a snapshot.
+    /// The state machine panicked, hung during a stop, failed to apply a command or to restore a snapshot, or is ahead of the log.
     #[error("the state machine failed: {0}")]
     StateMachine(String),
     /// A disk, a socket or a thread failed.

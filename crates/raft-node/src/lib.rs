@@ -53,6 +53,7 @@ mod recorder;
 mod recovery;
 mod replica_loop;
 mod responses;
+mod restore;
 mod shared;
 mod startup;
 mod state_machine;
@@ -68,7 +69,7 @@ pub use offline::{change_address, recover, restore};
 #[cfg(feature = "tls")]
 pub use options::Tls;
 pub use options::{Options, parse_peers};
-pub use state_machine::{Snapshot, StateMachine};
+pub use state_machine::{ApplyError, Snapshot, StateMachine};
 pub use status::{Leadership, LeadershipWatch, Member, Progress, Status};
 /// Tokio 1, with the features `rt`, `macros`, `net`, `io-util`, `signal`, `sync` and `time`.
 pub use tokio;

@@ -24,10 +24,9 @@ use tokio::task::JoinSet;
 pub struct Node<S: StateMachine>(pub(crate) Arc<Running<S>>);
 
 impl<S: StateMachine> Node<S> {
-    /// Starts a member, without waiting for an election. `machine` is the state before the first command. It must be the same on
-    /// every member and at every start.
+    /// Starts a member, without waiting for an election. `machine` is the state before the first command, which must be the same on
+    /// every member and at every start, unless it reports an [applied index](StateMachine::applied_index).
     pub async fn start(options: Options, machine: S) -> Result<Node<S>, NodeError> {
-        options.validate().map_err(NodeError::InvalidOptions)?;
         Ok(Node(Arc::new(supervisor::start(options, machine).await?)))
     }
 
@@ -121,12 +120,13 @@ impl<S: StateMachine> Node<S> {
             committed: log.committed.max(applied),
             applied,
             snapshot: shared.snapshot.load(Ordering::Relaxed),
+            snapshot_error: shared.snapshot_error.borrow().clone(),
             members: members.collect(),
         }
     }
 
-    /// Stops the member: withdraws its token, transfers its leadership, lets pending calls finish, and releases the directory and
-    /// the port. Returns the same result as [`Node::stopped`].
+    /// Stops the member: withdraws its token, transfers its leadership, lets pending calls finish, drops the state machine, and
+    /// releases the directory and the port. A backlog is interrupted between two commands. Returns the same result as [`Node::stopped`].
     pub async fn stop(&self) -> Result<(), NodeError> {
         self.shared().stop_requested.notify_one();
         self.stopped().await

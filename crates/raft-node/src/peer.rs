@@ -61,7 +61,7 @@ pub(crate) enum PeerEvent {
     HostProbed(HostProbe, ProbeOutcome),
     SnapshotSent { to: NodeId, delivered: bool },
     SnapshotArrived { from: NodeId, term: u64, received: Box<ReceivedSnapshot> },
-    Space { peer: NodeId, has_space: bool },
+    Ping { peer: NodeId, has_space: bool, is_behind: bool },
     Acknowledged(Position),
 }
 

@@ -1,15 +1,17 @@
 //! The I/O of the protocol's [event loop](replica::event_loop). It never waits for a disk or for the state machine.
 
-use crate::Leadership;
 use crate::disk::{CapturedSnapshot, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotFile};
+use crate::machine::Command;
 use crate::peer::{Frame, PeerEvent, Transport};
 use crate::recorder::Recorder;
-use consensus::{Input, LinkKind, NodeId, Position, Role, Snapshot};
+use crate::{Leadership, codec};
+use bytes::Bytes;
+use consensus::{EntryKind, Input, LinkKind, NodeId, Position, Role, SmallSet, Snapshot};
 use journal::Event;
 use raft::{Body, Decision, Message, Raft};
 use replica::{
-    Diagnostic, InputBatch, NetworkOp, ProtocolCommand, ProtocolIo, ProtocolReport, ProtocolRunner, Roster, SpaceLevel,
-    StorageOp, event_loop, fencing_token,
+    Diagnostic, InputBatch, LeaderPriority, NetworkOp, PriorityAnnouncement, PriorityView, ProtocolCommand, ProtocolIo,
+    ProtocolReport, ProtocolRunner, Roster, SpaceLevel, StorageOp, event_loop, fencing_token,
 };
 use runtime::clock::{ClockJumpDetector, wall};
 use runtime::contacts::{ContactAction, ContactTracker};
@@ -24,6 +26,7 @@ use tokio::sync::watch;
 pub(crate) enum LocalEvent {
     Input(Input<Message>),
     ToReplica(ToReplica),
+    Space(SpaceLevel),
     Transfer(Option<NodeId>),
     Stopping,
 }
@@ -92,6 +95,7 @@ impl ProtocolLoop {
         let mut timer = LoopTimer::new(clock);
         let mut jumps = ClockJumpDetector::new(clock);
         let mut batch = InputBatch::default();
+        let mut last_executed = 0;
         loop {
             timer.set(self.protocol.deadline().min(self.contacts.deadline()));
             let reads_peers = self.protocol.reads_peers();
@@ -101,6 +105,13 @@ impl ProtocolLoop {
             if let Some((event, text)) = jumps.check(now, wall()) {
                 self.transport.recorder.record(event, &text);
             }
+
+            // The replica is silent during a batch, which may take longer than the timeout for a hung state machine.
+            let executed = self.transport.shared.executed.load(Ordering::Relaxed);
+            if std::mem::replace(&mut last_executed, executed) != executed {
+                self.protocol.on_replica_progress(now);
+            }
+
             batch.disk.extend(self.shared_commit().map(LocalEvent::Input));
             let Ok(()) = event_loop::run_iteration(&mut self, now, &mut batch);
             if !self.to_replica.is_empty() {
@@ -113,6 +124,29 @@ impl ProtocolLoop {
                     ContactAction::Probe(probe) => self.transport.probe_peer(probe),
                 }
             }
+        }
+    }
+
+    /// Takes the user's commands out of `proposals`, and proposes them without waiting for this leader's state machine.
+    fn propose_forwarded(&mut self, from: NodeId, term: u64, proposals: &mut Vec<(EntryKind, Bytes)>) {
+        let mut commands = Vec::new();
+        proposals.retain(|(_, data)| match codec::decode(data) {
+            Ok(Command { id, change: None, encoded, .. }) => {
+                commands.push((id, encoded));
+                false
+            }
+            _ => true,
+        });
+
+        if !commands.is_empty() {
+            self.protocol.step(|runner, now, effects| runner.propose_forwarded(now, from, term, commands, effects));
+        }
+    }
+
+    fn announce_backlog(&self, is_behind: bool) {
+        let shared = &self.transport.shared;
+        if shared.is_behind.swap(is_behind, Ordering::Relaxed) != is_behind {
+            self.roster.voters.iter().for_each(|&voter| self.transport.send(NodeId(voter), &shared.ping()));
         }
     }
 
@@ -179,6 +213,10 @@ impl ProtocolIo for ProtocolLoop {
         match event {
             LocalEvent::Input(input) => self.protocol.handle(input),
             LocalEvent::ToReplica(message) => self.to_replica.push(message),
+            LocalEvent::Space(level) => {
+                self.protocol.consensus_mut().set_disk_low(level >= SpaceLevel::Scarce);
+                self.to_replica.push(ToReplica::Space(level));
+            }
             LocalEvent::Transfer(to) => self.protocol.on_command(ProtocolCommand::TransferLeadership(to)),
             LocalEvent::Stopping => self.is_stopping = true,
         }
@@ -189,7 +227,12 @@ impl ProtocolIo for ProtocolLoop {
         match event {
             _ if self.has_lost_data => {}
             PeerEvent::Received { from, dir_id, .. } if !self.roster.admits(from, dir_id) => {}
-            PeerEvent::Received { from, message, .. } => {
+            PeerEvent::Received { from, mut message, .. } => {
+                if let Body::Propose { proposals } = &mut message.body
+                    && message.term > 0
+                {
+                    self.propose_forwarded(from, message.term, proposals);
+                }
                 self.protocol.handle(Input::Receive { from, message });
                 self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
             }
@@ -212,7 +255,11 @@ impl ProtocolIo for ProtocolLoop {
                 self.received = Some(received);
                 self.protocol.handle(Input::SnapshotArrived { from, message });
             }
-            PeerEvent::Space { peer, has_space } => self.protocol.consensus_mut().set_leader_eligible(peer, has_space),
+            PeerEvent::Ping { peer, has_space, is_behind } => {
+                let priority = if is_behind { LeaderPriority::LOWEST } else { LeaderPriority::default() };
+                self.protocol.on_peer_priority(peer, Some(PriorityAnnouncement::not_ready(priority)));
+                self.protocol.consensus_mut().set_leader_eligible(peer, has_space);
+            }
             PeerEvent::Acknowledged(position) => {
                 let raft = self.protocol.consensus();
                 if identity::is_rolled_back(raft.lost_entries().unwrap_or(raft.last()), position) {
@@ -236,8 +283,17 @@ impl ProtocolIo for ProtocolLoop {
         }
     }
 
-    /// All members have the same priority.
-    fn poll_priority(&mut self) {}
+    /// All members have the same priority, unless they are behind with applying entries.
+    fn poll_priority(&mut self) {
+        self.protocol.poll_priority(|raft| PriorityView {
+            configuration: raft.configuration(),
+            committed: raft.commit_index(),
+            applied: raft.applied(),
+            successors: raft.successors().collect(),
+            election_links: SmallSet::new(),
+            keeps_leadership: false,
+        });
+    }
 
     fn before_effects(&mut self) -> Result<(), Infallible> {
         let raft = self.protocol.consensus();
@@ -279,7 +335,8 @@ impl ProtocolIo for ProtocolLoop {
             NetworkOp::Send { to, message } => self.transport.send(to, &Frame::Message(message)),
             NetworkOp::SendSnapshot { to, message } => self.transport.send_snapshot(to, message.term),
             NetworkOp::ProbeHost(probe) => self.transport.probe_host(probe),
-            NetworkOp::Connect { .. } | NetworkOp::Disconnect { .. } | NetworkOp::AnnouncePriority(_) => {}
+            NetworkOp::AnnouncePriority(announcement) => self.announce_backlog(announcement.priority == LeaderPriority::LOWEST),
+            NetworkOp::Connect { .. } | NetworkOp::Disconnect { .. } => {}
         }
         Ok(())
     }

@@ -6,11 +6,8 @@ use crate::protocol_loop::{FromReplica, ToReplica};
 use crate::responses::{self, Reply};
 use crate::shared::Shared;
 use crate::{Cause, Error, NodeError, StateMachine};
-use consensus::{Entry, Instant, Snapshot, WallTime};
-use replica::{
-    ApplyObserver, CallHandle, Effect, Effects, Event, ProtocolCommand, Rejection, Replica, RequestId, RequestResult,
-    RequestToken, SpaceLevel,
-};
+use consensus::{DetachedSnapshot, Instant, Snapshot, WallTime};
+use replica::{CallHandle, Effect, Effects, Event, ProtocolCommand, Rejection, Replica, RequestResult, RequestToken, SpaceLevel};
 use runtime::replica_queue;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::{replace, take};
@@ -82,11 +79,10 @@ pub(crate) struct ReplicaLoop<S: StateMachine> {
 
 impl<S: StateMachine> ReplicaLoop<S> {
     pub(crate) fn new(
-        mut replica: Replica<Machine<S>, Codec<S>>,
+        replica: Replica<Machine<S>, Codec<S>>,
         shared: Arc<Shared>,
         protocol: replica_queue::Sender<FromReplica>,
     ) -> Self {
-        replica.set_apply_observer(Box::new(CommandCounter(shared.clone())));
         ReplicaLoop {
             saved: replica.snapshot_metadata(),
             space: SpaceLevel::Enough,
@@ -180,7 +176,9 @@ impl<S: StateMachine> ReplicaLoop<S> {
 
     fn run_queries(&mut self) {
         let deadline = self.shared.clock.now() + QUERY_TIME_MAX;
-        while let Some(read) = self.confirmed_reads.pop_front() {
+        while !self.shared.has_stopped.load(Ordering::Relaxed)
+            && let Some(read) = self.confirmed_reads.pop_front()
+        {
             read(Ok(self.replica.machine()));
             self.shared.executed.fetch_add(1, Ordering::Relaxed);
             if self.shared.clock.now() >= deadline {
@@ -213,7 +211,7 @@ impl<S: StateMachine> ReplicaLoop<S> {
             }
             ToReplica::Space(level) => self.on_space(level),
             ToReplica::Installed(file) => {
-                let machine = Box::new(Machine::restore(self.replica.machine_mut().take_state(), &file)?);
+                let machine = Box::new(self.replica.machine_mut().install(&file)?);
                 self.saved = file.header.metadata();
                 self.handle(Event::Installed { snapshot: file.header.metadata(), machine })
             }
@@ -247,20 +245,24 @@ impl<S: StateMachine> ReplicaLoop<S> {
     }
 
     fn handle(&mut self, event: Event<Machine<S>, Command, ()>) -> Result<(), NodeError> {
+        // A stop may have interrupted a restore.
+        if self.shared.has_stopped.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+
         let mut effects = take(&mut self.effects);
         let roster_index = self.replica.machine().roster.index;
         self.replica.handle(self.now, WallTime::default(), event, &mut effects);
+
         // The protocol loop must know a voter's directory before it counts that voter.
         if self.replica.machine().roster.index != roster_index {
             self.report_roster();
         }
         self.shared.applied.store(self.replica.status().applied.index, Ordering::Relaxed);
-        if let Some(captured) = self.replica.machine_mut().captured.take() {
-            self.protocol.send(FromReplica::Captured(captured), false);
-        }
 
         for effect in effects.drain(..) {
             match effect {
+                Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)) => self.save_snapshot(snapshot, chunks),
                 Effect::Command(command) => {
                     let is_deferrable = matches!(command, ProtocolCommand::Applied(_));
                     self.protocol.send(FromReplica::Command(command), is_deferrable);
@@ -271,8 +273,15 @@ impl<S: StateMachine> ReplicaLoop<S> {
             }
         }
         self.effects = effects;
+
         responses::deliver(take(&mut self.responses));
-        Ok(())
+        self.replica.machine_mut().error.take().map_or(Ok(()), Err)
+    }
+
+    fn save_snapshot(&mut self, snapshot: Snapshot, chunks: DetachedSnapshot) {
+        let Some(captured) = self.replica.machine_mut().captured.take() else { return self.replica.abandon_snapshot(&snapshot) };
+        self.protocol.send(FromReplica::Captured(captured), false);
+        self.protocol.send(FromReplica::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)), false);
     }
 
     fn respond(&mut self, token: RequestToken, result: RequestResult<Option<S::Response>>) {
@@ -299,17 +308,6 @@ impl<S: StateMachine> ReplicaLoop<S> {
     fn next_token(&mut self) -> RequestToken {
         self.last_token += 1;
         RequestToken(self.last_token)
-    }
-}
-
-/// Publishes the progress within a batch of entries.
-struct CommandCounter(Arc<Shared>);
-
-impl<S: StateMachine> ApplyObserver<Machine<S>> for CommandCounter {
-    fn on_begin(&mut self, _: &Machine<S>, _: &Entry, _: Option<RequestId>, _: &Command) {}
-
-    fn on_end(&mut self, _: &Option<S::Response>) {
-        self.0.executed.fetch_add(1, Ordering::Relaxed);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::disk::{Directory, Metadata};
 use crate::links::Links;
+use crate::peer::Frame;
 use crate::status::PublishedLog;
 use crate::{Cause, Leadership, NodeError, Options};
 use consensus::NodeId;
@@ -9,7 +10,9 @@ use replica::SpaceLevel;
 use runtime::clock::Clock;
 use runtime::space::SpaceMonitor;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Notify, watch};
 
 pub(crate) struct Shared {
@@ -24,6 +27,9 @@ pub(crate) struct Shared {
     pub(crate) term: AtomicU64,
     pub(crate) applied: AtomicU64,
     pub(crate) snapshot: AtomicU64,
+    pub(crate) snapshot_error: watch::Sender<Option<String>>,
+    /// Whether this follower's state machine has a backlog, so that a departing leader should choose another successor.
+    pub(crate) is_behind: AtomicBool,
     /// Number of commands and queries that the state machine has executed. It distinguishes overload from an outage.
     pub(crate) executed: AtomicU64,
     /// Held during a membership change or a transfer.
@@ -52,6 +58,8 @@ impl Shared {
             term: AtomicU64::default(),
             applied: AtomicU64::default(),
             snapshot: AtomicU64::default(),
+            snapshot_error: watch::Sender::default(),
+            is_behind: AtomicBool::default(),
             executed: AtomicU64::default(),
             admin_lock: Mutex::default(),
             stop_requested: Notify::new(),
@@ -75,6 +83,10 @@ impl Shared {
     /// Whether the disk has room for more writes.
     pub(crate) fn has_space(&self) -> bool {
         self.space.level() < SpaceLevel::Low
+    }
+
+    pub(crate) fn ping(&self) -> Frame {
+        Frame::Ping { has_space: self.has_space(), is_behind: self.is_behind.load(Ordering::Relaxed) }
     }
 
     pub(crate) fn metadata(&self) -> Arc<Metadata> {
@@ -114,4 +126,13 @@ impl Shared {
     pub(crate) async fn failed(&self) {
         let _ = self.failure.subscribe().wait_for(Option::is_some).await;
     }
+}
+
+/// Waits for a thread that runs the user's code, which may hang. Returns whether it has exited.
+pub(crate) fn wait_for_exit<T>(thread: &JoinHandle<T>, timeout: Duration) -> bool {
+    let deadline = Instant::now() + timeout;
+    while !thread.is_finished() && Instant::now() < deadline {
+        thread::sleep(Duration::from_millis(1));
+    }
+    thread.is_finished()
 }

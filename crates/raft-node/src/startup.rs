@@ -1,29 +1,31 @@
 //! Recovers a member from its directory, or creates one that bootstraps or joins a cluster.
 
-use crate::disk::{DATA_LOST, Directory, Metadata};
+use crate::disk::{DATA_LOST, Directory, Metadata, SnapshotHeader};
 use crate::error::SOLE_FOUNDER;
-use crate::machine::Machine;
 use crate::peer::{REDIAL_DELAY_MAX, Security, inquire};
-use crate::{NodeError, Options, StateMachine};
+use crate::{NodeError, Options, StateMachine, restore};
 use consensus::NodeId;
 use replica::Roster;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use storage::Log;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
-pub(crate) struct Opened<S> {
+pub(crate) struct Opened {
     pub(crate) directory: Arc<Directory>,
     pub(crate) metadata: Metadata,
     pub(crate) log: Log,
-    pub(crate) machine: Machine<S>,
+    /// The log is applied from here.
+    pub(crate) base: SnapshotHeader,
+    /// `Some` if the state machine persists itself. It has the commands up to this index.
+    pub(crate) stored_index: Option<u64>,
     pub(crate) security: Security,
     pub(crate) listener: TcpListener,
 }
 
 /// Blocks the runtime, which has no other work yet. A new member stores no metadata until all checks have passed.
-pub(crate) async fn open<S: StateMachine>(options: &Options, state: S) -> Result<Opened<S>, NodeError> {
+pub(crate) async fn open(options: &Options, state: &mut impl StateMachine) -> Result<Opened, NodeError> {
+    options.validate().map_err(NodeError::InvalidOptions)?;
     let security = Security::new(options)?;
     if options.join && options.peers.len() == 1 && !Directory::is_initialized(&options.dir) {
         return Err(NodeError::InvalidOptions(format!(
@@ -44,16 +46,33 @@ pub(crate) async fn open<S: StateMachine>(options: &Options, state: S) -> Result
     }
     let metadata = metadata?;
 
-    let machine = match directory.snapshot() {
-        Some(file) => {
-            catch_unwind(AssertUnwindSafe(|| Machine::restore(state, &file))).map_err(|_| NodeError::machine_panicked())??
-        }
-        None => Machine::new(state, Roster::new(metadata.founders.clone())),
+    let base = match directory.snapshot() {
+        Some(file) => SnapshotHeader::clone(&file.header),
+        None => SnapshotHeader { term: 0, index: 0, roster: Roster::new(metadata.founders.clone()) },
     };
+    let stored_index = restore::at_start(options.id, state, directory.snapshot())?;
+
     let listener = listen(options, &security).await?;
-    let log =
-        if is_new { directory.create_log(&metadata).map_err(NodeError::disk)? } else { directory.recover_log(&metadata)? };
-    Ok(Opened { directory: Arc::new(directory), metadata, log, machine, security, listener })
+    let log = if is_new {
+        check_stored_index(options, stored_index, 0)?;
+        directory.create_log(&metadata).map_err(NodeError::disk)?
+    } else {
+        let log = directory.recover_log(&metadata)?;
+        check_stored_index(options, stored_index, log.metadata().last)?;
+        log
+    };
+    Ok(Opened { directory: Arc::new(directory), metadata, log, base, stored_index, security, listener })
+}
+
+/// A state machine that persists itself gets only entries that the local log has synced. So a state that is ahead of the log has
+/// another history, and skipping the commands up to its index would lose them.
+fn check_stored_index(options: &Options, stored_index: Option<u64>, last_index: u64) -> Result<(), NodeError> {
+    let Some(index) = stored_index.filter(|&index| index > last_index) else { return Ok(()) };
+    Err(NodeError::StateMachine(format!(
+        "its applied index is {index}, but the log in {} ends at {last_index}; check that dir is the directory that belongs to this \
+         state, or else move the state machine's files away, and the member will rebuild them",
+        options.dir.display()
+    )))
 }
 
 fn check_stored(options: &Options, stored: Metadata) -> Result<Metadata, NodeError> {

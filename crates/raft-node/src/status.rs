@@ -51,6 +51,8 @@ pub struct Status {
     pub applied: u64,
     /// The index of the last log entry in this member's snapshot, or 0.
     pub snapshot: u64,
+    /// Why the last snapshot failed, until one succeeds. Meanwhile the log grows.
+    pub snapshot_error: Option<String>,
     /// All members, ordered by id.
     pub members: Vec<Member>,
 }

@@ -5,10 +5,10 @@ use crate::codec::Codec;
 use crate::disk::{DATA_LOST, Directory, DiskQueues, Metadata, REMOVED};
 use crate::machine::Machine;
 use crate::peer::{self, Transport};
-use crate::protocol_loop::{LocalEvent, ProtocolLoop, ToReplica};
+use crate::protocol_loop::{LocalEvent, ProtocolLoop};
 use crate::recorder::Recorder;
 use crate::replica_loop::{BATCH_DELAY_MAX, ReplicaInput, ReplicaLoop};
-use crate::shared::Shared;
+use crate::shared::{Shared, wait_for_exit};
 use crate::startup::{self, Opened};
 use crate::ticks::{self, Ticks};
 use crate::{Leadership, NodeError, Options, StateMachine};
@@ -20,12 +20,13 @@ use runtime::clock::random_u64;
 use runtime::disk_thread::DiskThread;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::replica_queue;
+use runtime::space::SpaceMonitorGuard;
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use storage::{Log, RecoveredLogMetadata};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc::unbounded_channel;
@@ -70,14 +71,15 @@ pub(crate) async fn start<S: StateMachine>(options: Options, state: S) -> Result
 
 fn run<S: StateMachine>(
     options: Options,
-    state: S,
+    mut state: S,
     mut started: oneshot::Sender<Running<S>>,
     exit: watch::Receiver<Exit>,
 ) -> Result<(), NodeError> {
+    // No future owns the state machine, because its destructor may block, which panics inside `block_on`.
     let runtime = Builder::new_current_thread().enable_all().build().map_err(NodeError::thread)?;
     let opened = runtime.block_on(async {
         tokio::select! {
-            opened = startup::open(&options, state) => opened.map(Some),
+            opened = startup::open(&options, &mut state) => opened.map(Some),
             () = started.closed() => Ok(None),
         }
     });
@@ -96,8 +98,13 @@ fn run<S: StateMachine>(
         threads: Vec::new(),
         replica: None,
     };
-    if let Err(error) = runtime.block_on(supervisor.serve(opened, leadership, started, exit)) {
-        shared.fail(error);
+    let spawned = {
+        let _context = runtime.enter();
+        supervisor.spawn(opened, state, leadership)
+    };
+    match spawned {
+        Ok(member) => runtime.block_on(member.serve(started, exit)),
+        Err(error) => shared.fail(error),
     }
 
     // This drops the tasks, and with them the sockets and the threads' queues. It does not wait for a DNS lookup.
@@ -116,15 +123,32 @@ struct Supervisor<S: StateMachine> {
     replica: Option<DiskThread<ReplicaInput<S>>>,
 }
 
+/// A member whose threads and tasks are running.
+struct Member<S: StateMachine> {
+    transport: Arc<Transport>,
+    calls: Arc<Calls<S>>,
+    directory: Arc<Directory>,
+    _space_monitor: SpaceMonitorGuard,
+}
+
+impl<S: StateMachine> Member<S> {
+    async fn serve(self, started: oneshot::Sender<Running<S>>, exit: watch::Receiver<Exit>) {
+        let running = Running {
+            shared: self.transport.shared.clone(),
+            calls: self.calls.clone(),
+            transport: Arc::downgrade(&self.transport),
+            runtime: Handle::current(),
+            exit,
+        };
+        // If the caller has given up, the handle is dropped, which requests a stop.
+        drop(started.send(running));
+        wait_for_end(&self.transport, &self.calls, &self.directory).await;
+    }
+}
+
 impl<S: StateMachine> Supervisor<S> {
-    async fn serve(
-        &mut self,
-        opened: Opened<S>,
-        leadership: watch::Sender<Leadership>,
-        started: oneshot::Sender<Running<S>>,
-        exit: watch::Receiver<Exit>,
-    ) -> Result<(), NodeError> {
-        let Opened { directory, metadata, log, machine, security, listener } = opened;
+    fn spawn(&mut self, opened: Opened, state: S, leadership: watch::Sender<Leadership>) -> Result<Member<S>, NodeError> {
+        let Opened { directory, metadata, log, base, stored_index, security, listener } = opened;
         let shared = self.shared.clone();
         let recorder = self.start_journal(&directory)?;
         let space_recorder = recorder.clone();
@@ -139,8 +163,9 @@ impl<S: StateMachine> Supervisor<S> {
         transport.spawn(ticks::count(self.ticks.clone()));
         transport.spawn(watch_space(transport.clone()));
 
-        let roster = metadata.with_roster(&machine.roster).roster;
-        let (runner, replica) = assemble(&shared, &log, machine);
+        let roster = metadata.with_roster(&base.roster).roster;
+        let machine = Machine::new(state, shared.clone(), &base, stored_index.unwrap_or(0));
+        let (runner, replica) = assemble(&shared, &log, machine, stored_index.is_some());
         let queues = DiskQueues::start(log, &shared, &directory, local_events, &mut self.threads).map_err(NodeError::thread)?;
 
         let (to_protocol, from_replica) = replica_queue::channel();
@@ -154,12 +179,7 @@ impl<S: StateMachine> Supervisor<S> {
         let protocol_loop = ProtocolLoop::new(runner, transport.clone(), queues, leadership, roster);
         transport.spawn(protocol_loop.run(inputs, move |messages| drop(to_replica.send(ReplicaInput::Protocol(messages)))));
 
-        // If the caller has given up, the handle is dropped, which requests a stop.
-        let running =
-            Running { shared, calls: calls.clone(), transport: Arc::downgrade(&transport), runtime: Handle::current(), exit };
-        drop(started.send(running));
-        wait_for_end(&transport, &calls, &directory).await;
-        Ok(())
+        Ok(Member { transport, calls, directory, _space_monitor })
     }
 
     fn start_journal(&mut self, directory: &Directory) -> Result<Recorder, NodeError> {
@@ -183,11 +203,7 @@ impl<S: StateMachine> Supervisor<S> {
         if let Some(replica) = self.replica {
             let _ = replica.commands.send(ReplicaInput::Wake);
             // This thread writes none of the member's files, so one that hangs in the user's code can be left behind.
-            let deadline = Instant::now() + MACHINE_EXIT_TIMEOUT;
-            while !replica.handle.is_finished() && Instant::now() < deadline {
-                thread::sleep(Duration::from_millis(1));
-            }
-            if !replica.handle.is_finished() {
+            if !wait_for_exit(&replica.handle, MACHINE_EXIT_TIMEOUT) {
                 self.shared.fail(NodeError::StateMachine(
                     "one of its methods is still running; the member has stopped without it".to_owned(),
                 ));
@@ -202,6 +218,7 @@ pub(crate) fn assemble<S: StateMachine>(
     shared: &Shared,
     log: &Log,
     machine: Machine<S>,
+    persists_itself: bool,
 ) -> (ProtocolRunner<Raft>, Replica<Machine<S>, Codec<S>>) {
     let RecoveredLogMetadata { hard_state, base, terms, last, lost, .. } = log.metadata();
     let applied = machine.applied();
@@ -213,6 +230,7 @@ pub(crate) fn assemble<S: StateMachine>(
 
     let Options { heartbeat_interval, election_timeout, request_timeout, snapshot_entries, snapshot_bytes, .. } = shared.options;
     let config = raft::Config { heartbeat_interval, election_timeout, ..raft::Config::new(shared.id()) };
+    let defaults = replica::Options::default();
     let options = replica::Options {
         request_timeout,
         failure_detector: true,
@@ -223,7 +241,9 @@ pub(crate) fn assemble<S: StateMachine>(
         snapshot_entries,
         snapshot_bytes,
         entries_kept: shared.options.entries_kept(),
-        ..replica::Options::default()
+        // After a crash, a stored state must not be ahead of the log.
+        early_apply_bytes_max: if persists_itself { 0 } else { defaults.early_apply_bytes_max },
+        ..defaults
     };
 
     let mut raft = Raft::new(config, recovered, random_u64(), shared.clock.now());
@@ -241,7 +261,7 @@ async fn watch_space(transport: Arc<Transport>) {
     let shared = &transport.shared;
     let mut level = shared.space.subscribe();
     loop {
-        transport.report_local(LocalEvent::ToReplica(ToReplica::Space(*level.borrow_and_update())));
+        transport.report_local(LocalEvent::Space(*level.borrow_and_update()));
         if !shared.has_space() && shared.leader() == Some(shared.options.id) {
             transport.report_local(LocalEvent::Transfer(None));
         }

@@ -11,6 +11,7 @@ use cluster::{Cluster, block, soon, until};
 use consensus::{EntryKind, NodeId};
 use raft::{Body, Message};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
@@ -60,6 +61,27 @@ async fn member_with_a_full_disk_compacts_stops_leading_and_holds_writes() {
     set_disk_full(&cluster, 1, false).await;
     cluster.written.extend(held.await.unwrap().unwrap());
     cluster.verify().await;
+}
+
+#[tokio::test]
+async fn stopping_leader_passes_over_a_member_with_a_backlog() {
+    for (behind, successor) in [(1, 2), (2, 1)] {
+        let mut cluster = Cluster::running(3, cluster::stable_leader).await;
+        let nodes = cluster.nodes.clone();
+        let is_behind = |id| nodes[&id].0.shared.is_behind.load(Ordering::Relaxed);
+        nodes[&3].transfer_leadership(3).await.unwrap();
+        let _release = block(&nodes[&behind]).await;
+        cluster.write(3, 1).await;
+        until(|| is_behind(behind) && !is_behind(successor)).await;
+
+        // Each acknowledgement follows its sender's ping.
+        cluster.write(3, 1).await;
+        let last = nodes[&3].status().applied;
+        until(|| nodes[&3].status().members.iter().filter_map(|member| member.progress).all(|it| it.matched == last)).await;
+        cluster.stop(3).await;
+        until(|| nodes[&successor].status().leader.is_some_and(|leader| leader != 3)).await;
+        assert_eq!(nodes[&successor].status().leader, Some(successor));
+    }
 }
 
 #[tokio::test]
@@ -116,8 +138,9 @@ async fn replica_has_room_for_local_writes_behind_any_forwarded_ones() {
     let cluster = Cluster::running(1, |_| {}).await;
     let shared = &cluster.nodes[&1].0.shared;
     let other = Cluster::plan(1, |_| {});
-    let opened = crate::startup::open(&other.options[&1], ()).await.unwrap();
-    let (_, replica) = crate::supervisor::assemble(shared, &opened.log, opened.machine);
+    let opened = crate::startup::open(&other.options[&1], &mut ()).await.unwrap();
+    let machine = crate::machine::Machine::new((), shared.clone(), &opened.base, 0);
+    let (_, replica) = crate::supervisor::assemble(shared, &opened.log, machine, false);
     // Forwarded writes may take a multiple of any lower limit.
     assert_eq!(replica.write_capacity(), Some(usize::MAX));
 }

@@ -70,17 +70,18 @@ async fn overload_makes_calls_wait() {
 }
 
 #[tokio::test]
-async fn backlog_that_outlasts_the_request_timeout_fails_no_call() {
+async fn backlog_that_outlasts_the_timeouts_fails_no_call_and_is_no_hang() {
     let run = async |is_write| {
         let cluster = Cluster::running(1, |options| options.request_timeout = Duration::from_secs(10)).await;
         let mut calls = JoinSet::new();
-        for node in vec![cluster.nodes[&1].clone(); 150] {
+        for node in vec![cluster.nodes[&1].clone(); 240] {
             let query = Box::new(|| std::thread::sleep(Duration::from_millis(100)));
             calls.spawn(async move { if is_write { node.write("slow").await } else { node.read(query).await } });
         }
         while let Some(result) = calls.join_next().await {
             result.unwrap().unwrap();
         }
+        assert!(!cluster.journal(1).contains("has not responded"), "{}", cluster.journal(1));
     };
     tokio::join!(run(true), run(false));
 }
@@ -201,14 +202,20 @@ async fn dropping_the_last_handle_stops_the_member() {
 }
 
 #[tokio::test]
-async fn failed_snapshot_stops_the_member_and_loses_nothing() {
-    let mut cluster = Cluster::running(1, |options| options.snapshot_entries = 3).await;
-    cluster.write_line(1, "unserializable".to_owned()).await;
-    assert!(matches!(soon(cluster.nodes[&1].stopped()).await, Err(NodeError::StateMachine(_))));
+async fn failed_snapshot_is_reported_and_tried_again() {
+    for failure in ["unserializable", "panic in the capture", "panic in the function"] {
+        let mut cluster = Cluster::running(1, |options| options.snapshot_entries = 3).await;
+        let node = cluster.nodes[&1].clone();
+        cluster.write_line(1, failure.to_owned()).await;
+        until(|| node.status().snapshot_error.is_some()).await;
+        assert_eq!(node.status().snapshot, 0);
 
-    cluster.options.get_mut(&1).unwrap().snapshot_entries = 100;
-    cluster.start(1).await;
-    cluster.verify().await;
+        cluster.compact().await;
+        assert_eq!(node.status().snapshot_error, None);
+        cluster.stop(1).await;
+        cluster.start(1).await;
+        cluster.verify().await;
+    }
 }
 
 #[tokio::test]

@@ -34,9 +34,12 @@ impl StateMachine for Lines {
 
     fn snapshot(&self) -> Snapshot {
         let lines = self.0.clone();
+        assert!(lines.last().is_none_or(|line| line != "panic in the capture"), "deliberate panic");
         Snapshot::new(move |output| {
-            if lines.iter().any(|line| line == "unserializable") {
-                return Err(io::Error::other("unserializable"));
+            match lines.last().map(String::as_str) {
+                Some("unserializable") => return Err(io::Error::other("unserializable")),
+                Some("panic in the function") => panic!("deliberate panic"),
+                _ => {}
             }
             while lines.iter().any(|line| line == "endless snapshot") {
                 std::thread::park();

@@ -2,13 +2,16 @@
 
 mod addresses;
 mod backup;
+mod blocking;
 mod bootstrap;
 mod calls;
 mod cluster;
 mod directory;
 mod membership;
 mod peers;
+mod persistence;
 mod recovery;
+mod redb_store;
 mod status;
 
 #[test]
@@ -16,4 +19,5 @@ fn manual_contains_the_examples() {
     let manual = include_str!("../../../docs/raft-node.md");
     assert!(manual.contains(include_str!("../examples/key_value.rs")));
     assert!(manual.contains(include_str!("../examples/election.rs")));
+    assert!(manual.contains(include_str!("redb_store.rs")));
 }

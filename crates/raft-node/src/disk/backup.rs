@@ -21,7 +21,7 @@ pub(crate) fn write_backup(path: &Path, captured: CapturedSnapshot) -> Result<()
     let mut output = Output { writer: &mut writer, error: None };
     let written = {
         let mut buffered = BufWriter::with_capacity(CHUNK_BYTES_MAX, &mut output);
-        (captured.data.0)(&mut buffered).and_then(|()| buffered.flush())
+        captured.data.write_to(&mut buffered).and_then(|()| buffered.flush())
     };
     // The state machine may have ignored the disk's error.
     output.error.map_or(Ok(()), Err)?;

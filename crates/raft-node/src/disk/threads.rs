@@ -4,7 +4,7 @@ use super::directory::{RECEIVED_SNAPSHOT, SAVED_SNAPSHOT};
 use super::{CHUNK_BYTES_MAX, Directory, SnapshotFile, SnapshotHeader, SnapshotWriter};
 use crate::NodeError;
 use crate::protocol_loop::{LocalEvent, ToReplica};
-use crate::shared::Shared;
+use crate::shared::{Shared, wait_for_exit};
 use consensus::{Fetch, Input, Persist};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::io::{self, BufWriter, Write};
@@ -12,13 +12,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, sync_channel};
 use std::thread::{Builder, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use storage::{DiskError, DurablePosition, Log, without_reserve};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// Interval between checks for a stop while the user's snapshot produces no data.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// Timeout for the function of an abandoned snapshot to return.
+const SERIALIZER_EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The threads exit once this is dropped.
 pub(crate) struct DiskQueues {
@@ -94,20 +96,27 @@ impl Context {
         Ok(thread.commands)
     }
 
-    /// Abandons a snapshot that does not fit on the disk, because its partial file would take the WAL's space.
+    /// Abandons a snapshot that fails, because the log still has its entries. Its partial file would take the WAL's space.
     fn save(&self, captured: CapturedSnapshot) -> Result<(), NodeError> {
+        let member = self.shared.options.id;
         let snapshot = captured.header.metadata();
-        let outcome = match without_reserve(|| self.write_snapshot(captured)) {
-            (Ok(Some(file)), _) => self.publish(SAVED_SNAPSHOT, &file).map(|()| ToReplica::SnapshotSaved(snapshot)),
-            (Err(error), false) => return Err(error),
-            (result, _) => {
-                if let Err(error) = result {
-                    tracing::warn!(member = self.shared.options.id, %error, "abandoned a snapshot; free some disk space");
-                }
-                self.directory.remove(SAVED_SNAPSHOT).map(|()| ToReplica::SnapshotAbandoned(snapshot))
-            }
-        };
-        self.report(LocalEvent::ToReplica(outcome.map_err(NodeError::disk)?));
+        let index = snapshot.position.index;
+        let started_at = Instant::now();
+
+        let (written, _) = without_reserve(|| self.write_snapshot(captured));
+        if let Ok(Some(file)) = written {
+            self.publish(SAVED_SNAPSHOT, &file).map_err(NodeError::disk)?;
+            tracing::info!(member, index, elapsed = ?started_at.elapsed(), "saved a snapshot");
+            self.report(LocalEvent::ToReplica(ToReplica::SnapshotSaved(snapshot)));
+            return Ok(());
+        }
+
+        if let Err(error) = written {
+            tracing::warn!(member, index, %error, "abandoned a snapshot; the log grows until a later one succeeds");
+            self.shared.snapshot_error.send_replace(Some(error.to_string()));
+        }
+        self.directory.remove(SAVED_SNAPSHOT).map_err(NodeError::disk)?;
+        self.report(LocalEvent::ToReplica(ToReplica::SnapshotAbandoned(snapshot)));
         Ok(())
     }
 
@@ -117,31 +126,38 @@ impl Context {
         let (sender, chunks) = sync_channel(1);
         let serializer = Builder::new().name(format!("raft-{}-serialize", self.shared.options.id)).spawn(move || {
             let mut output = BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkSender(sender));
-            (data.0)(&mut output).and_then(|()| output.flush())
+            data.write_to(&mut output).and_then(|()| output.flush())
         });
         let serializer = serializer.map_err(NodeError::thread)?;
 
-        let index = header.index;
-        let mut writer = SnapshotWriter::create(&self.directory.disk, SAVED_SNAPSHOT, self.shared.metadata().cluster(), header)?;
-        loop {
-            if self.shared.has_stopped.load(Ordering::Relaxed) || self.shared.snapshot.load(Ordering::Relaxed) > index {
-                return Ok(None);
-            }
-            match chunks.recv_timeout(STOP_CHECK_INTERVAL) {
-                Ok(chunk) => writer.append(&chunk)?,
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => break,
-            }
-        }
+        let Some(writer) = self.write_chunks(header, chunks)? else {
+            // Its next write fails. Until it returns, it may hold the state machine's files, which the program wants to reopen.
+            wait_for_exit(&serializer, SERIALIZER_EXIT_TIMEOUT);
+            return Ok(None);
+        };
 
         let written = serializer.join().map_err(|_| NodeError::machine_panicked())?;
         written.map_err(|error| NodeError::StateMachine(format!("cannot write a snapshot: {error}")))?;
         writer.finish().map(Some)
     }
 
+    fn write_chunks(&self, header: SnapshotHeader, chunks: Receiver<Vec<u8>>) -> Result<Option<SnapshotWriter>, NodeError> {
+        let index = header.index;
+        let mut writer = SnapshotWriter::create(&self.directory.disk, SAVED_SNAPSHOT, self.shared.metadata().cluster(), header)?;
+        while !self.shared.has_stopped.load(Ordering::Relaxed) && self.shared.snapshot.load(Ordering::Relaxed) <= index {
+            match chunks.recv_timeout(STOP_CHECK_INTERVAL) {
+                Ok(chunk) => writer.append(&chunk)?,
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return Ok(Some(writer)),
+            }
+        }
+        Ok(None)
+    }
+
     fn publish(&self, name: &str, file: &SnapshotFile) -> Result<(), DiskError> {
         self.directory.publish(name, file)?;
         self.shared.snapshot.fetch_max(file.header.index, Ordering::Relaxed);
+        self.shared.snapshot_error.send_replace(None);
         Ok(())
     }
 

@@ -156,7 +156,7 @@ impl Link {
     /// Sends this member's metadata whenever it changes, and pings in between.
     async fn announce(&self, session: &Session) -> Infallible {
         let mut metadata = self.transport.shared.metadata.subscribe();
-        let ping = || session.send(&Frame::Ping { has_space: self.transport.shared.has_space() });
+        let ping = || session.send(&self.transport.shared.ping());
         loop {
             ping();
             session.send(&Frame::Metadata(Box::new(Metadata::clone(&metadata.borrow()))));
@@ -177,7 +177,9 @@ impl Link {
             };
             let bytes = (payload.len() + MESSAGE_OVERHEAD_BYTES) as u32;
             match message::decode(payload)? {
-                Frame::Ping { has_space } => self.transport.report(PeerEvent::Space { peer: self.peer, has_space }),
+                Frame::Ping { has_space, is_behind } => {
+                    self.transport.report(PeerEvent::Ping { peer: self.peer, has_space, is_behind })
+                }
                 Frame::Acknowledged(position) => self.transport.report(PeerEvent::Acknowledged(position)),
                 Frame::Metadata(metadata) => self.transport.learn_update(self.peer, *metadata).await?,
                 Frame::Fragment { data, .. } if fragments.len() + data.len() > FRAME_BYTES_MAX => {

@@ -1,7 +1,7 @@
 //! The payload of a link's frames.
 //!
 //! ```text
-//!   ping       128: u8 │ has space: u8
+//!   ping       128: u8 │ has space: u8 │ is behind: u8, which version 0.3.0 omits and ignores
 //!   fragment   129: u8 │ is last: u8 │ a part of another payload
 //!   acked      130: u8 │ term: u64 │ index: u64
 //!   metadata   0: u8 │ JSON
@@ -25,6 +25,7 @@ const ACKNOWLEDGED: u8 = 130;
 pub(crate) enum Frame {
     Ping {
         has_space: bool,
+        is_behind: bool,
     },
     Metadata(Box<Metadata>),
     Message(Message),
@@ -38,7 +39,7 @@ pub(crate) enum Frame {
 
 pub(super) fn encode(buffer: &mut Vec<u8>, frame: &Frame) {
     match frame {
-        Frame::Ping { has_space } => buffer.extend([PING, u8::from(*has_space)]),
+        Frame::Ping { has_space, is_behind } => buffer.extend([PING, u8::from(*has_space), u8::from(*is_behind)]),
         Frame::Metadata(metadata) => {
             buffer.push(METADATA);
             serde_json::to_writer(buffer, metadata).expect("metadata is valid JSON");
@@ -100,7 +101,9 @@ fn put_data(buffer: &mut Vec<u8>, kind: EntryKind, data: &[u8]) {
 pub(super) fn decode(mut payload: Bytes) -> io::Result<Frame> {
     let frame = match payload.try_get_u8() {
         Err(_) => None,
-        Ok(PING) => payload.try_get_u8().ok().map(|flag| Frame::Ping { has_space: flag != 0 }),
+        Ok(PING) => {
+            payload.try_get_u8().ok().map(|flag| Frame::Ping { has_space: flag != 0, is_behind: payload.first() == Some(&1) })
+        }
         Ok(FRAGMENT) => payload.try_get_u8().ok().map(|flag| Frame::Fragment { data: payload, is_last: flag != 0 }),
         Ok(ACKNOWLEDGED) => Decoder(payload).position().map(Frame::Acknowledged),
         Ok(METADATA) => serde_json::from_slice(&payload).ok().map(Frame::Metadata),
@@ -190,8 +193,11 @@ mod tests {
             Body::TransferLeadership { to: NodeId(2) },
             Body::TimeoutNow,
         ];
-        let others =
-            [Frame::Ping { has_space: true }, Frame::Fragment { data: context(), is_last: true }, Frame::Acknowledged(last)];
+        let others = [
+            Frame::Ping { has_space: true, is_behind: true },
+            Frame::Fragment { data: context(), is_last: true },
+            Frame::Acknowledged(last),
+        ];
         let round_trip = |frame: &Frame| {
             let mut encoded = Vec::new();
             encode(&mut encoded, frame);

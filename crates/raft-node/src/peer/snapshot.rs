@@ -32,6 +32,7 @@ async fn stream(transport: &Arc<Transport>, to: NodeId, term: u64) -> io::Result
     let file = file.expect("the log is compacted only after a snapshot");
     let (mut connection, _) = transport.dial(to, Purpose::Snapshot { term, header: SnapshotHeader::clone(&file.header) }).await?;
 
+    tracing::info!(member = transport.shared.options.id, to = to.0, index = file.header.index, "sending a snapshot");
     let mut reader = file.reader();
     loop {
         let chunk;

@@ -19,7 +19,7 @@ impl LeaderPriority {
     pub const MAX: u32 = 100;
 
     /// The lowest priority.
-    pub(crate) const LOWEST: LeaderPriority = LeaderPriority(0);
+    pub const LOWEST: LeaderPriority = LeaderPriority(0);
 
     /// Returns `None` if the value is out of range.
     pub fn new(value: impl TryInto<u32>) -> Option<LeaderPriority> {

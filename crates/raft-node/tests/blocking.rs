@@ -1,0 +1,132 @@
+//! State machines that block, or are slow.
+
+use crate::cluster::{Cluster, block, soon, stable_leader, until};
+use raft_node::{Node, NodeError, Snapshot, StateMachine};
+use std::io::{self, BufRead};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinSet;
+
+/// Owns a runtime, as the synchronous clients of many databases do. Using or dropping it inside another runtime panics.
+struct RuntimeOwner {
+    runtime: Runtime,
+    count: u8,
+}
+
+impl RuntimeOwner {
+    fn new() -> RuntimeOwner {
+        RuntimeOwner { runtime: Builder::new_current_thread().build().unwrap(), count: 0 }
+    }
+}
+
+impl StateMachine for RuntimeOwner {
+    type Query = ();
+    type Response = u8;
+
+    fn apply(&mut self, _: &[u8]) -> u8 {
+        self.count += 1;
+        self.query(())
+    }
+
+    fn query(&self, (): ()) -> u8 {
+        self.runtime.block_on(async { self.count })
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        let count = self.query(());
+        Snapshot::new(move |output| output.write_all(&[count]))
+    }
+
+    fn restore(&mut self, input: &mut dyn BufRead) -> io::Result<()> {
+        self.count = self.runtime.block_on(async { input.fill_buf().map(|data| data[0]) })?;
+        Ok(())
+    }
+}
+
+/// Counts the steps of long work: a backlog of slow commands, or a restore that never consumes its input.
+struct Endless(Arc<AtomicU64>);
+
+impl StateMachine for Endless {
+    type Query = ();
+    type Response = ();
+
+    fn apply(&mut self, _: &[u8]) {
+        self.0.fetch_add(1, Ordering::SeqCst);
+        std::thread::sleep(Duration::from_millis(100));
+    }
+
+    fn query(&self, (): ()) {}
+
+    fn snapshot(&self) -> Snapshot {
+        Snapshot::new(|_| Ok(()))
+    }
+
+    fn restore(&mut self, input: &mut dyn BufRead) -> io::Result<()> {
+        loop {
+            input.fill_buf()?;
+            self.apply(&[]);
+        }
+    }
+}
+
+async fn assert_stop_interrupts(cluster: &Cluster, id: u64) {
+    let steps = Arc::new(AtomicU64::new(0));
+    let node = Node::start(cluster.options[&id].clone(), Endless(steps.clone())).await.unwrap();
+    until(|| steps.load(Ordering::SeqCst) > 2).await;
+    assert_eq!(soon(node.stop()).await, Ok(()));
+    assert_eq!(Arc::strong_count(&steps), 1, "the state machine is dropped");
+}
+
+#[tokio::test]
+async fn state_machine_may_block_at_a_start_and_in_its_destructor() {
+    let cluster = Cluster::plan(1, |options| options.snapshot_entries = 2);
+    let options = &cluster.options[&1];
+    let node = Node::start(options.clone(), RuntimeOwner::new()).await.unwrap();
+    node.write("").await.unwrap();
+    until(|| node.status().snapshot > 0).await;
+
+    let mut invalid = options.clone();
+    invalid.peers.clear();
+    assert!(matches!(Node::start(invalid, RuntimeOwner::new()).await, Err(NodeError::InvalidOptions(_))));
+    assert!(matches!(Node::start(options.clone(), RuntimeOwner::new()).await, Err(NodeError::AlreadyRunning(_))));
+    node.stop().await.unwrap();
+
+    let node = Node::start(options.clone(), RuntimeOwner::new()).await.unwrap();
+    assert_eq!(node.read(()).await, Ok(1));
+    node.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn stop_interrupts_a_batch() {
+    let mut cluster = Cluster::running(1, |_| {}).await;
+    let writes: JoinSet<_> =
+        vec![cluster.nodes[&1].clone(); 1000].into_iter().map(|node| async move { node.write("x").await.unwrap() }).collect();
+    writes.join_all().await;
+    cluster.stop(1).await;
+    assert_stop_interrupts(&cluster, 1).await;
+}
+
+#[tokio::test]
+async fn stop_interrupts_a_restore() {
+    let mut cluster = Cluster::running(2, |options| options.snapshot_entries = 4).await;
+    cluster.compact().await;
+    cluster.nodes[&1].add_learner(3, cluster.address(3)).await.unwrap();
+    assert_stop_interrupts(&cluster, 3).await;
+
+    cluster.start(3).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn blocked_leader_delays_no_write_at_a_follower() {
+    let mut cluster = Cluster::running(3, stable_leader).await;
+    cluster.nodes[&1].transfer_leadership(1).await.unwrap();
+    let release = block(&cluster.nodes[&1]).await;
+    cluster.write(2, 5).await;
+    assert_eq!(cluster.nodes[&2].status().leader, Some(1));
+
+    drop(release);
+    cluster.verify().await;
+}
