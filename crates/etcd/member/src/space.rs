@@ -144,6 +144,7 @@ impl SpaceView<'_> {
         let snapshot_helps = self.leader.is_some_and(|leader| {
             leader.can_relieve(self.own) && leader.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes)
         });
+
         // The transfer itself may leave the disk full. And if another program has taken the headroom, there is none to protect:
         // the reserve keeps this member's clients served, as Go etcd's preallocated log does.
         let suspends_at =
@@ -153,6 +154,7 @@ impl SpaceView<'_> {
         if own >= suspends_at && self.others_form_quorum(|peer| peer.is_some_and(|peer| peer.space < peer_limit)) {
             return SpaceAction::Suspend;
         }
+
         // While there is headroom, the restart of a peer is no reason to reject writes.
         let can_wait = own == SpaceLevel::Low || own == SpaceLevel::Full && self.is_absence_recent;
         let has_room = |peer: Option<StorageCondition>| peer.map_or(can_wait, |peer| peer.space < SpaceLevel::Low);

@@ -116,15 +116,18 @@ impl Sweeper {
     ) {
         self.busy |= busy;
         self.begin_checksums(machine, driver);
+
         if self.paused_until.is_some_and(|end| now < end) {
             return;
         }
         self.paused_until = None;
+
         let (mut steps, steps_max) = (0, driver.budget(core::mem::take(&mut self.busy)));
         while steps < steps_max && self.step(machine, has_capacity) {
             steps += 1;
         }
         driver.record_steps(steps);
+
         if steps == steps_max {
             self.paused_until = Some(now + PAUSE);
         } else if machine.sweep(0) {

@@ -108,6 +108,7 @@ impl Watchers {
             WatchStreamRequest::Cancel(id) => self.watches.cancel(stream, id),
             WatchStreamRequest::Progress => self.watches.request_progress(stream),
         }
+
         // These requests produce either one immediate response or none.
         let reply = self.watches.responses().next().map(|(_, response)| response);
         self.effects.push(HousekeepingEffect::Reply(stream, reply));

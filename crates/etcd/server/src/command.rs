@@ -42,6 +42,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
         }
         _ => {}
     }
+
     match sources::read(arguments, environment()) {
         Ok(CommandLine::Help) => {
             print!("{}", help::text());
@@ -117,6 +118,7 @@ fn serve(config: Config, on_failure: impl FnOnce(&StartOrFatalError) -> ExitCode
 
 async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
     let mut signals = Signals::listen();
+    // Startup can wait for peers indefinitely, so a signal must be able to interrupt it.
     let mut member = tokio::select! {
         started = Server::start(config) => started?,
         () = signals.wait_for_shutdown() => {
@@ -124,6 +126,7 @@ async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
             return Ok(());
         }
     };
+
     let outcome = tokio::select! {
         result = async {
             if member.ready().await {
@@ -133,6 +136,7 @@ async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
         } => Some(result),
         () = signals.wait_for_shutdown() => None,
     };
+
     match outcome {
         Some(result) => Ok(result?),
         None => {

@@ -116,15 +116,18 @@ impl Metrics {
     pub(crate) fn new(me: NodeId) -> Metrics {
         let mut registry = Registry::default();
         let r = &mut registry;
+
         let version: Family<Label, IntegerGauge> = metric(r, "etcd_server_version", "Which version is running");
         version.get_or_create(&Label("server_version", SERVER.to_owned())).set(1);
         let id: Family<Label, IntegerGauge> = metric(r, "etcd_server_id", "Member ID in hexadecimal");
         id.get_or_create(&Label("server_id", me.to_string())).set(1);
+
         let quota = QuotaBytes::default();
         r.register_collector(Box::new(quota.clone()));
         r.register_collector(Box::new(process::ProcessCollector));
         let certificates = CertificateExpiry::default();
         r.register_collector(Box::new(certificates.clone()));
+
         Metrics {
             certificates,
             recorders: ::health::Recorders::default(),
@@ -199,12 +202,14 @@ impl Metrics {
         self.applied.set(status.applied.index);
         self.pending.set(status.pending as u64);
         self.mvcc.set(machine);
+
         if let Some(version) = &machine.cluster_version {
             self.cluster_version.clear();
             // Omit the patch level, as etcd does.
             let minor = version.rsplitn(2, '.').last().unwrap_or(version);
             self.cluster_version.get_or_create(&Label("cluster_version", minor.to_owned())).set(1);
         }
+
         let mut text = integrity::text(storage);
         encode(&mut text, &self.registry).expect("writing to a String cannot fail");
         if open_metrics { text } else { classic::classic(&text) }

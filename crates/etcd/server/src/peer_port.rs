@@ -171,6 +171,7 @@ async fn serve_connection(
         watched
     };
     let Some((stream, _)) = acceptor.accept((socket, from), schemes, IDLE_TIMEOUT, add_watchdog).await else { return };
+
     let service = service_fn(move |request| {
         let (gate, timed_out) = (gate.clone(), timed_out.clone());
         async move {
@@ -190,6 +191,7 @@ async fn serve_connection(
             })
         }
     });
+
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
     if let Err(error) = http.serve_connection(TokioIo::new(stream), service).await {
@@ -207,6 +209,7 @@ async fn handle_request(
 ) -> PeerResponse {
     let shared = &ctx.transport.shared;
     shared.log_request_mismatch(request.headers(), from);
+
     let stream = StreamType::parse(request.uri().path());
     let mut response = match caller::admit(&ctx.transport, request.headers(), from).await {
         Ok(()) => reply(request, ctx, timed_out).await,
@@ -218,6 +221,7 @@ async fn handle_request(
             response
         }
     };
+
     if let (Ok((_, peer)), Some(local), StatusCode::OK) = (stream, local, response.status()) {
         shared.metrics.recorders.link(peer.0).add_socket(local, from);
     }
@@ -432,6 +436,7 @@ async fn promote(id: &str, ctx: &PeerPortState) -> PeerResponse {
     let Ok(id) = id.parse() else {
         return text(StatusCode::NOT_FOUND, format!("member {id} not found in cluster\n"));
     };
+
     let error = match ctx.membership.promote(id, None).await {
         Ok(response) => {
             let members: Vec<Member> = response.members.into_iter().map(Member::from).collect();
@@ -442,6 +447,7 @@ async fn promote(id: &str, ctx: &PeerPortState) -> PeerResponse {
         Err(MembershipRejection::Invalid(KeyspaceError::MemberNotLearner)) => KnownError::MemberNotLearner,
         Err(MembershipRejection::Invalid(_) | MembershipRejection::NoResponse(_)) => KnownError::Timeout,
     };
+
     match error {
         KnownError::MemberNotFound => text(StatusCode::NOT_FOUND, "membership: ID not found\n".to_owned()),
         KnownError::MemberNotLearner => {

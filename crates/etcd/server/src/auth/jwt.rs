@@ -108,11 +108,13 @@ impl Keys {
             _ if method == "EdDSA" => Scheme::Ed25519,
             _ => return Err(TokenOptionError::Method(method.to_owned())),
         };
+
         let bad_private = || invalid_key("priv-key", method);
         let private = private.map(|file| SigningKey::from_pem(scheme, file).ok_or_else(bad_private)).transpose()?;
         let derived = private.as_ref().map(|key| key.verifying_key().map_err(|_| bad_private())).transpose()?;
         let public =
             public.map(|file| VerifyingKey::from_pem(scheme, file).ok_or_else(|| invalid_key("pub-key", method))).transpose()?;
+
         if let (Some(derived), Some(configured)) = (&derived, &public)
             && !derived.is_same_key(configured)
         {

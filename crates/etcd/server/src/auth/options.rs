@@ -28,6 +28,7 @@ impl TokenKind {
             Some("jwt") => {}
             _ => return Err(TokenOptionError::Kind(option.to_owned())),
         }
+
         let mut values: [Option<&str>; JWT_OPTIONS.len()] = [None; JWT_OPTIONS.len()];
         for part in parts {
             let unknown = || TokenOptionError::Option(part.to_owned());
@@ -37,17 +38,22 @@ impl TokenKind {
                 return Err(unknown());
             }
         }
+
+        // An empty value counts as unset.
         let [method, private, public, ttl] = values.map(|value| value.filter(|value| !value.is_empty()));
+
         let ttl = match ttl {
             Some(text) => parse_duration(text).ok_or_else(|| TokenOptionError::Ttl(text.to_owned()))?,
             None => DEFAULT_TTL,
         };
+
         let read = |option: &'static str, path: Option<&str>| {
             let file = path
                 .map(|path| std::fs::read(path).map_err(|source| TokenOptionError::File { option, path: path.into(), source }));
             file.transpose()
         };
         let (private, public) = (read("priv-key", private)?, read("pub-key", public)?);
+
         let keys = JwtKeys::new(method.unwrap_or_default(), public.as_deref(), private.as_deref(), ttl)?;
         Ok(TokenKind::Jwt(Arc::new(keys)))
     }

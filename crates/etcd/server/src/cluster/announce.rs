@@ -27,10 +27,13 @@ pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, 
             tokio::time::sleep(RETRY_DELAY).await;
             continue;
         };
+
+        // Peers older than 3.5 need v2 requests. Query their versions only if the cluster version does not rule them out.
         let cluster = handle.cluster_version().await.as_deref().and_then(Version::parse);
         let supports_v3_entries = cluster.is_some_and(Version::has_v3_cluster_entries);
         let peers = if supports_v3_entries { Vec::new() } else { peer_versions(&shared, &members.members).await };
         shared.has_legacy_peer.store(has_legacy_peer(cluster, &peers), Ordering::Relaxed);
+
         let (id, name) = (shared.identity.me.0, config.name.clone());
         match handle.request(Operation::Write(Command::MemberAttributes { id, name, client_urls: client_urls.clone() })).await {
             Ok(Ok(_)) => {
@@ -41,6 +44,7 @@ pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, 
             Ok(Err(error)) => warn!(%error, "failed to publish member attributes"),
             Err(reason) => warn!(?reason, "failed to publish member attributes; retrying"),
         }
+
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }

@@ -83,21 +83,25 @@ pub(crate) async fn monitor(
     let mut checked = CheckedCompactions::default();
     let mut next_full_check = Instant::now() + schedule.full_interval.unwrap_or(FULL_CHECK_INTERVAL);
     let mut next_compaction_check = Instant::now() + schedule.compaction_interval;
+
     loop {
         tokio::time::sleep_until(next_compaction_check.min(next_full_check)).await;
         let is_leader = shared_status.status().role == Role::Leader;
         let check = CorruptionCheck { handle: &handle, shared: &shared, timeout: schedule.timeout };
+
         if next_compaction_check <= Instant::now() {
             next_compaction_check = Instant::now() + schedule.compaction_interval;
             if is_leader && check.check_compactions(&mut checked).await.is_none() {
                 continue;
             }
         }
+
         if next_full_check <= Instant::now() {
             let start = Instant::now();
             if is_leader {
                 check.check_full().await;
             }
+            // Scale the default interval with the check's duration, which bounds the time spent hashing a large keyspace.
             let interval =
                 schedule.full_interval.unwrap_or_else(|| FULL_CHECK_INTERVAL.max(start.elapsed() * FULL_CHECK_IDLE_FACTOR));
             next_full_check = Instant::now() + interval;
@@ -120,6 +124,8 @@ impl CorruptionCheck<'_> {
         else {
             return None;
         };
+
+        // Start with the newest compaction, and fall back to older ones until every peer has a comparable hash.
         let members = self.handle.members().await?.members;
         for local in hashes.iter().rev().filter(|hash| hash.hash_revision > checked.revision) {
             let responses = fetch_peer_hashes(self.shared, &members, local.hash_revision, self.timeout).await;
@@ -134,6 +140,7 @@ impl CorruptionCheck<'_> {
                 return Some(());
             }
         }
+
         if let Some(newest) = hashes.last().filter(|hash| hash.hash_revision > checked.revision) {
             checked.record_inconclusive(newest.hash_revision);
         }
@@ -147,9 +154,11 @@ impl CorruptionCheck<'_> {
         if self.handle.machine_status().await?.keys == 0 {
             return None;
         }
+
         let local = self.handle.hash_kv(0).await?.ok()?;
         let members = self.handle.members().await?.members;
         let responses = fetch_peer_hashes(self.shared, &members, local.hash_revision, self.timeout).await;
+
         // A linearizable read reflects everything that the peers had applied when they responded.
         let Ok(Ok(KeyspaceResponse::Status(status))) = self.handle.request(Operation::Read(Query::Status)).await else {
             return None;
@@ -164,11 +173,14 @@ impl CorruptionCheck<'_> {
             })
             .map(|response| response.member.0)
             .collect();
+
         if !ahead.is_empty() {
             error!(?ahead, revision = status.revision, compacted = status.compacted, "followers are ahead of the leader");
+            // Member 0 means that the corrupt member is unknown.
             self.raise_alarms(&[0]).await;
             return Some(());
         }
+
         let comparable = comparable(&local, responses);
         if !self.compare(&local, &comparable).await {
             info!(revision = local.hash_revision, members = comparable.len() + 1, "periodic corruption check passed");

@@ -81,6 +81,7 @@ impl Diagnosis {
             requested: Notify::new(),
             collected: watch::Sender::default(),
         });
+
         spawn(transport.shared.panic_watch.task(diagnosis.clone().tick_loop()));
         spawn(transport.shared.panic_watch.task(diagnosis.clone().collect_loop()));
         spawn(transport.shared.panic_watch.task(diagnosis.clone().write_probe_loop()));
@@ -125,10 +126,13 @@ impl Diagnosis {
         let (status, storage) = (self.status.status(), self.status.integrity().status());
         let recorders = &self.transport.shared.metrics.recorders;
         let links = self.links(&status);
+
+        // The keyspace is an empty placeholder while the data file is being repaired, so omit the facts that come from it.
         let has_data = self.status.startup() != StartupState::Repairing;
         let known = self.known();
         let machine = known.machine.as_ref().filter(|_| has_data);
         let alarms = machine.into_iter().flat_map(|machine| &machine.alarms);
+
         MemberFacts {
             leader: status.leader.map(|leader| leader.to_string()),
             term: status.epoch,

@@ -65,6 +65,7 @@ impl MemberHandles {
         let (replica, shared) = (ReplicaHandle::new(requests_tx), &transport.shared);
         let (views, workers) = (Arc::<PublishedView>::default(), Arc::new(Workers::new(&config.name)?));
         let quota = Arc::new(Quota::new(config.quota_backend_bytes));
+
         let usage = Arc::new(MemberUsage {
             usage: Usage::new(KeySyntax::Bytes, config.quota_backend_bytes),
             started: Instant::now(),
@@ -74,12 +75,14 @@ impl MemberHandles {
             status: status.clone(),
             quota: quota.clone(),
         });
+
         let policy = VersionPolicy {
             target: config.target_cluster_version,
             // A restored member has keys, but only the bootstrap entries.
             is_new: !shared.has_data && machine.revision() == 1,
             is_joining: config.initial_cluster_state == ClusterState::Existing,
         };
+
         let handles = MemberHandles {
             membership: MembershipChangeHandle {
                 handle: replica.clone(),

@@ -91,6 +91,7 @@ impl LeaseQueryForwarder {
             lone_renewal: Arc::default(),
             term_without_batches: Arc::default(),
         };
+
         let for_batches = Arc::new(forwarder.clone());
         let batcher = RenewalBatcher::start(batch_timeout, move |ids| {
             let forwarder = for_batches.clone();

@@ -42,9 +42,12 @@ impl ManagedServer for ManagedMember {
         if matches!(shared_status.startup(), StartupState::Replaying | StartupState::Repairing) {
             return None;
         }
+
         if shared_status.is_serving() {
             self.enable_authentication().await;
         }
+
+        // The read confirms leadership only if the term and the role are the same before and after it.
         let before = shared_status.term_and_role();
         let confirmed = if confirm && before.role == Role::Leader {
             timeout(confirm_timeout(self.config.election_timeout), handle.linearizable_members()).await.ok().flatten()
@@ -52,11 +55,14 @@ impl ManagedServer for ManagedMember {
             None
         };
         let is_confirmed = confirmed.is_some() && shared_status.term_and_role() == before;
+
         let read = if confirmed.is_some() { confirmed } else { handle.members().await };
         if let Some(read) = read {
+            // A current member was added once. A removed member was added and then removed.
             self.version = (read.members.len() + 2 * read.removed.len()) as u64;
             self.members = read.members;
         }
+
         let (me, status, connected) = (transport.shared.identity.me, shared_status.status(), transport.connected());
         let describe = |member: &Member| reconciler::Member {
             id: member.id,
@@ -64,6 +70,7 @@ impl ManagedServer for ManagedMember {
             is_voter: !member.is_learner,
             is_active: member.id == me.0 || connected.contains_key(&NodeId(member.id)),
         };
+
         Some(ServerState {
             id: me.0,
             members: self.members.iter().map(describe).collect(),
@@ -102,6 +109,7 @@ impl ManagedMember {
         let Some(password) = self.root_password.clone() else { return };
         let (handle, root) = (&self.membership.handle, || Bytes::from_static(ROOT));
         let passwords = PasswordWorkers::new(self.config.bcrypt_cost);
+
         match handle.request(Operation::Read(Query::Credentials(root()))).await {
             Ok(Err(KeyspaceError::Auth(AuthError::NotEnabled))) => {}
             Ok(credentials) => {
@@ -114,6 +122,7 @@ impl ManagedMember {
             }
             Err(_) => return,
         }
+
         let Ok(hash) = passwords.hash(password).await else { return };
         let submit = |request| handle.request(Operation::Write(Command::Auth(request)));
         let _ = submit(AuthRequest::UserAdd { name: root(), password: Some(hash.clone()), no_password: false }).await;
@@ -121,6 +130,7 @@ impl ManagedMember {
         if !matches!(submit(AuthRequest::UserChangePassword { name: root(), password: Some(hash) }).await, Ok(Ok(_))) {
             return;
         }
+
         let _ = submit(AuthRequest::RoleAdd { name: root() }).await;
         let _ = submit(AuthRequest::UserGrantRole { user: root(), role: root() }).await;
         match submit(AuthRequest::Enable).await {

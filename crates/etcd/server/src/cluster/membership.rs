@@ -168,6 +168,7 @@ impl MembershipChangeHandle {
         let was_learner = self.members().await?.iter().any(|member| member.id == id && member.is_learner);
         // Whether a request that got no response may have promoted the learner.
         let mut may_have_promoted = false;
+
         loop {
             let leader = leadership.borrow_and_update().leader;
             let result = match leader {
@@ -180,6 +181,7 @@ impl MembershipChangeHandle {
                 },
                 None => None,
             };
+
             match result {
                 Some(Err(
                     MembershipRejection::Known(KnownError::MemberNotLearner)
@@ -188,6 +190,7 @@ impl MembershipChangeHandle {
                 Some(result) => return result,
                 None => may_have_promoted |= was_learner && leader.is_some(),
             }
+
             let _ = timeout(RETRY_INTERVAL, leadership.changed()).await;
             if Instant::now() >= deadline {
                 return Err(KnownError::Timeout.into());
@@ -245,6 +248,7 @@ impl MembershipChangeHandle {
                 () = self.shared_status.leader_changed(leader) => return Err(None),
             };
             let Ok(Ok((head, body))) = response else { continue };
+
             let body_contains =
                 |known: KnownError| String::from_utf8_lossy(&body).contains(known.text().trim_start_matches("etcdserver: "));
             return match head.status() {

@@ -121,6 +121,7 @@ impl SpaceController {
             self.transport.shared.update_condition(|condition| {
                 *condition = StorageCondition { space, data_bytes, is_suspended, ..*condition };
             });
+
             if is_suspended != own.is_suspended {
                 if is_suspended {
                     warn!(
@@ -130,6 +131,7 @@ impl SpaceController {
                     info!("taking entries again");
                 }
             }
+
             let is_urgent = space >= SpaceLevel::Low && !is_suspended && !self.quota.alarms().is_capped;
             tokio::select! {
                 _ = timeout(if is_urgent { URGENT_CHECK_INTERVAL } else { CHECK_INTERVAL }, levels.changed()) => {}
@@ -183,14 +185,18 @@ impl SpaceController {
     fn update_alarm(&mut self, view: &SpaceView<'_>) {
         let (action, is_serving, is_starting) = (view.decide(), self.status.is_serving(), !self.alarm.has_served);
         self.alarm.has_served |= is_serving;
+
         // A member that is behind would raise the alarm just when a restarted peer restores the quorum.
         let is_disk_full = action == SpaceAction::RaiseAlarm && is_serving && !view.own.is_impaired;
         self.quota.set_disk_full(is_disk_full);
+
         let (alarms, me, handle) = (self.quota.alarms(), self.me(), self.handle.clone());
         self.quota.set_raised(alarms.is_raised || alarms.is_corrupt);
+
         let was_for_disk = self.alarm.for_disk_at.is_some_and(|at| at.elapsed() < DISK_ALARM_MEMORY);
         let is_for_disk = is_disk_full || alarms.is_raised && (was_for_disk || is_starting && !self.quota.has_limit());
         self.alarm.for_disk_at = is_for_disk.then(Instant::now).or(self.alarm.for_disk_at);
+
         let is_suspended = action == SpaceAction::Suspend;
         let needed = if is_suspended {
             // This member would not learn the result, so it leaves that to any leader that knows of suspensions.
@@ -202,6 +208,7 @@ impl SpaceController {
         if needed != Some(AlarmAction::Deactivate) {
             self.alarm.unneeded_since = None;
         }
+
         let delay = if is_suspended {
             Duration::ZERO
         } else if is_for_disk {
@@ -212,6 +219,7 @@ impl SpaceController {
             // An operator has raised it.
             Duration::MAX
         };
+
         match needed {
             // As in etcd, any change to this alarm also lifts the restrictions of CORRUPT (keyspace's `Alarms::apply`). Only an
             // operator may do that.
@@ -235,15 +243,18 @@ impl SpaceController {
         self.abandoned.full_peers.retain(|peer| !connected.contains_key(peer));
         let is_full = |peer: &NodeId| self.transport.condition_of(*peer).space >= SpaceLevel::Low;
         self.abandoned.full_peers.extend(connected.keys().copied().filter(is_full));
+
         let is_leader = self.status.term_and_role().role == Role::Leader;
         if !is_leader || !self.quota.alarms().is_capped || !view.quorum_has_room() || self.quota.needed_action(true).is_none() {
             return;
         }
+
         // Without a quota, the alarm of a voter that this process has never seen can only be due to its disk.
         let absent = self.status.voters().into_iter().filter(|_| !self.quota.has_limit());
         let owners = absent.chain(self.abandoned.full_peers.iter().copied()).filter(|&peer| peer != self.me());
         let owners: Vec<_> =
             owners.filter(|&peer| self.condition_if_connected(peer).is_none_or(|peer| peer.is_suspended)).collect();
+
         let handle = self.handle.clone();
         self.abandoned.request.start(async move {
             let alarms = handle.machine_status().await.map(|status| status.alarms).unwrap_or_default();

@@ -74,6 +74,7 @@ impl ClusterVersionHandle {
         if !(Version::V3_5..=MAX_CLUSTER).contains(&target) {
             return reject(format!("Quorate supports cluster versions 3.5 to {}", MAX_CLUSTER.release_name()));
         }
+
         let Survey { state, members, peers } = self.survey().await?;
         match (state.downgrade, state.cluster) {
             (Downgrade::Enabled(_), _) => return reject("a downgrade is in progress; cancel it first".to_owned()),
@@ -81,6 +82,7 @@ impl ClusterVersionHandle {
             (_, Some(cluster)) if cluster > target => return reject(format!("it is at {cluster}; request a downgrade instead")),
             _ => {}
         }
+
         for (Member { id, name, .. }, peer) in members.iter().zip(peers) {
             match peer.map(|peer| peer.max) {
                 None => return reject(format!("member {id:x} ({name}) does not respond; start it first")),
@@ -90,6 +92,7 @@ impl ClusterVersionHandle {
                 Some(_) => {}
             }
         }
+
         self.shared.has_legacy_peer.store(false, Ordering::Relaxed);
         self.set_version(target, origin).await?;
         Ok(target)
@@ -211,6 +214,7 @@ impl ClusterVersionHandle {
     async fn report(&self, state: VersionState) {
         let Some(cluster) = state.negotiated() else { return };
         info!("cluster-version" = cluster.release_name(), "enabled capabilities for version");
+
         match state.downgrade {
             Downgrade::Enabled(target) if target < Version::V3_5 => {
                 warn!("a downgrade to {target} is enabled, but not supported; run `quorate cluster-version cancel-downgrade`");

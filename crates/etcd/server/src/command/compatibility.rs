@@ -23,6 +23,7 @@ pub fn flag_table() -> String {
                 FlagSupport::Ignored(reason) => format!("ignored: {reason}"),
                 FlagSupport::Rejected(reason) => format!("**rejected**: {reason}"),
             };
+
             writeln!(text, "| `--{}` | {versions} | {default} | {support} |", flag.name)
                 .expect("writing to a String cannot fail");
         }

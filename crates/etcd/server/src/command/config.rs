@@ -51,6 +51,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
     }
     let advertise_peer = advertised(values, "initial-advertise-peer-urls", "listen-peer-urls", warnings);
     let advertise_client = advertised(values, "advertise-client-urls", "listen-client-urls", warnings);
+
     let data_dir = match values.text("data-dir") {
         "" => PathBuf::from(format!("{name}.etcd")),
         dir => PathBuf::from(dir),
@@ -59,6 +60,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         "" => None,
         dir => resolve_wal_dir(&data_dir, Path::new(dir)).map_err(ConfigError::Invalid)?,
     };
+
     let is_first_start = matches!(contents(&data_dir), DirContents::Empty | DirContents::Unrelated(_));
     let discovery = discovery::read(values, is_first_start, warnings)?;
     let initial_cluster = match initial_cluster(values, &name, &advertise_peer) {
@@ -69,6 +71,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
         }
         parsed => parsed?,
     };
+
     // RKE2 gives a joining member its peer URL only in the initial cluster.
     let advertise_peer = match initial_cluster.iter().find(|member| member.name == name) {
         Some(listed) if is_joining(values) && !values.is_changed("initial-advertise-peer-urls") => listed.peer_urls.clone(),
@@ -77,6 +80,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
     if is_first_start && discovery.is_none() {
         check_initial_cluster(&name, &advertise_peer, &initial_cluster)?;
     }
+
     let catchup = ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"];
     let catchup = catchup.into_iter().find(|name| values.is_set(name)).unwrap_or(catchup[0]);
     let effective_flag = |name: &'static str, legacy_name: &'static str| {
@@ -87,11 +91,13 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
     if values.duration(compact_check).is_zero() {
         return invalid(format!("--{compact_check} must be >0 (set to 0s)"));
     }
+
     let watch_progress =
         match values.duration(effective_flag("watch-progress-notify-interval", "experimental-watch-progress-notify-interval")) {
             Duration::ZERO => WATCH_PROGRESS,
             interval => interval.max(WATCH_PROGRESS_MIN),
         };
+
     let mut tls = tls::read(values, warnings)?;
     // A forged SRV record can name any host with a publicly trusted certificate, so etcd requires one for the domain.
     if let Some(Discovery::Dns { domain, .. }) = &discovery
@@ -100,14 +106,17 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
     {
         tls.peers.server_name = Some(domain.clone());
     }
+
     let gates = FeatureGates::read(values, warnings)?;
     let tokens = tokens::read(values, warnings)?;
     let peer_source_address =
         if gates.get("SetMemberLocalAddr") == Some(true) { source_address(&advertise_peer, warnings) } else { None };
+
     let metrics = values.text("metrics").to_lowercase();
     if !["", "basic", "extensive"].contains(&metrics.as_str()) {
         warnings.push(format!("--metrics={metrics} has no effect: expected basic or extensive"));
     }
+
     let clamp = |number: u64| u32::try_from(number).unwrap_or(u32::MAX) as usize;
     let defaults = Config::new(&name, data_dir);
     Ok(Config {
@@ -233,6 +242,7 @@ fn retention(values: &FlagValues, warnings: &mut Vec<String>) -> Result<Option<R
             ));
         }
     };
+
     let is_disabled = matches!(retention, Retention::Revisions(0) | Retention::Period(Duration::ZERO));
     Ok(Some(retention).filter(|_| !is_disabled))
 }
@@ -367,8 +377,10 @@ fn check_initial_cluster(name: &str, advertised: &[Url], cluster: &[MemberSpec])
             "couldn't find local name {name:?} in the initial cluster configuration, which has {names}: --name and --initial-cluster must agree"
         ));
     };
+
     let (start, mut has_warned) = (Instant::now(), false);
     while !urls_match(listed, advertised) {
+        // A host name may not be resolvable yet, so retry. A lookup cannot fix a different number of URLs.
         let unresolved = unresolved_host(listed.iter().chain(advertised)).filter(|_| listed.len() == advertised.len());
         if unresolved.is_none() || start.elapsed() > LOOKUP_TIMEOUT {
             let join = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
@@ -382,6 +394,7 @@ fn check_initial_cluster(name: &str, advertised: &[Url], cluster: &[MemberSpec])
                 None => ConfigError::Invalid(mismatch),
             });
         }
+
         if let Some(host) = unresolved.filter(|_| !std::mem::replace(&mut has_warned, true)) {
             eprintln!("quorate: cannot resolve {host} yet; retrying for up to {} s", LOOKUP_TIMEOUT.as_secs());
         }

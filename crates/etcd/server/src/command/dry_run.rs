@@ -31,6 +31,7 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
     super::log::LogSettings::read(&values, &mut warnings)?;
     let config = super::config::config(&values, &mut warnings)?;
     data_dir::check(&config.data_dir)?;
+
     for (side, settings, listen_urls, is_auto) in [
         ("clients", &config.client_tls, &config.listen_client_urls, config.client_auto_tls.is_some()),
         ("members", &config.peer_tls, &config.listen_peer_urls, config.peer_auto_tls.is_some()),
@@ -43,6 +44,7 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
         check_certificates(settings).map_err(|reason| ConfigError::Invalid(format!("TLS for {side}: {reason}")))?;
     }
     crate::check_versions(&config).map_err(|error| ConfigError::Invalid(error.to_string()))?;
+
     let is_first_start = matches!(contents(&config.data_dir), DirContents::Empty | DirContents::Unrelated(_));
     let mut facts = vec![("etcd member", config.name.clone()), ("data", describe_data(&config, is_first_start))];
     warnings.extend(directories::warnings(Layout::of(&config.data_dir).root(), LOCK));
@@ -50,6 +52,7 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
         facts.push(("log", log.display().to_string()));
         warnings.extend(directories::warnings(log, LOCK));
     }
+
     if let Some(output) = &config.audit_log {
         facts.push(("audit log", output.to_string()));
         if let Some(path) = output.path().filter(|path| path.exists())
@@ -61,11 +64,13 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
             warnings.extend(Path::new(".").join(path).parent().into_iter().flat_map(|dir| directories::warnings(dir, LOCK)));
         }
     }
+
     if let Some(other) = last_name(&config.data_dir).filter(|name| *name != config.name) {
         let (dir, name) = (config.data_dir.display(), &config.name);
         warnings.push(format!("{dir} belongs to member {other}, but --name is {name}; check --data-dir"));
     }
     warnings.extend(ports::warnings(listen_addresses(&config)));
+
     if is_first_start || config.force_new_cluster {
         facts.push(("cluster", describe_cluster(&config)));
     }
@@ -76,6 +81,7 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
     if !config.listen_metrics_urls.is_empty() {
         facts.push(("metrics", join_urls(&config.listen_metrics_urls)));
     }
+
     let (heartbeat, election) = (config.heartbeat_interval.as_millis(), config.election_timeout.as_millis());
     facts.push(("election", format!("timeout {election} ms, heartbeat interval {heartbeat} ms")));
     facts.push(("quota", config.quota_backend_bytes.map_or("none".to_owned(), cli::units::size)));
@@ -84,6 +90,7 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
     warnings.extend(config.backup.iter().flat_map(|backup| backup.warnings(environment)));
     facts.push(("client TLS", describe_tls(&config.client_tls, &config.listen_client_urls)));
     facts.push(("peer TLS", describe_tls(&config.peer_tls, &config.listen_peer_urls)));
+
     Ok(CheckReport { facts, warnings })
 }
 

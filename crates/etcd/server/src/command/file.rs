@@ -30,11 +30,13 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
     let bytes = text::read(Path::new(path)).map_err(|error| file_error(error.to_string()))?;
     // Invalid UTF-8 is allowed only in comments.
     let text = whitespace::repair(String::from_utf8_lossy(&bytes).into_owned());
+
     let mut loader = YamlLoader::<Yaml<'_>>::default();
     // The last value wins, as in etcd.
     loader.allow_duplicate_keys(true);
     let error = Parser::new_from_str(&text).load(&mut loader, true).err().or_else(|| loader.error().cloned());
     let documents = loader.into_documents();
+
     let mut reader = YamlConfigReader { path, values: Values::new(), warnings };
     match (documents.first(), &error) {
         (Some(Yaml::Mapping(entries)), _) => reader.mapping("", entries)?,
@@ -42,6 +44,7 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
         (document, None) if document.is_none_or(is_empty) => {}
         _ => return Err(file_error("expected a mapping of `key: value` pairs".to_owned())),
     }
+
     if error.is_some() || !documents.iter().skip(1).all(is_empty) {
         reader.warnings.push(format!(
             "all settings after the first YAML document of {path} have no effect, as in etcd; check for `---` and for an indented \
@@ -110,6 +113,7 @@ impl YamlConfigReader<'_> {
             }
             node => scalar(node),
         };
+
         let invalid_value = |expected| ConfigError::InvalidValue {
             flag: flag.name,
             value: text.clone().unwrap_or_else(|| if node.is_mapping() { "a mapping" } else { "a list" }.to_owned()),
@@ -135,6 +139,7 @@ impl YamlConfigReader<'_> {
             (Some(text), FlagKind::Urls | FlagKind::List | FlagKind::OneOf(_)) if text.is_empty() => return Ok(()),
             (Some(text), kind) => ParsedFlagValue::parse(kind, text),
         };
+
         self.values.insert(flag.name, (value.map_err(invalid_value)?, Source::File));
         Ok(())
     }

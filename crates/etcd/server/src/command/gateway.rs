@@ -62,6 +62,7 @@ pub(super) fn run(arguments: &[String]) -> ExitCode {
             return ExitCode::from(u8::from(error.use_stderr() && arguments.len() > 1));
         }
     };
+
     let log = logging::Settings { level: "info".to_owned(), format: LogFormat::Json, outputs: vec!["stderr".to_owned()] };
     let result = logging::start(&log).and_then(|()| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
@@ -76,6 +77,7 @@ pub(super) fn run(arguments: &[String]) -> ExitCode {
         runtime.shutdown_background();
         result
     });
+
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -132,19 +134,23 @@ async fn endpoints(options: &Options) -> Result<Vec<Record>, String> {
     if !ca_file.is_empty() && (domain.is_empty() || options.insecure_discovery) {
         warn!("--trusted-ca-file has no effect: it applies only to --discovery-srv without --insecure-discovery");
     }
+
     if domain.is_empty() {
         if !suffix.is_empty() || options.insecure_discovery {
             warn!("--discovery-srv-name and --insecure-discovery have no effect without --discovery-srv");
         }
         return Ok(options.endpoints.clone());
     }
+
     let records = srv::lookup(srv::ETCD_CLIENT, suffix, domain).await.map_err(|error| error.to_string())?;
     if options.insecure_discovery {
         return Ok(records);
     }
+
     let tls =
         (!ca_file.is_empty()).then(|| Connector::new(Settings { ca_file: Some(ca_file.into()), ..Settings::default() }, None));
     let tls = tls.transpose().map_err(|error| format!("--trusted-ca-file: {error}"))?;
+
     let mut accepted = Vec::new();
     for record in records {
         match validate(&record, domain, tls.as_ref()).await {
@@ -152,6 +158,7 @@ async fn endpoints(options: &Options) -> Result<Vec<Record>, String> {
             Err(error) => warn!(endpoint = record.url(), %error, "failed to validate discovered endpoint"),
         }
     }
+
     if accepted.is_empty() {
         warn!("no discovered endpoint is valid; using --endpoints");
         return Ok(options.endpoints.clone());

@@ -23,11 +23,13 @@ impl LogSettings {
                 "multi logoutput for \"default\" is not supported yet: use \"stderr\" instead of \"default\" in --log-outputs",
             );
         }
+
         let settings = logging::Settings {
             level: values.text("log-level").to_owned(),
             format: if values.text("log-format") == "console" { LogFormat::Console } else { LogFormat::Json },
             outputs,
         };
+
         let mut rotation = None;
         if values.bool("enable-log-rotation") {
             rotation = Some(read_rotation(values, "log-rotation-config-json", warnings)?);

@@ -45,12 +45,14 @@ pub(super) fn read(
     if flag_values.bool("version") {
         return Ok(CommandLine::Version);
     }
+
     let mut environment: BTreeMap<String, String> =
         environment.filter(|(name, value)| name.starts_with("ETCD_") && !value.is_empty()).collect();
     let path = match flag_values.text("config-file") {
         "" => environment.remove("ETCD_CONFIG_FILE").unwrap_or_default(),
         path => path.to_owned(),
     };
+
     if path.is_empty() {
         let file = flag_values.text("config").to_owned();
         flag_values.read_environment(environment)?;
@@ -73,6 +75,7 @@ pub(super) fn read(
                 .push(format!("flags and ETCD_* variables are ignored, because the configuration file {path} is used"));
         }
     }
+
     flag_values.check_support()?;
     Ok(CommandLine::Member(flag_values))
 }
@@ -100,6 +103,7 @@ impl FlagValues {
                     None => Ok(false),
                 };
             }
+
             let Some(name) = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-')).filter(|name| !name.is_empty())
             else {
                 return Err(ConfigError::NotAFlag { argument: argument.clone() });
@@ -111,10 +115,12 @@ impl FlagValues {
             if matches!(name, "help" | "h") {
                 return Ok(true);
             }
+
             let flag = flags::find(name).ok_or_else(|| ConfigError::UnknownFlag {
                 name: name.to_owned(),
                 nearest: nearest(name, flags::all().map(|flag| flag.name)),
             })?;
+
             let value = match inline {
                 Some(value) => value,
                 // As in Go, only a boolean flag may omit its value, and setting it to false requires `=`.
@@ -162,6 +168,7 @@ impl FlagValues {
             source,
             expected,
         })?;
+
         // The last value wins, with the exceptions that etcd's flag types make.
         let value = match (self.value(flag.name), value) {
             (ParsedFlagValue::List(earlier), ParsedFlagValue::List(later)) if flag.name == "feature-gates" => {
@@ -175,6 +182,7 @@ impl FlagValues {
             }
             (_, later) => later,
         };
+
         self.values.insert(flag.name, (value, source));
         Ok(())
     }

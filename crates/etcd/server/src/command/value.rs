@@ -100,11 +100,13 @@ pub(super) fn parse_duration(text: &str) -> Option<i64> {
     if rest.is_empty() {
         return None;
     }
+
     let mut nanoseconds = 0.0;
     while !rest.is_empty() {
         let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
         let amount: f64 = rest[..digits].parse().ok()?;
         rest = &rest[digits..];
+
         let unit = rest.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(rest.len());
         let scale = match &rest[..unit] {
             "ns" => 1.0,
@@ -118,6 +120,7 @@ pub(super) fn parse_duration(text: &str) -> Option<i64> {
         nanoseconds += amount * scale;
         rest = &rest[unit..];
     }
+
     let signed = sign * nanoseconds;
     (signed.abs() < i64::MAX as f64).then_some(signed.round() as i64)
 }

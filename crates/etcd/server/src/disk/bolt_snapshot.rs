@@ -58,6 +58,7 @@ pub(super) async fn export(
             Ok(measured) => measured,
             Err(error) => return drop(result_tx.send(Err(error))),
         };
+
         let (requests, request_rx) = mpsc::channel();
         let cluster = cluster(view.head());
         if result_tx.send(Ok(BoltSnapshotReader { cluster, remaining: layout.bytes(), buffered: Bytes::new(), requests })).is_ok()
@@ -67,6 +68,7 @@ pub(super) async fn export(
             let _ = writer.send_chunk(checksum);
         }
     };
+
     thread::Builder::new().name("snapshot".to_owned()).spawn(|| storage::paced(work))?;
     result_rx.await.map_err(|_| io::Error::other("the export thread exited"))?
 }

@@ -75,6 +75,7 @@ fn convert(
             snapshot.position, contents.applied
         ));
     }
+
     let Membership { members, removed, cluster_version, .. } = cluster;
     contents.applied = snapshot.position;
     if !members.is_empty() {
@@ -82,6 +83,7 @@ fn convert(
     } else if !contents.has_authoritative_members() {
         return Err("neither the snapshot message nor the database has a valid membership".to_owned());
     }
+
     let mut failure = None;
     let mut chunks = file.chunks(&mut failure).map_err(|error| error.to_string())?;
     let result = dir.receive(&format!("from-{from}"), &mut chunks);

@@ -138,8 +138,10 @@ impl SnapshotTransfers {
         if !self.backoff.lock().expect("lock poisoned").allows(self.clock.now()) {
             return Err("the last snapshot did not fit on the disk, which needs room for a second data file".to_owned());
         }
+
         let (outdated_tx, outdated) = watch::channel(false);
         *self.sender.lock().expect("lock poisoned") = (term, outdated_tx);
+
         let (chunks, mut chunk_rx) = mpsc::channel(BUFFERED_CHUNKS_MAX);
         let (sealed_tx, sealed) = oneshot::channel();
         let (received, dir, backoff, clock) = (self.received.clone(), self.dir.clone(), self.backoff.clone(), self.clock);
@@ -149,14 +151,17 @@ impl SnapshotTransfers {
                 Some(cluster) => go_snapshot::write(&dir, from, &snapshot, cluster, &mut chunk_rx),
                 None => write(&dir, from, &mut chunk_rx),
             });
+
             let lacks_space = ran_out_of_space && !dir.remove_set_aside().unwrap_or(false);
             backoff.lock().expect("lock poisoned").record(clock.now(), lacks_space);
             let Some(result) = written else { return };
+
             let result = result.and_then(|sealed| {
                 if let Err(error) = check(&snapshot, sealed.machine()) {
                     let _ = sealed.discard();
                     return Err(error);
                 }
+
                 // A snapshot that is still here was never announced to the protocol: its request ended early and released the permit.
                 let previous = received.lock().expect("lock poisoned").replace((snapshot, sealed));
                 if let Some((_, previous)) = previous {
@@ -166,6 +171,7 @@ impl SnapshotTransfers {
             });
             let _ = sealed_tx.send(result);
         });
+
         Ok(IncomingSnapshot { chunks, sealed, outdated })
     }
 }

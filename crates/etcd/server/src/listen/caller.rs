@@ -159,6 +159,7 @@ impl CallerContext {
             None => Operation::Write(command),
         };
         let timer = self.time_write(&operation);
+
         let admitted =
             match self.budgets.writes.try_reserve(bytes).and_then(|write| Some((write, self.budgets.queue.try_reserve(1)?))) {
                 Some(admitted) => Ok(admitted),
@@ -168,10 +169,12 @@ impl CallerContext {
             Ok((_write, slot)) => self.handle.send(operation, Some(slot), self.origin()).await.and_then(machine_response),
             Err(reason) => Err(reason),
         };
+
         if let Some(timer) = timer {
             // As in etcd, a write succeeds once it is applied, whatever its result.
             timer.finish(outcome.is_ok());
         }
+
         let result = outcome.map_err(|reason| replica_error_status(reason, false))?;
         result.map_err(keyspace_error_status)
     }

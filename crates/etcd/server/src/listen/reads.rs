@@ -33,6 +33,7 @@ impl ClientServiceContext {
         };
         let slot = slots.reserve(1).await;
         let view = self.view().await?.into_owned();
+
         // The job keeps the slot even if its call is canceled.
         let (dequeued, result, _slot) = pool.run(move || (Instant::now(), read(view, &query), slot)).await;
         progress::with(|progress| progress.dequeued = progress.dequeued.or(Some(dequeued)));

@@ -170,6 +170,7 @@ impl Services {
             observer.resolve_user();
             Arc::<CallObserver<'static>>::from(observer)
         });
+
         let mut request = match stream_observer.clone() {
             Some(observer) => {
                 request.map(|messages| messages.inspect_ok(move |message| observer.observe_stream_request(message)).boxed())
@@ -178,6 +179,7 @@ impl Services {
         };
         request.extensions_mut().insert(client.address);
         let subscriber = stream_observer.filter(|_| method.is_subscription());
+
         let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
         let (messages, reservations) =
             self.open_stream(method, request, ctx, observer.as_deref_mut()).await.inspect_err(|status| {
@@ -186,6 +188,7 @@ impl Services {
                     observer.finish(Err(status));
                 }
             })?;
+
         let budgets = method.is_subscription().then(|| ctx.budgets.clone());
         Ok(ResponseStream {
             messages: Ok(messages),
@@ -209,6 +212,7 @@ impl Services {
         let reservation = ctx.budgets.open_call(method.call_kind())?;
         let mut message_reservation = None;
         request.extensions_mut().insert(ctx.clone());
+
         if method.name.is_stream() {
             // Each message is charged until its last slice is dropped.
             let (budgets, method) = (ctx.budgets.clone(), method.clone());
@@ -227,8 +231,10 @@ impl Services {
                 observer.begin(request.metadata(), &message, admitted.is_ok());
             }
             message_reservation = admitted?;
+            // Put the message back for the handler.
             *request.get_mut() = Box::pin(stream::iter([Ok(message)]));
         }
+
         let handler = pin!(self.handler(method)?.call(request));
         let response = match observer {
             Some(observer) => observer.track(handler).await.inspect(|_| observer.begin_sending()),

@@ -137,6 +137,7 @@ impl ApplyObserver<Machine> for CommandObserver {
                 );
             }
         }
+
         let Some(logged) = self.logged.take() else { return };
         if let Ok(response) = result {
             admin::log_applied(self.me, &logged.command, response);
@@ -144,6 +145,7 @@ impl ApplyObserver<Machine> for CommandObserver {
                 log.on_compaction(request.revision);
             }
         }
+
         if let Some((audit, proposer)) = self.audit.as_ref().zip(logged.proposer.as_ref()) {
             logged.audit(audit, proposer, result);
         }
@@ -156,6 +158,7 @@ impl LoggedCommand {
         let origin = if let Proposer::Client(origin) = proposer { Some(&**origin) } else { None };
         let error = result.as_ref().err().map(|error| Status::from(ClientError::from(error.clone())));
         let mut outcome = Outcome::of(error.as_ref());
+
         let mut changes = match (proposer, command, result) {
             (Proposer::LeaseTimer, Command::LeaseRevoke { id }, _) => vec![Change::new("lease_expire").lease(*id)],
             (_, _, Ok(response)) => changes::executed(command, response),
@@ -167,9 +170,11 @@ impl LoggedCommand {
         if changes.is_empty() {
             return;
         }
+
         if let Some(origin) = origin {
             origin.is_recorded.store(true, Ordering::Relaxed);
         }
+
         let event = AuditEvent {
             origin,
             // The member's own commands run as root, but root did not request them.
@@ -180,6 +185,7 @@ impl LoggedCommand {
             revision: result.as_ref().ok().and_then(changes::revision),
         };
         audit.record(&event, changes);
+
         if let (Command::LeaseRevoke { id }, Ok(_)) = (command, result) {
             let cause = if matches!(proposer, Proposer::LeaseTimer) { "lease_expire" } else { "lease_revoke" };
             let delete = |key| Change::new("delete").text("key", key).field("deleted", 1).lease(*id).field("cause", cause);

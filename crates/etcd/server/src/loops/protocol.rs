@@ -274,6 +274,7 @@ impl ProtocolIo for ProtocolLoop {
             PeerEvent::Connected { peer, incarnation, extensions } => {
                 self.protocol.consensus_mut().set_accepts_bound_proposals(peer, extensions.bound_proposals);
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, extensions.bound_reads);
+
                 info!("peer-id" = %peer, "peer became active");
                 self.outputs.metrics.peer_connected(me, peer);
                 self.send_to_replica(MessageFromProtocol::Connected { peer, incarnation });
@@ -282,6 +283,7 @@ impl ProtocolIo for ProtocolLoop {
             PeerEvent::Disconnected { peer, how } => {
                 // Polls would become failing POSTs, and the peer may return as another implementation.
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, false);
+
                 info!("peer-id" = %peer, ?how, "peer became inactive");
                 self.outputs.metrics.peer_disconnected(me, peer);
                 if how == LinkLoss::Refused {

@@ -333,12 +333,14 @@ impl ReplicaLoop {
                 // The state machine being replaced may have produced responses in this iteration.
                 self.check_data_file_error()?;
                 self.send_views();
+
                 info!(index = snapshot.position.index, "installed a snapshot from a peer");
                 self.housekeeping.on_installed(snapshot.position);
                 self.reported_durable = None;
                 self.outputs.snapshots.set_file(machine.values().file().clone());
                 machine.inherit_from(self.replica.machine());
                 self.outputs.authenticator.clear_tokens();
+
                 self.handle(Event::Installed { snapshot, machine });
                 self.publish_membership();
             }

@@ -57,6 +57,7 @@ impl Streams {
         for (stream, bytes) in self.consumed.drain(..).chain(std::iter::from_fn(|| self.receivers.consumed.try_recv().ok())) {
             housekeeping.on_stream_consumed(stream, bytes);
         }
+
         for command in self.received.drain(..) {
             match command {
                 WatchCommand::Open { sender, .. } if self.stopped => {

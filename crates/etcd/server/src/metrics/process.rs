@@ -28,6 +28,7 @@ impl Collector for ProcessCollector {
                 )?;
             }
         }
+
         if let Some(open) = open_files() {
             gauge(&mut encoder, "process_open_fds", "Open file descriptors", open as f64)?;
             gauge(&mut encoder, "os_fd_used", "Open file descriptors", open as f64)?;

@@ -73,18 +73,21 @@ impl TlsAcceptorsAndConnector {
         };
         let clients = auto_tls("client", &clients, config.client_auto_tls, &config.client_tls)?;
         let peers = auto_tls("peer", &[&config.listen_peer_urls], config.peer_auto_tls, &config.peer_tls)?;
+
         // Use separate handshake threads, so that thousands of reconnecting clients cannot delay peer connections.
         let thread = |settings: &Settings, kind: &str| {
             let thread = settings.identity.is_some().then(|| HandshakeThread::start(&format!("{} {kind}", config.name)));
             thread.transpose().map_err(StartError::Thread)
         };
         let (clients_thread, peers_thread) = (thread(&clients, "tls")?, thread(&peers, "peer tls")?);
+
         let acceptor = |settings: &Settings, thread: &Option<HandshakeThread>, protocols: &'static [&'static str]| {
             let Some(thread) = thread.clone() else { return Ok(None) };
             Acceptor::new(Settings { application_protocols: protocols, ..settings.clone() }, thread).map(Some)
         };
         let port_acceptor =
             |acceptor, rejection_message| PortAcceptor { acceptor, rejection_message, last_logged: Arc::default() };
+
         Ok(TlsAcceptorsAndConnector {
             clients: port_acceptor(
                 acceptor(&clients, &clients_thread, &["h2", "http/1.1"])?,
@@ -124,6 +127,8 @@ impl PortAcceptor {
                 return None;
             }
         }
+
+        // The byte was only peeked, so the TLS handshake or the plaintext protocol still reads it.
         let secure = first[0] == TLS_HANDSHAKE_BYTE;
         match &self.acceptor {
             _ if !secure && schemes.plain => Some((Stream::plain(wrap(socket)), None)),

@@ -145,6 +145,7 @@ pub(crate) async fn listen(url: &Url, reuse_port: bool) -> std::result::Result<V
             endpoints.filter_map(|endpoint| if let Endpoint::Tcp(address) = endpoint { Some(address) } else { None }).collect()
         }
     };
+
     // `localhost` may resolve to both 127.0.0.1 and ::1, even on a host without IPv6.
     let mut listeners = Vec::new();
     let mut last_error = None;
@@ -155,6 +156,7 @@ pub(crate) async fn listen(url: &Url, reuse_port: bool) -> std::result::Result<V
             Err(error) => return Err(listen_error(error)),
         }
     }
+
     match last_error {
         Some(error) if listeners.is_empty() => Err(listen_error(error)),
         _ => Ok(listeners),

@@ -89,6 +89,7 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
         let url = &url;
         let next_dial =
             Instant::now() + if rejections < REJECTIONS_BEFORE_BACKOFF { REDIAL_INTERVAL } else { REJECTED_REDIAL_INTERVAL };
+
         match read_once(&shared, &peer, kind, url).await {
             Ok(()) => {
                 last_error.clear();
@@ -110,6 +111,7 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
                 if matches!(error, DialError::Removed) {
                     shared.removed.notify_one();
                 }
+
                 // Log only when the error changes, so that a long outage does not flood the log.
                 let is_tls_failure = error.is_tls_failure();
                 // A peer that rejects a certificate may also just close the connection.
@@ -123,6 +125,7 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
                         shared.metrics.recorders.tls.record(peer.id.0, reason);
                     }
                 }
+
                 if error != last_error {
                     if is_tls_failure {
                         warn!(peer = %peer.id, %url, error, "cannot establish TLS with peer");
@@ -132,6 +135,7 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
                 }
             }
         }
+
         sleep_until(next_dial).await;
     }
 }
@@ -186,6 +190,7 @@ async fn check_response(shared: &TransportState, peer: &Peer, response: StreamRe
         }
         shared.verify_link(&peer.link, response.headers()).await?;
     }
+
     match response.status() {
         StatusCode::OK => Ok(response),
         StatusCode::GONE => Err(DialError::Removed),
@@ -206,14 +211,17 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
     peer.outbox(StreamType::Message).expect_probe();
     // Bitnami's start script waits for this message, as proof that the cluster still accepts this member.
     info!(remote_peer_id = %peer.id, stream = ?kind, "established TCP streaming connection with remote peer");
+
     let received = shared.metrics.peer_received(peer.id);
     let mut body = response.into_body();
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
     let mut rejected = RejectedMessageLog::default();
+
     // Resetting one timer is cheaper than creating one per frame.
     let mut idle_timer = pin!(sleep(STREAM_IDLE_TIMEOUT));
     // If the peer has restarted at another address, nothing closes this connection.
     let mut link_lost = pin!(peer.link.next_loss());
+
     let end = loop {
         idle_timer.as_mut().reset(Instant::now() + STREAM_IDLE_TIMEOUT);
         let (count, data) = tokio::select! {
@@ -230,11 +238,13 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
             () = &mut link_lost => break StreamEnd::Abandoned,
             () = &mut idle_timer => break StreamEnd::Abandoned,
         };
+
         received.inc_by(count as u64);
         if kind == StreamType::Message {
             peer.outbox(kind).on_received();
             stream.on_received();
         }
+
         match deliver(shared, &stream, &mut decoder, data, &mut body.blocks, &mut rejected).await {
             Ok(true) => {}
             Ok(false) => break StreamEnd::Abandoned,
@@ -245,6 +255,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
             }
         }
     };
+
     info!(remote_peer_id = %peer.id, stream = ?kind, ?end, "lost TCP streaming connection with remote peer");
     stream.end(end);
 }
@@ -299,6 +310,7 @@ async fn deliver(
                     // Campaign as in a leadership transfer, because the heartbeats make every member reject a pre-vote.
                     envelope.message.body = Body::TimeoutNow;
                 }
+
                 blocks.limit_sharing(&mut envelope.message);
                 if !stream.deliver(envelope).await {
                     return Ok(false);

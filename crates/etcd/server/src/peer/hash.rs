@@ -59,8 +59,10 @@ async fn fetch_from(shared: &TransportState, member: NodeId, url: &Url, revision
     shared.identity.add_pod(request.headers_mut());
     shared.known_members.add_header(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+
     let (head, body) = read_response(shared.client.send(request).await?).await?;
     shared.verify_history(member, head.headers()).await.map_err(|error| PeerHashError::Rejected(error.to_string()))?;
+
     let text = String::from_utf8_lossy(&body);
     let contains = |error: KeyspaceError| text.contains(error_text(&error));
     match head.status() {
@@ -72,6 +74,7 @@ async fn fetch_from(shared: &TransportState, member: NodeId, url: &Url, revision
         }
         status => return Err(PeerHashError::Rejected(describe_response(status, &body))),
     }
+
     let response: PeerHashKvResponse =
         json::from_slice("a HashKV response", &body).map_err(|malformed| PeerHashError::Rejected(malformed.to_string()))?;
     Ok(HashKv {

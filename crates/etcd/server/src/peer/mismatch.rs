@@ -36,6 +36,7 @@ impl TransportState {
             }
             Ok(()) => return,
         };
+
         let is_member = self.known_members.is_member(caller);
         let urls = if is_member { "" } else { header_text(headers, PEER_URLS).unwrap_or_default() };
         let urls_suffix = if urls.is_empty() { String::new() } else { format!(" as {urls}") };

@@ -25,9 +25,11 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
     let mut dir_id_updates = shared.known_members.subscribe();
     let mut priority_updates = shared.priority.subscribe();
     let mut condition_updates = shared.condition.subscribe();
+
     let (mut slow_probes, mut min_rtt) = (0, Duration::MAX);
     // Consecutive probes above the verdict's limit. They are also rechecked early.
     let mut late_probes = 0;
+
     loop {
         for url in &urls.all() {
             let started = Instant::now();
@@ -41,9 +43,11 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
                 break;
             }
         }
+
         if slow_probes == SLOW_PROBES_THRESHOLD {
             link.report_high_latency(min_rtt);
         }
+
         let needs_recheck = [slow_probes, late_probes].iter().any(|count| (1..SLOW_PROBES_THRESHOLD).contains(count));
         let pause = if needs_recheck { RECHECK_INTERVAL } else { INTERVAL };
         tokio::select! {

@@ -111,11 +111,13 @@ pub(super) async fn try_send(
         }
         tokio::time::sleep(MEMBERSHIP_POLL_INTERVAL).await;
     }
+
     // Go members send no incarnation.
     let is_go = peer.link.incarnation() == 0;
     let OutgoingSnapshot { snapshot, format, mut chunks } =
         if is_go { source.open_for_go().await? } else { source.open().await? };
     let (picked, url) = peer.urls.pick().ok_or("the peer has no URL")?;
+
     let message = Message { term, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let envelope = Envelope { from: transport.shared.identity.me, to: peer.id, message };
     let mut head = BytesMut::new();
@@ -148,6 +150,7 @@ pub(super) async fn try_send(
             counter.store(ALL_SENT, Ordering::Relaxed);
         }
     });
+
     let fail_url = |error: String| {
         // Use another URL for the next attempt.
         peer.urls.mark_failed(picked);
@@ -198,18 +201,22 @@ pub(crate) async fn receive(
         return Err(SnapshotRejection::NoSnapshot);
     };
     let Body::InstallSnapshot { snapshot } = &envelope.message.body else { return Err(SnapshotRejection::NoSnapshot) };
+
     let Some(peer) = transport.peer(envelope.from).filter(|_| transport.shared.accepts(&envelope)) else {
         return Err(SnapshotRejection::Rejected);
     };
     if transport.shared.own_condition().is_suspended {
         return Err(SnapshotRejection::Disk("the disk is full".to_owned()));
     }
+
     let first = body.read_exact(MAGIC.len()).await?;
+    // Quorate's format starts with the magic. Otherwise these bytes already belong to a Go member's database file.
     let is_quorate = first == MAGIC.as_slice();
     let cluster = if is_quorate { None } else { Some(v2_store::membership_in_message(&message).map_err(malformed)?) };
     if cluster.as_ref().is_some_and(|cluster| cluster.has_client_keys) {
         warn!(from = %envelope.from, "a snapshot has keys of the v2 API, which this member does not store; they are lost with the last Go member");
     }
+
     let incoming =
         receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(SnapshotRejection::Disk)?;
     let sealed = if is_quorate { body.forward_quorate(incoming).await? } else { body.forward_go(first, incoming).await? };
@@ -218,6 +225,7 @@ pub(crate) async fn receive(
         Ok(Err(error)) => return Err(SnapshotRejection::Disk(error)),
         Err(_) => return Err(SnapshotRejection::Disk("the member is stopping".to_owned())),
     };
+
     info!(from = %envelope.from, index = snapshot.position.index, "received a snapshot");
     if let Some(permit) = receiver.offer_for_repair(permit) {
         peer.link.snapshot_arrived(envelope, permit);

@@ -38,17 +38,20 @@ pub(crate) async fn send(
     let no_url = || SnapshotRequestError::Failed("its peer URL is unknown".to_owned());
     let peer = transport.peer(to).ok_or_else(no_url)?;
     let (picked, url) = peer.urls.pick().ok_or_else(no_url)?;
+
     let exchange = async {
         let mut request = http::request(Method::POST, &url, SNAPSHOT_REQUEST, http::empty())?;
         transport.shared.add_request_headers(request.headers_mut());
         request.headers_mut().insert(SNAPSHOT_INDEX_MIN, index_min.into());
         read_response(transport.shared.client.send(request).await?).await
     };
+
     let start_timeout = transport.shared.client.scaled(START_TIMEOUT);
     let response = tokio::select! {
         response = exchange => response,
         () = no_transfer(snapshots, start_timeout) => Err(http::HttpError::TimedOut(start_timeout)),
     };
+
     let (head, body) = response.map_err(|error| {
         peer.urls.mark_failed(picked);
         SnapshotRequestError::Failed(error.to_string())
@@ -84,14 +87,17 @@ pub(crate) async fn serve(
             format!("expected a member id in {SERVER_FROM} and a log index in {SNAPSHOT_INDEX_MIN}"),
         ));
     };
+
     let peer = transport.peer(from).filter(|peer| transport.shared.known_members.is_member(from) && peer.link.is_up());
     let peer = peer.ok_or_else(|| (StatusCode::PRECONDITION_FAILED, format!("{from} is not a connected member")))?;
     let unavailable = |reason| (StatusCode::SERVICE_UNAVAILABLE, reason);
     let _permit = peer.snapshot_request.try_lock().map_err(|_| unavailable("a snapshot is already being sent".to_owned()))?;
+
     let index = source.applied_index().await.map_err(unavailable)?;
     if index < index_min {
         return Err(unavailable(format!("its data file is at index {index}, but index {index_min} is required")));
     }
+
     let sent = snapshot::try_send(transport, &peer, NO_TERM, source).await.map_err(unavailable)?;
     info!(to = %from, index = sent.position.index, "sent a snapshot to repair a peer's data file");
     Ok(())

@@ -63,6 +63,7 @@ impl Body for StreamBody {
         if this.stream.is_stale() {
             return Poll::Ready(None);
         }
+
         let mut batch = GatherBuffer::default();
         while batch.written() < BATCH_BYTES {
             match this.queue.poll_next(cx) {
@@ -80,11 +81,14 @@ impl Body for StreamBody {
                 Poll::Pending => break,
             }
         }
+
         if this.heartbeat.as_mut().poll(cx).is_ready() {
             this.heartbeat.as_mut().reset(Instant::now() + HEARTBEAT_INTERVAL);
+            // Poll the new deadline, so that the timer wakes this task.
             let _ = this.heartbeat.as_mut().poll(cx);
             this.encoder.encode_link_heartbeat(&mut batch);
         }
+
         if batch.written() == 0 {
             return Poll::Pending;
         }

@@ -205,13 +205,16 @@ async fn announce(
     if status.startup() == StartupState::Repairing {
         return std::future::pending().await;
     }
+
     publish(handle, shared, config.clone()).await;
     status.serving().await;
+
     for url in &config.listen_client_urls {
         let security = if url.is_secure() { "securely" } else { "insecurely; this is strongly discouraged!" };
         info!(address = url.as_str(), "ready to serve client requests");
         info!(address = url.as_str(), "serving client traffic {security}");
     }
+
     ready.send_replace(true);
 }
 

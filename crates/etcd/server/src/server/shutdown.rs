@@ -31,5 +31,6 @@ pub(super) async fn shut_down_gracefully(
             ShutdownStep::Exit => {}
         }
     };
+
     runtime::shutdown::run(plan, || status.status(), execute).await;
 }

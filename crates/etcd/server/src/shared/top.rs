@@ -76,6 +76,7 @@ impl MemberUsage {
                 });
                 rest.map(|(scan, pause)| ((scan, cursor), pause))
             };
+
             let Some((rest, pause)) = self.workers.background.run(step).await else { return };
             (scan, cursor) = rest;
             if !pause.is_zero() {

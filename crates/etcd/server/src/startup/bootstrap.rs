@@ -97,6 +97,7 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
     let timeout = QUERY_TIMEOUT_FACTOR * config.member_list_timeout();
     let mut responses = 0;
     let mut last_logged = None;
+
     loop {
         for (member, query) in pending.iter_mut().filter(|(_, query)| query.task.is_none()) {
             let (client, urls) = (client.clone(), member.peer_urls.clone());

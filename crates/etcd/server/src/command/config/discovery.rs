@@ -15,6 +15,7 @@ pub(super) fn read(
     let [has_v2, has_dns, has_service] =
         ["discovery", "discovery-srv", "discovery-endpoints"].map(|flag| values.is_changed(flag));
     let has_list = values.is_changed("initial-cluster") && !values.text("initial-cluster").is_empty();
+
     if [has_list, has_v2, has_dns, has_service].into_iter().filter(|is_set| *is_set).count() > 1 {
         return invalid(
             "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \"discovery\", \
@@ -24,6 +25,7 @@ pub(super) fn read(
     if has_service != values.is_changed("discovery-token") {
         return invalid("both --discovery-token and --discovery-endpoints must be set");
     }
+
     if has_v2 && is_first_start {
         return invalid(
             "--discovery is not supported, and without it this member would bootstrap its own cluster; use \
@@ -33,6 +35,7 @@ pub(super) fn read(
     if !has_dns && values.is_changed("discovery-srv-name") {
         warnings.push("--discovery-srv-name has no effect without --discovery-srv".to_owned());
     }
+
     if has_service {
         if is_first_start && values.text("initial-cluster-state") == "existing" {
             return invalid(
@@ -44,6 +47,7 @@ pub(super) fn read(
         }
         return Ok(Some(Discovery::Service(Box::new(service(values)?))));
     }
+
     let options = flags::all().filter(|flag| flag.key.is_some_and(|key| key.starts_with("discovery-config.")));
     let unused = options.filter(|flag| values.is_changed(flag.name));
     warnings.extend(unused.map(|flag| format!("--{} has no effect without --discovery-endpoints", flag.name)));
@@ -59,6 +63,7 @@ fn service(values: &FlagValues) -> Result<DiscoveryService, ConfigError> {
         insecure_skip_verify: values.bool("discovery-insecure-skip-tls-verify"),
         ..tls::Settings::default()
     };
+
     let scheme = if tls == tls::Settings::default() && values.bool("discovery-insecure-transport") { "http" } else { "https" };
     let parse = |endpoint: &String| {
         let url = match endpoint.trim_end_matches('/') {
@@ -68,6 +73,7 @@ fn service(values: &FlagValues) -> Result<DiscoveryService, ConfigError> {
         };
         url.or_else(|error| invalid(format!("--discovery-endpoints: {error}")))
     };
+
     let credentials = match (values.text("discovery-user"), values.text("discovery-password")) {
         ("", "") => None,
         ("", _) => return invalid("--discovery-password requires --discovery-user"),
@@ -82,9 +88,11 @@ fn service(values: &FlagValues) -> Result<DiscoveryService, ConfigError> {
         }
         (Some(_), _) => return invalid("--discovery-user and --discovery-auth-token are mutually exclusive"),
     };
+
     if values.duration("discovery-request-timeout").is_zero() {
         return invalid("--discovery-request-timeout must be >0, such as 5s");
     }
+
     Ok(DiscoveryService {
         endpoints: values.list("discovery-endpoints").iter().map(parse).collect::<Result<_, _>>()?,
         token: values.text("discovery-token").to_owned(),

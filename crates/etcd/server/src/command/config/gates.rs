@@ -38,8 +38,10 @@ pub(super) struct FeatureGates(BTreeMap<&'static str, bool>);
 impl FeatureGates {
     /// Adds a warning for each gate that has no effect.
     pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<FeatureGates, ConfigError> {
+        // Start with the legacy flags, so that `--feature-gates` overrides them.
         let legacy = LEGACY_FLAGS.into_iter().filter(|(flag, _)| values.is_set(flag));
         let mut gates: BTreeMap<_, _> = legacy.map(|(flag, gate)| (gate, values.bool(flag))).collect();
+
         let known: Vec<&'static str> = [ALPHA, BETA].into_iter().chain(GATES.map(|(name, ..)| name)).collect();
         for item in values.list("feature-gates").iter().filter(|item| !item.is_empty()) {
             let (name, value) = item.split_once('=').unwrap_or((item, ""));
@@ -53,6 +55,8 @@ impl FeatureGates {
             };
             gates.insert(name, enabled);
         }
+
+        // A gate's own setting takes precedence over the setting for its stage.
         for (name, stage, support) in GATES {
             let Some(&enabled) = gates.get(name).or(gates.get(stage)) else { continue };
             gates.insert(name, enabled);

@@ -70,6 +70,7 @@ pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<Tl
         warnings,
     );
     let protocol = protocol.map_err(|error| ConfigError::Invalid(error.to_string()))?;
+
     let client_urls = CLIENTS.listen.iter().chain(&["listen-metrics-urls"]).flat_map(|flag| values.urls(flag));
     // etcd does not read the files of this section unless a URL needs them.
     let (clients, client_auto) = if values.is_from_file() && client_urls.into_iter().all(|url| !url.is_secure()) {
@@ -82,11 +83,13 @@ pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<Tl
     } else {
         read_settings(values, &CLIENTS, &protocol, warnings)?
     };
+
     let (mut peers, peer_auto) = read_settings(values, &PEERS, &protocol, warnings)?;
     let certificates = [&clients.identity, &clients.client_identity, &peers.identity, &peers.client_identity];
     if certificates.into_iter().any(Option::is_some) || client_auto.or(peer_auto).is_some() {
         protocol.check().map_err(|error| ConfigError::Invalid(error.to_string()))?;
     }
+
     let skip = ["peer-skip-client-san-verification", "experimental-peer-skip-client-san-verification"];
     peers.check_client_addresses = !skip.into_iter().any(|flag| values.bool(flag));
     Ok(TlsConfig { clients, peers, client_auto, peer_auto })
@@ -111,6 +114,7 @@ fn read_settings(
         ..Settings::default()
     };
     warnings.extend(tls::expiry_warnings(&settings));
+
     // Without client certificates, etcd ignores these flags and admits the clients that they should keep out.
     let restrictions = [(crl, settings.crl_file.is_some()), (common_names, !given.list(common_names).is_empty())];
     let restrictions = restrictions.into_iter().chain([(hosts, !given.list(hosts).is_empty())]);
@@ -121,6 +125,7 @@ fn read_settings(
         );
         report_ineffective(given, problem, warnings)?;
     }
+
     for url in flags.listen.iter().flat_map(|flag| given.urls(flag)).filter(|url| !url.is_secure()) {
         if settings.identity.is_some() {
             warnings.push(format!("scheme is HTTP while key and cert files are present; {url} is served without TLS"));
@@ -130,6 +135,7 @@ fn read_settings(
                 .push(format!("scheme is HTTP while --{cert_auth} is enabled; {url} accepts connections without a certificate"));
         }
     }
+
     if !given.bool(auto) {
         return Ok((settings, None));
     }
@@ -144,10 +150,12 @@ fn read_settings(
         );
         report_ineffective(given, problem, warnings)?;
     }
+
     if given.is_from_file() {
         // As in etcd, the generated certificate replaces the whole section.
         settings = Settings { protocol: protocol.clone(), ..Settings::default() };
     }
+
     let years = u32::try_from(given.number("self-signed-cert-validity")).unwrap_or(u32::MAX);
     match years {
         0 if given.is_from_file() => Ok((settings, Some(365 * DAY))),

@@ -201,6 +201,7 @@ impl StreamedResponse {
         if !is_split && matches!(self.parts.front(), Some(ResponsePart::Encoded(_))) {
             self.reservation.resize(self.parts_bytes());
         }
+
         let mut cursor = match self.parts.pop_front() {
             None => return Ok(None),
             Some(ResponsePart::Encoded(mut bytes)) => {
@@ -213,6 +214,7 @@ impl StreamedResponse {
             }
             Some(ResponsePart::Keys(cursor)) => cursor,
         };
+
         let (view, encode) = (self.view_for(ctx, &cursor).await?, self.encode);
         let bytes = limit_read_bytes(CHUNK_BYTES, &ctx.budgets.responses);
         let next = ctx.workers.background.run(move || {
@@ -220,6 +222,7 @@ impl StreamedResponse {
             Ok::<_, Status>((chunk, cursor))
         });
         let (chunk, cursor) = next.await?;
+
         if !cursor.is_done() {
             self.parts.push_front(ResponsePart::Keys(cursor));
         }

@@ -112,6 +112,7 @@ impl Auth for AuthService {
     ) -> Result<Response<pb::AuthenticateResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit_authentication(request.metadata())?;
+
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let user = Bytes::from(name.clone());
         let mut verified_hash = None;
@@ -121,6 +122,8 @@ impl Auth for AuthService {
             else {
                 return Err(unexpected_response(&KeyspaceResponse::Done));
             };
+
+            // bcrypt is slow, so a retry verifies the password again only if the stored hash has changed.
             if verified_hash.as_ref() != Some(&hash) {
                 if !ctx.passwords.matches(&password, hash.clone()).await.map_err(hashing_error_status)? {
                     info!(user_name = admin::text(&user), "invalid password");
@@ -128,12 +131,14 @@ impl Auth for AuthService {
                 }
                 verified_hash = Some(hash);
             }
+
             let token = ctx.authenticator.generate_prefix();
             let login = Command::Auth(AuthRequest::Authenticate { user: user.clone(), token: token.clone() });
             let (header, response) = auth_reply(ctx, authentication_step(ctx, || Operation::Write(login.clone())).await?)?;
             let AuthResponse::Authenticated { revision: current_revision, prev_index: after } = response else {
                 return Err(unexpected_response(&KeyspaceResponse::Done));
             };
+
             // Retry if the auth revision changed, because the password may have changed too.
             if current_revision == revision {
                 let token = ctx.authenticator.issue_token(&token, &name, revision, after).map_err(Status::unknown)?;

@@ -252,6 +252,7 @@ impl LocalWatch {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
+
             let Some(response) = self.responses.pop_front() else {
                 match self.receiver.recv().await {
                     Some(MessageToWatchStream::Notifications(responses)) => self.responses = responses.into(),
@@ -261,6 +262,7 @@ impl LocalWatch {
                 }
                 continue;
             };
+
             self.handle.report_consumed(self.id, response.weight());
             match response.payload {
                 WatchPayload::Events { events, .. } => self.events.extend(events),

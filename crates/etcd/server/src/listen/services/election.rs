@@ -125,6 +125,7 @@ struct ObserveStream {
 
 impl ObserveStream {
     async fn next(&mut self) -> Result<(i64, KeyValue), Status> {
+        // A put updates the current leader's value. A delete ends its leadership.
         if let Some(events) = &mut self.leader {
             let event = events.next().await?;
             if let KeyChange::Put(kv) = &event.change {
@@ -132,6 +133,7 @@ impl ObserveStream {
             }
             self.leader = None;
         }
+
         let ctx = &self.campaign.ctx;
         let oldest = range_when_admitted(ctx, self.campaign.oldest()).await?;
         let (revision, kv) = match oldest.kvs.into_iter().next() {
@@ -147,6 +149,7 @@ impl ObserveStream {
                 }
             }
         };
+
         self.leader = Some(LocalWatch::open(ctx, kv.key.clone(), Bytes::new(), revision + 1).await?);
         Ok((revision, kv))
     }

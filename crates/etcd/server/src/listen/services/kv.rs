@@ -103,11 +103,13 @@ pub(super) async fn put(
     let message: pb::PutRequest = decode_message(request)?;
     let ctx = &CallerContext::new(ctx, request, origin);
     ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+
     let size = message.encoded_len();
     let request = PutRequest::from(message);
     ctx.check_quota(quota::put_cost(&request)).await?;
     check_put(&request).map_err(keyspace_error_status)?;
     check_size(ctx, size)?;
+
     match ctx.write(Command::Put(request), None).await? {
         KeyspaceResponse::Put(response) => Ok(Reply::Complete(kv::put_response(ctx.header(), response).framed(), None)),
         other => Err(unexpected_response(&other)),

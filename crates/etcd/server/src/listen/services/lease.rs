@@ -100,12 +100,15 @@ impl Lease for LeaseService {
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
+
         let &pb::LeaseTimeToLiveRequest { id, keys } = request.get_ref();
         let permission = if keys { PermissionQuery::ReadLease(id) } else { PermissionQuery::Authenticated };
         ctx.require(permission.clone()).await?;
+
         let reply = ctx.lessor.query(LeaseQuery::TimeToLive { id, keys }).await.map_err(lease_error_status)?;
         // Check again: the leader does not know the caller, and keys may have been attached in the meantime.
         ctx.require(permission).await?;
+
         let header = Some(ctx.header().at(ctx.status.revision()));
         Ok(Response::new(match reply {
             LeaderReply::Lease(lease) => pb::LeaseTimeToLiveResponse {
@@ -150,12 +153,15 @@ fn run_in_order<F: Future>(
             }
             running.push_back(renewal);
         }
+
         let next = running.poll_next_unpin(cx);
         if running.is_empty() && reservation.amount() > 0 {
             // An idle stream must not keep the queue of its largest burst.
             running = FuturesOrdered::new();
             reservation.resize(0);
         }
+
+        // An empty queue also yields `None`, but the stream ends only with the client's requests.
         if matches!(next, Poll::Ready(None)) && !renewals.is_done() { Poll::Pending } else { next }
     })
 }

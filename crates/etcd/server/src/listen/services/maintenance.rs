@@ -36,11 +36,13 @@ impl Maintenance for MaintenanceService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::AnyMember)?;
         ctx.require_cluster_info("Status").await?;
+
         let startup = ctx.status.startup();
         let KeyspaceResponse::Status(machine) = unchecked::read_on_replica(ctx, Query::Status, true).await? else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         let status = ctx.status.status();
+
         let mut errors = Vec::new();
         if status.leader.is_none() {
             errors.push(KnownError::NoLeader.text().to_owned());
@@ -53,6 +55,7 @@ impl Maintenance for MaintenanceService {
         }
         errors.extend(ctx.status.overdue_promotion().filter(|_| status.role == Role::Leader));
         errors.extend(machine.alarms.iter().map(|alarm| format!("memberID:{} alarm:{} ", alarm.member, alarm_name(alarm.alarm))));
+
         Ok(Response::new(pb::StatusResponse {
             header: Some(ctx.header().at(machine.revision)),
             version: SERVER.to_owned(),

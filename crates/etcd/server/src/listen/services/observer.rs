@@ -163,6 +163,7 @@ impl<'a> CallObserver<'a> {
         if std::mem::replace(&mut self.is_recorded, true) || !self.may_be_recorded() || self.progress.is_none() {
             return;
         }
+
         let origin = self.origin.take();
         let is_administrative = self.method.class == MethodClass::Administrative;
         // The entries of a lock or a campaign do not show whether it was won.
@@ -171,6 +172,7 @@ impl<'a> CallObserver<'a> {
         if is_audited && !is_administrative {
             return;
         }
+
         let outcome = Outcome::of(error);
         let mut changes = match &mut self.summary {
             Some(summary) => std::mem::take(&mut summary.attempted),
@@ -179,10 +181,12 @@ impl<'a> CallObserver<'a> {
         if is_administrative && !changes.is_empty() {
             self.log_administrative(outcome, error);
         }
+
         if changes.is_empty() && outcome == Outcome::Denied {
             let summarized = self.summary.as_mut().and_then(|summary| summary.read.take());
             changes.push(summarized.unwrap_or_else(|| attempts::read(self.name(), &self.message)));
         }
+
         if let Some(audit) = self.ctx.audit.as_ref().filter(|_| !is_audited && !changes.is_empty()) {
             let origin = origin.unwrap_or_else(|| audit.origin(self.name(), self.client.address, None));
             let (user, error) = (self.user(), error.map(Status::message));

@@ -57,12 +57,15 @@ impl ResponseStream {
             && let Ok(messages) = &mut self.messages
             && let Poll::Ready(next) = messages.poll_next_unpin(cx)
         {
+            // The end of the messages is stored as an OK status.
             match next.unwrap_or_else(|| Err(Status::ok(""))).and_then(encode) {
                 Ok(message) if batch.is_empty() => batch = message,
                 Ok(message) => batch.extend_from_slice(&message),
                 Err(status) => self.messages = Err(status),
             }
         }
+
+        // Send the messages that are ready before the final status, which waits in `self.messages` for the next poll.
         if !batch.is_empty() {
             self.call.sent(message_sizes(&batch).count(), batch.len());
             self.sent_bytes += batch.len();
@@ -74,6 +77,7 @@ impl ResponseStream {
                 None => batch.into(),
             })));
         }
+
         let Err(status) = &self.messages else { return Poll::Pending };
         self.call.finish(status.code());
         if let Some(mut observer) = self.observer.take() {

@@ -70,6 +70,7 @@ impl WatchService {
     async fn watch(&self, request: Request<Streaming<pb::WatchRequest>>) -> Result<Response<BoxStream<FramedMessages>>, Status> {
         let ctx = CallerContext::for_request(&self.0, &request);
         let needs_leader = ctx.admit_stream(request.metadata())?;
+
         // Catch up if needed: the token may have been issued by a member that is further ahead. If it is still unknown, each
         // watch request fails.
         let is_token_valid = match wait_for_capacity(|| ctx.identify()).await {
@@ -80,6 +81,7 @@ impl WatchService {
         if request.extensions().get::<ConnectionTokenGrace>().is_some_and(|grace| grace.should_reopen(is_token_valid)) {
             return Err(Status::unavailable("quorate: the auth token is no longer valid; authenticate again"));
         }
+
         let reservation = ctx.budgets.calls.charge(0);
         let (id, responses) = ctx.open_watch().await?;
         let client = *request.extensions().get().expect("the dispatcher attaches the client's address");
@@ -100,6 +102,7 @@ impl WatchService {
             handle: ctx.watches.clone(),
             ctx,
         };
+
         Ok(Response::new(if needs_leader { require_leader(&self.0, watch_stream) } else { Box::pin(watch_stream) }))
     }
 }
@@ -179,6 +182,7 @@ impl WatchStream {
         {
             self.handle.send(WatchCommand::Request(self.id, self.waiting.pop_front().expect("checked above")));
         }
+
         while self.memory.pending.len() < IN_FLIGHT_REQUESTS_MAX
             && self.waiting.len() < WAITING_REQUESTS_MAX
             && let Some(requests) = &mut self.requests
@@ -224,6 +228,7 @@ impl WatchStream {
         });
         let count = run.count().max(1);
         let responses = &unsent[..count];
+
         let events = count_events(responses);
         let kind = match first.payload {
             WatchPayload::Events { .. } => WatchSendKind::Events { responses: count, events },
@@ -233,10 +238,12 @@ impl WatchStream {
         self.sending = Some((kind, Instant::now()));
         self.ctx.metrics.watches.sent(events);
         self.memory.release_if_ended(first);
+
         self.unreported_weight += responses.iter().map(WatchResponse::weight).sum::<usize>();
         if self.unreported_weight >= self.report_threshold {
             self.handle.report_consumed(self.id, std::mem::take(&mut self.unreported_weight));
         }
+
         let bytes = if may_fragment(first) {
             let limit = message_bytes_max(self.ctx.config.max_request_bytes);
             let fragments = self.fragments.insert(Box::new(fragments(watch_response(self.ctx.header(), first), limit)));
@@ -244,6 +251,7 @@ impl WatchStream {
         } else {
             frame_responses(self.ctx.header(), responses)
         };
+
         if count == unsent.len() {
             // An idle stream must not keep the vector.
             self.unsent = Vec::new().into_iter();
@@ -284,6 +292,7 @@ impl WatchStream {
         if self.ended {
             return Poll::Ready(None);
         }
+
         if let Some(fragment) = self.fragments.as_mut().and_then(Iterator::next) {
             return Poll::Ready(Some(Ok(FramedMessages(fragment.framed()))));
         }
@@ -291,6 +300,7 @@ impl WatchStream {
         if let Some((kind, started)) = self.sending.take() {
             self.ctx.metrics.watches.record_send(kind, started.elapsed());
         }
+
         loop {
             if let Err(status) = self.forward_requests(cx) {
                 return self.end(status);
@@ -301,6 +311,7 @@ impl WatchStream {
             if let Some(messages) = self.encode_unsent() {
                 return Poll::Ready(Some(Ok(messages)));
             }
+
             match self.responses.poll_recv(cx) {
                 Poll::Pending => return self.park(cx, false),
                 Poll::Ready(Some(MessageToWatchStream::Notifications(responses))) => self.unsent = responses.into_iter(),

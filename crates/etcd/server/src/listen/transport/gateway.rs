@@ -132,6 +132,7 @@ async fn call_unary(
                 // Encoding took a while, and the replica may be waiting for this thread.
                 tokio::task::yield_now().await;
             }
+
             let bytes = message.len();
             let text = to_json(output, Bytes::from(message).slice(PREFIX_BYTES..)).await?;
             observer.finish(Ok(bytes));

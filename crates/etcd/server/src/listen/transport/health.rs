@@ -77,14 +77,17 @@ pub(super) async fn check_health(ctx: &ClientServiceContext, excluded: &[&str], 
         }
         Err(status) => return Health::unhealthy(format!("RANGE ERROR:{}", status.message())),
     }
+
     if !serializable && ctx.status.status().leader.is_none() {
         return Health::unhealthy(format!("RAFT NO LEADER{}", peer_rejection_hints(ctx)));
     }
+
     // The serializable check is a liveness probe, and must pass without a quorum.
     let startup = ctx.status.startup();
     if let Some(reason) = startup.not_ready_reason().filter(|_| !serializable || startup == StartupState::Replaying) {
         return Health::unhealthy(reason);
     }
+
     if let Err(reason) = read(ctx, serializable).await {
         return Health::unhealthy(format!("RANGE ERROR:{reason}"));
     }

@@ -82,6 +82,7 @@ pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, 
     {
         return response;
     }
+
     let is_monitoring = matches!(path, "/metrics" | "/health") || checks(path).is_some();
     let is_extra = all_endpoints && matches!(path, "/version" | "/quorate/status" | "/quorate/facts" | "/quorate/journal");
     if !is_monitoring && !is_extra {
@@ -90,6 +91,7 @@ pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, 
     if let Some(response) = handle_non_get(request.method()) {
         return response;
     }
+
     let query = QueryParameters(request.uri().query().unwrap_or(""));
     match path {
         "/metrics" => {
@@ -247,6 +249,7 @@ fn status(ctx: &ClientServiceContext, facts: MemberFacts) -> String {
         text: decision.text,
         event: decision.event,
     });
+
     let status = StatusJson {
         name: ctx.config.name.clone(),
         id: ctx.member_id.to_string(),

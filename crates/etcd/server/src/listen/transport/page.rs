@@ -42,12 +42,14 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
     let now = wall_ms();
     let (status, logs, own_name) = (ctx.status.status(), ctx.status.poll_last_indexes(), ctx.config.name.clone());
     let log = |id| logs.get(&id).map(u64::to_string).unwrap_or_default();
+
     let mut peers = ctx.membership.transport.link_reports();
     disambiguate_names(&mut peers, &own_name);
     let ids_to_names = |text: &str| {
         let named = peers.iter().fold(text.to_owned(), |text, peer| text.replace(&peer.id.to_string(), &peer.name));
         named.replace(&ctx.member_id.to_string(), &own_name)
     };
+
     let own = Member {
         id: ctx.member_id.to_string(),
         name: own_name.clone(),
@@ -62,6 +64,7 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
         why: Some("this member".to_owned()),
         ..Member::default()
     };
+
     let rejected_peers: SmallMap<NodeId, String> = ctx.rejected_peers.all().into_iter().collect();
     let (mut members, mut links) = (vec![own], Vec::new());
     for peer in &peers {
@@ -81,20 +84,24 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
         });
     }
     members.sort_by(|one, other| one.name.cmp(&other.name));
+
     let decisions = ctx.status.decisions();
     let votes = decisions.iter().filter_map(|decision| {
         let (candidate, granted) = decision.event.vote()?;
         Some(Vote { at: decision.wall_ms, from: own_name.clone(), to: ids_to_names(candidate), yes: granted })
     });
     let votes = votes.filter(|vote| vote.is_fresh(now) && vote.to != own_name).collect();
+
     let events = page::displayed_events(&decisions);
     let events = events.map(|decision| EventText {
         at: decision.wall_ms,
         text: ids_to_names(&format!("{} {}", ctx.member_id, decision.text)),
         routine: decision.event.is_routine(),
     });
+
     let mut periods = ctx.status.leader_history();
     periods.iter_mut().for_each(|period| period.leader = ids_to_names(&period.leader));
+
     ClusterView {
         title: format!("{own_name}, etcd"),
         now,

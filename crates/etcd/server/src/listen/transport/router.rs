@@ -88,10 +88,12 @@ impl PerConnectionRouter {
         let router = self.clone();
         let timeout = head.field(TIMEOUT).filter(|_| head.is_grpc());
         let deadline = timeout.map(|timeout| (Deadline::from_grpc(timeout), responder.abort_handle()));
+
         let call = Box::pin(async move {
             let Some(services) = router.services.get().filter(|_| head.is_grpc() && router.guards.offers_grpc()) else {
                 return router.call_as_http(head, body, responder).await;
             };
+
             let method = services.methods.by_grpc_path(head.path());
             let is_clientv3 = grpc::is_clientv3(&head);
             if !router.guards.admit_all_grpc(services) {
@@ -101,6 +103,7 @@ impl PerConnectionRouter {
                     return grpc::reject(responder, if is_clientv3 { for_clientv3(status) } else { status });
                 }
             }
+
             let Some(method) = method else { return reject_unknown_method(head, responder) };
             let call = GrpcCall {
                 services,
@@ -116,6 +119,7 @@ impl PerConnectionRouter {
                 call.serve_streaming(head, body, responder).await;
             }
         });
+
         match deadline {
             Some((deadline, stream)) => deadline::enforce(deadline, call, stream),
             None => call,
@@ -150,9 +154,11 @@ impl PerConnectionRouter {
         self.request_received.notify_one();
         let (head, mut body) = request.into_parts();
         let request = Request::from_parts(head, ());
+
         Box::pin(async move {
             // Only metrics ports accept connections this early.
             let Some(services) = self.services.get() else { return http::handle_during_startup(&request).await };
+
             let origin = access::allowed_origin(&request, &services.ctx.config);
             let mut response = match self.guards.admit(&request, services, &self.budgets).await {
                 Route::Rejected(rejection) => return rejection,
@@ -178,6 +184,7 @@ impl PerConnectionRouter {
                     http::response(&request, &services.ctx, true).await
                 }
             };
+
             if let Some(origin) = origin {
                 access::add_cors_headers(origin, &mut response);
             }

@@ -29,19 +29,23 @@ pub(super) async fn response(
     if request.method() != Method::POST {
         return reject(StatusCode::METHOD_NOT_ALLOWED, "method not allowed: use POST");
     }
+
     let could_use_gateway = ctx.config.json_gateway && guards.apis != super::ClientPortApis::GrpcOnly;
     if !could_use_grpc && !could_use_gateway {
         return reject(StatusCode::FORBIDDEN, "this port has no JSON gateway; run `quorate top` on a port that serves gRPC");
     }
+
     // Whether auth is enabled is known only after startup completes.
     if !ctx.status.is_serving() {
         return reject(StatusCode::SERVICE_UNAVAILABLE, "the member is starting; retry later");
     }
+
     let query = Query::parse(request.uri().query().unwrap_or_default());
     let mut call = tonic::Request::from_http(request);
     if let Some(user) = client.certificate_user.clone().filter(|_| could_use_grpc) {
         call.extensions_mut().insert(user);
     }
+
     match (CallerContext::for_request(ctx, &call).require(PermissionQuery::Root).await, query) {
         (Err(error), _) if matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded | Code::ResourceExhausted) => {
             reject(StatusCode::SERVICE_UNAVAILABLE, error.message())

@@ -52,6 +52,7 @@ impl Client {
         if !service.keepalive_time.is_zero() && !service.keepalive_timeout.is_zero() {
             endpoint = endpoint.http2_keep_alive_interval(service.keepalive_time).keep_alive_timeout(service.keepalive_timeout);
         }
+
         let (http, url) = (HttpClient::new(tls.clone(), service.dial_timeout), url.clone());
         let dial = tower::service_fn(move |_: Uri| {
             let (http, url) = (http.clone(), url.clone());
@@ -59,6 +60,7 @@ impl Client {
         });
         let channel =
             endpoint.connect_with_connector(dial).await.map_err(|error| ServiceError::Unavailable(with_causes(&error)))?;
+
         let token = match service.credentials.clone() {
             None => None,
             Some(DiscoveryCredentials::Token(token)) => Some(token),
@@ -70,6 +72,7 @@ impl Client {
                 }
             }
         };
+
         let token = token.map(|token| token.trim().parse()).transpose();
         let token = token.map_err(|_| ServiceError::Rejected("invalid auth token: expected printable ASCII".to_owned()))?;
         Ok(Client { channel, token })

@@ -22,6 +22,7 @@ fn name_members(mut urls: Vec<Url>, me: &MemberSpec) -> Result<Vec<MemberSpec>, 
     let is_secure = me.peer_urls.iter().any(Url::is_secure);
     urls.sort_by_key(|url| (url.address().clone(), url.is_secure() != is_secure));
     urls.dedup_by(|one, other| one.address() == other.address());
+
     let is_own = |url: &Url| me.peer_urls.iter().any(|own| urls_match(from_ref(own), from_ref(url)));
     let (mut own, others): (Vec<Url>, Vec<Url>) = urls.into_iter().partition(is_own);
     if own.is_empty() {
@@ -34,6 +35,7 @@ fn name_members(mut urls: Vec<Url>, me: &MemberSpec) -> Result<Vec<MemberSpec>, 
             join(&me.peer_urls)
         ));
     }
+
     own.sort();
     let names = (0_usize..).map(|number| number.to_string()).filter(|name| *name != me.name);
     let others = names.zip(others).map(|(name, url)| MemberSpec { name, peer_urls: vec![url] });

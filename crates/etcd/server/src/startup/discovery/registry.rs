@@ -47,6 +47,7 @@ async fn register(client: &Client, token: &str, me: &MemberSpec) -> Result<Vec<M
     let size = cluster_size(client, &format!("{directory}/_config/size")).await?;
     let own_key = format!("{directory}/members/{:x}", member_id(me.peer_urls.iter().map(Url::as_str), token, None).0);
     let own_entry = (own_key, format_members([me]));
+
     let mut logged_count = 0;
     loop {
         // `0` follows `/` in ASCII.
@@ -59,6 +60,7 @@ async fn register(client: &Client, token: &str, me: &MemberSpec) -> Result<Vec<M
                  `member add`, or use a new token for a new cluster"
             )));
         }
+
         if !entries.contains(&own_entry) {
             client.put(&own_entry.0, &own_entry.1).await?;
         } else if entries.len() == size {
@@ -67,6 +69,7 @@ async fn register(client: &Client, token: &str, me: &MemberSpec) -> Result<Vec<M
             logged_count = entries.len();
             info!(cluster_size = size, found_peers = logged_count, "waiting for peers from discovery service");
         }
+
         sleep(POLL_INTERVAL).await;
     }
 }

@@ -25,8 +25,10 @@ pub(super) fn lay_out(
     for (list, _) in first.key_lists().into_iter().zip(&rest.cursors).filter(|(_, cursor)| !cursor.is_done()) {
         list.kvs.push(KeyValue { version: MARKER_VERSION, ..KeyValue::default() });
     }
+
     let message = KvResponse::new(header, first)?.framed();
     let text = transcode::to_json(kind, &message[PREFIX_BYTES..], JsonForm::Gateway).expect("locally encoded message is valid");
+
     let mut cursors = std::mem::take(&mut rest.cursors).into_iter().filter(|cursor| !cursor.is_done());
     let mut parts = Vec::new();
     for segment in text.split(MARKER) {

@@ -24,6 +24,7 @@ pub(super) fn log(call: &CallObserver<'_>, progress: &Progress, result: &Result<
         "Compact" => ("compact", None),
         other => (other, None),
     };
+
     let [stats, trace, apply, read_index] = match name {
         // These calls take long in a healthy cluster.
         "Lock" | "Campaign" | "Snapshot" => [None; 4],
@@ -45,18 +46,21 @@ pub(super) fn log(call: &CallObserver<'_>, progress: &Progress, result: &Result<
         // These calls wait for another member.
         phases.replication += std::mem::take(&mut phases.apply);
     }
+
     let Phases { queue, fsync, replication, apply: applying, send } = phases;
     let (request, remote, user) = (call.request_text(), call.client.address, call.user_text());
     let error = result.as_ref().err().map(|error| admin::text(error.message().as_bytes()));
     let response_bytes = result.as_ref().map_or(0, |bytes| bytes.saturating_sub(PREFIX_BYTES));
     let end = wall().0;
     let start = format_timestamp(end.saturating_sub(took));
+
     let (request_count, response_count) = match operation {
         "range" | "delete_range" => (0, progress.count),
         "transaction" => (progress.count, 0),
         "put" => (1, 0),
         _ => (-1, -1),
     };
+
     macro_rules! call_line {
         ($level:expr, $($rest:tt)*) => {
             event!($level, %remote, user, error, ?queue, ?fsync, ?replication, apply = ?applying, ?send, $($rest)*)

@@ -79,6 +79,7 @@ pub(super) fn lines(
                 Ok(None) => Ok(None),
                 Err(status) => Err(status),
             };
+
             let (line, rest) = match text {
                 Ok(Some(text)) => (format!("{{\"result\":{text}}}\n"), Some((None, responses, slot))),
                 Ok(None) => return None,

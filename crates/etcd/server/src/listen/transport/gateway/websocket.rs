@@ -128,6 +128,7 @@ impl WebSocketCall {
         });
         let server = server::Builder::new().serve_connection(TokioIo::new(server_io), service);
         let Ok((mut sender, connection)) = client::handshake(TokioIo::new(client_io)).await else { return };
+
         let (requests, body) = mpsc::channel::<Bytes>(1);
         let body = unfold(body, |mut body| async { Some((Ok::<_, Infallible>(BodyFrame::data(body.recv().await?)), body)) });
         let takes_many = services.methods.by_gateway_path(self.path.path()).is_some_and(|(_, types)| types.is_client_streaming);
@@ -156,6 +157,7 @@ impl WebSocketCall {
                 requests = requests.filter(|_| takes_many);
             }
         };
+
         let forward_responses = async {
             let Ok(response) = sender.send_request(request).await else { return };
             let mut response = response.into_body();
@@ -176,16 +178,19 @@ impl WebSocketCall {
                     }
                 }
             }
+
             // A unary response or an error has no trailing newline.
             if in_message || !unsent.is_empty() {
                 let _ = outgoing.send(fragment(&mut in_message, unsent, true)).await;
             }
             let _ = outgoing.close().await;
         };
+
         let drive_pipe = async {
             let _ = join(server, connection).await;
             pending::<()>().await;
         };
+
         tokio::select! {
             () = forward_requests => {}
             () = forward_responses => {}
