@@ -108,6 +108,7 @@ async fn serve_connection(
         Err(error) if is_port_probe(&error) => return,
         Err(error) => return info!(%from, "rejected admin connection: {error}"),
     };
+
     let caller = Caller { address: cli::socket::canonical(from), subject: certificate.map(|certificate| certificate.subject()) };
     let (clients, caller, is_secure) = (&clients, &caller, stream.is_secure());
     let response = service_fn(|request| async move {
@@ -117,6 +118,7 @@ async fn serve_connection(
         }
         Ok::<_, Infallible>(response)
     });
+
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEADER_READ_TIMEOUT);
     // Ignore connection errors: they affect only this client.
@@ -131,6 +133,7 @@ async fn respond(
     last_runs: &Rc<LastRuns>,
 ) -> Response<ResponseBody> {
     clients.count_relayed();
+
     if kind == HttpServiceKind::Commands
         && let Some(command) = BackupCommand::from_request(clients, &request)
     {
@@ -139,6 +142,7 @@ async fn respond(
     if kind == HttpServiceKind::Commands && request.uri().path() == usage::ROUTE {
         return top::response(clients, &request, caller);
     }
+
     if kind == HttpServiceKind::Metrics && !clients.core().config().status_page_on_metrics_port {
         return route(clients, &request, caller, kind).await;
     }
@@ -158,6 +162,7 @@ async fn route(
     let path = request.uri().path();
     // Drop the watches of recently disconnected clients, so that the response omits them.
     clients.sweep();
+
     match kind {
         HttpServiceKind::Metrics if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) => {
             let text = with_metrics(clients, |view| view.prometheus()) + &metrics::process();
@@ -192,6 +197,7 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>, caller: &Caller) 
             commands::links(base_path(clients), backup::names()),
         );
     }
+
     let method = match *request.method() {
         Method::GET | Method::HEAD => HttpMethod::Get,
         Method::POST => HttpMethod::Post,
@@ -204,6 +210,7 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>, caller: &Caller) 
             );
         }
     };
+
     let (status, text) = commands::run(clients, method, name, request.uri().query().unwrap_or(""), caller.actor(""));
     text_response(clients, status, "application/json", text)
 }

@@ -133,6 +133,7 @@ impl Clients {
         let frame_bytes_max = settings.frame_bytes_max;
         let mut connections = Connections::new(settings, zookeeper_wire::session::first_id(config.id, millis), RequestToken(1));
         connections.enable_tracing(config.slow_request_threshold.unwrap_or(Duration::MAX));
+
         let usage = Arc::new(ServerUsage::new(config.logins.digest_algorithm));
         connections.set_load_observer(usage.clone());
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));

@@ -143,6 +143,7 @@ fn serve(config: Config) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+
     let (admin, non_peer_addresses) =
         (config.admin_address, [config.client_address, config.secure_client_address, config.metrics_address]);
     match runtime.block_on(run_until_signal(config)) {

@@ -45,8 +45,11 @@ fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64, address:
     if !clients.is_allowed(word) {
         return format!("{} is not executed because it is not in the whitelist.\n", word.name());
     }
+
     debug!(word = word.name(), "processing four-letter word");
     let actor = Actor { address, ..Actor::default() };
+
+    // These words get a response even while the server is not serving.
     match word {
         FourLetterWord::Ruok => return "imok".to_owned(),
         FourLetterWord::GetTraceMask => return clients.trace_mask().to_string(),
@@ -67,10 +70,12 @@ fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64, address:
         }
         _ => {}
     }
+
     if !clients.serves_clients() && !clients.is_read_only() {
         // Java omits the trailing newline only for `hash`.
         return if word == FourLetterWord::Hash { NOT_SERVING.to_owned() } else { format!("{NOT_SERVING}\n") };
     }
+
     match word {
         FourLetterWord::Conf => settings::conf(clients),
         FourLetterWord::Dirs => settings::dirs(clients),

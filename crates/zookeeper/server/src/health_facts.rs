@@ -82,9 +82,12 @@ async fn collect(clients: &Clients) -> EnsembleReport {
     let core = clients.core();
     let deadline = Instant::now() + PEER_TIMEOUT.max(core.config().tick / 2);
     let (me, ensemble) = (core.config().id, core.servers());
+
+    // Send all requests before awaiting any response, so that the peers share one deadline.
     let mut responses: BTreeMap<_, _> =
         ensemble.servers.keys().filter_map(|id| Some((id.0, core.shared.reports.request(id.0)?))).collect();
     let mut own = Some(own_report(clients).await);
+
     let (mut members, mut ports) = (members(&ensemble, me), BTreeMap::new());
     for member in &mut members {
         let id = member.id.parse().expect("server ids are numbers");
@@ -98,6 +101,7 @@ async fn collect(clients: &Clients) -> EnsembleReport {
             },
             None => (link_contact(core, NodeId(id)), None),
         };
+
         if let Some(report) = report {
             ports.insert(id, report.ports);
             (member.version, member.facts) = (Some(report.version), Some(report.facts));
@@ -110,6 +114,7 @@ async fn collect(clients: &Clients) -> EnsembleReport {
             member.version = Some(zookeeper_health::WITHOUT_REPORTS.to_owned());
         }
     }
+
     EnsembleReport { id: me, membership: ensemble.to_string(), ports, cluster: ClusterFacts::new(Product::ZooKeeper, members) }
 }
 

@@ -51,6 +51,7 @@ impl Memberships {
         let was_standalone = stored.is_empty() && read_servers(&disk)?.is_some();
         let configuration = current.configuration();
         let mut previous: Vec<Ensemble> = Vec::new();
+
         // A standalone server has diverged from any previous ensemble.
         let is_bound = has_history && !current.servers.is_empty();
         let is_later = |later: &&Ensemble| later.version > current.version && !file.is_outgrown_by(&current);
@@ -62,6 +63,7 @@ impl Memberships {
                 later.version
             )));
         }
+
         // Only a server with reconfig enabled can determine which membership is active.
         if !reconfig_enabled
             && is_bound
@@ -73,6 +75,7 @@ impl Memberships {
                 servers_file(&disk)
             )));
         }
+
         let is_candidate = |membership: &Ensemble| !reconfig_enabled || membership.version == current.version;
         // A standalone peer may be down during this start, so it cannot always be detected again.
         let is_former_standalone = |membership: &Ensemble| {
@@ -81,6 +84,7 @@ impl Memberships {
                 && membership.servers.len() == 1
                 && membership.servers.keys().all(|id| configuration.voters.contains(id))
         };
+
         let mut binding: Vec<&Ensemble> = stored
             .iter()
             .filter(|membership| (is_bound && is_candidate(membership)) || is_former_standalone(membership))
@@ -93,6 +97,7 @@ impl Memberships {
                  Later writes through the omitted servers will not reach them"
             );
         }
+
         binding.retain(|membership| !reconfig_enabled || split::continues(&current, membership));
         for membership in binding.into_iter().flat_map(|membership| split::remainder(&current, membership)) {
             let quorum = membership.configuration();
@@ -101,6 +106,7 @@ impl Memberships {
                 previous.push(membership);
             }
         }
+
         if reconfig_enabled && !previous.is_empty() {
             return Err(StartError::Data(format!(
                 "the membership was changed, and some servers may still use the previous one ({}): run with \
@@ -110,11 +116,13 @@ impl Memberships {
                 servers_file(&disk)
             )));
         }
+
         // The file may have the only copy of a pending membership.
         previous.extend(file.pending().filter(|membership| reconfig_enabled && membership.version > current.version).cloned());
         let (reported, by_peer) = (Vec::new(), SmallMap::new());
         let memberships = Memberships { disk, current, previous, reported, by_peer, was_standalone, reconfig_enabled };
         write_servers(&memberships.disk, memberships.text().as_bytes())?;
+
         for previous in memberships.previous.iter().filter(|_| !reconfig_enabled) {
             warn!(
                 earlier = voter_ids(&previous.configuration()),
@@ -245,6 +253,7 @@ impl Memberships {
         {
             return Ok(false);
         }
+
         let before = self.previous.clone();
         self.previous.retain(|membership| active.iter().any(|config| has_config(membership, config)));
         for config in active {
@@ -252,10 +261,12 @@ impl Memberships {
                 self.previous.extend(self.reported.iter().find(|membership| has_config(membership, config)).cloned());
             }
         }
+
         // The full text of an active configuration may be unknown. Do not rewrite the file on every iteration in that case.
         if self.previous == before {
             return Ok(false);
         }
+
         if self.previous.len() < before.len() {
             info!("membership change complete: a majority of the previous membership has adopted the new one");
         }

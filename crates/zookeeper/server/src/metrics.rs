@@ -98,6 +98,7 @@ impl MetricsInput<'_> {
         for &(name, gauge) in &self.gauges {
             sink(name, MetricValueByType::Gauge(gauge));
         }
+
         let (clients, member) = (self.client_counters, self.member_counters);
         each!(sink, Counter of clients => bytes_received_count, response_bytes, watch_bytes, connection_request_count);
         each!(sink, Counter of clients => connection_revalidate_count, connection_rejected, connection_drop_count);
@@ -109,9 +110,11 @@ impl MetricsInput<'_> {
         each!(sink, Counter of member => learner_proposal_received_count, learner_commit_received_count);
         each!(sink, Counter of member => snapshot_error_count, snapshot_rate_limited_count);
         each!(sink, Counter of member => restore_error_count, restore_rate_limited_count);
+
         each!(sink, GaugeSet of self.quotas => quota_count_limit_per_namespace, quota_bytes_limit_per_namespace);
         each!(sink, GaugeSet of self.quotas => quota_count_usage_per_namespace, quota_bytes_usage_per_namespace);
         each!(sink, CounterSet of member => quota_exceeded_error_per_namespace, quorate_quota_exceeded_warning_per_namespace);
+
         sink("quorate_audit_records_written", MetricValueByType::Counter(self.audit.written));
         sink("quorate_audit_records_dropped", MetricValueByType::Counter(self.audit.dropped));
         sink("quorate_audit_records_failed", MetricValueByType::Counter(self.audit.failed));
@@ -121,14 +124,17 @@ impl MetricsInput<'_> {
                 (_, value) => sink(name, MetricValueByType::Gauge(GaugeNumber::Integer(value.cast_signed()))),
             }
         }
+
         // Java's `BASIC` detail level.
         each!(sink, Summary of member => fsynctime, snapshottime, restore_time, election_time, unavailable_time);
         each!(sink, Summary of member => leader_unavailable_time);
         each!(sink, Summary of clients => node_created_watch_count, node_deleted_watch_count, node_changed_watch_count);
         each!(sink, Summary of clients => node_children_watch_count);
         each!(sink, Summary of member => sync_processor_batch_size);
+
         // Java's `ADVANCED` detail level.
         each!(sink, Distribution of clients => readlatency, updatelatency);
+
         // Last, because they can be long, and some clients read only the first 8 KiB of `mntr`.
         each!(sink, SummarySet of clients => read_per_namespace, write_per_namespace);
     }

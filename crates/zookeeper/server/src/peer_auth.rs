@@ -123,15 +123,19 @@ impl PeerAuth {
             }
             Some(LocalPeerCredentials::Password { user, password }) => (user, password),
         };
+
         let auth_error = |reason: &str| {
             Error::new(ErrorKind::PermissionDenied, format!("failed to authenticate to the peer as {user}: {reason}"))
         };
+
         write_packet(socket, IN_PROGRESS, b"").await?;
         // Do not read ahead: later bytes belong to the election or quorum protocol.
         let challenge = read_packet_unbuffered(socket).await?;
+
         let response = SERVERS.respond(&challenge.token, &nonce(), user, password).filter(|_| challenge.status == IN_PROGRESS);
         let response = response.ok_or_else(|| auth_error("no valid challenge received"))?;
         write_packet(socket, IN_PROGRESS, &response.text).await?;
+
         let reply = read_packet_unbuffered(socket).await?;
         match reply.status {
             SUCCESS if reply.token == response.reply.as_bytes() => Ok(()),
@@ -174,11 +178,13 @@ impl PeerAuth {
         if (&unread[..8]).get_i64() != MAGIC {
             return Err(Error::other("peer did not authenticate, but quorum.auth.serverRequireSasl is true"));
         }
+
         let first = read_packet(socket, unread).await?;
         let users = match &self.accepted {
             AcceptedPeerCredentials::Kerberos(acceptor) => return acceptor.verify(socket, unread, first.token).await,
             AcceptedPeerCredentials::Passwords(users) => users,
         };
+
         let nonce = nonce();
         write_packet(socket, IN_PROGRESS, SERVERS.challenge(&nonce).as_bytes()).await?;
         let response = read_packet(socket, unread).await?;

@@ -203,20 +203,24 @@ impl ProtocolLoop {
     async fn run(&mut self, mut queues: ProtocolInputQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
         let (mut timer, mut clock_jumps) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
         let mut batch = InputBatch::default();
+
         loop {
             timer.set(self.protocol.deadline().min(self.contacts.deadline()));
             let read_peers = self.protocol.reads_peers();
             queues.fill(&mut batch, &mut timer, read_peers, self.protocol.awaits_applied()).await;
+
             let now = self.clock.now();
             if let Some((event, text)) = clock_jumps.check(now, wall()) {
                 info!("{text}");
                 self.journal.record(event, text);
             }
+
             if let Err(error) = event_loop::run_iteration(self, now, &mut batch) {
                 return error;
             }
             self.end_iteration();
             self.record_contacts(read_peers);
+
             if let Some(restore) = self.restore.take()
                 && let Err(error) = self.finish_restore(restore, &mut queues.disk).await
             {

@@ -10,8 +10,8 @@
 //!
 //! The data directory has the same memberships (see `membership`), so these files may be regenerated or read-only.
 //!
-//! `command::stored_membership` selects the membership at startup. `zookeeper_wire::config` interprets `reconfig` requests and
-//! wildcard hosts.
+//! `zookeeper_member::stored_membership` selects the membership at startup. `zookeeper_wire::config` interprets `reconfig`
+//! requests and wildcard hosts.
 
 use crate::config::{Config, ReconfigSettings};
 use consensus::{Entry, NodeId};
@@ -78,17 +78,20 @@ impl DynamicConfigFiles {
             self.write(&next, &lines(pending, true))?;
             self.pending = Some(pending.clone());
         }
+
         if active.version > self.version {
             let mut active = active.clone();
             if let Some(server) = active.servers.get_mut(&self.me) {
                 *server = server.for_listening(&self.local);
                 self.local = server.clone();
             }
+            // Write the dynamic file before zoo.cfg points to it, so that a crash leaves a valid configuration.
             let dynamic = self.with_suffix(&format!(".dynamic.{:x}", active.version));
             self.write(&dynamic, &lines(&active, false))?;
             self.rewrite(&dynamic, &active)?;
             self.version = active.version;
         }
+
         if pending.is_none() && self.pending.take().is_some() {
             match remove_file(&next) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),

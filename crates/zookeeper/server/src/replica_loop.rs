@@ -230,6 +230,7 @@ impl ReplicaLoop {
                 self.execute_effects()?;
                 self.clients.end_iteration();
                 let old = self.core.replica.replace(*replica);
+                // Freeing a large tree would block this thread.
                 spawn_blocking(move || drop(old));
                 self.admin_requests.cancel_snapshots();
                 self.send_to_protocol(MessageFromReplica::Replaced);
@@ -383,6 +384,8 @@ impl ReplicaIo for ReplicaLoop {
                 Effect::Stop(reason) => return Err(FatalError::Data(reason)),
             }
         }
+
+        // Keep the allocation for the next call.
         self.effects = effects;
         Ok(())
     }

@@ -39,10 +39,12 @@ impl ServerUsage {
             .map(|path| path.strip_suffix('/').unwrap_or(path))
             .filter(|path| !path.ends_with('/'))
             .ok_or(ErrorCode::BadArguments)?;
+
         let child = format!("{path}/*");
         if !tree.may_see_usage(ids) || tree.visible_length(child.as_bytes(), 0, ids) < child.len() {
             return Err(ErrorCode::NoAuth);
         }
+
         // Every prefix starts with `path` and a slash. Checking a deep path again for each would stall the replica.
         let visible = |prefix: &[u8]| tree.visible_length(prefix, path.len() + 1, ids);
         let names_clients = !config.superuser_only.client_names || ids.iter().any(Id::is_superuser);

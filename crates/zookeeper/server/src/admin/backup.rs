@@ -94,14 +94,17 @@ impl BackupCommand {
         let (sender, receiver) = oneshot::channel();
         let requested_name = command_name(clients, request.uri().path()).unwrap_or_default().to_owned();
         let (task_clients, last_runs) = (clients.clone(), last_runs.clone());
+
         spawn_local(clients.core().panic_watch.task(async move {
             let (head, mut body) = request.into_parts();
             // A restore through another server may have just finished, so wait up to a tick for this one to serve again.
             wait_until(task_clients.core().config().tick, || self == BackupCommand::Snapshot || task_clients.core().serving())
                 .await;
+
             let ids = head.headers.get(AUTHORIZATION).map(|credentials| identify(&task_clients, &caller, credentials));
             let users = task_clients.connections().authenticated_users(ids.as_deref().unwrap_or_default());
             let actor = caller.actor(&users);
+
             let admitted = self.check(&task_clients, ids).and_then(|()| self.check_rate_limit(&task_clients, &last_runs));
             let result = if let Err((status, reason)) = admitted {
                 task_clients.rejected_actions.record(actor, self.name(), &reason);
@@ -117,12 +120,14 @@ impl BackupCommand {
                     warn!(%from, status = status.as_u16(), "admin command {} failed: {reason}", self.name());
                 })
             };
+
             if result.is_err() && !head.headers.contains_key(EXPECT) {
                 // Many clients send the whole body before they read the response.
                 let _ = timeout(DRAIN_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await;
             }
             let _ = sender.send(result);
         }));
+
         receiver.await.unwrap_or_else(|_| Err(internal_error("server is shutting down"))).unwrap_or_else(|(status, reason)| {
             // Until the caller is authorized, Java echoes the command name as it was sent.
             let is_authorized = ![StatusCode::OK, StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);

@@ -118,6 +118,7 @@ pub(super) fn run(
 ) -> (StatusCode, TextWithList) {
     let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| method == HttpMethod::Get);
     let list = found.and_then(|command| command.list).map(|(field, list)| (field, list()));
+
     // The status is 200 even if the command fails, because existing scripts expect that.
     let text = match found {
         None => render_reply(name, Err(format!("Unknown command: {name}"))),
@@ -181,6 +182,7 @@ fn connection_fields(connection: &ConnectionSummary<'_>, brief: bool) -> Fields 
         ("packets_received", stats.received.into()),
         ("packets_sent", stats.sent.into()),
     ]);
+
     if !brief {
         all.extend(fields([
             ("session_id", (*session).into()),
@@ -290,6 +292,7 @@ fn server_stats(clients: &Clients) -> Fields {
     let (totals, tree) = (connections.totals(), core.tree());
     let (data, log) = data_dirs(core.config());
     let response = sizes(totals.response_bytes);
+
     let stats = fields([
         ("packets_sent", totals.sent.into()),
         ("packets_received", totals.received.into()),
@@ -310,6 +313,7 @@ fn server_stats(clients: &Clients) -> Fields {
         ("non_mtlsremote_conn_count", 0_i64.into()),
         ("non_mtlslocal_conn_count", 0_i64.into()),
     ]);
+
     let mut reply = fields([
         ("version", VERSION.into()),
         ("read_only", clients.is_read_only().into()),
@@ -370,6 +374,7 @@ fn zab_state(clients: &Clients) -> Fields {
     let Some(me) = servers.servers.get(&config.me()) else {
         return fields([("voting", false.into()), ("zabstate", "".into())]);
     };
+
     let first_address = |select: fn(&QuorumAndElectionAddress) -> HostPort| {
         me.addresses.first().map_or(String::new(), |address| select(address).to_string())
     };

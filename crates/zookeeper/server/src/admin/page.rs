@@ -30,6 +30,7 @@ pub(super) async fn status(clients: &Clients) -> String {
         .into_iter()
         .map(|(peer, state)| json!({ "id": peer.0.to_string(), "state": state, "heard": core.received_bytes(peer) }))
         .collect();
+
     let page = json!({
         "id": core.config().me().to_string(),
         "client": core.client_address.get(),

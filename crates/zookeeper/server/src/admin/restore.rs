@@ -55,6 +55,7 @@ async fn receive(core: &ReplicaThreadState, body: &mut (impl Body<Data = Bytes> 
     if body.size_hint().lower() > limit {
         return Err(too_large());
     }
+
     let (sender, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
     let reader = core.uploads.read(chunks);
     let mut received_bytes = 0;
@@ -73,9 +74,12 @@ async fn receive(core: &ReplicaThreadState, body: &mut (impl Body<Data = Bytes> 
             break Ok(());
         }
     };
+
+    // Dropping the sender ends the reader's input. A failed upload takes precedence over the reader's error.
     drop(sender);
     let upload = reader.await.map_err(internal_error)?;
     if let Err(rejection) = receive_result {
+        // Freeing a large tree would block this thread.
         spawn_blocking(move || drop(upload));
         return Err(rejection);
     }
@@ -133,11 +137,13 @@ async fn wait_for_commit(core: &ReplicaThreadState, installs: u64) -> Result<(),
              restore once the ensemble is serving",
         ));
     }
+
     if core.installs.get() != installs {
         return Err(internal_error(
             "another server became the leader during the restore and may have kept the old data: retry the restore",
         ));
     }
+
     // Wait for the learners, because operators move on to the next server immediately. A slower learner serves no clients until
     // it has the snapshot. Observers attached to followers never connect to the leader.
     let connects_to_leader = |id| core.config().observer_master_port.is_none() || core.protocol().voters.contains(&id);

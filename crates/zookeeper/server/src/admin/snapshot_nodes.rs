@@ -65,9 +65,11 @@ impl SnapshotNodes {
         };
         let superuser_only = clients.core().config().superuser_only;
         let needs_superuser = if command == BackupCommand::Snapshot { superuser_only.snapshot } else { superuser_only.restore };
+
         let users = request.ids.iter().filter_map(|id| clients.usage.user_name(id));
         let (users, address) = (users.collect::<Vec<_>>().join(","), request.client);
         let actor = Actor { address: Some(address), session: None, users: &users };
+
         let admitted = match command.check_enabled(clients.core().config()) {
             _ if needs_superuser && !request.ids.iter().any(Id::is_superuser) => Err(format!(
                 "not authorized: this server's client port offers the {0} command only to a superuser. Connect as one, or set \
@@ -81,18 +83,21 @@ impl SnapshotNodes {
             enabled => enabled.map_err(|(_, reason)| reason),
         };
         admitted.inspect_err(|reason| clients.rejected_actions.record(actor, command.name(), reason))?;
+
         let token: String = random_secret().iter().map(|byte| format!("{byte:02x}")).collect();
         if command == BackupCommand::Snapshot {
             self.begin_download(&token, request);
             actor.log(command.name(), "started");
             return Ok(token);
         }
+
         let restoring = backup::claim_restore(clients.core()).ok_or("another restore is in progress")?;
         actor.log(command.name(), "started");
         let (pieces, mut receiver) = mpsc::channel(BUFFERED_PIECES_MAX);
         let (ids, deadline) = (request.ids.to_vec(), Instant::now() + UPLOAD_GRACE);
         self.upload.replace(Some(Upload { token: token.clone(), pieces: Some(pieces), ids, deadline, result: None }));
         let (upload, piece_bytes) = (self.upload.clone(), PIECE_BYTES.min(clients.core().config().jute_max / 2));
+
         spawn_local(clients.core().panic_watch.clone().task(async move {
             let pieces = futures_util::stream::poll_fn(|cx| receiver.poll_recv(cx));
             let mut body = http_body_util::StreamBody::new(pieces.map(|piece| piece.map(Frame::data)));
@@ -103,6 +108,7 @@ impl SnapshotNodes {
                 upload.result.get_or_insert(reply(restored.map(|position| format!("{:#x}", position.zxid()))));
             }
         }));
+
         Ok(format!("{token} {piece_bytes}"))
     }
 

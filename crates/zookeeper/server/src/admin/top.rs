@@ -23,10 +23,12 @@ pub(super) fn response<B>(clients: &Rc<Clients>, request: &Request<B>, caller: &
     if request.method() != Method::POST {
         return reject(StatusCode::METHOD_NOT_ALLOWED, "method not allowed: use POST");
     }
+
     // Until then, the ACLs may be outdated.
     if !core.serving() {
         return reject(StatusCode::SERVICE_UNAVAILABLE, NOT_SERVING);
     }
+
     let ids = request.headers().get(AUTHORIZATION).map(|credentials| identify(clients, caller, credentials)).unwrap_or_default();
     if ids.is_empty() {
         return reject(
@@ -40,6 +42,7 @@ pub(super) fn response<B>(clients: &Rc<Clients>, request: &Request<B>, caller: &
             &format!("the client port demands {demand}, and so does this route; run `quorate zk top`"),
         );
     }
+
     let query = Query::parse(request.uri().query().unwrap_or_default());
     match query.map(|query| clients.usage.respond(core.config(), &core.tree(), core.clock().now(), &query, &ids)) {
         Ok(Ok(json)) => text_response(clients, StatusCode::OK, "application/json", json),

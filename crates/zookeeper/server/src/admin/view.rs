@@ -32,6 +32,7 @@ async fn view(clients: &Clients) -> ClusterView {
     let zxid = |position: Position| format!("0x{:x}", position.zxid());
     let is_leader = core.serving() && status.role == Role::Leader;
     let learners: SmallMap<NodeId, zab::LearnerStatus> = protocol.learners.iter().copied().collect();
+
     let local = Member {
         id: me.to_string(),
         name: me.to_string(),
@@ -42,6 +43,7 @@ async fn view(clients: &Clients) -> ClusterView {
         why: Some("this server".to_owned()),
         ..Member::default()
     };
+
     let (mut members, mut links) = (vec![local], Vec::new());
     for &id in core.servers().servers.keys().filter(|&&id| id != me) {
         let (state, learner) = (core.shared.links.state_of(id), learners.get(&id));
@@ -57,6 +59,7 @@ async fn view(clients: &Clients) -> ClusterView {
         });
     }
     members.sort_by_key(|member| member.name.parse::<u64>().ok());
+
     let decisions = Vec::from(core.decisions());
     let votes = decisions.iter().filter_map(|decision| {
         let (candidate, granted) = decision.event.vote()?;
@@ -67,6 +70,7 @@ async fn view(clients: &Clients) -> ClusterView {
         text: format!("server {me}: {}", decision.text),
         routine: false,
     });
+
     ClusterView {
         title: format!("server {me}, ZooKeeper"),
         now,

@@ -9,6 +9,7 @@ pub(super) fn write(event: &ConnectionEvent) {
     if reason.severity() == Severity::Debug && !enabled!(Level::DEBUG) {
         return;
     }
+
     // Omit the session field if the message already contains the id.
     let mentions_session = matches!(
         reason,
@@ -23,6 +24,7 @@ pub(super) fn write(event: &ConnectionEvent) {
         }
         _ => None,
     };
+
     match reason.severity() {
         Severity::Warning => warn!(%address, session, scheme, "{event}"),
         Severity::Info => info!(%address, session, scheme, "{event}"),

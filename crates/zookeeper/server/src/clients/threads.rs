@@ -59,6 +59,7 @@ impl SocketThreads {
         let mailbox = Arc::new(Mailbox::default());
         let (mailbox_end, published, clock) = (ClientThreadMailboxEnd(mailbox.clone()), self.published.clone(), self.clock);
         let decoder = WriteDecoder::new(self.frame_bytes_max);
+
         self.threads.serve(socket, move |socket| {
             Box::pin(async move {
                 let stream = match tls {
@@ -71,6 +72,7 @@ impl SocketThreads {
                         Err(error) => return mailbox_end.0.finish_handshake(Err(error)),
                     },
                 };
+
                 let mut connection = ClientThreadSocket {
                     stream,
                     mailbox_end,

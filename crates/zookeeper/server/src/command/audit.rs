@@ -21,6 +21,7 @@ pub(super) fn settings(values: &ConfiguredValues, config: Option<&Config>, warni
         warn_unused(&[FILE, FILE_BYTES_MAX, BACKUPS_MAX], "audit.enable=true");
         return None;
     }
+
     let server_log = values.text("quorate.log.file");
     let is_separate = values.is_set(FILE) && resolved(Path::new(values.text(FILE))) != resolved(Path::new(server_log));
     let output = match if is_separate { values.text(FILE) } else { server_log } {
@@ -29,6 +30,7 @@ pub(super) fn settings(values: &ConfiguredValues, config: Option<&Config>, warni
         path if is_separate => AuditOutput::RotatedFile(path.into(), rotation(values)),
         path => AuditOutput::SharedFile(path.into()),
     };
+
     if !matches!(output, AuditOutput::RotatedFile(..)) {
         warn_unused(&[FILE_BYTES_MAX, BACKUPS_MAX], "a separate file in quorate.audit.file");
     }
@@ -37,6 +39,7 @@ pub(super) fn settings(values: &ConfiguredValues, config: Option<&Config>, warni
             "the audit logger in logback.xml has no effect: set {FILE} to separate the audit log from the server's log"
         ));
     }
+
     let layout = if is_separate {
         AuditLayout::AuditFile
     } else if values.text("quorate.log.format").eq_ignore_ascii_case("json") {
@@ -46,6 +49,7 @@ pub(super) fn settings(values: &ConfiguredValues, config: Option<&Config>, warni
             myid: config.filter(|config| !config.is_standalone()).map(|config| config.id.to_string()).unwrap_or_default(),
         }
     };
+
     // Java: `Login.getUserName`. The JVM names an unknown user `?`.
     let principal = config.and_then(|config| Some(config.client_kerberos.as_ref()?.acceptor.0.principal().to_owned()));
     let server_user = principal.or_else(|| values.system_properties.get("user.name").ok()?).unwrap_or_else(|| "?".to_owned());

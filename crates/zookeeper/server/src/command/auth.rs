@@ -43,6 +43,7 @@ pub(super) fn logins(
         Some(SaslMechanism::Kerberos(module)) => (None, Some(kerberos_auth::client_settings(values, &module, warnings)?)),
         None => (None, None),
     };
+
     let text = |key| Some(values.text(key).to_owned()).filter(|text| !text.is_empty());
     let mut logins = LoginSettings {
         users,
@@ -51,11 +52,13 @@ pub(super) fn logins(
         allow_failed_clients: values.is_true("allowSaslFailedClients"),
         ..LoginSettings::default()
     };
+
     if let (Some(users), Some(password)) = (&mut logins.users, text("SASLAuthenticationProvider.superPassword"))
         && let Some(super_password) = users.get_mut("super")
     {
         *super_password = password;
     }
+
     if logins.users.is_none() && kerberos.is_none() && logins.required == ["sasl"] {
         warnings.push(format!(
             "SASL authentication is required, but no client can authenticate: set {JAAS} to a file that defines users"
@@ -103,6 +106,7 @@ pub(super) fn peer_logins(
             return Err(values.invalid(key, &format!("requires {prerequisite}=true")));
         }
     }
+
     if !values.is_true(ENABLED) {
         return Ok(None);
     }
@@ -114,17 +118,20 @@ pub(super) fn peer_logins(
         let hint = format!("requires -D{JAAS}=FILE in JVMFLAGS or java.env to define the peer credentials");
         return Err(values.invalid(ENABLED, &hint));
     };
+
     let section = |key: &'static str, warnings: &mut Vec<String>| {
         let name = values.text(key);
         section_mechanism(values, &jaas, name, warnings)?
             .ok_or_else(|| ConfigError::File { path: jaas.path.clone(), reason: format!("missing section {name}") })
     };
+
     let accepted = match section("quorum.auth.server.saslLoginContext", warnings)? {
         SaslMechanism::Passwords(options) => AcceptedPeerCredentials::Passwords(passwords(options)),
         SaslMechanism::Kerberos(module) => {
             AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_auth::acceptor(values, &module, warnings)?))
         }
     };
+
     let local = match section("quorum.auth.learner.saslLoginContext", warnings)? {
         _ if !values.is_true(LEARNER_REQUIRED) => None,
         SaslMechanism::Passwords(options) => Some(learner_password(values, &jaas, &options)?),
@@ -132,6 +139,7 @@ pub(super) fn peer_logins(
             Some(LocalPeerCredentials::Kerberos(kerberos_auth::peer_initiator(values, &module, warnings)?))
         }
     };
+
     Ok(Some(PeerAuth { local, accepted, required: values.is_true(SERVER_REQUIRED) }))
 }
 
@@ -158,6 +166,7 @@ fn section_mechanism(
 ) -> Result<Option<SaslMechanism>, ConfigError> {
     let section = jaas.sections.iter().find(|section| section.name == name && !section.modules.is_empty());
     let Some(section) = section else { return Ok(None) };
+
     // Java never lets a module verify a client. It reads the users from the options, unless the module provides a principal.
     for module in &section.modules {
         let LoginModule { class, location, .. } = module;
@@ -172,6 +181,7 @@ fn section_mechanism(
             "{location}: login module {class} is not executed: its options are read as those of DigestLoginModule"
         ));
     }
+
     // Kerberos takes precedence over passwords (Java: `SecurityUtils.createSaslServer`).
     Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_auth::MODULE) {
         Some(module) => zookeeper_config::krb5_conf::check_file(values).map(|()| SaslMechanism::Kerberos(module.clone()))?,
@@ -195,6 +205,7 @@ fn required_schemes(values: &ConfiguredValues) -> Result<Vec<String>, ConfigErro
             Err(values.invalid("sessionRequireClientSASLAuth", &provider_hint))
         };
     }
+
     if !values.is_true("enforce.auth.enabled") {
         return Ok(Vec::new());
     }
@@ -203,6 +214,7 @@ fn required_schemes(values: &ConfiguredValues) -> Result<Vec<String>, ConfigErro
     if schemes.is_empty() {
         return Err(values.invalid("enforce.auth.enabled", "requires enforce.auth.schemes, such as digest,sasl"));
     }
+
     let has_tls = values.is_set("secureClientPort") || values.is_true("client.portUnification");
     let is_available = |scheme: &str| match scheme {
         "sasl" => has_sasl,

@@ -18,9 +18,11 @@ pub(super) fn apply(values: &ConfiguredValues, config: &mut Config, warnings: &m
         values.invalid(ALGORITHM, &format!("is not supported: expected one of {names}"))
     })?;
     config.logins.digest_algorithm = algorithm;
+
     let file_encoding = values.system_properties.get("file.encoding").unwrap_or_default();
     config.charset = charset(file_encoding.as_deref(), warnings);
     config.logins.ensemble_names = ensemble_names(values, warnings);
+
     config.digest_scheme = values.is_true(ENABLED) || values.has_provider(DIGEST_PROVIDER);
     if config.digest_scheme && !values.is_true(ENABLED) {
         warnings.push(format!("{ENABLED}=false has no effect, as in Java: remove the authProvider key for {DIGEST_PROVIDER}"));
@@ -28,6 +30,7 @@ pub(super) fn apply(values: &ConfiguredValues, config: &mut Config, warnings: &m
     if !config.digest_scheme && config.logins.required.iter().any(|scheme| scheme == "digest") {
         return Err(values.invalid("enforce.auth.schemes", &format!("requires {ENABLED}=true")));
     }
+
     match &config.super_digest {
         Some(_) if !config.digest_scheme => warnings.push(format!("{SUPER_DIGEST} has no effect with {ENABLED}=false")),
         Some(digest) if !algorithm.can_produce(digest) => warnings.push(format!(

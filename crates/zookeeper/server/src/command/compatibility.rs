@@ -23,6 +23,7 @@ pub fn key_table() -> String {
                 JavaKeyLookup::Flags => format!("; Java reads it only as `-D{}`", key.name),
                 JavaKeyLookup::EnsembleWideFlags => format!("; in an ensemble, applies only as `-D{}`, as in Java", key.name),
             };
+
             writeln!(text, "| `{}` | {default} | {support}{lookup_note} |", key.name).expect("writing to a String cannot fail");
         }
     }

@@ -38,6 +38,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
             config.data_log_dir.clone_from(&config.data_dir);
         }
     }
+
     let ensemble = members::ensemble(values, warnings)?;
     let distributed = members::is_distributed(values, &ensemble);
     if distributed {
@@ -45,10 +46,12 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     } else {
         warnings.extend(values.lower_buffer_warning());
     }
+
     let id = data_directory::myid(&config.data_dir)?;
     if distributed {
         config.id = member_id(values, id, &ensemble, &config)?;
     }
+
     if values.text("java.net.preferIPv4Stack").eq_ignore_ascii_case("true") {
         cli::socket::restrict_to_ipv4();
     }
@@ -56,11 +59,13 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     values.check_rejected(distributed.then_some(&ensemble), warnings)?;
     values.discard_incomplete_tls(config.client_address.is_some(), warnings);
     discard_unusable_jaas_key(values, warnings);
+
     let values = &*values;
     config.secure_client_address = secure_client_address(values)?;
     if config.client_address.is_none() && config.secure_client_address.is_none() {
         warnings.push("clientPort is not set: this server will not accept client connections".to_owned());
     }
+
     let is_observer = ensemble.servers.get(&NodeId(config.id)).is_some_and(|server| server.observer);
     if distributed {
         check_role(values, config.id, is_observer, warnings)?;
@@ -69,15 +74,19 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     } else {
         config.standalone_server = ensemble.servers.into_values().next();
     }
+
     data_directory::check(&config.data_dir, &config.data_log_dir, values.is_true("datadir.autocreate"))?;
     recover_membership(values, &mut config, warnings)?;
+
     apply_timeouts_and_limits(values, &mut config)?;
     apply_storage_settings(values, &mut config, warnings);
     apply_admin_settings(values, &mut config, warnings)?;
+
     config.file = values.file().map(PathBuf::from);
     config.quorum_listen_on_all_ips = values.is_true("quorumListenOnAllIPs");
     config.leader_serves = values.is_yes("leaderServes");
     config.read_only_mode = values.is_true("readonlymode.enabled");
+
     let scrub_rate = values.number("quorate.scrub.bytesPerSecond").unsigned_abs();
     config.scrub = ScrubSettings {
         interval: u64::try_from(values.number("quorate.scrub.intervalMs")).ok().map(Duration::from_millis),
@@ -85,6 +94,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     };
     let backup = ["quorate.backup.url", "quorate.backup.interval", "quorate.backup.retention"].map(|key| (key, values.text(key)));
     config.backup = BackupSettings::parse(backup).map_err(ConfigError::Validation)?;
+
     config.failure_detector = values.is_true("quorate.failureDetector");
     config.leader_priority = LeaderPriority::new(values.number("quorate.leaderPriority")).expect("the key's range was checked");
     config.enforce_quota = values.is_true("enforceQuota");
@@ -94,16 +104,21 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.skip_acl = values.is_yes("skipACL");
     config.super_digest =
         Some(values.text("DigestAuthenticationProvider.superDigest").to_owned()).filter(|text| !text.is_empty());
+
     (config.logins, config.client_kerberos) = logins(values, warnings)?;
     config.peer_logins = peer_logins(values, distributed, warnings)?.map(Arc::new);
+
     config.client_tls = client_tls(values, warnings)?;
     config.peer_tls = if distributed { peer_tls(values, warnings)? } else { None };
     config.x509_in_acls = config.client_tls.is_some() || values.has_provider(X509_PROVIDER);
     config.x509_super = Some(values.text("X509AuthenticationProvider.superUser").to_owned()).filter(|text| !text.is_empty());
     config.sasl_in_acls = values.has_provider(SASL_PROVIDER);
     config.sasl_wildcard_user = Some(values.text("letAnySaslUserDoX").to_owned()).filter(|text| !text.is_empty());
+
+    // These steps depend on the authentication and TLS settings above.
     apply_admin_tls(values, &mut config, warnings);
     auth_schemes::apply(values, &mut config, warnings)?;
+
     config.audit = audit::settings(values, Some(&config), warnings);
     Ok(config)
 }
@@ -136,12 +151,14 @@ fn member_id(values: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, co
         let message = format!("{} is missing: create it with this server's id (one of {ids})", myid_path.display());
         return Err(ConfigError::Validation(message));
     };
+
     if !ensemble.servers.contains_key(&NodeId(id)) {
         return Err(ConfigError::Validation(format!(
             "{} contains {id}, but server.{id} is not configured: expected one of {ids}",
             myid_path.display()
         )));
     }
+
     for limit in ["initLimit", "syncLimit"] {
         if !values.is_set(limit) {
             return Err(ConfigError::Validation(format!(
@@ -149,6 +166,7 @@ fn member_id(values: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, co
             )));
         }
     }
+
     // A session id holds the server id in one byte, and 255 is reserved (Java: EphemeralType.validateServerId).
     if values.is_true("extendedTypesEnabled") && id > 254 {
         return Err(values.invalid(
@@ -181,12 +199,14 @@ fn client_address(values: &ConfiguredValues, id: Option<u64>, ensemble: &Ensembl
         }
         return member_address.map_or(Ok(None), |member_address| member_client_address(member_address, values, ensemble));
     }
+
     let port = values.number("clientPort") as u16;
     let host = match values.text("clientPortAddress") {
         "" => "0.0.0.0",
         host => host.trim_start_matches('[').trim_end_matches(']'),
     };
     let configured = resolve(&HostPort { host: host.to_owned(), port }, values, "clientPortAddress")?;
+
     let Some(member_address) = member_address else { return Ok(Some(configured)) };
     let member_address = resolve(member_address, values, "server.N")?;
     let is_consistent =
@@ -248,6 +268,7 @@ fn wildcard_address(port: u16) -> SocketAddr {
 fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> Result<(), ConfigError> {
     let millis = |name| values.size(name).map(Duration::from_millis);
     let count = |name| u32::try_from(values.number(name)).unwrap_or(0);
+
     config.tick = millis("tickTime").expect("validated as positive");
     if values.is_set("initLimit") {
         config.init_limit = count("initLimit");
@@ -255,6 +276,7 @@ fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> 
     if values.is_set("syncLimit") {
         config.sync_limit = count("syncLimit");
     }
+
     config.min_session_timeout = millis("minSessionTimeout").unwrap_or(2 * config.tick);
     config.max_session_timeout = millis("maxSessionTimeout").unwrap_or(20 * config.tick);
     if config.min_session_timeout > config.max_session_timeout {
@@ -264,6 +286,7 @@ fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> 
             values.invalid(name, &format!("is invalid: the minimum session timeout ({min} ms) exceeds the maximum ({max} ms)"))
         );
     }
+
     if let Some(backlog) = values.size("clientPortListenBacklog").filter(|&backlog| backlog > 0) {
         config.client_backlog = backlog as u32;
     }
@@ -271,22 +294,27 @@ fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> 
     config.max_connections = count("maxCnxns");
     config.threads = NonZeroUsize::new(values.number("threads") as usize).unwrap_or(config.threads);
     config.outstanding_max = values.number("globalOutstandingLimit") as usize;
+
     config.jute_max = values.number("jute.maxbuffer") as usize;
     // Defaults to `jute.maxbuffer`, as in Java.
     let extra = values.is_set("jute.maxbuffer.extrasize").then(|| values.number("jute.maxbuffer.extrasize") as usize);
     config.jute_extra = extra.unwrap_or(config.jute_max);
+
     config.container_check_interval = millis("znode.container.checkIntervalMs").expect("validated as positive");
     config.containers_per_minute = count("znode.container.maxPerMinute");
     config.container_never_used = millis("znode.container.maxNeverUsedIntervalMs").unwrap_or_default();
+
     if values.is_set("quorate.electionHoldMs") {
         config.election_hold = millis("quorate.electionHoldMs").unwrap_or_default();
         config.extends_election_hold = false;
     }
     config.slow_request_threshold = values.number("quorate.slowRequestThresholdMs").try_into().ok().map(Duration::from_millis);
     config.client_port_facts = values.is_true("quorate.clientPortFacts");
+
     config.observer_master_port = Some(values.number("observerMasterPort") as u16).filter(|&port| port > 0);
     config.observer_reconnect_delay = millis("observer.reconnectDelayMs").unwrap_or_default();
     config.observer_election_delay = millis("observer.election.DelayMs").unwrap_or_default();
+
     config.bind_attempts = count("electionPortBindRetry");
     config.election_connect_timeout = millis("cnxTimeout").expect("validated as positive");
     config.notification_interval_min = millis("fastleader.minNotificationInterval").expect("validated as positive");
@@ -337,12 +365,14 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
     for word in config.four_letter_words.iter().filter(|word| *word != "*" && FourLetterWord::from_name(word).is_none()) {
         warnings.push(format!("4lw.commands.whitelist contains the unknown command {word}"));
     }
+
     config.admin_path = values.text("admin.commandURL").to_owned();
     config.admin_snapshot = values.is_true("admin.snapshot.enabled");
     config.admin_restore = values.is_true("admin.restore.enabled");
     config.superuser_only.restore = !values.is_set("admin.restore.enabled");
     config.admin_restore_bytes_max = values.size("quorate.admin.restore.maxBytes").unwrap_or(config.admin_restore_bytes_max);
     config.admin_interval = values.size("admin.rateLimiterIntervalInMS").map(Duration::from_millis).unwrap_or_default();
+
     if values.is_true("admin.enableServer") {
         let host = values.text("admin.serverAddress");
         let host_port = HostPort { host: host.to_owned(), port: values.number("admin.serverPort") as u16 };
@@ -356,6 +386,7 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
         config.superuser_only.client_names =
             !config.four_letter_words.iter().any(|word| ["*", "cons", "stat"].contains(&word.as_str()));
     }
+
     match values.text("metricsProvider.className") {
         PROMETHEUS_PROVIDER => {
             let host = values.text("metricsProvider.httpHost").to_owned();

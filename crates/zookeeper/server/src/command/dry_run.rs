@@ -24,10 +24,12 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     let mut warnings = std::mem::take(&mut values.warnings);
     let config = config::config(&mut values, &mut warnings)?;
     super::log_settings(&values, &config)?;
+
     // An unreadable directory is only a warning in a dry run.
     if let Err(OpenError::Foreign { .. }) = reject_foreign(&Disk::real(&config.data_dir)) {
         return Err(ConfigError::DataDir(format!("dataDir={} contains the data of an etcd member", config.data_dir.display())));
     }
+
     let mut facts = vec![("ZooKeeper server", describe_role(&config)), ("data", describe_data(&config))];
     warnings.extend(directories::warnings(&config.data_dir, LOCK_FILE));
     if config.data_log_dir != config.data_dir {
@@ -38,6 +40,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
         warnings.extend(directories::warnings(dir, LOCK_FILE));
     }
     warnings.extend(ports::warnings(listen_addresses(&config)));
+
     let format_address = |address: Option<std::net::SocketAddr>| address.map_or("none".to_owned(), |address| address.to_string());
     facts.push(("clients", format_address(config.client_address)));
     if config.secure_client_address.is_some() {
@@ -46,15 +49,18 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     for (id, server) in &config.ensemble.servers {
         facts.push(("ensemble", format!("server.{}={server}", id.0)));
     }
+
     facts.push(("client TLS", describe_client_tls(&config, &values)));
     facts.extend(security_facts(&config));
     facts.extend(kerberos_auth::facts(&config));
+
     facts.push(("admin", format_address(config.admin_address)));
     if let Some(tls) = &config.admin_tls {
         facts.push(("admin TLS", if tls.is_optional { "optional" } else { "required" }.to_owned()));
     }
     facts.push(("metrics", format_address(config.metrics_address)));
     facts.extend(config.audit.as_ref().map(|audit| ("audit log", audit.output.to_string())));
+
     let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
     facts.push(("sessions", format!("time out after {min} to {max} ms, as requested by the client")));
     let purge = config.purge_interval.map_or("off".to_owned(), |interval| {
@@ -63,6 +69,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     facts.extend([("autopurge", purge), ("quotas", if config.enforce_quota { "enforced" } else { "only logged" }.to_owned())]);
     facts.push(("backup", config.backup.as_ref().map_or("off".to_owned(), ToString::to_string)));
     warnings.extend(config.backup.iter().flat_map(|backup| backup.warnings(&[])));
+
     Ok(CheckReport { facts, warnings })
 }
 

@@ -61,6 +61,7 @@ pub(super) fn peer_tls(values: &ConfiguredValues, warnings: &mut Vec<String>) ->
     let Some(enabling_key) = ["sslQuorum", "portUnification"].into_iter().find(|key| values.is_true(key)) else {
         return Ok(None);
     };
+
     let (verify_key, verify_client_key) = (SERVERS.key("hostnameVerification"), SERVERS.key("clientHostnameVerification"));
     // Java has no hostname verification that complies with FIPS 140, and FIPS mode is on unless the configuration turns it off.
     let verify_hostnames = !values.is_true("fips-mode") && values.is_true(verify_key);
@@ -69,6 +70,7 @@ pub(super) fn peer_tls(values: &ConfiguredValues, warnings: &mut Vec<String>) ->
             "{verify_key}=true has no effect unless fips-mode=false, as in Java: certificates are accepted for any host"
         ));
     }
+
     let mut settings = settings(values, SERVERS, enabling_key, warnings)?;
     settings.check_client_addresses =
         verify_hostnames && (values.is_true(verify_client_key) || !values.is_set(verify_client_key));
@@ -79,6 +81,7 @@ pub(super) fn peer_tls(values: &ConfiguredValues, warnings: &mut Vec<String>) ->
         let hosts = values.text(ALLOWED_HOSTNAMES).split(',').map(|host| host.trim().to_owned());
         settings.allowed = AllowedNames::Hosts(hosts.collect());
     }
+
     let outbound_tls = values.is_true("sslQuorum");
     let options =
         PeerTlsOptions { outbound_tls, is_optional: values.is_true("portUnification") || !outbound_tls, verify_hostnames };
@@ -95,6 +98,7 @@ fn settings(
     let missing = |key: &str, contents: &str| values.invalid(enabling_key, &format!("requires {key}=FILE with {contents}"));
     let (key_store_path, key_store) = store(values, side.0, "keyStore")?
         .ok_or_else(|| missing(side.key("keyStore.location"), "the server's certificate and private key"))?;
+
     let auth = side.key("clientAuth");
     let (requests_certificate, is_optional) = match values.text(auth).to_ascii_lowercase().as_str() {
         "need" => (true, false),
@@ -102,6 +106,7 @@ fn settings(
         "none" => (false, true),
         _ => return Err(values.invalid(auth, "must be none, want or need")),
     };
+
     // Only Java's peer ports use the JVM's CAs. Its X509AuthenticationProvider rejects every client without ZooKeeper's own store.
     let is_between_servers = side.0 == SERVERS.0;
     let trusted = store(values, side.0, "trustStore")?.or_else(|| jvm_trust_store(values).filter(|_| is_between_servers));
@@ -115,12 +120,14 @@ fn settings(
         ));
     }
     let (trust_store_path, trust_store) = trusted.unzip();
+
     // Java fetches CRLs from the certificates' distribution points.
     let crl_key = side.crl_key();
     if values.is_true(side.key("crl")) && !values.is_set(crl_key) {
         let problem = format!("requires {crl_key}=FILE: CRLs are read from a file, not fetched");
         return Err(values.invalid(side.key("crl"), &problem));
     }
+
     let settings = Settings {
         policy: Policy::Java,
         skip_dns_lookups: !values.is_true(side.key("allowReverseDnsLookup")),

@@ -22,6 +22,7 @@ pub(super) fn ensemble(values: &ConfiguredValues, warnings: &mut Vec<String>) ->
         let message = format!("server.{}={server} has multiple addresses, which requires multiAddress.enabled=true", id.0);
         return Err(ConfigError::Validation(message));
     }
+
     let voters = ensemble.configuration().voters.len();
     let observers = ensemble.servers.len() - voters;
     let standalone_allowed = values.is_true("standaloneEnabled");

@@ -46,16 +46,19 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
         let message = format!("{} is not supported by `quorate pod`, which manages the membership; remove it", reserved.key);
         return Err(values.error_at(reserved.line, message));
     }
+
     if !values.is_set("dataDir") {
         return Err(ConfigError::Validation("dataDir is not set: set it to a directory on the pod's volume".to_owned()));
     }
     let data_dir = Path::new(values.text("dataDir"));
     write_id(data_dir, id(ordinal))?;
+
     if values.is_set("quorumListenOnAllIPs") && !values.is_true("quorumListenOnAllIPs") {
         return Err(
             values.invalid("quorumListenOnAllIPs", "must be true under `quorate pod`, because a pod's DNS record can be stale")
         );
     }
+
     // Without a client address, the port can change, and Curator keeps its connect string instead of using the pods' names.
     let line = |ordinal| (id(ordinal), format!("{}:2888:3888", names.host(ordinal)));
     let is_pod = |server: &Server| server.addresses.iter().any(|address| names.ordinal(&address.host).is_some());
@@ -87,9 +90,11 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
             store_membership(data_dir, "").map_err(ConfigError::DataDir)?;
         }
     }
+
     if !lines.iter().any(|(listed, _)| *listed == id(ordinal)) {
         lines.push(line(ordinal));
     }
+
     let servers = lines.into_iter().map(|(id, line)| (format!("server.{id}"), line));
     let switches = [("reconfigEnabled", "true"), ("standaloneEnabled", "false")].map(|(key, value)| (key.into(), value.into()));
     keys.extend(servers.chain(switches).map(|(key, value)| Property { key, value, line: 0 }));

@@ -48,6 +48,7 @@ fn server(program: &str, mut environment: Environment, arguments: &[String]) -> 
         eprintln!("Usage: {program} {USAGE}");
         Ok(ExitCode::from(2))
     };
+
     let [name, rest @ ..] = arguments else { return usage() };
     let action: fn(&Environment) -> Result<ExitCode, String> = match name.as_str() {
         "start" => daemon::start,
@@ -64,6 +65,7 @@ fn server(program: &str, mut environment: Environment, arguments: &[String]) -> 
             };
         }
     };
+
     if let [file, extra @ ..] = rest {
         environment.select_config(file);
         // Units often end in `&` or a redirection, which systemd passes as arguments.
@@ -71,6 +73,7 @@ fn server(program: &str, mut environment: Environment, arguments: &[String]) -> 
             eprintln!("quorate: ignoring the arguments after the configuration file: {}", extra.join(" "));
         }
     }
+
     // In the foreground, standard error is the server's log, which may be JSON.
     if name != "start-foreground" {
         eprintln!("Using config: {}", environment.config.display());

@@ -121,6 +121,7 @@ impl ConfiguredValues {
         if key.name == "superUser.*" {
             self.super_users.insert(entry.key.clone(), entry.value.clone());
         }
+
         // Java's TLS requires the Netty factory, so a warning would make every such file fail a strict check.
         let is_standard_factory = key.name == "serverCnxnFactory"
             && matches!(
@@ -130,6 +131,7 @@ impl ConfiguredValues {
         if entry.value.is_empty() || key.kind.is_same(&entry.value, key.default) || is_built_in || is_standard_factory {
             return;
         }
+
         let redacted = entry.redacted();
         match key.support {
             KeySupport::Supported | KeySupport::Extension(_) => {}

@@ -85,6 +85,7 @@ fn paths<K: Ord + Copy, P>(
         if last.is_none() {
             sink.heading(SessionOrPath::Session(session));
         }
+
         let start = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         for path in set(paths).range::<str, _>((start, Bound::Unbounded)) {
             sink.line(SessionOrPath::Path(path));

@@ -47,12 +47,14 @@ fn line(connection: &ConnectionSummary<'_>, brief: bool) -> String {
 pub(super) fn dump(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
     let (core, tree) = (clients.core(), clients.core().tree());
     let now = core.clock().now();
+
     let mut text = "SessionTracker dump:\n".to_owned();
     let has_local = tree.settings().local_sessions;
     if has_local {
         text += "Local Session ";
         expiries(clients.connections().local_sessions().expiries(), now, &mut text);
     }
+
     if matches!(core.mode(), Mode::Leader | Mode::Standalone) {
         text += if has_local { "Global Session " } else { "Session " };
         expiries(tree.session_expiries(), now, &mut text);
@@ -63,6 +65,7 @@ pub(super) fn dump(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>
             text += &format!("0x{id:x}\t{timeout}ms\n");
         }
     }
+
     text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", tree.ephemerals().len());
     let ephemerals =
         RemainingOutput { cursor: PathListCursor::Ephemerals(None), heading_suffix: ":", footer: connection_expiries };

@@ -51,6 +51,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
     let integer = |value: u64| GaugeNumber::Integer(i64::try_from(value).unwrap_or(i64::MAX));
     let size = |value: usize| integer(value as u64);
     let PacketSizes { last, min, max } = totals.response_bytes;
+
     let mut gauges = vec![
         ("avg_latency", GaugeNumber::Float(totals.latency.mean())),
         ("max_latency", integer(totals.latency.max())),
@@ -79,6 +80,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ("non_mtls_local_conn_count", GaugeNumber::Integer(0)),
         ("digest_mismatches_count", integer(tree.digest_mismatches().0)),
     ];
+
     if let Some(tls) = &core.config().client_tls {
         gauges.push(("quorate_client_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(tls.expiry().expires_at())));
     }
@@ -87,6 +89,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
     if let Some(expiry) = core.config().peer_tls.as_ref().map(|tls| tls.expiry().expires_at()).or(admin_expiry) {
         gauges.push(("quorate_peer_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(expiry)));
     }
+
     let mode = core.mode();
     if mode != Mode::Standalone {
         gauges.push(("quorum_size", size(core.protocol().voters.len())));
@@ -97,6 +100,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
     if let (Mode::Observer, Some(master)) = (mode, core.status().role.leader(core.config().me())) {
         gauges.push(("observer_master_id", integer(master.0)));
     }
+
     if mode == Mode::Leader {
         let learners = core.learners();
         let synced =

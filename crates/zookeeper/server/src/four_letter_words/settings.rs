@@ -25,6 +25,7 @@ pub(super) fn conf(clients: &Clients) -> String {
     let (data, log) = data_dirs(config);
     let id = if config.is_standalone() { 0 } else { config.id };
     let port = |address: Option<SocketAddr>| address.map_or(-1, |address| i32::from(address.port()));
+
     let mut text = format!(
         "clientPort={}\nsecureClientPort={}\ndataDir={}\ndataDirSize={}\ndataLogDir={}\ndataLogSize={}\ntickTime={}\nmaxClientCnxns={}\n\
          minSessionTimeout={}\nmaxSessionTimeout={}\nclientPortListenBacklog={}\nserverId={id}\n",
@@ -40,6 +41,7 @@ pub(super) fn conf(clients: &Clients) -> String {
         config.max_session_timeout.as_millis(),
         config.client_backlog,
     );
+
     let servers = clients.core().servers();
     if let Some(me) = servers.servers.get(&config.me()) {
         let ports = |select: fn(&zookeeper_wire::config::QuorumAndElectionAddress) -> u16| {

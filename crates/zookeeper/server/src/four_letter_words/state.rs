@@ -18,6 +18,7 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
         lists::connections(clients, true, &mut text);
         text += "\n";
     }
+
     let (core, connections) = (clients.core(), clients.connections());
     let (totals, mode) = (connections.totals(), core.mode());
     let latency = &totals.latency;
@@ -37,6 +38,7 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
         tree.node_count()
     )
     .expect("writing to a String cannot fail");
+
     if mode == Mode::Leader {
         let PacketSizes { last, min, max } = proposal_sizes(clients);
         text += &format!("Proposal sizes last/min/max: {last}/{min}/{max}\n");

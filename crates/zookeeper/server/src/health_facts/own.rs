@@ -27,10 +27,12 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
     let core = clients.core();
     let files = timeout(FILES_TIMEOUT, core.health.files.get(FILES_AGE_MAX)).await.ok();
     let (disk, certificates) = files.or_else(|| core.health.files.try_get(Duration::MAX)).as_deref().cloned().unwrap_or_default();
+
     update_windows(core);
     let (status, storage, recorders) = (core.status(), core.shared.integrity().status(), &core.shared.recorders);
     let (hard_quotas_reached, soft_quotas_exceeded) = count_quotas(core);
     let withdrawal = *clients.withdrawal.borrow();
+
     MemberFacts {
         leader: core.serving().then(|| status.leader.map(|leader| leader.0.to_string()).unwrap_or_default()),
         term: status.epoch,

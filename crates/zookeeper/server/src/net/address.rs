@@ -34,6 +34,7 @@ pub(crate) async fn connect(endpoints: &[HostPort], connect_timeout: Duration) -
         if addresses.is_empty() {
             loss = LinkLoss::Lost;
         }
+
         for address in addresses {
             match timeout(connect_timeout, peer_socket::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
@@ -46,6 +47,7 @@ pub(crate) async fn connect(endpoints: &[HostPort], connect_timeout: Duration) -
             }
         }
     }
+
     if endpoints.is_empty() { Err(LinkLoss::Lost) } else { Err(loss) }
 }
 

@@ -148,8 +148,10 @@ impl ElectionTransport {
         // Configured ids are validated to fit a Java `long`.
         let peers =
             others.map(|(id, server)| (id.0 as i64, Peer { endpoints: endpoints(&server), configured: true, ..Peer::default() }));
+
         config.peer_logins.iter().for_each(|logins| logins.update_memberships(config.me(), memberships));
         identities.borrow_mut().update_memberships(memberships);
+
         Rc::new(ElectionTransport {
             me: config.id as i64,
             identities,
@@ -314,19 +316,23 @@ impl ElectionTransport {
     fn on_connection(self: &Rc<ElectionTransport>, sid: i64, stream: ClientOrPeerSocket, unread: BytesMut) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
+
         // A late request to connect back would make the peer drop this connection.
         peer.cancel_connect();
         peer.dialing = false;
         if peer.pending.is_none() {
             peer.pending = peer.last_sent.clone();
         }
+
         keep_alive::enable(stream.tcp(), self.handshake_timeout);
         let id = self.inbox.next_connection_id();
         let wake = peer.wake.clone();
         wake.notify_one();
+
         if peer.configured {
             self.inbox.put(PeerEvent::Connected { peer: node(sid), link: LinkKind::Election, connection: id });
         }
+
         let is_unconfigured = !peer.configured;
         let future = connection::run(self.clone(), sid, is_unconfigured, id, stream, unread, wake);
         let task = spawn_local(self.panic_watch.task(future)).abort_handle();
@@ -344,6 +350,7 @@ impl ElectionTransport {
         if !peers.contains_key(&sid) && (unconfigured >= UNCONFIGURED_PEERS_MAX || endpoint.is_none()) {
             return;
         }
+
         let peer = peers.get_or_default(sid);
         if !peer.configured {
             peer.endpoints = endpoint.into_iter().collect();
@@ -355,6 +362,7 @@ impl ElectionTransport {
                 peer.source_endpoint = source_endpoint;
             }
         }
+
         if let Some(previous) = peer.connection.take() {
             previous.task.abort();
             if peer.configured {
@@ -362,6 +370,8 @@ impl ElectionTransport {
                 self.inbox.put(PeerEvent::Disconnected { peer, link, connection, loss: LinkLoss::Lost });
             }
         }
+
+        // `dial` borrows the peers again.
         drop(peers);
         self.dial(sid);
     }
@@ -388,10 +398,12 @@ impl ElectionTransport {
     fn on_closed(self: &Rc<ElectionTransport>, sid: i64, connection: PeerConnectionId, error: &std::io::Error) {
         debug!(sid, %error, "election connection closed");
         self.note_error(error);
+
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         let Some(ended) = peer.connection.take_if(|current| current.id == connection) else { return };
         peer.prefers_source = !peer.prefers_source && error.get_ref().is_some_and(|cause| cause.is::<identity::Stranger>());
+
         if peer.configured {
             self.inbox.put(PeerEvent::Disconnected {
                 peer: node(sid),

@@ -65,6 +65,7 @@ impl PeerInitiator {
         let auth_error = |reason: String| denied(format!("failed to authenticate to the peer: {reason}"));
         let (initiator, service) = (self.initiator.clone(), self.service_principal(host));
         let rejected = format!("the ticket for {service} was rejected; see the peer's log");
+
         let mut ticket_request = pin!(self.pool.run(move || initiator.start_handshake(&service)));
         let started = match timeout(KDC_WARN_THRESHOLD, &mut ticket_request).await {
             Ok(started) => started?,
@@ -74,6 +75,7 @@ impl PeerInitiator {
                 ticket_request.await?
             }
         };
+
         let (handshake, mut token) = started.map_err(|error| auth_error(error.to_string()))?;
         let mut handshake = Some(handshake);
         loop {

@@ -22,6 +22,7 @@ impl ProtocolLoop {
                 {
                     self.status.recorders.link(peer.0).add_socket(local, remote);
                 }
+
                 self.handle(Input::Connected { peer, link, incarnation: 0 });
                 if link == LinkKind::Election {
                     // Quorate identifies itself in a membership report before its first vote. Java 3.4 sends no report.
@@ -44,6 +45,7 @@ impl ProtocolLoop {
             PeerEvent::Received { peer, link, connection, messages, extras, permit } => {
                 drop(permit);
                 self.note_contact(peer, link, &messages);
+
                 let mut extras = extras.into_iter().peekable();
                 for (index, mut message) in messages.into_iter().enumerate() {
                     let extras = extras.next_if(|&(at, _)| at == index).map(|(_, extras)| extras);

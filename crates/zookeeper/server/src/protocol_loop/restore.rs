@@ -83,6 +83,7 @@ impl ProtocolLoop {
             append: None,
         }]));
         self.send_to_data_thread(SnapshotAndFetchCommand::Replace(snapshot));
+
         // The snapshot passes through both disk threads, so all their events for the old replica arrive first.
         let (position, tree) = loop {
             let Ok(event) = timeout(HEARTBEAT_INTERVAL, disk.recv()).await else {
@@ -95,9 +96,11 @@ impl ProtocolLoop {
                 _ => {}
             }
         };
+
         let text = format!("restored an uploaded snapshot as zxid 0x{:x}, replacing its data", position.zxid());
         warn!("{text}");
         self.journal.record(Event::SnapshotRestored { zxid: format!("{:#x}", position.zxid()) }, text);
+
         let replica = Box::new(self.restart(hard_state, position, *tree));
         self.publish();
         self.replica_outbox.push(MessageFromProtocol::Restored { replica, reply });
@@ -129,13 +132,16 @@ impl ProtocolLoop {
             repair_bound: None,
             can_resume_epoch: false,
         };
+
         // A reconfig may have changed the membership since startup.
         let mut config = Config { ensemble: Ensemble::clone(&self.status.servers()), ..self.config.clone() };
         if let Some(reconfig) = &mut config.reconfig {
             reconfig.pending.clear();
         }
+
         let (protocol, replica) = assemble::member(&config, &self.memberships, recovered, tree, self.clock);
         self.protocol.restart(protocol);
+
         self.deferred_fetches.clear();
         for (peer, link) in self.connections.keys().copied().collect::<Vec<_>>() {
             if link == LinkKind::Quorum {

@@ -22,6 +22,7 @@ impl ProtocolLoop {
             }
             return;
         }
+
         let info = match (&*message, extras) {
             (Message::Notification(_), _) => {
                 let ensembles = self.peer_memberships.get(&peer).map(Vec::as_slice).unwrap_or_default();
@@ -37,6 +38,7 @@ impl ProtocolLoop {
             }
             _ => return,
         };
+
         self.protocol.consensus_mut().receive_reconfig_info(info);
     }
 
@@ -56,6 +58,7 @@ impl ProtocolLoop {
         if protocol.memberships().map(|membership| membership.version).eq(self.stored_versions.iter().copied()) {
             return Ok(None);
         }
+
         self.stored_versions = protocol.memberships().map(|membership| membership.version).collect();
         let ensembles: Result<Vec<Ensemble>, String> = protocol.memberships().map(ensemble_from_membership).collect();
         let mut pending: Vec<_> = ensembles
@@ -64,6 +67,7 @@ impl ProtocolLoop {
             .map(|ensemble| self.memberships.resolve_wildcards(ensemble))
             .collect();
         let current = pending.remove(0);
+
         // The data directory has the memberships too, and takes precedence over outdated files.
         if let Some(Err(error)) = self.files.as_mut().map(|files| files.store(&current, pending.last())) {
             error!(
@@ -71,6 +75,7 @@ impl ProtocolLoop {
                  directory, where Java ZooKeeper does not read it: make the directory writable, then restart this server"
             );
         }
+
         self.membership_text = current.to_string().into();
         let client = self.ports.on_membership(&current);
         *lock(&self.status.servers) = Arc::new(current.clone());
@@ -86,6 +91,7 @@ impl ProtocolLoop {
         if let (Some(server), Some(from)) = (ensemble.servers.get(&peer), from) {
             self.quorum.record_peer_address(peer, from, server);
         }
+
         let local_version = self.status.servers().version;
         if self.config.reconfig.is_none() && ensemble.version > local_version {
             warn!(
@@ -95,14 +101,17 @@ impl ProtocolLoop {
                 ensemble.version
             );
         }
+
         // An unknown server has no vote, so its memberships are ignored. Once a voter lists it, it reconnects and resends them.
         if !self.connections.contains_key(&(peer, LinkKind::Election)) {
             return;
         }
+
         self.peer_memberships.insert(peer, ensembles.to_vec());
         let remainder = self.memberships.remainder(ensembles);
         // Do not take leader addresses from an unlisted peer.
         let is_listed = self.memberships.servers().any(|(id, _)| id == peer);
+        // Use `|` instead of `||`, so that both calls record the report.
         if is_listed && (self.memberships.record_reported(&remainder) | self.memberships.record_peer_current(peer, ensemble)) {
             self.membership_text = self.memberships.resolve_wildcards(Ensemble::clone(&self.status.servers())).to_string().into();
             self.election.update_memberships(&self.memberships);

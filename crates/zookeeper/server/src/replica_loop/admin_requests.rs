@@ -49,10 +49,12 @@ impl ReplicaLoop {
                 AdminRequest::Replace(replacement) => self.begin_restore(replacement),
             }
         }
+
         let is_requested = !self.admin_requests.waiting.is_empty() || self.admin_requests.repair.is_some();
         if !is_requested || self.core.replica.borrow().is_snapshotting() {
             return;
         }
+
         let is_serving = self.core.replica.borrow().serving();
         let mut waiting = std::mem::take(&mut self.admin_requests.waiting);
         // The callers of dropped requests get a "not serving" error.
@@ -61,6 +63,7 @@ impl ReplicaLoop {
         if is_serving || self.core.status().role == Role::Leader {
             waiting.extend(self.admin_requests.repair.take());
         }
+
         if !waiting.is_empty() {
             self.admin_requests.in_progress = waiting;
             self.handle(Event::TakeSnapshot);

@@ -41,7 +41,9 @@ impl ManagedServer for ManagedZooKeeper {
         let core = &self.core;
         let epoch = || (core.mode() == Mode::Leader).then(|| core.status().epoch);
         let before = epoch();
+        // The sync confirms leadership only if this server leads the same epoch before and after it.
         let is_confirmed = confirm && before.is_some() && self.sync().await && epoch() == before;
+
         let (me, ensemble, protocol) = (core.config().me(), core.servers(), core.protocol());
         let describe = |(&id, server): (&NodeId, &Server)| Member {
             id: id.0,
@@ -49,10 +51,12 @@ impl ManagedServer for ManagedZooKeeper {
             is_voter: !server.observer,
             is_active: id == me || self.is_synced(id),
         };
+
         // Only a recovery needs these, so a serving server reads no file.
         let is_stuck = protocol.is_membership_changing && core.mode() == Mode::Looking;
         let stored = is_stuck.then(|| stored_memberships(&core.config().data_dir).ok()).flatten();
         let stored = stored.map(|stored| stored.all).unwrap_or_default();
+
         Some(ServerState {
             pending: stored.iter().skip(1).map(|pending| pending.servers.iter().map(describe).collect()).collect(),
             id: me.0,
@@ -75,6 +79,7 @@ impl ManagedServer for ManagedZooKeeper {
         if let Some(id) = core.shared.peers(me).into_iter().find(|&id| core.shared.peer_infos.is_quorate(id) == Some(false)) {
             return Err(format!("server {} runs Java ZooKeeper, which may ignore a reconfig; replace that pod first", id.0));
         }
+
         let mut ensemble = Ensemble { version: 0, ..Ensemble::clone(&core.servers()) };
         match change {
             Change::Add { id, .. } if !self.is_synced(NodeId(id)) => return Err("the server has not caught up yet".to_owned()),
@@ -86,10 +91,12 @@ impl ManagedServer for ManagedZooKeeper {
             // The `reconfig` designates a successor.
             Change::Leave { .. } => ensemble.servers.remove(&me),
         };
+
         let members = ensemble.servers.iter().map(|(id, server)| format!("server.{}={server}", id.0)).collect::<Vec<_>>();
         let reconfig = Reconfig { joining: None, leaving: None, members: Some(members.join(",")), from_version: version as i64 };
         self.changes += 1;
         let request = ClientWriteRequest::own_reconfig(self.changes, reconfig);
+
         match timeout(
             CHANGE_TIMEOUT.max(core.config().sync_timeout()),
             core.own_request(|token| Event::Requests(vec![(token, request)])),

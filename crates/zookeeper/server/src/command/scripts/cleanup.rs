@@ -42,6 +42,7 @@ fn parse(environment: &Environment, arguments: &[String]) -> Result<(DataDirs, u
     };
     let count: i64 = count.parse().map_err(|_| format!("'{count}' can not be parsed to integer."))?;
     let count = usize::try_from(count).ok().filter(|&count| count >= 3).ok_or("count should be greater than or equal to 3")?;
+
     let dirs = match paths {
         [] => environment.data_dirs()?,
         // Java pairs any directory with the configured log, and can then remove logs that the server needs.
@@ -52,6 +53,7 @@ fn parse(environment: &Environment, arguments: &[String]) -> Result<(DataDirs, u
         [log, data] => DataDirs { data: data.into(), log: log.into() },
         _ => return Err(format!("expected at most two directories, got {}", paths.join(" "))),
     };
+
     if let Some(dir) = [&dirs.log, &dirs.data].into_iter().find(|dir| matches!(dir.try_exists(), Ok(false))) {
         return Err(format!("Path '{}' does not exist.", dir.display()));
     }

@@ -39,25 +39,31 @@ pub(super) fn start(environment: &Environment) -> Result<ExitCode, String> {
         println!("ZooKeeper {name} directory is missing at {} fix the path or run initialize", dir.display());
         return Ok(ExitCode::FAILURE);
     }
+
     if pid_file.path.starts_with(&dirs.data) {
         fs::create_dir_all(&dirs.data).map_err(cannot("create", &dirs.data))?;
     }
+
     // Serialize concurrent starts where the file system allows it, or the one that fails would remove the other's pid file.
     let _lock = File::open(&dirs.data).and_then(|dir| dir.lock().map(|()| dir));
     if let Some(pid) = pid_file.running_server()? {
         println!("Starting zookeeper ... already running as process {}.", pid.as_raw_nonzero());
         return Ok(ExitCode::FAILURE);
     }
+
     let output = open_output(environment, &dirs.data);
     print_progress("Starting");
     let spawned = output
         .and_then(|(path, file)| Ok((path, spawn(&environment.config, file).map_err(cannot("run", &current_executable()))?)));
     let (output, (mut server, mut socket)) = spawned.inspect_err(|_| println!("FAILED TO START"))?;
+
     if let Err(error) = pid_file.write(server.id()) {
         let _ = server.kill().and_then(|()| server.wait());
         println!("FAILED TO WRITE PID");
         return Err(error);
     }
+
+    // Wait for the byte that `report_started` writes. If the server exits first, the socket closes.
     match socket.read_exact(&mut [0]) {
         Ok(()) => println!("STARTED"),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

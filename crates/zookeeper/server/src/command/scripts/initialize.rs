@@ -21,6 +21,7 @@ pub(super) fn run(mut environment: Environment, arguments: &[String]) -> Result<
         println!("{message}");
         Ok(ExitCode::FAILURE)
     };
+
     let (mut id, mut force) = (None, false);
     let mut arguments = arguments.iter().map(String::as_str);
     while let Some(argument) = arguments.next() {
@@ -34,6 +35,7 @@ pub(super) fn run(mut environment: Environment, arguments: &[String]) -> Result<
             _ => return fail(&format!("Unknown option: {argument}\n{USAGE}")),
         }
     }
+
     if !environment.config.exists() {
         return fail(&format!("Unable to find config file at {}", environment.config.display()));
     }
@@ -42,12 +44,14 @@ pub(super) fn run(mut environment: Environment, arguments: &[String]) -> Result<
         let dir = dir.display();
         return fail(&format!("ZooKeeper {name} directory already exists at {dir} (or use --force to force re-initialization)"));
     }
+
     // A Java server takes no lock.
     if force && let Some(pid) = PidFile::locate(&environment)?.running_server()? {
         return Err(format!("the server is running as process {}: stop it first", pid.as_raw_nonzero()));
     }
     let lock = |dir| zookeeper_storage::lock_if_used(&Disk::real(dir)).map_err(|error| error.to_string());
     let _locks = (lock(&dirs.data)?, if is_same_dir(&dirs.data, &dirs.log) { None } else { lock(&dirs.log)? });
+
     if force {
         println!("Force enabled, data/txnlog directories will be re-initialized");
     }

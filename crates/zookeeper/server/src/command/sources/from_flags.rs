@@ -11,6 +11,7 @@ impl ConfiguredValues {
     pub(super) fn with_flags(mut self, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
         self.warnings.extend(unknown::jmx_and_agent_warnings(&flags));
         self.warnings.extend(flags.warnings);
+
         // The last duplicate wins.
         let mut latest: BTreeMap<String, SystemPropertyFlag> = BTreeMap::new();
         for flag in flags.flags {
@@ -21,16 +22,19 @@ impl ConfiguredValues {
             }
             latest.insert(flag.name.clone(), flag);
         }
+
         for flag in latest.values() {
             self.system_properties.define_default(&flag.name, flag.resolved_value());
         }
         self.system_properties.define_jvm_defaults(flags.java_home);
+
         let mut applied: BTreeMap<String, Vec<&'static str>> = BTreeMap::new();
         for flag in latest.into_values().filter(|flag| !unknown::is_jmx_flag(&flag.name)) {
             let Some((key, name)) = key_for_flag(&flag.name) else {
                 self.warnings.extend(unknown::flag_warning(&flag.name).map(|warning| format!("{}: {warning}", flag.location)));
                 continue;
             };
+
             let (location, location_name) = (flag.location.clone(), flag.location.to_string());
             if key.lookup == JavaKeyLookup::File {
                 self.warnings.push(format!("{location_name}: -D{} has no effect, as in Java: set {name} in zoo.cfg", flag.name));
@@ -47,11 +51,13 @@ impl ConfiguredValues {
                 }
                 return Err(ConfigError::InvalidSetting { location, message });
             }
+
             let entry = LocatedValue { key: format!("-D{}", flag.name), value: flag.value, location };
             if self.set(key, entry)? {
                 applied.entry(location_name).or_default().push(key.name);
             }
         }
+
         self.notes.extend(applied.into_iter().map(|(location, names)| format!("settings from {location}: {}", names.join(", "))));
         self.discard_unreadable_krb5_conf();
         Ok(self)

@@ -30,6 +30,7 @@ pub(super) fn flag_warning(flag: &str) -> Option<String> {
     if has_prefix(flag, &JDK_TLS_PREFIXES) {
         return Some(format!("-D{flag} {}; use the ssl.* keys", no_effect_message(flag, None)));
     }
+
     let name = flag.trim_start_matches("zookeeper.");
     let is_for_server = name != flag
         || keys::find(name).is_some()
@@ -38,6 +39,7 @@ pub(super) fn flag_warning(flag: &str) -> Option<String> {
     if !is_for_server || has_prefix(name, &LOGGING_PREFIXES) {
         return None;
     }
+
     let suggestion = suggest(name).map(|known| match keys::find(known).map(|key| key.lookup) {
         Some(JavaKeyLookup::File) => format!("{known} in zoo.cfg"),
         Some(JavaKeyLookup::Flags | JavaKeyLookup::EnsembleWideFlags) => format!("-D{known}"),

@@ -64,6 +64,7 @@ async fn read(
     let from = stream.peer_addr().ok().map(|address| address.ip().to_canonical());
     let mut last_membership = Bytes::new();
     let limit = UnreadLimit::new();
+
     loop {
         let frame = match frame(&mut buffer) {
             Ok(Some(frame)) => frame,
@@ -74,6 +75,7 @@ async fn read(
             },
             Err(malformed) => return io::Error::new(ErrorKind::InvalidData, malformed),
         };
+
         let permit = limit.reserve(frame.len()).await;
         if election.reports.receive(channel, &frame) {
             continue;
@@ -84,10 +86,12 @@ async fn read(
         if claims::is_claim(&frame) {
             continue;
         }
+
         // Skip malformed notifications, as Java does.
         let Ok(ReceivedNotification { notification, configuration, .. }) = notification(&frame) else { continue };
         channel.set_supported(configuration.as_deref().is_some_and(priority::supports_reports));
         let (announcement, membership) = priority::split(configuration.as_deref().unwrap_or_default());
+        // Every notification repeats the membership, so decode and report it only when it changes.
         if sid >= 0 && last_membership != membership {
             last_membership = Bytes::copy_from_slice(membership);
             let memberships = Memberships::decode(membership);
@@ -96,6 +100,7 @@ async fn read(
                 election.inbox.put(PeerEvent::MembershipReport { peer: node(sid), memberships, from, is_quorate });
             }
         }
+
         if is_unconfigured {
             // Reply with the leader only if the sender is looking for one. A server that has finished its election would only reply again.
             if notification.state == State::Looking {
@@ -103,6 +108,7 @@ async fn read(
             }
             continue;
         }
+
         election.inbox.put(PeerEvent::Priority { peer: node(sid), announcement });
         let messages = vec![Message::Notification(notification)];
         election.inbox.put(PeerEvent::Received {

@@ -28,10 +28,12 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: V
         Ok(stream) => stream,
         Err(loss) => return election.on_unreachable(sid, loss),
     };
+
     if let Ok(local_address) = stream.local_addr() {
         election.local_addresses.borrow_mut().insert(sid, local_address);
     }
     let Ok(stream) = cuts::relayed(stream) else { return election.on_unreachable(sid, LinkLoss::Lost) };
+
     let result = timeout(election.handshake_timeout, handshake(&election, stream, &endpoints)).await;
     let socket = match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
         Ok(socket) => socket,
@@ -43,6 +45,7 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: V
             return election.on_unreachable(sid, LinkLoss::Lost);
         }
     };
+
     if election.me > sid {
         election.on_connection(sid, socket, BytesMut::new());
     } else {

@@ -41,14 +41,17 @@ pub(crate) async fn receive(
             quorum.inbox.put(PeerEvent::SnapshotProgress { peer, connection });
         }
     };
+
     loop {
         if buffer.is_empty() {
             fill(stream, buffer).await?;
             report_progress();
         }
+
         let chunk = buffer.split().freeze();
         // If the writer has exited, it has already reported an error or completion.
         let _ = incoming.bytes.send(chunk.clone()).await;
+
         // The last chunk is slow, because its acknowledgement waits for the tree to be built.
         let progress = loop {
             match timeout(PROGRESS_INTERVAL, incoming.progress.recv()).await {
@@ -56,6 +59,7 @@ pub(crate) async fn receive(
                 Err(_) => report_progress(),
             }
         };
+
         let progress = progress.unwrap_or_else(|| Err("snapshot writer thread exited".to_owned()));
         let ReceiveProgress { consumed, complete } = progress.map_err(|reason| io::Error::new(ErrorKind::InvalidData, reason))?;
         buffer.extend_from_slice(&chunk[consumed..]);

@@ -56,14 +56,17 @@ async fn handshake(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: Socket
     if stream.peek(&mut [0]).await? == 0 {
         return Ok(());
     }
+
     let socket = match &quorum.tls {
         Some(tls) => tls.accept(stream, from).await?,
         None => ClientOrPeerSocket::Plain(stream),
     };
+
     let mut unread = BytesMut::new();
     if let Some(logins) = &quorum.logins {
         logins.accept(&socket, &mut unread).await?;
     }
+
     let stream = PartitionableSocket::accepted(socket);
     let first = loop {
         match decode(&mut unread, FIRST_LENGTH_MAX) {
@@ -72,6 +75,7 @@ async fn handshake(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: Socket
             Err(malformed) => return Err(io::Error::new(ErrorKind::InvalidData, malformed)),
         }
     };
+
     if !quorum.is_correct_port(port_kind, &first.packet) {
         return Err(io::Error::new(ErrorKind::InvalidData, "learner connected to the wrong port"));
     }
