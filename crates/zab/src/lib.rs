@@ -271,6 +271,7 @@ impl Zab {
             .as_ref()
             .map(|setup| Memberships::new(setup, recovered.promise, repair_bound.unwrap_or(recovered.last), &recovered.tail));
         let log = Log::new(recovered, repair_bound);
+
         Zab {
             now,
             resumed_at: Instant::ZERO,

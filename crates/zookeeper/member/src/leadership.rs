@@ -174,11 +174,14 @@ impl Connections {
         if !was_holding {
             return;
         }
+
         for id in self.submissions.resubmitted_connections(self.hold.resubmissions_max()) {
             self.end_hold_of(id);
         }
+
         for id in self.table.ids() {
             let Some(connection) = self.table.get_mut(id) else { continue };
+            // The client may have moved: its read timeout has passed since its last activity before the hold.
             if connection.lease.is_some() && now.since(connection.active_before_hold) >= connection.read_timeout() {
                 self.close(id);
             } else if connection.stage == ConnectionStage::Opening && connection.queue.is_empty() {
@@ -188,6 +191,7 @@ impl Connections {
             }
             self.table.mark_dirty(id);
         }
+
         self.submissions.settle_writes(&self.table);
     }
 

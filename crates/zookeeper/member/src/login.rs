@@ -92,6 +92,7 @@ impl Authenticator<'_> {
             // Like a Java server without SASL configured: reply with no token, and add no identity.
             return Some(EncodedReply::new(false, |out| encode_sasl(xid, None, out)));
         }
+
         let nonce = self.nonce(id);
         let result = match core::mem::replace(&mut self.connection.login, LoginStage::Finished) {
             LoginStage::AwaitingToken if use_kerberos => {
@@ -110,6 +111,7 @@ impl Authenticator<'_> {
             LoginStage::Verifying { .. } => unreachable!("input is paused while a token is being verified"),
             LoginStage::Finished => Err("the SASL exchange has already finished"),
         };
+
         Some(match result {
             Ok(verified) => self.accept_login(xid, verified.user, Some(verified.reply.as_bytes())),
             Err(reason) => self.reject_login(xid, reason),

@@ -101,6 +101,7 @@ impl Connections {
                 }
                 ConnectionStage::Handshake | ConnectionStage::Open => {}
             }
+
             let is_handshake = connection.stage == ConnectionStage::Handshake;
             let frame_len = match FrameStart::parse(rest, is_handshake, self.settings.frame_bytes_max) {
                 FrameStart::Incomplete => return consumed,
@@ -115,6 +116,7 @@ impl Connections {
                 }
                 FrameStart::Length(frame_len) => frame_len,
             };
+
             if is_handshake && self.hold.defers_handshakes() {
                 return consumed;
             }
@@ -123,6 +125,7 @@ impl Connections {
                 self.close(id);
                 return bytes.len();
             }
+
             let Some(frame) = rest[4..].get(..frame_len) else { return consumed };
             let frame_end = connection.received_bytes - (rest.len() - 4 - frame_len) as u64;
             self.tracer.frame_arrived_at = connection.traces.arrivals.of(frame_end);
@@ -130,6 +133,7 @@ impl Connections {
                 .table
                 .get_mut(id)
                 .and_then(|connection| connection.decoded.take(connection.received_bytes - rest.len() as u64));
+
             let response_bytes = self.counters.mntr.response_bytes;
             if is_handshake {
                 self.on_connect_request(view, id, frame);
@@ -142,6 +146,7 @@ impl Connections {
                 }
                 return consumed;
             }
+
             self.count_received(id);
             frame_count += 1;
             consumed += 4 + frame_len;
@@ -392,9 +397,11 @@ impl Connections {
         let RequestBody::Read { op: QueryOp::GetData { path } | QueryOp::GetChildren { path }, watch } = &call.request else {
             return self.serve_locally(view, id, call, received_at);
         };
+
         let (trace, reply_start) = (self.tracer.begin_local(&self.table, id, &call, received_at), self.table.output_len(id));
         self.with_reader(view, ReplyTarget { id, xid: call.xid, op, received_at }, |reader| reader.read_node(path, *watch));
         self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);
+
         let reply_bytes = (self.counters.mntr.response_bytes - before) as usize;
         self.observe_load(view.now, id, TrafficKind::DelayedReply { op, path }, reply_bytes);
     }

@@ -121,6 +121,8 @@ impl Tracer {
         let mut replied = core::mem::take(&mut self.replied);
         for mut trace in replied.drain(..) {
             trace.replied_at.get_or_insert(flush_start);
+
+            // A request ends only once its reply has been sent, so its trace waits with the connection until then.
             if let Some(connection) = table.get_mut(trace.connection)
                 && !trace.is_abandoned
                 && connection.traces.sent_bytes < trace.reply_end
@@ -129,6 +131,7 @@ impl Tracer {
                 connection.traces.unsent.push(trace);
                 continue;
             }
+
             self.requests += 1;
             self.latency += now.since(trace.arrived_at);
             if self.is_slow(trace.arrived_at, now) {
@@ -257,6 +260,7 @@ impl Tracer {
         id: ConnectionId,
     ) {
         let Some(connection) = table.get(id) else { return };
+
         let (mut tokens, mut waiting) = (Vec::new(), Vec::new());
         for request in &connection.queue {
             match request {
@@ -267,6 +271,8 @@ impl Tracer {
                 _ => {}
             }
         }
+
+        // Complete frames in the input buffer are requests too, although they never reached the queue.
         let mut input = &connection.input[..];
         while connection.stage == ConnectionStage::Open
             && waiting.len() < CONNECTION_TRACES_MAX
@@ -277,12 +283,14 @@ impl Tracer {
             waiting.push((call, connection.traces.arrivals.of(connection.received_bytes - rest.len() as u64)));
             input = rest;
         }
+
         for token in tokens {
             let users = users_of(table, settings, id).unwrap_or_default();
             if let Some(trace) = submissions.get_mut(token).and_then(|request| request.trace.as_mut()) {
                 (trace.users, trace.is_abandoned) = (users, true);
             }
         }
+
         for (call, arrived_at) in waiting {
             if let Some(trace) = self.begin_local(table, id, &call, arrived_at) {
                 self.abandon(table, settings, trace);
@@ -311,6 +319,7 @@ impl Tracer {
         arrived_at: Instant,
     ) -> Option<Trace> {
         let (address, session) = table.get(id).map(|connection| (connection.address, connection.session))?;
+
         let new = RequestTrace {
             op,
             path: String::new(),
@@ -328,6 +337,8 @@ impl Tracer {
             reply_end: 0,
             admin_action: None,
         };
+
+        // Reuse a spare trace and its path buffer, to avoid allocations for each request.
         let mut trace = match self.spare.pop() {
             Some(mut spare) => {
                 *spare = RequestTrace { path: core::mem::take(&mut spare.path), ..new };
