@@ -368,7 +368,7 @@ impl Zab {
     fn on_snapshot_installed(&mut self, position: Position) {
         if self.log.finish_install(position) {
             self.ensemble.discard_replaced_reconfigs(&self.log, self.log.accepted(), Position::ZERO);
-            self.ensemble.mark_all_reconfigs_unlogged();
+            self.ensemble.on_snapshot_installed(&self.log, matches!(self.role, RoleState::Following(_)));
             self.applier.on_installed(position);
             self.follow(|follower| follower.on_installed());
         }

@@ -155,6 +155,12 @@ fn is_lost(version: Position, last: Position, current: u64, accepted: u64) -> bo
     version.index > 0 && version > last && (current..=accepted.max(current)).contains(&version.epoch)
 }
 
+fn is_lost_from(log: &Log, version: Position) -> bool {
+    // During a repair, an interrupted install may have extended the log beyond the lost history.
+    let last = log.last().max(log.repair_bound().unwrap_or(Position::ZERO));
+    is_lost(version, last, log.current(), log.accepted())
+}
+
 impl Ensemble {
     pub(crate) fn memberships(&self) -> impl Iterator<Item = &Membership> + Clone {
         self.memberships.iter().flat_map(|memberships| {
@@ -247,12 +253,9 @@ impl Ensemble {
             pending.is_logged = false;
         }
 
-        // During a repair, an interrupted install may have extended the log beyond the lost history.
-        let last = log.last().max(log.repair_bound().unwrap_or(Position::ZERO));
-        let (current, accepted) = (log.current(), log.accepted());
         memberships.pending.retain(|pending| {
             let version = pending.membership.version;
-            !is_buffered(version) || !is_lost(version, last, current, accepted)
+            !is_buffered(version) || !is_lost_from(log, version)
         });
         self.update_quorum_config(log);
     }
@@ -283,11 +286,17 @@ impl Ensemble {
         self.update_quorum_config(log);
     }
 
-    /// Called after a snapshot install: only the leader knows which reconfigs the snapshot contains.
-    pub(crate) fn mark_all_reconfigs_unlogged(&mut self) {
-        for pending in self.memberships.iter_mut().flat_map(|memberships| &mut memberships.pending) {
+    /// Called after a snapshot install. Only the leader knows which reconfigs the snapshot contains, but it lacks those after its
+    /// end. They are discarded as after TRUNC or a crash, except for the announcement of a leader that this server still follows.
+    pub(crate) fn on_snapshot_installed(&mut self, log: &Log, is_following: bool) {
+        let Some(memberships) = &mut self.memberships else { return };
+        let announced = is_following.then_some(memberships.announced);
+        memberships.pending.retain_mut(|pending| {
+            let version = pending.membership.version;
             pending.is_logged = false;
-        }
+            Some(version) == announced || !is_lost_from(log, version)
+        });
+        self.update_quorum_config(log);
     }
 
     /// Recomputes the quorum configuration from the active and pending memberships.
