@@ -247,7 +247,8 @@ impl Monitor {
         let required = self.probes_required.0;
         if unanswered + refused >= required || self.reconnect_deadline() <= now {
             self.suspected_at = Some(now);
-            let (silence, disconnected) = (now.since(last_contact), self.disconnected_at.is_some());
+            let silence = now.since(last_contact);
+            let disconnected = self.disconnected_at.is_some();
             return Some(DetectorAction::Suspect(Suspicion { leader, silence, unanswered, refused, disconnected }));
         }
         let series = if self.next_probe_at() <= now {

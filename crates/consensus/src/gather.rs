@@ -51,14 +51,17 @@ impl GatherBuffer {
     /// Iterates over the contents that follow the first `skipped` owned bytes. No slice is empty.
     pub fn slices(&self, skipped: usize) -> impl Iterator<Item = &[u8]> {
         let shared = &self.shared[self.shared.partition_point(|(at, _)| *at < skipped)..];
-        let (mut from, last) = (skipped, shared.last().map_or(skipped, |(at, _)| *at));
+        let mut from = skipped;
+        let last = shared.last().map_or(skipped, |(at, _)| *at);
         let before_last = shared.iter().flat_map(move |(at, data)| [&self.own[core::mem::replace(&mut from, *at)..*at], data]);
         before_last.chain([&self.own[last..]]).filter(|slice| !slice.is_empty())
     }
 
     /// Converts the buffer into a sequence of chunks.
     pub fn into_chunks(self) -> Vec<Bytes> {
-        let (mut own, mut from, mut chunks) = (Bytes::from(self.own), 0, Vec::with_capacity(2 * self.shared.len() + 1));
+        let mut own = Bytes::from(self.own);
+        let mut from = 0;
+        let mut chunks = Vec::with_capacity(2 * self.shared.len() + 1);
         for (at, data) in self.shared {
             chunks.extend([own.split_to(at - from), data]);
             from = at;

@@ -64,8 +64,9 @@ impl Cluster {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let mut out = std::mem::take(&mut self.out);
-            let (now, member) = (self.now, &mut self.members[index]);
-            member.raft.step(now, input, &mut out);
+            let member = &mut self.members[index];
+            member.raft.step(self.now, input, &mut out);
+
             for output in out.drain(..) {
                 match output {
                     Output::Send { to, message } => self.wire.push_back((member.raft.id(), to, message)),

@@ -87,6 +87,7 @@ impl Cluster {
                 self.events.push_back((id, Input::Persisted { ticket }));
             }
             Output::Send { to, message } => self.events.push_back((to, Input::Receive { from: id, message })),
+
             Output::Apply { entries } => {
                 let position = entries.last().expect("Apply is never empty").position;
                 // Skip the empty no-op entry of a new leader.
@@ -100,6 +101,7 @@ impl Cluster {
                 let (reader, entries) = (fetch.reader, disk.read(fetch));
                 self.events.push_back((id, Input::Fetched { reader, entries }));
             }
+
             Output::Explain(decision) => self.log(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
             // This example never compacts the log, so it needs no snapshots. None of its inputs results in `ReadReady`, `Drop` or

@@ -15,8 +15,10 @@
 //!
 //! The leader, in turn, resets the member's [`crate::Progress`] when the link reports a new incarnation.
 
-use crate::read::{READ_INDEX_RETRY_HEARTBEATS, retry_context};
-use crate::{Body, Decision, Raft};
+use crate::Body;
+use crate::context::Context;
+use crate::log::Log;
+use crate::read::{LocalReads, READ_INDEX_RETRY_HEARTBEATS, retry_context};
 use bytes::Bytes;
 use consensus::{Instant, NodeId, Ticket};
 
@@ -44,70 +46,52 @@ impl Abstention {
     pub(crate) fn new(now: Instant) -> Abstention {
         Abstention { since: now, stage: AbstentionStage::NoLeader }
     }
-}
 
-impl Raft {
-    /// Whether this member must not vote, because its disk has lost data: see [`Config::abstains`](crate::Config::abstains).
-    pub fn abstains(&self) -> bool {
-        self.abstention.is_some()
-    }
-
-    /// Advances the abstention to its next stage, if possible.
-    pub(crate) fn advance_abstention(&mut self) {
-        let Some(abstention) = &self.abstention else { return };
-        let leader = self.leader();
-        let retry_interval = self.config.heartbeat_interval * READ_INDEX_RETRY_HEARTBEATS;
-        match &abstention.stage {
+    /// Advances to the next stage, if possible.
+    pub(crate) fn advance(&mut self, ctx: &mut Context, log: &Log, reads: &mut LocalReads, leader: Option<NodeId>) {
+        let now = ctx.now();
+        match &mut self.stage {
             AbstentionStage::Persisting(_) => {}
-            AbstentionStage::Confirmed { leader, term, index } if *term == self.term => {
-                let campaigns_expired = self.now.since(abstention.since) >= self.config.election_timeout * 2;
-                if campaigns_expired && *index <= self.log.committed().min(self.disk.synced()) {
-                    self.vote = self.vote.or(Some(*leader));
-                    self.disk.on_hard_state_changed(self.term);
-                    self.set_stage(AbstentionStage::Persisting(self.disk.hard_state_ticket()));
+
+            AbstentionStage::Confirmed { leader, term, index } if *term == ctx.term() => {
+                let campaigns_expired = now.since(self.since) >= ctx.config().election_timeout * 2;
+                if campaigns_expired && *index <= log.committed().min(ctx.disk.synced()) {
+                    ctx.vote_for(ctx.vote().unwrap_or(*leader));
+                    self.stage = AbstentionStage::Persisting(ctx.disk.hard_state_ticket());
                 }
             }
+
             AbstentionStage::Requested { leader: target, since, context } if leader == Some(*target) => {
-                if self.now.since(*since) >= retry_interval {
-                    let leader = *target;
-                    let retry = Body::ReadIndex { context: retry_context(context, self.now) };
-                    self.set_stage(AbstentionStage::Requested { leader, context: context.clone(), since: self.now });
-                    self.send_without_term(leader, retry);
+                if now.since(*since) >= ctx.config().heartbeat_interval * READ_INDEX_RETRY_HEARTBEATS {
+                    *since = now;
+                    ctx.send_without_term(*target, Body::ReadIndex { context: retry_context(context, now) });
                 }
             }
+
+            // A request or a confirmation is void once the leader or the term has changed.
             AbstentionStage::NoLeader | AbstentionStage::Requested { .. } | AbstentionStage::Confirmed { .. } => {
-                let Some(leader) = leader else { return self.set_stage(AbstentionStage::NoLeader) };
-                let context = self.reads.unique_context();
-                self.set_stage(AbstentionStage::Requested { leader, context: context.clone(), since: self.now });
-                self.send_without_term(leader, Body::ReadIndex { context });
+                let Some(leader) = leader else {
+                    self.stage = AbstentionStage::NoLeader;
+                    return;
+                };
+                let context = reads.unique_context();
+                self.stage = AbstentionStage::Requested { leader, context: context.clone(), since: now };
+                ctx.send_without_term(leader, Body::ReadIndex { context });
             }
         }
     }
 
-    /// Records a confirmed read index if it matches the abstention's request.
-    pub(crate) fn on_commit_confirmed(&mut self, confirmed: &Bytes, index: u64) {
-        let Some(Abstention { stage: AbstentionStage::Requested { leader, context, .. }, .. }) = &self.abstention else { return };
-        if confirmed.starts_with(context) {
-            let stage = AbstentionStage::Confirmed { leader: *leader, term: self.term, index };
-            self.set_stage(stage);
+    /// Records a read index that was confirmed in `term`, if it matches the request.
+    pub(crate) fn on_read_index(&mut self, term: u64, confirmed: &Bytes, index: u64) {
+        if let AbstentionStage::Requested { leader, context, .. } = &self.stage
+            && confirmed.starts_with(context)
+        {
+            self.stage = AbstentionStage::Confirmed { leader: *leader, term, index };
         }
     }
 
-    /// Ends the abstention once its hard state is durable.
-    pub(crate) fn end_abstention(&mut self) {
-        match &self.abstention {
-            Some(Abstention { stage: AbstentionStage::Persisting(ticket), .. }) if self.disk.is_synced(*ticket) => {
-                self.abstention = None;
-                self.explain(Decision::VotesAgain { committed: self.log.committed() });
-                self.restart_election_timer();
-            }
-            _ => {}
-        }
-    }
-
-    fn set_stage(&mut self, stage: AbstentionStage) {
-        if let Some(abstention) = &mut self.abstention {
-            abstention.stage = stage;
-        }
+    /// Whether the hard state that ends the abstention is durable.
+    pub(crate) fn is_complete(&self, ctx: &Context) -> bool {
+        matches!(self.stage, AbstentionStage::Persisting(ticket) if ctx.disk.is_synced(ticket))
     }
 }

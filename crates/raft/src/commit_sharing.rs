@@ -21,67 +21,71 @@
 //! etcd has no such message. It is encoded as an append rejection at index 0 with term 0, which cannot otherwise occur and which
 //! etcd members ignore (MsgAppResp; `Progress.MaybeDecrTo` treats it as stale).
 
-use crate::{Body, Decision, Raft};
-use consensus::{Consensus as _, Instant, NodeId, Position};
+use crate::Body;
+use crate::context::Context;
+use crate::log::Log;
+use crate::recovery::Recovery;
+use consensus::{Instant, NodeId};
 
 /// Time without a leader, in election timeouts, after which the commit index is shared. Normal elections finish sooner.
 const LEADERLESS_TIMEOUTS: u32 = 4;
 
-impl Raft {
-    /// The time at which this member next sends the commit position to all voters.
-    pub(crate) fn commit_sharing_deadline(&self) -> Instant {
-        if self.log.committed() == 0 {
-            return Instant::NEVER;
-        }
-        self.stuck_at().max(self.commit_shared_at + self.config.election_timeout)
+/// The timer for sharing the commit index.
+#[derive(Clone, Debug)]
+pub(crate) struct CommitSharing {
+    /// Last time at which this member led, or had contact with a leader whose term has a committed entry.
+    leader_seen_at: Instant,
+    /// Last time at which this member sent its commit position to all voters.
+    shared_at: Instant,
+}
+
+impl CommitSharing {
+    pub(crate) fn new(now: Instant) -> CommitSharing {
+        CommitSharing { leader_seen_at: now, shared_at: now }
     }
 
-    pub(crate) fn share_commit_if_due(&mut self) {
-        if self.commit_sharing_deadline() <= self.now {
-            self.commit_shared_at = self.now;
-            for voter in self.other_voters() {
-                self.send_commit(voter);
+    pub(crate) fn on_leader_seen(&mut self, now: Instant) {
+        self.leader_seen_at = now;
+    }
+
+    /// The time at which this member next sends the commit position to all voters.
+    pub(crate) fn deadline(&self, ctx: &Context, log: &Log) -> Instant {
+        if log.committed() == 0 {
+            return Instant::NEVER;
+        }
+        self.stuck_at(ctx).max(self.shared_at + ctx.config().election_timeout)
+    }
+
+    pub(crate) fn share_if_due(&mut self, ctx: &mut Context, log: &Log) {
+        if self.deadline(ctx, log) <= ctx.now() {
+            self.shared_at = ctx.now();
+            for voter in ctx.other_voters() {
+                send_commit(ctx, log, voter);
             }
         }
     }
 
     /// Sends the commit position to a candidate, which may not be a voter in this member's configuration.
-    pub(crate) fn share_commit(&mut self, to: NodeId) {
-        self.share_base(to);
-        if self.stuck_at() < self.now || !self.members.is_voter(self.id()) {
-            self.send_commit(to);
+    pub(crate) fn share_with_candidate(&self, ctx: &mut Context, log: &Log, recovery: &Recovery, to: NodeId) {
+        // A witness also reports that the start of its log is committed. The only member with a state machine may be unable to win
+        // an election, and must apply its log up to there before its state is of use.
+        if recovery.is_witness() {
+            ctx.send_without_term(to, Body::Refused { previous: 0, hint: log.base() });
+        }
+
+        if self.stuck_at(ctx) < ctx.now() || !ctx.is_voter() {
+            send_commit(ctx, log, to);
         }
     }
 
-    /// A witness does not know the voters, so it sends the commit position to each peer that connects.
-    pub(crate) fn share_commit_if_witness(&mut self, to: NodeId) {
-        if self.is_witness() && self.leader().is_none() {
-            self.send_commit(to);
-        }
+    fn stuck_at(&self, ctx: &Context) -> Instant {
+        self.leader_seen_at + ctx.config().election_timeout * LEADERLESS_TIMEOUTS
     }
+}
 
-    fn stuck_at(&self) -> Instant {
-        self.leader_seen_at + self.config.election_timeout * LEADERLESS_TIMEOUTS
-    }
-
-    fn send_commit(&mut self, to: NodeId) {
-        let committed = self.committed();
-        if committed.index > 0 {
-            self.send_without_term(to, Body::Refused { previous: 0, hint: committed });
-        }
-    }
-
-    /// Handles a peer's report that `entry` is committed.
-    pub(crate) fn on_shared_commit(&mut self, from: NodeId, entry: Position) {
-        let is_leader = self.role.leading().is_some();
-        if entry.index <= self.log.committed() || !self.log.contains(entry) || self.installing.is_some() || is_leader {
-            return;
-        }
-        self.explain(Decision::HeardOfCommit { from, entry });
-        self.commit_to(entry.index);
-        if self.role.following().is_none() && self.has_unapplied_change() {
-            // The campaign may be using an outdated set of voters.
-            self.defer_campaign(crate::CampaignReason::Undecided, false);
-        }
+pub(crate) fn send_commit(ctx: &mut Context, log: &Log, to: NodeId) {
+    let committed = log.committed_position();
+    if committed.index > 0 {
+        ctx.send_without_term(to, Body::Refused { previous: 0, hint: committed });
     }
 }

@@ -24,64 +24,89 @@
 //! - Without lease reads, the lease only prevents needless elections. The rules for votes, commits and ReadIndex do not use it.
 //! - With lease reads, early elections are off, and every lease is honored in full.
 
-use crate::{Config, Raft, VoteRejection};
+use crate::context::Context;
+use crate::replicate::Replication;
+use crate::role::Role;
+use crate::transfer::Transfers;
+use crate::{Config, VoteRejection, pause};
 use consensus::{Instant, NodeId};
 use core::time::Duration;
 
-impl Raft {
-    /// The time until which this leader may serve reads without a quorum round trip. `None` if this member is not the leader,
-    /// [`lease_reads`](Config::lease_reads) is off, or no quorum has acknowledged a heartbeat yet. Also `None` once the leader
-    /// has sent `TimeoutNow`, because that election bypasses leases.
-    pub fn lease_until(&self) -> Option<Instant> {
-        let leading = self.role.leading()?;
-        if !self.config.lease_reads || leading.lease_revoked {
-            return None;
-        }
-        let acked = self.members.quorum_value(|id| {
-            if id == self.id() {
-                Some(self.now)
-            } else {
-                leading.replication.follower(id).and_then(|progress| progress.acked_heartbeat_sent_at())
-            }
-        })??;
-        Some(acked + self.config.lease_duration())
+/// A voter's side of the lease. It is renewed at every leader contact, and outlasts changes of role and term.
+#[derive(Clone, Debug)]
+pub(crate) struct VoteLease {
+    /// With lease reads, this member grants no vote before this time.
+    until: Instant,
+}
+
+impl VoteLease {
+    /// Waits out any lease granted before the restart. A member at term 0 cannot have granted one.
+    pub(crate) fn new(ctx: &Context) -> VoteLease {
+        let may_have_granted = ctx.term() > 0 || ctx.config().abstains;
+        VoteLease { until: if may_have_granted { ctx.now() + ctx.config().election_timeout } else { ctx.now() } }
     }
 
-    /// Releases the vote lease if `candidate`, which campaigns for a later term, is this member's leader.
-    pub(crate) fn release_lease_of(&mut self, candidate: NodeId) {
-        let Some(following) = self.role.following_mut().filter(|following| following.leader == Some(candidate)) else { return };
-        following.leader_resigned = true;
-        if self.lease().is_none() {
-            // The former leader may still be unable to reach a quorum, so other candidates must not wait for it.
-            self.process_deferred_pre_votes();
-        }
+    pub(crate) fn renew(&mut self, ctx: &Context) {
+        self.until = ctx.now() + ctx.config().election_timeout;
+    }
+
+    pub(crate) fn until(&self) -> Instant {
+        self.until
+    }
+
+    /// Whether a leader may be serving reads on this lease. It must then be honored regardless of later events, including a
+    /// restart.
+    pub(crate) fn protects_reads(&self, ctx: &Context) -> bool {
+        ctx.config().lease_reads && ctx.now() < self.until
     }
 
     /// Returns the reason to reject votes if a lease, possibly granted before a restart, is still valid.
-    pub(crate) fn lease(&self) -> Option<VoteRejection> {
-        if self.role.leading().is_some() {
-            return (self.config.vote_lease || self.config.lease_reads).then_some(VoteRejection::Leads);
+    pub(crate) fn rejection(&self, ctx: &Context, role: &Role) -> Option<VoteRejection> {
+        let config = ctx.config();
+        if role.is_leader() {
+            return (config.vote_lease || config.lease_reads).then_some(VoteRejection::Leads);
         }
-        let following = self.role.following();
-        // The lease of a leader that resigned can be ignored, unless lease reads depend on it.
-        let following = following.filter(|following| !(following.leader_resigned && self.config.uses_early_election()));
-        let leader_lease =
-            following.and_then(|following| Some((following.leader?, following.last_contact + self.config.election_timeout)));
-        let leader_lease = leader_lease.map(|(leader, until)| (leader, until.max(self.pause_grace_until())));
-        // With lease reads, the lease must be honored regardless of later events, including a restart.
-        if self.config.lease_reads && self.now < self.vote_lease_until {
-            let left = self.vote_lease_until.since(self.now);
-            return Some(
-                leader_lease.map_or(VoteRejection::PromisedBefore { left }, |(leader, _)| VoteRejection::Lease { leader, left }),
-            );
+
+        let leader_lease = leader_lease(ctx, role);
+        if self.protects_reads(ctx) {
+            let left = self.until.since(ctx.now());
+            return Some(match leader_lease {
+                Some((leader, _)) => VoteRejection::Lease { leader, left },
+                None => VoteRejection::PromisedBefore { left },
+            });
         }
-        match leader_lease {
-            Some((leader, until)) if self.config.vote_lease && self.now < until => {
-                Some(VoteRejection::Lease { leader, left: until.since(self.now) })
-            }
-            _ => None,
-        }
+
+        let (leader, until) = leader_lease?;
+        (config.vote_lease && ctx.now() < until).then(|| VoteRejection::Lease { leader, left: until.since(ctx.now()) })
     }
+}
+
+/// The leader's side of the lease: see [`Raft::lease_until`](crate::Raft::lease_until).
+pub(crate) fn read_lease_until(ctx: &Context, replication: &Replication, transfers: &Transfers) -> Option<Instant> {
+    if !ctx.config().lease_reads || transfers.has_revoked_lease() {
+        return None;
+    }
+
+    let acked = ctx.members().quorum_value(|id| {
+        if id == ctx.id() {
+            Some(ctx.now())
+        } else {
+            replication.follower(id).and_then(|progress| progress.acked_heartbeat_sent_at())
+        }
+    })??;
+    Some(acked + ctx.config().lease_duration())
+}
+
+/// This follower's leader, and the end of its lease.
+fn leader_lease(ctx: &Context, role: &Role) -> Option<(NodeId, Instant)> {
+    // The lease of a leader that resigned can be ignored, unless lease reads depend on it.
+    let following = role.following().filter(|following| !(following.leader_resigned && ctx.config().uses_early_election()))?;
+    Some((following.leader?, leader_lease_until(ctx, following.last_contact)))
+}
+
+/// The end of the lease of a leader that was last heard from at `last_contact`.
+pub(crate) fn leader_lease_until(ctx: &Context, last_contact: Instant) -> Instant {
+    (last_contact + ctx.config().election_timeout).max(pause::follower_grace_until(ctx))
 }
 
 impl Config {

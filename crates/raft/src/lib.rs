@@ -26,7 +26,10 @@
 //! let member = |id: NodeId| Raft::new(Config::new(id), recovered.clone(), id.0, Instant::ZERO);
 //! let mut members = BTreeMap::from(ids.map(|id| (id, member(id))));
 //!
-//! let (mut now, mut events, mut disk, mut applied) = (Instant::ZERO, VecDeque::new(), Vec::new(), Vec::new());
+//! let mut now = Instant::ZERO;
+//! let mut events = VecDeque::new();
+//! let mut disk = Vec::new();
+//! let mut applied = Vec::new();
 //! let mut command = Some(Bytes::from("hello"));
 //! while applied.len() < 3 {
 //!     // Wait for an event or for `deadline()`, when an election or a heartbeat is due.
@@ -91,22 +94,30 @@
 //!
 //! # Source layout
 //!
+//! [`Raft`] consists of parts that own their state. Its own methods only dispatch inputs and change the role. Every other handler
+//! borrows the `Context` and the parts that it needs, so its signature shows what it can change.
+//!
 //! | module | purpose |
 //! |---|---|
-//! | `role` | per-role state |
-//! | `election`, `vote` | campaigning; granting votes |
+//! | `step` | the order of a step; dispatch |
+//! | `election`, `reconfigure` | role transitions: by an election; by a new membership or a snapshot |
+//! | `status`, `control` | the public accessors and setters |
+//! | `context` | settings, time, term, vote, membership and the step's outputs |
+//! | `role`, `leader` | per-role state; the leader's handlers |
+//! | `vote`, `rivals` | granting votes; avoiding split votes |
 //! | `check_quorum` | stepping down without contact with a quorum, or without replication to one |
 //! | `lease` | vote leases and read leases |
 //! | `replicate`, `progress` | the leader's side of replication; per-follower progress |
-//! | `append` | the follower's side of replication |
-//! | `lost_entries`, `abstain` | rejoining after the disk has lost entries, or also votes |
-//! | `pause`, `slow_disk` | handling of process pauses and slow disks |
-//! | `repair` | voting after the state machine was lost |
-//! | `commit` | committing and applying entries |
+//! | `append`, `forward` | the follower's side of replication; forwarding writes to the leader |
+//! | `commit`, `apply` | committing entries; applying them |
 //! | `read` | linearizable reads |
-//! | `members`, `change` | quorums; membership changes |
+//! | `members`, `change` | quorums; the rules for membership changes |
 //! | `commit_sharing` | sharing the commit index when no leader can be elected |
-//! | `transfer`, `snapshot` | leadership transfer; snapshots for lagging followers |
+//! | `transfer` | leadership transfer |
+//! | `snapshot`, `retention` | snapshots for lagging followers; retaining the log for them |
+//! | `recovery` | what a member that has lost data must not do |
+//! | `lost_entries`, `abstain`, `repair` | rejoining after the loss of entries, of votes too, or of the state machine |
+//! | `pause`, `slow_disk` | handling of process pauses and slow disks |
 //! | `log` | the log's terms, its most recent entries and its commit index |
 //! | `disk` | pending writes and the messages that depend on them |
 //! | `decision` | decisions and their reasons, for diagnostics |
@@ -122,17 +133,21 @@ extern crate std;
 
 mod abstain;
 mod append;
+mod apply;
 mod change;
 mod check_quorum;
 mod commit;
 mod commit_sharing;
 mod config;
+mod context;
+mod control;
 mod decision;
 mod disk;
 mod election;
 mod former_names;
 mod forward;
 mod invariant;
+mod leader;
 mod lease;
 mod log;
 mod lost_entries;
@@ -141,6 +156,8 @@ mod message;
 mod pause;
 mod progress;
 mod read;
+mod reconfigure;
+mod recovery;
 mod repair;
 mod replicate;
 mod retention;
@@ -149,6 +166,7 @@ mod role;
 mod slow_disk;
 mod snapshot;
 mod status;
+mod step;
 mod transfer;
 mod vote;
 
@@ -159,92 +177,52 @@ pub use members::Joint;
 pub use message::{Body, Message};
 pub use progress::{Progress, ReplicationMode};
 
-use abstain::Abstention;
 use alloc::vec::Vec;
-use consensus::{
-    Configuration, Consensus, DropReason, Dropped, HardState, Input, Instant, MonitoredLeader, NodeId, Output, Position, Rng,
-    SmallMap, SmallSet, Snapshot, Ticket,
-};
-use core::mem;
-use disk::PersistTracker;
+use apply::Applier;
+use commit_sharing::CommitSharing;
+use consensus::{Configuration, Consensus, Input, Instant, MonitoredLeader, Output, Position, Rng, Snapshot};
+use context::Context;
+use forward::Forwarder;
+use lease::VoteLease;
 use log::Log;
 use members::Members;
 use read::LocalReads;
-use repair::Witness;
+use recovery::Recovery;
 use replicate::Peers;
+use rivals::Rivals;
 use role::{FollowerState, Role};
-use vote::VoteRequest;
+use snapshot::Snapshots;
+use transfer::{ForwardedTransfer, Successors};
 
 type RaftOutput = Output<Message, Decision>;
-
-/// Maximum valid term or index. Leaves enough headroom that additions cannot overflow.
-const TERM_OR_INDEX_MAX: u64 = 1 << 62;
-/// Maximum term that is accepted unconditionally. Elections never reach it, and a cluster pushed there by a bogus message keeps
-/// working.
-const UNCHECKED_TERM_MAX: u64 = 1 << 61;
-/// Maximum term increase per message above `UNCHECKED_TERM_MAX`, so that one bogus message cannot exhaust the remaining terms.
-const TERM_JUMP_MAX: u64 = 1 << 32;
 
 /// One member of a Raft cluster. The driver steps it through [`Consensus`] and inspects it through the accessors.
 #[derive(Clone, Debug)]
 pub struct Raft {
-    config: Config,
-    rng: Rng,
-    /// Time of the last step.
-    now: Instant,
-    /// Time at which this member last detected that it had been paused.
-    resumed_at: Instant,
-
-    // Persistent state: see `disk`.
-    term: u64,
-    vote: Option<NodeId>,
-    log: Log,
-    disk: PersistTracker,
-
+    ctx: Context,
     role: Role,
-    /// Membership as of the last applied change.
-    members: Members,
-    /// Last time at which this member led, or had contact with a leader whose term has a committed entry.
-    leader_seen_at: Instant,
-    /// Last time at which this member sent its commit position to all voters.
-    commit_shared_at: Instant,
-    /// The last leader that this member followed, unless it has since taken part in an election.
-    silent_leader: Option<NodeId>,
-    /// This member has granted a pre-vote, and starts none before this time.
-    withdrawn_until: Instant,
-    /// With lease reads, this member grants no vote before this time.
-    vote_lease_until: Instant,
-    abstention: Option<Abstention>,
-    /// Upper bound on the entries that the log has lost.
-    lost: Option<Position>,
-    /// See [`Raft::set_leader_eligible`].
-    unfit: SmallSet<NodeId>,
-    /// See [`Raft::set_accepts_bound_proposals`].
-    binding_peers: SmallSet<NodeId>,
-    /// Target and deadline of a transfer request that was forwarded to the leader.
-    forwarded_transfer: Option<(NodeId, Instant)>,
-    witness: Option<Witness>,
-
-    applied: u64,
-    /// Last index of the `Output::Apply` in flight.
-    applying: Option<u64>,
-    /// See [`Consensus::enable_early_apply`].
-    early_apply_bytes_max: Option<usize>,
-
-    reads: LocalReads,
-    peers: Peers,
-
-    /// The newest snapshot.
-    snapshot: Snapshot,
-    /// The snapshot being installed.
-    installing: Option<Snapshot>,
-
     /// Term and role of the last `Output::ChangeRole`.
     reported_role: (u64, consensus::Role),
-    /// Outgoing messages of the current step.
-    outbox: Vec<(NodeId, Message)>,
-    /// Outputs of the current step.
-    out: Vec<RaftOutput>,
+
+    // The log and the state machine.
+    log: Log,
+    applier: Applier,
+    snapshots: Snapshots,
+    recovery: Recovery,
+
+    // Election state that outlasts a role.
+    lease: VoteLease,
+    rivals: Rivals,
+    commit_sharing: CommitSharing,
+
+    // Local requests.
+    reads: LocalReads,
+    forwarder: Forwarder,
+    forwarded_transfer: ForwardedTransfer,
+
+    // Knowledge of the peers that outlasts a term.
+    peers: Peers,
+    successors: Successors,
 }
 
 impl Raft {
@@ -262,59 +240,37 @@ impl Raft {
             base.index <= applied.index && applied.index <= last,
             "log {base}..={last} does not contain the applied position {applied}"
         );
+
         let mut rng = Rng::new(seed);
         let reads = LocalReads::new(config.id, rng.draw());
+        let ctx = Context::new(config, rng, now, hard_state, Members::Simple(configuration.clone()), last);
         let committed = hard_state.committed.max(applied.index).min(last);
-        let follower = FollowerState {
-            leader: None,
-            last_contact: now,
-            election_at: Instant::NEVER,
-            campaign_reason: None,
-            leader_resigned: false,
-            lost_quorum: false,
-            deferred_campaign: None,
-            deferred_pre_votes: SmallMap::new(),
-        };
+
         let mut raft = Raft {
-            // Wait out any lease granted before the restart. A member at term 0 cannot have granted one.
-            vote_lease_until: if hard_state.epoch > 0 || config.abstains { now + config.election_timeout } else { now },
-            rng,
-            now,
-            resumed_at: Instant::ZERO,
-            term: hard_state.epoch,
-            vote: hard_state.vote,
-            log: Log::new(base, terms, last, committed),
-            disk: PersistTracker::new(last, hard_state.committed),
-            role: Role::Follower(follower),
-            snapshot: Snapshot { position: applied, configuration: configuration.clone() },
-            members: Members::Simple(configuration),
-            leader_seen_at: now,
-            commit_shared_at: now,
-            silent_leader: None,
-            withdrawn_until: Instant::ZERO,
-            abstention: config.abstains.then(|| Abstention::new(now)),
-            lost: None,
-            unfit: SmallSet::new(),
-            binding_peers: SmallSet::new(),
-            early_apply_bytes_max: None,
-            config,
-            forwarded_transfer: None,
-            witness: None,
-            applied: applied.index,
-            applying: None,
-            reads,
-            peers: Peers::default(),
-            installing: None,
+            role: Role::Follower(FollowerState::new(None, now, Instant::NEVER)),
             reported_role: (hard_state.epoch, consensus::Role::Follower { leader: None }),
-            outbox: Vec::new(),
-            out: Vec::new(),
+            log: Log::new(base, terms, last, committed),
+            applier: Applier::new(applied.index),
+            snapshots: Snapshots::new(Snapshot { position: applied, configuration }),
+            recovery: Recovery::new(&ctx),
+            lease: VoteLease::new(&ctx),
+            rivals: Rivals::new(),
+            commit_sharing: CommitSharing::new(now),
+            reads,
+            forwarder: Forwarder::default(),
+            forwarded_transfer: ForwardedTransfer::default(),
+            peers: Peers::default(),
+            successors: Successors::default(),
+            ctx,
         };
+
+        // Start the election timer, or become a learner. The initial role is not reported as a change.
         raft.become_follower(None);
-        if raft.is_sole_voter() {
+        if raft.recovery.is_sole_voter(&raft.ctx) {
             // A sole voter has no leader to wait for.
-            raft.schedule_campaign(now, None);
+            raft.role.schedule_campaign(now, None);
         }
-        raft.reported_role = (raft.term, raft.role.public());
+        raft.reported_role = (raft.term(), raft.role.public());
         raft
     }
 }
@@ -328,25 +284,25 @@ impl Consensus for Raft {
     }
 
     fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<RaftOutput>) {
-        self.change_members(now, Members::Simple(configuration), out);
+        self.run_step(now, out, |raft| raft.change_members(Members::Simple(configuration)));
     }
 
     fn enable_early_apply(&mut self, backlog_bytes_max: usize) {
-        self.early_apply_bytes_max = Some(backlog_bytes_max);
+        self.applier.enable_early_apply(backlog_bytes_max);
     }
 
     fn durable(&self) -> Position {
-        self.log.position(self.disk.synced()).unwrap_or(self.log.base())
+        self.log.position(self.ctx.disk.synced()).unwrap_or(self.log.base())
     }
 
     fn binds_forwarded_writes(&self) -> bool {
-        self.leader().is_some_and(|leader| self.binds_proposals_to(leader))
+        self.leader().is_some_and(|leader| self.forwarder.accepts_bound(leader))
     }
 
     fn monitored_leader(&self) -> Option<MonitoredLeader> {
         let Role::Follower(following) = &self.role else { return None };
-        let id = following.leader.filter(|_| self.config.uses_early_election())?;
-        let interval = self.config.heartbeat_interval.max(self.config.election_timeout / 10);
+        let id = following.leader.filter(|_| self.config().uses_early_election())?;
+        let interval = self.config().heartbeat_interval.max(self.config().election_timeout / 10);
         Some(MonitoredLeader { id, last_contact: following.last_contact, interval })
     }
 
@@ -355,26 +311,31 @@ impl Consensus for Raft {
     }
 
     fn deadline(&self) -> Instant {
-        let transfer = self.forwarded_transfer.map_or(Instant::NEVER, |(_, until)| until);
-        let due = self.role_deadline().min(transfer).min(self.read_deadline());
+        let role = self.role.deadline(&self.ctx, &self.log, &self.applier, &self.recovery);
+        let due = role.min(self.forwarded_transfer.deadline()).min(read::deadline(&self.ctx, &self.reads, &self.role));
+
         // A member can start as a non-voter, without a timer, while the entries that make it a voter are still unapplied.
-        if due == Instant::NEVER && self.is_apply_ready() { self.now } else { due.min(self.commit_sharing_deadline()) }
+        if due == Instant::NEVER && self.has_state_machine() && self.applier.is_ready(&self.ctx, &self.log) {
+            return self.ctx.now();
+        }
+        due.min(self.commit_sharing.deadline(&self.ctx, &self.log))
     }
 
     fn next(&self) -> Option<Position> {
         let leading = self.role.leading()?;
-        let accepts_proposals =
-            leading.transfer.is_none() && leading.replication.uncommitted_bytes() < self.config.uncommitted_bytes_max;
-        // Another leader may have been elected during a pause.
-        let still_leader = self.now >= self.pause_grace_until() || self.last_quorum_contact(leading) >= Some(self.resumed_at);
+        if leading.proposal_drop_reason(&self.ctx).is_some() || leading.may_be_deposed(&self.ctx) {
+            return None;
+        }
+
         // The next step would start a transfer, and drop the proposal.
-        (accepts_proposals && still_leader && !self.is_disk_overdue())
-            .then(|| Position::new(self.term, self.log.last().index + 1))
+        let is_disk_overdue = leading.is_disk_overdue(&self.ctx, &self.log, &self.applier, &self.recovery);
+        (!is_disk_overdue).then(|| Position::new(self.term(), self.log.last().index + 1))
     }
 
     fn is_sure(&self) -> bool {
         // Clients could not get through during the pause either. They retry within this time.
-        self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config.election_timeout
+        let resumed_at = self.ctx.resumed_at();
+        resumed_at == Instant::ZERO || self.ctx.now().since(resumed_at) >= self.config().election_timeout
     }
 
     fn serving(&self) -> bool {
@@ -382,277 +343,14 @@ impl Consensus for Raft {
     }
 
     fn epoch(&self) -> u64 {
-        self.term
+        self.term()
     }
 
     fn committed(&self) -> Position {
-        self.log.position(self.log.committed()).unwrap_or(self.log.base())
+        self.log.committed_position()
     }
 
     fn log_held_after(&self) -> u64 {
-        self.retain_after()
+        retention::retain_after(&self.ctx, &self.log, &self.role, &self.peers)
     }
-}
-
-impl Raft {
-    fn run_step(&mut self, now: Instant, out: &mut Vec<RaftOutput>, handler: impl FnOnce(&mut Raft)) {
-        mem::swap(&mut self.out, out);
-        self.now = self.now.max(now);
-        self.detect_pause();
-        self.check_timers();
-        handler(self);
-        self.finish_step();
-        mem::swap(&mut self.out, out);
-        self.check_after_step();
-    }
-
-    fn on_input(&mut self, input: Input<Message>) {
-        match input {
-            Input::Timeout => {}
-            Input::Receive { from, message } => self.receive(from, message),
-            Input::Connected { peer, incarnation, .. } => {
-                self.on_follower_connected(peer, incarnation);
-                self.resend_vote_request(peer);
-                self.share_commit_if_witness(peer);
-            }
-            Input::Disconnected { peer, how, .. } => {
-                self.on_follower_disconnected(peer);
-                self.on_leader_link_lost(peer, how);
-            }
-            Input::Propose { commands } => self.on_propose(commands),
-            Input::Read { id } => self.on_read(id),
-            Input::Persisted { ticket } => self.on_persisted(ticket),
-            Input::Applied { position } => self.on_applied(position),
-            Input::Fetched { reader, entries } => self.on_fetched(reader, entries),
-            Input::SnapshotTaken { snapshot, cut } => self.on_snapshot_taken(snapshot, cut),
-            Input::SnapshotSent { to, delivered } => self.on_snapshot_sent(to, delivered),
-            Input::SnapshotArrived { from, message } => self.snapshot_arrived(from, message),
-            Input::Installed { snapshot } => self.on_installed(snapshot),
-            Input::Tell { to, note } => self.on_tell(to, note),
-            Input::Reconfigure { change } => self.on_reconfigure(change),
-            Input::TransferLeadership { to } => self.on_local_transfer_request(to),
-        }
-    }
-
-    /// Applies the term rules common to all messages (§5.1), then dispatches the message.
-    fn receive(&mut self, from: NodeId, message: Message) {
-        let Message { term, body } = message;
-        if from == self.id() {
-            return;
-        }
-        if !self.is_plausible_term(term) {
-            self.explain(Decision::Nonsense { from, what: "implausibly high term" });
-            // A bogus message may have pushed the peer slightly above the limit. Move up to the limit so that the terms can
-            // converge.
-            if self.term < UNCHECKED_TERM_MAX && term <= TERM_OR_INDEX_MAX {
-                self.adopt_term(UNCHECKED_TERM_MAX, from);
-            }
-            return;
-        }
-        match body {
-            // These messages are exempt from the term rules.
-            Body::Propose { proposals } => return self.on_forwarded(from, term, proposals),
-            Body::ReadIndex { context } => return self.on_read_index(from, term, context),
-            Body::Refused { previous: 0, hint } if term == 0 => return self.on_shared_commit(from, hint),
-            Body::TransferLeadership { to } if term <= self.term => return self.on_transfer_leadership(from, to),
-            // Snapshots must arrive through `SnapshotArrived`.
-            Body::InstallSnapshot { .. } => {
-                return self.explain(Decision::Nonsense { from, what: "snapshot message without snapshot data" });
-            }
-            _ if term == 0 => return self.explain(Decision::Nonsense { from, what: "missing term" }),
-            _ => {}
-        }
-        if let Some(request) = as_vote_request(from, term, &body) {
-            let bypasses_lease = matches!(body, Body::RequestVote { transfer: true, .. });
-            return self.receive_vote_request(request, bypasses_lease);
-        }
-        let granted_pre_vote = matches!(body, Body::PreVote { granted: true });
-        if granted_pre_vote {
-            // A granted pre-vote echoes the requested future term, which must not be adopted.
-            if term == self.term + 1 {
-                self.on_vote_response(from, VoteKind::Pre, true);
-            }
-            return;
-        }
-        if term > self.term {
-            self.adopt_term(term, from);
-        } else if term < self.term {
-            if matches!(body, Body::Append { .. } | Body::Heartbeat { .. }) {
-                self.on_stale_leader(from, term);
-            }
-            return;
-        }
-        self.dispatch(from, body);
-    }
-
-    /// Handles a message of the current term.
-    fn dispatch(&mut self, from: NodeId, body: Body) {
-        let is_leader = self.role.leading().is_some();
-        match body {
-            Body::Append { .. } | Body::Heartbeat { .. } if !self.may_lead(from) => {
-                self.explain(Decision::Nonsense { from, what: "this term already has a different leader" });
-            }
-            Body::Append { previous, entries, commit } => self.on_append(from, previous, entries, commit),
-            Body::Heartbeat { commit, context } => self.on_heartbeat(from, commit, context),
-            Body::Appended { upto } if is_leader => self.on_appended(from, upto),
-            Body::Refused { previous, hint } if is_leader => self.on_append_rejected(from, previous, hint),
-            Body::HeartbeatAck { context } if is_leader => self.on_heartbeat_ack(from, &context),
-            Body::Appended { .. } | Body::Refused { .. } | Body::HeartbeatAck { .. } => self.on_late_follower_response(),
-            Body::PreVote { granted } => self.on_vote_response(from, VoteKind::Pre, granted),
-            Body::Vote { granted } => self.on_vote_response(from, VoteKind::Real, granted),
-            Body::ReadIndexReady { context, index } => {
-                self.on_commit_confirmed(&context, index);
-                self.reads.on_response(self.now, from, &context, index);
-            }
-            Body::TransferLeadership { to } => self.on_transfer_leadership(from, to),
-            Body::TimeoutNow => self.on_timeout_now(from),
-            // Handled before terms were compared.
-            Body::RequestPreVote { .. }
-            | Body::RequestVote { .. }
-            | Body::InstallSnapshot { .. }
-            | Body::Propose { .. }
-            | Body::ReadIndex { .. } => {}
-        }
-    }
-
-    fn receive_vote_request(&mut self, request: VoteRequest, bypasses_lease: bool) {
-        if request.term < self.term {
-            return self.on_stale_vote_request(request);
-        }
-        if self.abstains() {
-            let VoteRequest { candidate, term, kind, .. } = request;
-            return self.explain(Decision::RefusedVote { candidate, ballot: kind, term, because: VoteRejection::Abstains });
-        }
-        if request.term > self.term {
-            self.release_lease_of(request.candidate);
-            if let Some(because) = self.lease().filter(|_| !bypasses_lease) {
-                return self.on_vote_request_in_lease(request, because);
-            }
-            if request.kind == VoteKind::Real {
-                self.adopt_term(request.term, request.candidate);
-            }
-        } else if let Some(because @ VoteRejection::PromisedBefore { .. }) = self.lease()
-            && self.vote.is_none()
-            && !bypasses_lease
-        {
-            // A read lease outlasts its term, which a late rejection or a WAL repair may have ended (thesis §6.4.1).
-            return self.on_vote_request_in_lease(request, because);
-        }
-        if request.kind == VoteKind::Real {
-            self.on_rival_candidate(request);
-        }
-        self.on_vote_request(request);
-    }
-
-    /// Handles a fully received snapshot. It does not count as leader contact, because the transfer may have outlasted the
-    /// sender's leadership.
-    fn snapshot_arrived(&mut self, from: NodeId, message: Message) {
-        let Body::InstallSnapshot { snapshot } = message.body else {
-            self.explain(Decision::Nonsense { from, what: "snapshot data with a non-snapshot message" });
-            return self.drop_request(Dropped::Snapshot, DropReason::Unsupported);
-        };
-        let position = snapshot.position;
-        if !self.is_plausible_term(message.term) || position.index > TERM_OR_INDEX_MAX || position.epoch > message.term {
-            return self.reject_snapshot(from, position.index, DropReason::Stale);
-        }
-        if message.term > self.term {
-            self.adopt_term(message.term, from);
-        }
-        if message.term < self.term {
-            // A snapshot contains only committed entries, so it is valid in any term (§5.4.3). Its sender is not treated as the
-            // leader.
-            self.on_stale_leader(from, message.term);
-            if self.role.leading().is_some() {
-                // A leader already has all committed entries, and must keep its log for those that it commits.
-                return self.reject_snapshot(from, position.index, DropReason::Stale);
-            }
-        } else if !self.may_lead(from) {
-            return self.reject_snapshot(from, position.index, DropReason::Stale);
-        }
-        self.install_snapshot(from, snapshot);
-    }
-
-    fn is_plausible_term(&self, term: u64) -> bool {
-        term <= UNCHECKED_TERM_MAX.max(self.term.saturating_add(TERM_JUMP_MAX)).min(TERM_OR_INDEX_MAX)
-    }
-
-    /// Whether `from` can be the leader of this term, as far as this member knows (Election Safety, §5.2).
-    fn may_lead(&self, from: NodeId) -> bool {
-        self.leader().is_none_or(|leader| leader == from)
-    }
-
-    /// Resumes the work that was waiting for the writes up to `ticket`.
-    fn on_persisted(&mut self, ticket: Ticket) {
-        let released = self.disk.on_persisted(ticket, self.now);
-        self.outbox.extend(released);
-        self.end_abstention();
-        self.count_own_vote();
-        self.advance_commit();
-        self.shrink_cache();
-    }
-
-    /// Emits the step's outputs in their documented order.
-    fn finish_step(&mut self) {
-        if self.role.leading().is_some() {
-            self.leader_seen_at = self.now;
-        }
-        self.share_commit_if_due();
-        self.leave_joint();
-        self.advance_reads();
-        self.advance_abstention();
-        self.check_lost_entries();
-        let current = (self.term, self.role.public());
-        if current != self.reported_role {
-            self.reported_role = current;
-            self.out.push(Output::ChangeRole { epoch: current.0, role: current.1 });
-        }
-        let committed = self.disk.persistable_commit(self.log.committed());
-        self.persist_commit_of_change(committed);
-        let hard_state = HardState { epoch: self.term, current: 0, vote: self.vote, committed };
-        if let Some(persist) = self.disk.flush(self.now, hard_state) {
-            self.out.push(Output::Persist(persist));
-        }
-        for (to, message) in self.outbox.drain(..) {
-            self.out.push(Output::Send { to, message });
-        }
-        self.advance_apply();
-        self.release_reads();
-    }
-
-    /// Sends a message in the current term, once the term is durable.
-    fn send(&mut self, to: NodeId, body: Body) {
-        self.send_at(self.term, to, body, self.disk.hard_state_ticket());
-    }
-
-    /// Sends a message once the write `until` is durable.
-    fn send_at(&mut self, term: u64, to: NodeId, body: Body, until: Ticket) {
-        let message = Message { term, body };
-        if self.disk.is_synced(until) {
-            self.outbox.push((to, message));
-        } else {
-            self.disk.withhold(until, to, message);
-        }
-    }
-
-    /// Sends a message that has no term and does not depend on persistent state.
-    fn send_without_term(&mut self, to: NodeId, body: Body) {
-        self.outbox.push((to, Message { term: 0, body }));
-    }
-
-    fn explain(&mut self, decision: Decision) {
-        self.out.push(Output::Explain(decision));
-    }
-
-    fn drop_request(&mut self, what: Dropped, reason: DropReason) {
-        self.out.push(Output::Drop { what, reason });
-    }
-}
-
-fn as_vote_request(candidate: NodeId, term: u64, body: &Body) -> Option<VoteRequest> {
-    let (last, kind) = match *body {
-        Body::RequestPreVote { last } => (last, VoteKind::Pre),
-        Body::RequestVote { last, .. } => (last, VoteKind::Real),
-        _ => return None,
-    };
-    Some(VoteRequest { candidate, term, last, kind })
 }

@@ -51,6 +51,10 @@ impl Log {
         self.committed
     }
 
+    pub(crate) fn committed_position(&self) -> Position {
+        self.position(self.committed).unwrap_or(self.base())
+    }
+
     /// The term of the entry at `index`. `None` before the base and after the end.
     pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
         self.history.term_at(index)

@@ -7,39 +7,29 @@
 //! Unlike [`crate::abstain`], this assumes nothing about time and needs no quorum of other members: one member whose log reaches
 //! the bounds can be elected, and repairs all others.
 
-use crate::{Decision, Raft};
+use crate::log::Log;
 use consensus::Position;
 
-impl Raft {
-    /// Declares that the log has lost synced entries, and ended at or before `bound`. Call it immediately after [`Raft::new`], at
-    /// every start until the synced log has reached `bound`. If only the term is known, use it with index `u64::MAX`.
-    ///
-    /// The recovered term must be later than the term at the time of the loss. That deposes a leader whose match index includes
-    /// the lost entries.
-    pub fn recover_lost_entries(&mut self, bound: Position) {
-        if bound > self.log.last() {
-            self.lost = Some(bound);
-            self.restart_election_timer();
-        }
+/// The entries that a member's log has lost.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LostEntries {
+    /// Upper bound on their positions.
+    bound: Position,
+}
+
+impl LostEntries {
+    /// Returns `None` if the log already reaches `bound`.
+    pub(crate) fn new(log: &Log, bound: Position) -> Option<LostEntries> {
+        (bound > log.last()).then_some(LostEntries { bound })
     }
 
-    /// The bound of [`Raft::recover_lost_entries`], until the synced log has reached it.
-    pub fn lost_entries(&self) -> Option<Position> {
-        self.lost
+    pub(crate) fn bound(self) -> Position {
+        self.bound
     }
 
-    /// The position that a candidate's log must reach to get this member's vote.
-    pub(crate) fn voting_position(&self) -> Position {
-        self.log.last().max(self.lost.unwrap_or(Position::ZERO))
-    }
-
-    /// Ends the recovery once the synced log has reached the bound. The log then has the lost entries, or comes from a later
-    /// leader, which has those that were committed (§5.4.3).
-    pub(crate) fn check_lost_entries(&mut self) {
-        if self.lost.is_some() && self.log.position(self.disk.synced()) >= self.lost {
-            self.lost = None;
-            self.explain(Decision::VotesAgain { committed: self.log.committed().min(self.disk.synced()) });
-            self.restart_election_timer();
-        }
+    /// Whether the log, up to `synced`, has reached the bound. It then has the lost entries, or comes from a later leader, which
+    /// has those that were committed (§5.4.3).
+    pub(crate) fn is_recovered(self, log: &Log, synced: u64) -> bool {
+        log.position(synced) >= Some(self.bound)
     }
 }

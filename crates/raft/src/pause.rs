@@ -12,53 +12,74 @@
 //! There is only one grace period per loss of contact, so a machine that is always late still detects failures. Guarantees that
 //! depend on the clock are not extended: a read lease expires on time.
 
+use crate::context::Context;
+use crate::recovery::Recovery;
 use crate::role::Role;
-use crate::{Decision, Raft};
+use crate::{Config, Decision};
 use consensus::Instant;
 use core::time::Duration;
 
-impl Raft {
-    /// Starts a grace period if the timer is so overdue that the process must have been paused.
-    pub(crate) fn detect_pause(&mut self) {
-        if self.is_sole_voter() {
-            return;
-        }
-        let heartbeat = self.config.heartbeat_interval;
-        let is_late = |due| self.now.since(due) > heartbeat / 2;
-        let (due, last_contact) = match &self.role {
-            Role::Leader(leading) if is_late(leading.replication.heartbeat_at()) => {
-                (leading.replication.heartbeat_at(), self.last_quorum_contact(leading).unwrap_or(leading.since))
-            }
-            Role::Follower(following) if following.leader.is_some() && is_late(following.election_at) => {
-                (following.election_at, following.last_contact)
-            }
-            _ => return,
-        };
-        let lasted = self.now.since(due);
-        if last_contact < self.resumed_at {
-            return;
-        }
-        self.resumed_at = self.now;
-        // A follower's timer is long, so its pause may have begun well before the timer was due.
-        let paused = if self.role.leading().is_some() { lasted } else { self.now.since(last_contact) };
-        self.disk.shift_write_timers(paused, self.now);
-        self.explain(Decision::WasAway { lasted });
-        let delay = self.rng.between(self.latency_max(), self.latency_max() + heartbeat);
-        if let Some(following) = self.role.following_mut() {
-            following.election_at = self.now + delay;
-        }
+/// Starts a grace period if the timer is so overdue that the process must have been paused.
+pub(crate) fn detect(ctx: &mut Context, role: &mut Role, recovery: &Recovery) {
+    if recovery.is_sole_voter(ctx) {
+        return;
     }
 
-    /// End of the grace period, during which unresponsive peers are not treated as failed.
-    pub(crate) fn pause_grace_until(&self) -> Instant {
-        if self.resumed_at == Instant::ZERO {
-            return Instant::ZERO;
+    let now = ctx.now();
+    let heartbeat = ctx.config().heartbeat_interval;
+    let is_late = |due| now.since(due) > heartbeat / 2;
+    let (due, last_contact) = match &*role {
+        Role::Leader(leading) if is_late(leading.replication.heartbeat_at()) => {
+            let last_contact = leading.quorum.last_quorum_contact(ctx, &leading.replication);
+            (leading.replication.heartbeat_at(), last_contact.unwrap_or(leading.quorum.elected_at()))
         }
-        self.resumed_at + self.latency_max() + self.config.heartbeat_interval
+        Role::Follower(following) if following.leader.is_some() && is_late(following.election_at) => {
+            (following.election_at, following.last_contact)
+        }
+        _ => return,
+    };
+    if last_contact < ctx.resumed_at() {
+        // This loss of contact has had its grace period.
+        return;
     }
 
-    /// Maximum one-way latency or, for a leader, round-trip time.
+    // A follower's timer is long, so its pause may have begun well before the timer was due.
+    let lasted = now.since(due);
+    ctx.resume_after(if role.is_leader() { lasted } else { now.since(last_contact) });
+    ctx.explain(Decision::WasAway { lasted });
+
+    let latency = if role.is_leader() { ctx.config().round_trip_max() } else { ctx.config().latency_max() };
+    let delay = ctx.random_duration(latency, latency + heartbeat);
+    if let Some(following) = role.following_mut() {
+        following.election_at = now + delay;
+    }
+}
+
+/// End of a leader's grace period, during which unresponsive followers are not treated as failed.
+pub(crate) fn leader_grace_until(ctx: &Context) -> Instant {
+    grace_until(ctx, Config::round_trip_max)
+}
+
+/// End of a follower's grace period, during which a silent leader is not treated as failed.
+pub(crate) fn follower_grace_until(ctx: &Context) -> Instant {
+    grace_until(ctx, Config::latency_max)
+}
+
+fn grace_until(ctx: &Context, latency: impl Fn(&Config) -> Duration) -> Instant {
+    if ctx.resumed_at() == Instant::ZERO {
+        return Instant::ZERO;
+    }
+    ctx.resumed_at() + latency(ctx.config()) + ctx.config().heartbeat_interval
+}
+
+impl Config {
+    /// Maximum round-trip time that a cluster tolerates.
+    pub(crate) fn round_trip_max(&self) -> Duration {
+        self.election_timeout / 2
+    }
+
+    /// Maximum one-way latency.
     fn latency_max(&self) -> Duration {
-        self.round_trip_max() / if self.role.leading().is_some() { 1 } else { 2 }
+        self.round_trip_max() / 2
     }
 }

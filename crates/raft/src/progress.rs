@@ -293,8 +293,10 @@ impl Progress {
                 self.become_probe();
                 RejectionOutcome::Retry
             }
+
             // Only one probe is in flight, so any other rejection is stale.
             ReplicationMode::Probe { .. } if previous != self.next - 1 => RejectionOutcome::Stale,
+
             // Without a restart, the follower cannot have lost acknowledged entries, so even a repeated rejection is stale.
             ReplicationMode::Probe { .. } if previous <= self.matched && reports_restarts => RejectionOutcome::Stale,
             ReplicationMode::Probe { .. } if previous <= self.matched => {
@@ -302,6 +304,8 @@ impl Progress {
                     self.loss_suspected = true;
                     return RejectionOutcome::LossSuspected;
                 }
+
+                // The first rejection may have been stale. A second one shows that the match index is wrong.
                 *self = Progress {
                     last_contact: self.last_contact,
                     voter_since: self.voter_since,
@@ -309,6 +313,7 @@ impl Progress {
                 };
                 RejectionOutcome::Lost
             }
+
             ReplicationMode::Probe { .. } => {
                 self.next = (conflict + 1).min(previous).max(self.matched + 1);
                 self.commit_sent = self.commit_sent.min(self.next - 1);

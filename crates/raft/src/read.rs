@@ -40,7 +40,16 @@ pub(crate) use local::LocalReads;
 pub(crate) use requests::{READ_INDEX_RETRY_HEARTBEATS, retry_context};
 pub(crate) use rounds::ReadIndexRounds;
 
-use crate::{Body, Decision, Raft};
+use crate::apply::Applier;
+use crate::change::has_unapplied_change;
+use crate::context::Context;
+use crate::log::Log;
+use crate::recovery::Recovery;
+use crate::replicate::Replicator;
+use crate::role::Role;
+use crate::snapshot::Snapshots;
+use crate::transfer::Transfers;
+use crate::{Body, Decision, lease};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{DropReason, Dropped, Instant, NodeId, Output, ReadId};
@@ -48,187 +57,212 @@ use requests::{Leadership, poll_response_context};
 use rounds::{QueueFull, ReadBatch};
 
 /// Maximum size of a ReadIndex context. etcd uses 8 bytes.
-const CONTEXT_BYTES_MAX: usize = 1 << 10;
+pub(crate) const CONTEXT_BYTES_MAX: usize = 1 << 10;
 
-impl Raft {
-    /// Declares whether a peer understands a [`Body::ReadIndex`] with a term. Among such members, a read at a follower takes one
-    /// round trip instead of two.
-    pub fn set_accepts_bound_reads(&mut self, peer: NodeId, accepts: bool) {
-        self.reads.requests.set_accepts_bound(peer, accepts);
+/// The parts of a leader that confirm reads.
+pub(crate) struct LeaderReads<'a> {
+    pub(crate) rounds: &'a mut ReadIndexRounds,
+    pub(crate) local: &'a mut LocalReads,
+    pub(crate) replicator: Replicator<'a>,
+    pub(crate) transfers: &'a Transfers,
+}
+
+/// The parts of a member that does not lead, which request read indexes and respond to polls.
+pub(crate) struct FollowerReads<'a> {
+    pub(crate) ctx: &'a mut Context,
+    pub(crate) local: &'a mut LocalReads,
+    pub(crate) log: &'a Log,
+    pub(crate) applier: &'a Applier,
+    pub(crate) recovery: &'a Recovery,
+    pub(crate) snapshots: &'a Snapshots,
+}
+
+/// Handles a local read request.
+pub(crate) fn on_read(ctx: &mut Context, reads: &mut LocalReads, recovery: &Recovery, id: ReadId) {
+    if reads.is_full() || recovery.is_witness() {
+        return ctx.drop_request(Dropped::Read(id), DropReason::Busy);
     }
+    reads.push(id);
+}
 
-    /// Handles a local read request.
-    pub(crate) fn on_read(&mut self, id: ReadId) {
-        if self.reads.is_full() || self.is_witness() {
-            self.drop_request(Dropped::Read(id), DropReason::Busy);
-            return;
-        }
-        self.reads.push(id);
+/// The time at which a delayed round, a delayed request or a retry must be sent.
+pub(crate) fn deadline(ctx: &Context, reads: &LocalReads, role: &Role) -> Instant {
+    match role.leading() {
+        Some(leading) => leading.rounds.deadline(reads.has_waiting()),
+        None => reads.requests.deadline(reads.has_waiting(), ctx.config()),
     }
+}
 
+/// Emits `ReadReady` for the reads that can now be served.
+pub(crate) fn release(ctx: &mut Context, reads: &mut LocalReads, applier: &Applier) {
+    for id in reads.take_ready(applier.applied()) {
+        ctx.emit(Output::ReadReady { id });
+    }
+}
+
+impl LeaderReads<'_> {
     /// Handles a follower's ReadIndex request. `term` is 0 unless the request is bound.
     pub(crate) fn on_read_index(&mut self, from: NodeId, term: u64, context: Bytes) {
-        if context.len() > CONTEXT_BYTES_MAX {
-            return self.explain(Decision::Nonsense { from, what: "ReadIndex context is too long" });
+        if self.replicator.replication.follower(from).is_none() {
+            return self.replicator.ctx.explain(Decision::Nonsense { from, what: "ReadIndex request from a non-member" });
         }
 
-        let is_in_term = term != 0 && term == self.term;
-        let Some(leading) = self.role.leading() else {
-            if is_in_term && !self.abstains() {
-                self.send(from, Body::ReadIndexReady { context: poll_response_context(&context), index: 0 });
-            } else if term == 0 {
-                // The follower will retry.
-                self.explain(Decision::NotLeader { from, what: "read" });
-            }
-            return;
-        };
-        if leading.replication.follower(from).is_none() {
-            return self.explain(Decision::Nonsense { from, what: "ReadIndex request from a non-member" });
-        }
-
+        let is_in_term = term != 0 && term == self.replicator.ctx.term();
         if is_in_term && let Some(index) = self.read_index() {
-            if self.is_quorum_with(from) {
+            if is_quorum_with(self.replicator.ctx, from) {
                 return self.send_read_index(from, context, index);
             }
             self.send_read_index(from, poll_response_context(&context), index);
         }
-        self.enqueue_for_round(from, context);
+
+        if let Err(QueueFull) = self.rounds.enqueue(from, context) {
+            self.replicator.ctx.explain(Decision::Nonsense { from, what: "too many pending ReadIndex requests" });
+        }
     }
 
     /// Counts a heartbeat response toward its round and the earlier ones.
     pub(crate) fn on_context_echoed(&mut self, from: NodeId, context: &Bytes) {
-        let Some(leading) = self.role.leading_mut() else { return };
-        if leading.rounds.on_ack(from, context) {
+        if self.rounds.on_ack(from, context) {
             self.complete_rounds();
         }
     }
 
-    /// Starts a round or sends a ReadIndex request for the waiting reads, if possible.
-    pub(crate) fn advance_reads(&mut self) {
-        if self.role.leading().is_some() {
-            return self.start_round();
+    /// Starts a round for the waiting reads, if possible.
+    pub(crate) fn start_round(&mut self) {
+        let now = self.replicator.ctx.now();
+        if !self.rounds.should_start(now, self.local.has_waiting()) {
+            return;
         }
+        let Some(index) = self.read_index() else { return };
 
-        // Responses of different terms must not add up to a quorum.
-        let leadership = self.leader().map(|leader| Leadership { term: self.term, leader });
-        self.reads.follow(leadership);
-        let Some(Leadership { leader, .. }) = leadership else { return };
+        let context = self.local.unique_context();
+        self.rounds.start(now, context, index, self.local.take_waiting());
 
-        self.complete_polls();
-        if let Some(context) = self.reads.next_request(self.now, &self.config) {
-            self.send_read_index_request(leader, context);
-        }
-    }
-
-    /// The time at which `advance_reads` has a delayed round, a delayed request or a retry to send.
-    pub(crate) fn read_deadline(&self) -> Instant {
-        match self.role.leading() {
-            Some(leading) => leading.rounds.deadline(self.reads.has_waiting()),
-            None => self.reads.requests.deadline(self.reads.has_waiting(), &self.config),
+        // A sole voter, or a leader with a lease, needs no heartbeat.
+        self.complete_rounds();
+        if self.rounds.context().is_some() {
+            self.send_heartbeats();
         }
     }
 
-    /// Emits `ReadReady` for the reads that can now be served.
-    pub(crate) fn release_reads(&mut self) {
-        for id in self.reads.take_ready(self.applied) {
-            self.out.push(Output::ReadReady { id });
+    /// Broadcasts a heartbeat, with the context of the newest round if there is one.
+    pub(crate) fn send_heartbeats(&mut self) {
+        let ctx = &*self.replicator.ctx;
+        let context = match self.rounds.context() {
+            Some(context) => context.clone(),
+            None if ctx.config().lease_reads => self.local.unique_context(),
+            None => Bytes::new(),
+        };
+        if ctx.config().lease_reads {
+            self.rounds.on_heartbeat_sent(&context, ctx.now(), ctx.config().election_timeout);
         }
-    }
 
-    /// Requeues local reads for the next leader when leadership is lost. Followers retry their own requests.
-    pub(crate) fn abandon_rounds(&mut self) {
-        let Some(leading) = self.role.leading_mut() else { return };
-        self.reads.requeue(leading.rounds.abandon());
+        self.replicator.send_heartbeats(&context);
     }
 
     /// Completes the rounds that a quorum has acknowledged, or all rounds if the lease is valid.
     pub(crate) fn complete_rounds(&mut self) {
         while let Some(ReadBatch { index, reads, follower_requests }) = self.pop_confirmed_round() {
-            self.reads.confirm(index, reads);
+            self.local.confirm(index, reads);
             for (to, context) in follower_requests {
                 self.send_read_index(to, context, index);
             }
         }
     }
 
+    /// Requeues local reads for the next leader when leadership is lost. Followers retry their own requests.
+    pub(crate) fn abandon_rounds(&mut self) {
+        self.local.requeue(self.rounds.abandon());
+    }
+
     /// Responds to a follower. Its reads also need the commit index, which would otherwise wait for the follower's disk.
     fn send_read_index(&mut self, to: NodeId, context: Bytes, index: u64) {
-        if self.follower(to).is_some_and(|progress| progress.lacks_commit(index)) {
-            self.replicate(to, true);
+        if self.replicator.replication.follower(to).is_some_and(|progress| progress.lacks_commit(index)) {
+            self.replicator.replicate(to, true);
         }
-        self.send(to, Body::ReadIndexReady { context, index });
-    }
-
-    /// Sends a request to the leader, and a poll to the other voters if they are needed for a quorum.
-    fn send_read_index_request(&mut self, leader: NodeId, context: Bytes) {
-        let requests = &self.reads.requests;
-        let may_bind = requests.accepts_bound(leader) && !self.abstains();
-        if may_bind && self.is_quorum_with(leader) {
-            return self.send(leader, Body::ReadIndex { context });
-        }
-
-        let has_poll_quorum = self.members.is_quorum(|voter| voter == self.id() || requests.accepts_bound(voter));
-        if !may_bind || !has_poll_quorum || requests.is_leader_near(self.now) {
-            return self.send_without_term(leader, Body::ReadIndex { context });
-        }
-
-        let is_polled = |&voter: &NodeId| voter != self.id() && voter != leader && requests.accepts_bound(voter);
-        let polled: Vec<NodeId> = self.members.voters().into_iter().filter(is_polled).collect();
-        for to in [leader].into_iter().chain(polled) {
-            self.send(to, Body::ReadIndex { context: context.clone() });
-        }
-    }
-
-    /// Confirms the requests whose poll has a read index and a quorum.
-    fn complete_polls(&mut self) {
-        let confirmed = self.reads.requests.find_polled(|index, responders| {
-            let knows_membership = index <= self.log.committed() && !self.has_unapplied_change() && self.installing.is_none();
-            knows_membership && self.members.is_quorum(|voter| voter == self.id() || responders.contains(&voter))
-        });
-        if let Some(confirmation) = confirmed {
-            self.reads.confirm_requests(confirmation);
-        }
-    }
-
-    fn enqueue_for_round(&mut self, from: NodeId, context: Bytes) {
-        let Some(leading) = self.role.leading_mut() else { return };
-        if let Err(QueueFull) = leading.rounds.enqueue(from, context) {
-            self.explain(Decision::Nonsense { from, what: "too many pending ReadIndex requests" });
-        }
-    }
-
-    fn start_round(&mut self) {
-        if !self.role.leading().is_some_and(|leading| leading.rounds.should_start(self.now, self.reads.has_waiting())) {
-            return;
-        }
-        let Some(index) = self.read_index() else { return };
-        let Some(leading) = self.role.leading_mut() else { return };
-
-        let context = self.reads.unique_context();
-        leading.rounds.start(self.now, context, index, self.reads.take_waiting());
-        self.complete_rounds();
-        if self.role.leading().is_some_and(|leading| leading.rounds.context().is_some()) {
-            self.send_heartbeats();
-        }
+        self.replicator.ctx.send(to, Body::ReadIndexReady { context, index });
     }
 
     fn pop_confirmed_round(&mut self) -> Option<ReadBatch> {
-        let leased = self.lease_until().is_some_and(|until| self.now < until);
-        let id = self.id();
-        self.role.leading_mut()?.rounds.pop_confirmed(|acks| {
-            let has_acked = |member| member == id || acks.contains(&member);
-            leased || self.members.is_quorum(has_acked)
+        let ctx = &*self.replicator.ctx;
+        let is_leased =
+            lease::read_lease_until(ctx, self.replicator.replication, self.transfers).is_some_and(|until| ctx.now() < until);
+        self.rounds.pop_confirmed(|acks| {
+            let has_acked = |member| member == ctx.id() || acks.contains(&member);
+            is_leased || ctx.members().is_quorum(has_acked)
         })
     }
 
     /// This leader's commit index. It is current only after the leader has committed an entry in its term (thesis §6.4, step 1).
     fn read_index(&self) -> Option<u64> {
-        let index = self.log.committed();
-        (self.log.term_at(index) == Some(self.term)).then_some(index)
+        let Replicator { ctx, log, .. } = &self.replicator;
+        (log.term_at(log.committed()) == Some(ctx.term())).then_some(log.committed())
+    }
+}
+
+impl FollowerReads<'_> {
+    /// Handles a poll, or a ReadIndex request that was meant for the leader. `term` is 0 in the second case.
+    pub(crate) fn on_read_index(&mut self, from: NodeId, term: u64, context: &Bytes) {
+        if term == 0 {
+            // The follower will retry.
+            self.ctx.explain(Decision::NotLeader { from, what: "read" });
+        } else if term == self.ctx.term() && !self.recovery.abstains() {
+            self.ctx.send(from, Body::ReadIndexReady { context: poll_response_context(context), index: 0 });
+        }
     }
 
-    /// Whether this member and `peer` are a quorum.
-    fn is_quorum_with(&self, peer: NodeId) -> bool {
-        self.members.is_quorum(|voter| voter == self.id() || voter == peer)
+    /// Sends a ReadIndex request for the waiting reads, if possible.
+    pub(crate) fn advance(&mut self, leader: Option<NodeId>) {
+        // Responses of different terms must not add up to a quorum.
+        let term = self.ctx.term();
+        self.local.follow(leader.map(|leader| Leadership { term, leader }));
+        let Some(leader) = leader else { return };
+
+        self.complete_polls();
+        if let Some(context) = self.local.next_request(self.ctx.now(), self.ctx.config()) {
+            self.send_request(leader, context);
+        }
     }
+
+    /// Sends a request to the leader, and a poll to the other voters if they are needed for a quorum.
+    fn send_request(&mut self, leader: NodeId, context: Bytes) {
+        let id = self.ctx.id();
+        let requests = &self.local.requests;
+        let may_bind = requests.accepts_bound(leader) && !self.recovery.abstains();
+        if may_bind && is_quorum_with(self.ctx, leader) {
+            return self.ctx.send(leader, Body::ReadIndex { context });
+        }
+
+        let has_poll_quorum = self.ctx.members().is_quorum(|voter| voter == id || requests.accepts_bound(voter));
+        if !may_bind || !has_poll_quorum || requests.is_leader_near(self.ctx.now()) {
+            return self.ctx.send_without_term(leader, Body::ReadIndex { context });
+        }
+
+        let is_polled = |&voter: &NodeId| voter != id && voter != leader && requests.accepts_bound(voter);
+        let polled: Vec<NodeId> = self.ctx.members().voters().into_iter().filter(is_polled).collect();
+        for to in [leader].into_iter().chain(polled) {
+            self.ctx.send(to, Body::ReadIndex { context: context.clone() });
+        }
+    }
+
+    /// Confirms the requests whose poll has a read index and a quorum.
+    fn complete_polls(&mut self) {
+        let confirmed = self.local.requests.find_polled(|index, responders| {
+            let has_responded = |voter| voter == self.ctx.id() || responders.contains(&voter);
+            self.knows_membership_at(index) && self.ctx.members().is_quorum(has_responded)
+        });
+        if let Some(confirmation) = confirmed {
+            self.local.confirm_requests(confirmation);
+        }
+    }
+
+    /// Whether every membership change up to `index` is applied.
+    fn knows_membership_at(&self, index: u64) -> bool {
+        index <= self.log.committed() && !has_unapplied_change(self.log, self.applier) && !self.snapshots.is_installing()
+    }
+}
+
+/// Whether this member and `peer` are a quorum.
+fn is_quorum_with(ctx: &Context, peer: NodeId) -> bool {
+    ctx.members().is_quorum(|voter| voter == ctx.id() || voter == peer)
 }

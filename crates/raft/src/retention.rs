@@ -11,38 +11,32 @@
 //!
 //! A follower that is down, paused or too slow does not delay compaction, and gets a snapshot instead.
 
-use crate::Raft;
+use crate::context::Context;
+use crate::log::Log;
+use crate::replicate::{Peers, Replication};
+use crate::role::Role;
 use consensus::NodeId;
 
-impl Raft {
-    /// Declares whether this member's disk is low on space. If it is not, a leader retains its log for as long as a connected
-    /// follower takes to install a snapshot. Otherwise it does so only for [`Config::catching_up`](crate::Config::catching_up).
-    pub fn set_disk_low(&mut self, is_low: bool) {
-        self.peers.is_disk_low = is_low;
-    }
+/// Handles a receipt, with which a follower reports that it is busy.
+pub(crate) fn on_receipt(ctx: &Context, replication: &Replication, peers: &mut Peers, from: NodeId) {
+    peers.extend_pin(from, replication.matched(from), ctx.now(), ctx.now() + ctx.config().catching_up);
+}
 
-    /// Handles a receipt, with which a follower reports that it is busy.
-    pub(crate) fn on_receipt(&mut self, from: NodeId) {
-        let Some(leading) = self.role.leading() else { return };
-        self.peers.extend_pin(from, leading.replication.matched(from), self.now, self.now + self.config.catching_up);
-    }
+/// The index after which followers still need the log.
+pub(crate) fn retain_after(ctx: &Context, log: &Log, role: &Role, peers: &Peers) -> u64 {
+    let timeout = ctx.config().election_timeout;
+    let followers = role.followers().map(|(_, progress)| progress);
+    let catching_up = followers
+        .filter(|progress| progress.last_contact().is_some_and(|last_contact| ctx.now().since(last_contact) <= timeout))
+        .filter(|progress| progress.is_catching_up(log.last().index))
+        .map(|progress| progress.matched());
+    catching_up.chain(peers.pinned_after(ctx.now())).min().unwrap_or(u64::MAX)
+}
 
-    /// The index after which followers still need the log.
-    pub(crate) fn retain_after(&self) -> u64 {
-        let (last, timeout) = (self.log.last().index, self.config.election_timeout);
-        let followers = self.progress().map(|(_, progress)| progress);
-        let catching_up = followers
-            .filter(|progress| progress.last_contact().is_some_and(|last_contact| self.now.since(last_contact) <= timeout))
-            .filter(|progress| progress.is_catching_up(last))
-            .map(|progress| progress.matched());
-        catching_up.chain(self.peers.pinned_after(self.now)).min().unwrap_or(u64::MAX)
-    }
-
-    /// Records each follower's lag at a compaction. A follower with less lag at the next one is catching up.
-    pub(crate) fn record_follower_lag(&mut self) {
-        self.peers.expire_pins(self.now);
-        if let Some(leading) = self.role.leading_mut() {
-            leading.replication.on_compaction(self.log.last().index);
-        }
+/// Records each follower's lag at a compaction. A follower with less lag at the next one is catching up.
+pub(crate) fn record_follower_lag(ctx: &Context, log: &Log, role: &mut Role, peers: &mut Peers) {
+    peers.expire_pins(ctx.now());
+    if let Some(leading) = role.leading_mut() {
+        leading.replication.on_compaction(log.last().index);
     }
 }

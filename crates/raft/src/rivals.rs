@@ -16,79 +16,39 @@
 //! quorum delays a campaign by one withdrawal at most, and a withdrawn member still grants every other rival's request. Go members
 //! follow none of the rules, so a vote that they split may need a timeout.
 
-use crate::election::SPLIT_TERMS_MIN;
-use crate::role::Role;
+use crate::Decision;
+use crate::context::Context;
+use crate::log::Log;
+use crate::recovery::Recovery;
+use crate::role::{Candidacy, Role};
+use crate::slow_disk::write_latency;
 use crate::vote::VoteRequest;
-use crate::{CampaignReason, Decision, Raft};
-use consensus::NodeId;
-use core::time::Duration;
+use consensus::{Instant, NodeId};
 
-impl Raft {
-    /// Whether this pre-candidate rejects the request because it outranks the rival (rule 1).
-    pub(crate) fn outranks_pre_candidate(&self, rival: VoteRequest) -> bool {
-        let Role::PreCandidate(candidacy) = &self.role else { return false };
-        // A rival that has responded has withdrawn already, and campaigns because this member has not won in time.
-        self.started_pre_vote_recently() && !self.is_outranked_by(rival) && !candidacy.responses.contains_key(&rival.candidate)
+/// Number of terms without an entry after which the election timers spread further.
+const SPLIT_TERMS_MIN: u64 = 3;
+
+/// What a member remembers of an election across its own changes of role.
+#[derive(Clone, Debug)]
+pub(crate) struct Rivals {
+    /// The last leader that this member followed, unless it has since taken part in an election.
+    silent_leader: Option<NodeId>,
+    /// This member has granted a pre-vote, and starts none before this time.
+    withdrawn_until: Instant,
+}
+
+impl Rivals {
+    pub(crate) fn new() -> Rivals {
+        Rivals { silent_leader: None, withdrawn_until: Instant::ZERO }
     }
 
-    /// Withdraws in favor of a rival that gets this member's pre-vote (rule 1).
-    pub(crate) fn withdraw_for(&mut self, rival: VoteRequest) {
-        if !self.config.uses_early_election() || rival.term <= self.term || !self.members.is_voter(rival.candidate) {
-            return;
-        }
-        if self.started_pre_vote_recently() {
-            self.explain_withdrawal(rival, !self.is_outranked_by(rival));
-            self.become_follower(None);
-        }
-
-        let election_at = match &mut self.role {
-            Role::PreCandidate(candidacy) => {
-                // This pre-vote has probably failed, but late responses must not complete it with this member's own.
-                candidacy.responses.remove(&self.config.id);
-                candidacy.election_at
-            }
-            Role::Candidate(candidacy) => candidacy.election_at,
-            Role::Follower(following) | Role::Learner(following) => following.election_at,
-            Role::Leader(_) => return,
-        };
-        // Once a campaign waits, its time is fixed. Otherwise rivals that cannot win could take turns to delay it.
-        if election_at <= self.withdrawn_until || !self.is_promotable() {
-            return;
-        }
-
-        self.withdrawn_until = self.now + self.round_trip_max() + self.write_latency();
-        // If the rival has not requested a vote by then, it has failed, and a follower has no reason to wait longer.
-        self.schedule_campaign(self.withdrawn_until, None);
+    pub(crate) fn on_leader_contact(&mut self, leader: NodeId) {
+        self.silent_leader = Some(leader);
+        self.withdrawn_until = Instant::ZERO;
     }
 
-    pub(crate) fn explain_withdrawal(&mut self, rival: VoteRequest, asked_first: bool) {
-        self.explain(Decision::StoodBack { before: rival.candidate, theirs: rival.last, mine: self.log.last(), asked_first });
-    }
-
-    /// Lets a higher-ranked candidate of the same term retry first (rule 2).
-    pub(crate) fn on_rival_candidate(&mut self, rival: VoteRequest) {
-        let is_outranked = self.is_outranked_by(rival) && self.members.is_voter(rival.candidate);
-        if let Role::Candidate(candidacy) = &mut self.role
-            && is_outranked
-            && !candidacy.is_outranked
-        {
-            candidacy.is_outranked = true;
-            // This is the widest spread of the election timers.
-            candidacy.election_at = candidacy.election_at + self.config.election_timeout;
-        }
-    }
-
-    /// Campaigns again if all voters but the failed leader have responded without deciding the election (rule 3). Those that
-    /// rejected this member are then no quorum, so no rival has won either.
-    pub(crate) fn retry_if_split(&mut self) {
-        let Role::Candidate(candidacy) = &self.role else { return };
-        let may_retry = self.config.uses_early_election() && !candidacy.is_outranked && !candidacy.transfer;
-        let is_settled = |voter| candidacy.responses.contains_key(&voter) || self.silent_leader == Some(voter);
-        // Rivals with different memberships may not rank each other, and then only the random timers separate them.
-        let has_split_often = self.term >= self.log.last().epoch + SPLIT_TERMS_MIN;
-        if may_retry && !has_split_often && self.members.voters().into_iter().all(is_settled) {
-            self.campaign(CampaignReason::Undecided);
-        }
+    pub(crate) fn on_elected(&mut self) {
+        self.silent_leader = None;
     }
 
     /// Records that `peer` takes part in the election. If it was the leader, its vote is worth waiting for.
@@ -96,18 +56,76 @@ impl Raft {
         self.silent_leader.take_if(|leader| *leader == peer);
     }
 
-    fn is_outranked_by(&self, rival: VoteRequest) -> bool {
-        (rival.last, rival.candidate) > (self.log.last(), self.id())
+    pub(crate) fn withdrawn_until(&self) -> Instant {
+        self.withdrawn_until
     }
 
-    /// Whether responses to this member's pre-vote may still be on their way.
-    fn started_pre_vote_recently(&self) -> bool {
-        let Role::PreCandidate(candidacy) = &self.role else { return false };
-        self.config.uses_early_election() && self.now.since(candidacy.since) < self.round_trip_max()
+    /// Postpones this member's next campaign, because it has granted a pre-vote (rule 1).
+    pub(crate) fn withdraw(&mut self, ctx: &Context, role: &mut Role, recovery: &Recovery) {
+        let election_at = match role {
+            Role::PreCandidate(candidacy) => {
+                // This pre-vote has probably failed, but late responses must not complete it with this member's own.
+                candidacy.responses.remove(&ctx.id());
+                candidacy.election_at
+            }
+            Role::Candidate(candidacy) => candidacy.election_at,
+            Role::Follower(following) | Role::Learner(following) => following.election_at,
+            Role::Leader(_) => return,
+        };
+        // Once a campaign waits, its time is fixed. Otherwise rivals that cannot win could take turns to delay it.
+        if election_at <= self.withdrawn_until || !recovery.is_promotable(ctx) {
+            return;
+        }
+
+        self.withdrawn_until = ctx.now() + ctx.config().round_trip_max() + write_latency(ctx);
+        // If the rival has not requested a vote by then, it has failed, and a follower has no reason to wait longer.
+        role.schedule_campaign(self.withdrawn_until, None);
     }
 
-    /// Maximum round-trip time that a cluster tolerates.
-    pub(crate) fn round_trip_max(&self) -> Duration {
-        self.config.election_timeout / 2
+    /// Whether to campaign again, because all voters but the failed leader have responded without deciding the election (rule 3).
+    /// Those that rejected this member are then no quorum, so no rival has won either.
+    pub(crate) fn should_retry(&self, ctx: &Context, log: &Log, candidacy: &Candidacy) -> bool {
+        let may_retry = ctx.config().uses_early_election() && !candidacy.is_outranked && !candidacy.transfer;
+        let is_settled = |voter| candidacy.responses.contains_key(&voter) || self.silent_leader == Some(voter);
+        // Rivals with different memberships may not rank each other, and then only the random timers separate them.
+        may_retry && !has_split_often(ctx, log) && ctx.members().voters().into_iter().all(is_settled)
     }
+}
+
+/// Whether several terms in a row have added no entry to the log.
+pub(crate) fn has_split_often(ctx: &Context, log: &Log) -> bool {
+    ctx.term() >= log.last().epoch + SPLIT_TERMS_MIN
+}
+
+/// Whether this pre-candidate rejects the request because it outranks the rival (rule 1).
+pub(crate) fn outranks_pre_candidate(ctx: &Context, log: &Log, role: &Role, rival: VoteRequest) -> bool {
+    let Role::PreCandidate(candidacy) = role else { return false };
+    // A rival that has responded has withdrawn already, and campaigns because this member has not won in time.
+    started_pre_vote_recently(ctx, role)
+        && !is_outranked_by(ctx, log, rival)
+        && !candidacy.responses.contains_key(&rival.candidate)
+}
+
+/// Lets a higher-ranked candidate of the same term retry first (rule 2).
+pub(crate) fn on_rival_candidate(ctx: &Context, log: &Log, role: &mut Role, rival: VoteRequest) {
+    let Role::Candidate(candidacy) = role else { return };
+    if !candidacy.is_outranked && is_outranked_by(ctx, log, rival) && ctx.members().is_voter(rival.candidate) {
+        candidacy.is_outranked = true;
+        // This is the widest spread of the election timers.
+        candidacy.election_at = candidacy.election_at + ctx.config().election_timeout;
+    }
+}
+
+pub(crate) fn explain_withdrawal(ctx: &mut Context, log: &Log, rival: VoteRequest, asked_first: bool) {
+    ctx.explain(Decision::StoodBack { before: rival.candidate, theirs: rival.last, mine: log.last(), asked_first });
+}
+
+pub(crate) fn is_outranked_by(ctx: &Context, log: &Log, rival: VoteRequest) -> bool {
+    (rival.last, rival.candidate) > (log.last(), ctx.id())
+}
+
+/// Whether responses to this member's pre-vote may still be on their way.
+pub(crate) fn started_pre_vote_recently(ctx: &Context, role: &Role) -> bool {
+    let Role::PreCandidate(candidacy) = role else { return false };
+    ctx.config().uses_early_election() && ctx.now().since(candidacy.since) < ctx.config().round_trip_max()
 }

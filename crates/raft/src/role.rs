@@ -1,12 +1,19 @@
 //! The roles of a member, and the state of each role.
 
-use crate::CampaignReason;
+use crate::apply::Applier;
+use crate::change::ChangeGate;
+use crate::check_quorum::QuorumMonitor;
+use crate::context::Context;
+use crate::log::Log;
 use crate::read::ReadIndexRounds;
+use crate::recovery::Recovery;
 use crate::replicate::Replication;
-use crate::transfer::LeaderTransfer;
+use crate::transfer::Transfers;
+use crate::{CampaignReason, Progress, lease, pause, slow_disk};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
-use consensus::{Instant, NodeId, Position, SmallMap, Ticket};
+use consensus::{DropReason, Instant, NodeId, Position, SmallMap, Ticket};
+use core::time::Duration;
 
 /// A role with its state. A role can use only the state in its own variant.
 #[derive(Clone, Debug)]
@@ -85,27 +92,24 @@ pub(crate) struct Candidacy {
 /// The state of a leader.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderState {
-    pub(crate) since: Instant,
     pub(crate) replication: Replication,
     pub(crate) rounds: ReadIndexRounds,
-    pub(crate) transfer: Option<LeaderTransfer>,
-    /// Set once `TimeoutNow` is sent. The target may then campaign at any time in this term, so the lease is no longer valid.
-    pub(crate) lease_revoked: bool,
-    /// Check Quorum tolerates longer silences until this time, because packets were lost recently.
-    pub(crate) lossy_until: Instant,
+    pub(crate) quorum: QuorumMonitor,
+    pub(crate) transfers: Transfers,
+    pub(crate) changes: ChangeGate,
     /// Last index of the stalled write that has already triggered a transfer attempt.
     pub(crate) stalled_write_index: Option<u64>,
-    /// Membership changes are rejected until this index is applied.
-    pub(crate) pending_conf_index: u64,
-    /// The index last reported in `Decision::ChangeWaits`.
-    pub(crate) reported_conf_index: u64,
     /// Whether this leader has reported that it resigns because it is no longer a voter.
     pub(crate) is_resigning: bool,
-    /// The start of the last transfer to each target. This member still leads, so none of them has succeeded.
-    pub(crate) transfer_attempts: SmallMap<NodeId, Instant>,
 }
 
 impl Role {
+    /// A follower or a learner, according to the membership.
+    pub(crate) fn follower_or_learner(ctx: &Context, following: FollowerState) -> Role {
+        let is_learner = ctx.members().all().learners.contains(&ctx.id()) && !ctx.is_voter();
+        if is_learner { Role::Learner(following) } else { Role::Follower(following) }
+    }
+
     /// The role without its internal state.
     pub(crate) fn public(&self) -> consensus::Role {
         match self {
@@ -144,5 +148,132 @@ impl Role {
             Role::Leader(leading) => Some(leading),
             _ => None,
         }
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.leading().is_some()
+    }
+
+    /// The leader, as far as this member knows.
+    pub(crate) fn leader(&self, ctx: &Context) -> Option<NodeId> {
+        self.public().leader(ctx.id())
+    }
+
+    /// A leader's followers and learners, ordered by id. Empty in other roles.
+    pub(crate) fn followers(&self) -> impl Iterator<Item = (NodeId, &Progress)> {
+        self.leading().into_iter().flat_map(|leading| leading.replication.followers())
+    }
+
+    /// The progress of `id`, if this member is the leader.
+    pub(crate) fn follower_mut(&mut self, id: NodeId) -> Option<&mut Progress> {
+        self.leading_mut()?.replication.follower_mut(id)
+    }
+
+    /// The reason to drop a proposal at a member that does not lead.
+    pub(crate) fn not_leader_reason(&self, ctx: &Context) -> DropReason {
+        if self.leader(ctx).is_none() { DropReason::NoLeader } else { DropReason::NotLeader }
+    }
+
+    /// Makes a follower campaign at `election_at`.
+    pub(crate) fn schedule_campaign(&mut self, election_at: Instant, reason: Option<CampaignReason>) {
+        if let Some(following) = self.following_mut() {
+            following.election_at = election_at;
+            following.campaign_reason = reason;
+        }
+    }
+
+    /// The next time at which a timer of this role expires.
+    pub(crate) fn deadline(&self, ctx: &Context, log: &Log, applier: &Applier, recovery: &Recovery) -> Instant {
+        match self {
+            Role::Leader(leading) => leading.deadline(ctx, log, applier, recovery),
+            Role::PreCandidate(PreCandidacy { election_at, .. }) | Role::Candidate(Candidacy { election_at, .. }) => *election_at,
+            Role::Follower(following) | Role::Learner(following) => following.deadline(ctx),
+        }
+    }
+}
+
+impl FollowerState {
+    pub(crate) fn new(leader: Option<NodeId>, now: Instant, election_at: Instant) -> FollowerState {
+        FollowerState {
+            leader,
+            last_contact: now,
+            election_at,
+            campaign_reason: None,
+            leader_resigned: false,
+            lost_quorum: false,
+            deferred_campaign: None,
+            deferred_pre_votes: SmallMap::new(),
+        }
+    }
+
+    /// The reason to report for a campaign when the election timer expires.
+    pub(crate) fn timeout_reason(&self, ctx: &Context, recovery: &Recovery) -> CampaignReason {
+        let lasted = ctx.now().since(self.last_contact);
+        self.campaign_reason.unwrap_or(match self.leader {
+            _ if recovery.is_sole_voter(ctx) => CampaignReason::Alone,
+            Some(leader) => CampaignReason::Silence { leader, lasted },
+            None => CampaignReason::NoLeader { lasted },
+        })
+    }
+
+    fn deadline(&self, ctx: &Context) -> Instant {
+        if self.deferred_pre_votes.is_empty() {
+            return self.election_at;
+        }
+        self.election_at.min(lease::leader_lease_until(ctx, self.last_contact))
+    }
+}
+
+impl LeaderState {
+    /// The state of a new leader whose log ends at `last`, before its first entry.
+    pub(crate) fn new(ctx: &Context, last: u64) -> LeaderState {
+        LeaderState {
+            replication: Replication::new(ctx.other_members(), last, ctx.now() + ctx.config().heartbeat_interval),
+            rounds: ReadIndexRounds::default(),
+            quorum: QuorumMonitor::new(ctx.now()),
+            transfers: Transfers::default(),
+            changes: ChangeGate::new(last + 1),
+            stalled_write_index: None,
+            is_resigning: false,
+        }
+    }
+
+    /// Returns `None` if proposals are currently accepted.
+    pub(crate) fn proposal_drop_reason(&self, ctx: &Context) -> Option<DropReason> {
+        if self.transfers.is_active() {
+            return Some(DropReason::Transferring);
+        }
+        (self.replication.uncommitted_bytes() >= ctx.config().uncommitted_bytes_max).then_some(DropReason::Busy)
+    }
+
+    /// Whether no quorum has responded since a recent pause, during which another leader may have been elected.
+    pub(crate) fn may_be_deposed(&self, ctx: &Context) -> bool {
+        ctx.now() < pause::leader_grace_until(ctx)
+            && self.quorum.last_quorum_contact(ctx, &self.replication) < Some(ctx.resumed_at())
+    }
+
+    /// Whether this leader must give up leadership because a log write has stalled.
+    pub(crate) fn is_disk_overdue(&self, ctx: &Context, log: &Log, applier: &Applier, recovery: &Recovery) -> bool {
+        ctx.config().check_quorum && ctx.now() > self.disk_deadline(ctx, log, applier, recovery)
+    }
+
+    fn deadline(&self, ctx: &Context, log: &Log, applier: &Applier, recovery: &Recovery) -> Instant {
+        let deadline = self.replication.heartbeat_at().min(self.transfers.deadline());
+        if !ctx.config().check_quorum {
+            return deadline;
+        }
+
+        // A write that has just become the oldest may already be overdue.
+        let tick = Duration::from_nanos(1);
+        let disk_deadline = (self.disk_deadline(ctx, log, applier, recovery) + tick).max(ctx.now() + tick);
+        deadline.min(self.quorum.deadline(ctx, &self.replication)).min(disk_deadline)
+    }
+
+    fn disk_deadline(&self, ctx: &Context, log: &Log, applier: &Applier, recovery: &Recovery) -> Instant {
+        // A transfer has its own deadline, and a sole voter remains leader.
+        if self.transfers.is_active() || recovery.is_sole_voter(ctx) {
+            return Instant::NEVER;
+        }
+        slow_disk::deadline(ctx, log, applier)
     }
 }

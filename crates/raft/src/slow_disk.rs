@@ -13,7 +13,10 @@
 //! A leader that applies entries early delays nobody, whereas after a transfer its clients would wait for the sync of the new term.
 //! So it stays for longer, unless its backlog reaches the limit.
 
-use crate::{Decision, Ineligibility, Raft, StepDownReason};
+use crate::apply::Applier;
+use crate::context::Context;
+use crate::log::Log;
+use crate::replicate::Replication;
 use consensus::Instant;
 use core::time::Duration;
 
@@ -24,68 +27,34 @@ const FSYNC_LAG_TIMEOUTS_MAX: u32 = 5;
 /// Time, in election timeouts, for which a leader that applies entries early stays despite a stalled write.
 const EARLY_APPLY_STALL_TIMEOUTS: u32 = 10;
 
-impl Raft {
-    /// The time at which this leader gives up leadership if its oldest append is still pending.
-    pub(crate) fn disk_deadline(&self) -> Instant {
-        let leading = self.role.leading().filter(|leading| leading.transfer.is_none() && !self.is_sole_voter());
-        let (Some(_), Some(oldest)) = (leading, self.disk.oldest_append()) else { return Instant::NEVER };
-        let timeout = self.config.election_timeout;
-        let Some(quorum_acked_at) = oldest.quorum_acked_at else {
-            return Instant::NEVER;
-        };
-        let relative_deadline = oldest.since + quorum_acked_at.since(oldest.since) * STALL_FACTOR;
-        let patience = if self.applies_early() { timeout * EARLY_APPLY_STALL_TIMEOUTS } else { timeout };
-        (oldest.since + patience).max(relative_deadline.min(quorum_acked_at + timeout * FSYNC_LAG_TIMEOUTS_MAX))
-    }
+/// The time at which a leader gives up leadership if its oldest append is still pending.
+pub(crate) fn deadline(ctx: &Context, log: &Log, applier: &Applier) -> Instant {
+    let Some(oldest) = ctx.disk.oldest_append() else { return Instant::NEVER };
+    // Until a quorum has synced the entries, no other disk is known to be faster.
+    let Some(quorum_acked_at) = oldest.quorum_acked_at else { return Instant::NEVER };
 
-    pub(crate) fn is_disk_overdue(&self) -> bool {
-        self.config.check_quorum && self.now > self.disk_deadline()
-    }
+    let timeout = ctx.config().election_timeout;
+    let stall_min = if applier.applies_early(ctx, log) { timeout * EARLY_APPLY_STALL_TIMEOUTS } else { timeout };
+    let relative_deadline = oldest.since + quorum_acked_at.since(oldest.since) * STALL_FACTOR;
+    (oldest.since + stall_min).max(relative_deadline.min(quorum_acked_at + timeout * FSYNC_LAG_TIMEOUTS_MAX))
+}
 
-    /// Marks the pending local writes that a quorum of followers has acknowledged.
-    pub(crate) fn record_quorum_ack(&mut self) {
-        let Some(leading) = self.role.leading().filter(|_| self.disk.oldest_append().is_some()) else { return };
-        let matched = |id| leading.replication.matched(id);
-        let upto = self.members.quorum_value(matched).unwrap_or(0);
-        self.disk.on_quorum_acked(upto, self.now);
+/// Marks the pending local writes that a quorum of followers has acknowledged.
+pub(crate) fn record_quorum_ack(ctx: &mut Context, replication: &Replication) {
+    if ctx.disk.oldest_append().is_some() {
+        let upto = ctx.members().quorum_value(|id| replication.matched(id)).unwrap_or(0);
+        ctx.disk.on_quorum_acked(upto, ctx.now());
     }
+}
 
-    /// Transfers leadership, or else steps down, if a log write has stalled. A sole voter remains leader.
-    pub(crate) fn check_disk(&mut self) {
-        if !self.is_disk_overdue() {
-            return;
-        }
-        let Some(oldest) = self.disk.oldest_append() else { return };
-        let (lasted, upto) = (self.now.since(oldest.since), oldest.upto);
-        let because = StepDownReason::DiskStuck { lasted };
-        let tried = self.role.leading_mut().is_some_and(|leading| leading.stalled_write_index.replace(upto) == Some(upto));
-        if !tried {
-            self.explain(Decision::HandsOver { because });
-            self.transfer_to_best_successor();
-        }
-        if self.role.leading().is_some_and(|leading| leading.transfer.is_none()) {
-            self.explain(Decision::SteppedDown { term: self.term, because });
-            self.become_follower(None);
-        }
-    }
+/// Recent write latency, capped at two election timeouts.
+pub(crate) fn write_latency(ctx: &Context) -> Duration {
+    ctx.disk.recent_latency().min(ctx.config().election_timeout * 2)
+}
 
-    /// Recent write latency, capped at two election timeouts.
-    pub(crate) fn write_latency(&self) -> Duration {
-        self.disk.recent_latency().min(self.config.election_timeout * 2)
-    }
-
-    /// Whether this member is able to lead. If not, emits the reason.
-    pub(crate) fn check_eligibility(&mut self) -> bool {
-        let lasted = self.disk.oldest_write_age(self.now);
-        let reason = if self.installing.is_some() {
-            Ineligibility::Installing
-        } else if lasted > self.config.election_timeout.max(self.write_latency() * STALL_FACTOR) {
-            // The member could not persist its own vote, and every timeout would queue another write.
-            Ineligibility::DiskStuck { lasted }
-        } else {
-            return true;
-        };
-        self.explain(Decision::DidNotStand(reason));
-        false
-    }
+/// The age of the oldest pending write, if it has stalled for too long for a campaign. The member could not persist its own vote,
+/// and every timeout would queue another write.
+pub(crate) fn stalled_write_age(ctx: &Context) -> Option<Duration> {
+    let age = ctx.disk.oldest_write_age(ctx.now());
+    (age > ctx.config().election_timeout.max(write_latency(ctx) * STALL_FACTOR)).then_some(age)
 }

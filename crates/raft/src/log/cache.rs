@@ -71,7 +71,8 @@ impl EntryCache {
         let skip = usize::try_from(first.checked_sub(self.first)?).ok()?;
         let mut remaining = budget;
         // Count first, to allocate only once.
-        let (cached, mut count) = (self.entries.range(skip.min(self.entries.len())..), 0);
+        let cached = self.entries.range(skip.min(self.entries.len())..);
+        let mut count = 0;
         for entry in cached.clone() {
             if entry.position.index > last || (count > 0 && entry.data.len() > remaining) {
                 break;

@@ -32,6 +32,10 @@ impl LocalReads {
         LocalReads { member, waiting: Vec::new(), requests, confirmed: BTreeMap::new(), count: 0, attempts }
     }
 
+    pub(crate) fn set_accepts_bound(&mut self, peer: NodeId, accepts: bool) {
+        self.requests.set_accepts_bound(peer, accepts);
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.count >= READS_MAX
     }

@@ -47,7 +47,7 @@ impl Replication {
         self.progress.get(&id)
     }
 
-    pub(super) fn follower_mut(&mut self, id: NodeId) -> Option<&mut Progress> {
+    pub(crate) fn follower_mut(&mut self, id: NodeId) -> Option<&mut Progress> {
         self.progress.get_mut(&id)
     }
 
@@ -118,7 +118,7 @@ impl Replication {
         self.heartbeat_at
     }
 
-    pub(super) fn schedule_heartbeat(&mut self, at: Instant) {
+    pub(crate) fn schedule_heartbeat(&mut self, at: Instant) {
         self.heartbeat_at = at;
     }
 

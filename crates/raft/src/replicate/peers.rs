@@ -25,7 +25,7 @@ struct SnapshotLogPin {
 
 impl Peers {
     /// Records the incarnation of a new connection. Returns true if the peer may have restarted.
-    pub(super) fn on_connected(&mut self, peer: NodeId, incarnation: u64) -> bool {
+    pub(crate) fn on_connected(&mut self, peer: NodeId, incarnation: u64) -> bool {
         // Incarnation 0 is unknown. The first known incarnation may follow a restart, so treat it as one.
         incarnation != 0 && self.incarnations.insert(peer, incarnation) != Some(incarnation)
     }
