@@ -227,6 +227,11 @@ impl<S: StateMachine> ReplicaLoop<S> {
             // The entries are so large that the usual tail would exceed `snapshot_bytes`.
             self.trim_log(previous);
         }
+
+        // The next snapshot may have become due meanwhile. The replica would notice that only with another entry.
+        if self.replica.status().applied.index.saturating_sub(self.saved.position.index) >= self.shared.options.snapshot_entries {
+            self.handle(Event::TakeSnapshot)?;
+        }
         Ok(())
     }
 

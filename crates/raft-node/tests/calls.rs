@@ -219,6 +219,14 @@ async fn failed_snapshot_is_reported_and_tried_again() {
 }
 
 #[tokio::test]
+async fn snapshot_that_becomes_due_during_another_needs_no_further_write() {
+    let mut cluster = Cluster::running(1, |options| options.snapshot_entries = 3).await;
+    cluster.write_line(1, "slow snapshot".to_owned()).await;
+    cluster.write(1, 3).await;
+    until(|| cluster.nodes[&1].status().snapshot > 3).await;
+}
+
+#[tokio::test]
 async fn hung_state_machine_hangs_no_call() {
     let cluster = Cluster::plan(1, |options| options.request_timeout = Duration::from_millis(500));
     let node = cluster.try_start(1, |_| {}).await.unwrap();

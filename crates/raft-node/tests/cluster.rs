@@ -39,6 +39,7 @@ impl StateMachine for Lines {
             match lines.last().map(String::as_str) {
                 Some("unserializable") => return Err(io::Error::other("unserializable")),
                 Some("panic in the function") => panic!("deliberate panic"),
+                Some("slow snapshot") => std::thread::sleep(Duration::from_secs(1)),
                 _ => {}
             }
             while lines.iter().any(|line| line == "endless snapshot") {
