@@ -29,7 +29,7 @@ pub enum Cause {
     #[error("no leader is available; check that a majority of the voters is running and connected")]
     NoLeader,
     /// The request timeout expired.
-    #[error("timed out; check that a majority of the voters is running and connected")]
+    #[error("timed out; check that a majority of the voters is running and connected, and that their state machines keep up")]
     TimedOut,
     /// The leader changed, and this member could not determine the outcome.
     #[error("the leader changed")]
@@ -50,7 +50,7 @@ pub enum Cause {
     #[error("{0}")]
     InvalidMember(String),
     /// The learner, or the target of a transfer, did not catch up within the request timeout.
-    #[error("the member has not caught up; check that it is running, and try again")]
+    #[error("the member has not caught up; check that it is running and that the leader has no backlog, and try again")]
     NotCaughtUp,
     /// After the change, the voters that are reachable and up to date would be no majority.
     #[error("the healthy voters would be no majority; repair or remove the unreachable or lagging ones first")]

@@ -62,6 +62,7 @@ mod supervisor;
 #[cfg(test)]
 mod tests;
 mod ticks;
+mod until_stopped;
 
 pub use error::{Cause, Error, NodeError};
 pub use node::Node;

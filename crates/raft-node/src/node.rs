@@ -14,6 +14,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
+use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -77,16 +78,24 @@ impl<S: StateMachine> Node<S> {
     /// Writes the state to a file for [`restore`](crate::restore), and returns the index of the last log entry in it.
     ///
     /// The backup includes every write that completed before this call. Commands continue while it is written. The file is
-    /// checksummed, and replaces an earlier one only once it is complete and synced. Its directory must exist.
+    /// checksummed, and replaces an earlier one only once it is complete and synced. Its directory must exist. A member writes one
+    /// backup at a time, and a stop interrupts it.
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, Error> {
         let path = path.into();
+        let shared = self.0.shared.clone();
+        let locked = self.calls().ticks.timeout(Duration::MAX, Cause::TimedOut, shared.backup_lock.clone().lock_owned());
+        let lock = locked.await.map_err(Error::NotApplied)?;
         let captured = self.calls().capture().await?;
         let index = captured.header.index;
 
         let failed = |error: NodeError| Error::NotApplied(Cause::BackupFailed(error.to_string()));
         let (reply, written) = oneshot::channel();
         let thread = thread::Builder::new().name(format!("raft-{}-backup", self.shared().options.id));
-        thread.spawn(move || drop(reply.send(write_backup(&path, captured)))).map_err(NodeError::thread).map_err(failed)?;
+        let write = move || {
+            let _lock = lock;
+            drop(reply.send(write_backup(&path, captured, &shared)));
+        };
+        thread.spawn(write).map_err(NodeError::thread).map_err(failed)?;
         written.await.unwrap_or_else(|_| Err(NodeError::machine_panicked())).map(|()| index).map_err(failed)
     }
 

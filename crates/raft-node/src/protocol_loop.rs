@@ -236,6 +236,7 @@ impl ProtocolIo for ProtocolLoop {
                 self.protocol.handle(Input::Receive { from, message });
                 self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
             }
+
             PeerEvent::Connected { peer, process } => {
                 self.send_acknowledged(peer);
                 self.protocol.consensus_mut().set_accepts_bound_proposals(peer, true);
@@ -248,6 +249,7 @@ impl ProtocolIo for ProtocolLoop {
                 self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
+
             PeerEvent::SnapshotSent { to, delivered } => self.protocol.handle(Input::SnapshotSent { to, delivered }),
             PeerEvent::SnapshotArrived { from, term, received } => {
                 let message = Message { term, body: Body::InstallSnapshot { snapshot: received.file.header.metadata() } };
@@ -255,6 +257,7 @@ impl ProtocolIo for ProtocolLoop {
                 self.received = Some(received);
                 self.protocol.handle(Input::SnapshotArrived { from, message });
             }
+
             PeerEvent::Ping { peer, has_space, is_behind } => {
                 let priority = if is_behind { LeaderPriority::LOWEST } else { LeaderPriority::default() };
                 self.protocol.on_peer_priority(peer, Some(PriorityAnnouncement::not_ready(priority)));

@@ -1,8 +1,8 @@
 //! Brings the user's state machine to the state of a snapshot file.
 
 use crate::disk::SnapshotFile;
+use crate::until_stopped::UntilStopped;
 use crate::{NodeError, StateMachine};
-use std::io::{self, BufRead, Read};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Instant;
@@ -37,42 +37,16 @@ pub(crate) fn restore(
     let started_at = Instant::now();
     tracing::info!(member, index, "restoring a snapshot");
 
-    let mut input = UntilStopped { reader: file.reader(), has_stopped };
+    let mut input = UntilStopped { inner: file.reader(), has_stopped };
     let restored = state.restore(&mut input);
     if has_stopped.load(Ordering::Relaxed) {
         return Ok(());
     }
 
     // The state machine may have ignored an error, or the rest of the file.
-    while !input.reader.next_chunk()?.is_empty() {}
+    while !input.inner.next_chunk()?.is_empty() {}
     restored.map_err(|error| NodeError::StateMachine(format!("cannot restore a snapshot: {error}")))?;
 
     tracing::info!(member, index, elapsed = ?started_at.elapsed(), "restored a snapshot");
     Ok(())
-}
-
-/// A reader that fails once the member has stopped.
-struct UntilStopped<'a, R> {
-    reader: R,
-    has_stopped: &'a AtomicBool,
-}
-
-impl<R: BufRead> BufRead for UntilStopped<'_, R> {
-    fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if self.has_stopped.load(Ordering::Relaxed) {
-            return Err(io::Error::other("the member has stopped"));
-        }
-        self.reader.fill_buf()
-    }
-
-    fn consume(&mut self, count: usize) {
-        self.reader.consume(count);
-    }
-}
-
-impl<R: BufRead> Read for UntilStopped<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.fill_buf()?;
-        self.reader.read(buffer)
-    }
 }

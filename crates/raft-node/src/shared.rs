@@ -11,7 +11,7 @@ use runtime::clock::Clock;
 use runtime::space::SpaceMonitor;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Notify, watch};
 
@@ -34,6 +34,8 @@ pub(crate) struct Shared {
     pub(crate) executed: AtomicU64,
     /// Held during a membership change or a transfer.
     pub(crate) admin_lock: Mutex<()>,
+    /// Held during a backup.
+    pub(crate) backup_lock: Arc<Mutex<()>>,
     pub(crate) stop_requested: Notify,
     /// Set once the protocol has stopped, to end the remaining work.
     pub(crate) has_stopped: AtomicBool,
@@ -62,6 +64,7 @@ impl Shared {
             is_behind: AtomicBool::default(),
             executed: AtomicU64::default(),
             admin_lock: Mutex::default(),
+            backup_lock: Arc::default(),
             stop_requested: Notify::new(),
             has_stopped: AtomicBool::default(),
             failure: watch::Sender::default(),
@@ -128,11 +131,11 @@ impl Shared {
     }
 }
 
-/// Waits for a thread that runs the user's code, which may hang. Returns whether it has exited.
-pub(crate) fn wait_for_exit<T>(thread: &JoinHandle<T>, timeout: Duration) -> bool {
+/// Waits for a thread that runs the user's code, which may hang. Returns whether it has finished.
+pub(crate) fn wait_until(is_finished: impl Fn() -> bool, timeout: Duration) -> bool {
     let deadline = Instant::now() + timeout;
-    while !thread.is_finished() && Instant::now() < deadline {
+    while !is_finished() && Instant::now() < deadline {
         thread::sleep(Duration::from_millis(1));
     }
-    thread.is_finished()
+    is_finished()
 }

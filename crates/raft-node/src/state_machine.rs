@@ -9,9 +9,8 @@ pub type ApplyError = Box<dyn Error + Send + Sync>;
 
 /// The replicated state of a service. `()` implements it for programs that need only an election.
 ///
-/// The methods run one at a time, outside any async runtime, and may block. A slow one delays this member's calls, but no heartbeat
-/// and no write at another member. A panic stops the member with [`NodeError::StateMachine`](crate::NodeError::StateMachine), except
-/// in a snapshot.
+/// The methods run one at a time, outside any async runtime, and may block. A slow one delays this member's calls, but no heartbeat.
+/// A panic stops the member with [`NodeError::StateMachine`](crate::NodeError::StateMachine), except in a snapshot.
 pub trait StateMachine: Send + 'static {
     /// The argument of [`Node::read`](crate::Node::read). It never leaves the process.
     type Query: Send + 'static;

@@ -2,13 +2,13 @@
 
 use crate::calls::Calls;
 use crate::codec::Codec;
-use crate::disk::{DATA_LOST, Directory, DiskQueues, Metadata, REMOVED};
+use crate::disk::{DATA_LOST, Directory, DiskQueues, Metadata, REMOVED, SERIALIZER_EXIT_TIMEOUT};
 use crate::machine::Machine;
 use crate::peer::{self, Transport};
 use crate::protocol_loop::{LocalEvent, ProtocolLoop};
 use crate::recorder::Recorder;
 use crate::replica_loop::{BATCH_DELAY_MAX, ReplicaInput, ReplicaLoop};
-use crate::shared::{Shared, wait_for_exit};
+use crate::shared::{Shared, wait_until};
 use crate::startup::{self, Opened};
 use crate::ticks::{self, Ticks};
 use crate::{Leadership, NodeError, Options, StateMachine};
@@ -203,13 +203,15 @@ impl<S: StateMachine> Supervisor<S> {
         if let Some(replica) = self.replica {
             let _ = replica.commands.send(ReplicaInput::Wake);
             // This thread writes none of the member's files, so one that hangs in the user's code can be left behind.
-            if !wait_for_exit(&replica.handle, MACHINE_EXIT_TIMEOUT) {
+            if !wait_until(|| replica.handle.is_finished(), MACHINE_EXIT_TIMEOUT) {
                 self.shared.fail(NodeError::StateMachine(
                     "one of its methods is still running; the member has stopped without it".to_owned(),
                 ));
             }
         }
+
         drop(self.ticks);
+        wait_until(|| self.shared.backup_lock.try_lock().is_ok(), SERIALIZER_EXIT_TIMEOUT);
         self.threads.into_iter().for_each(|thread| drop(thread.join()));
     }
 }

@@ -45,7 +45,7 @@ impl StateMachine for RuntimeOwner {
     }
 }
 
-/// Counts the steps of long work: a backlog of slow commands, or a restore that never consumes its input.
+/// Counts the steps of long work: a backlog of slow commands, or a snapshot or a restore that never ends.
 struct Endless(Arc<AtomicU64>);
 
 impl StateMachine for Endless {
@@ -60,7 +60,13 @@ impl StateMachine for Endless {
     fn query(&self, (): ()) {}
 
     fn snapshot(&self) -> Snapshot {
-        Snapshot::new(|_| Ok(()))
+        let mut state = Endless(self.0.clone());
+        Snapshot::new(move |output| {
+            loop {
+                output.write_all(b"row")?;
+                state.apply(&[]);
+            }
+        })
     }
 
     fn restore(&mut self, input: &mut dyn BufRead) -> io::Result<()> {
@@ -76,7 +82,7 @@ async fn assert_stop_interrupts(cluster: &Cluster, id: u64) {
     let node = Node::start(cluster.options[&id].clone(), Endless(steps.clone())).await.unwrap();
     until(|| steps.load(Ordering::SeqCst) > 2).await;
     assert_eq!(soon(node.stop()).await, Ok(()));
-    assert_eq!(Arc::strong_count(&steps), 1, "the state machine is dropped");
+    assert_eq!(Arc::strong_count(&steps), 1, "the state machine and its snapshots are dropped");
 }
 
 #[tokio::test]
@@ -106,6 +112,32 @@ async fn stop_interrupts_a_batch() {
     writes.join_all().await;
     cluster.stop(1).await;
     assert_stop_interrupts(&cluster, 1).await;
+}
+
+#[tokio::test]
+async fn stop_interrupts_a_snapshot() {
+    assert_stop_interrupts(&Cluster::plan(1, |options| options.snapshot_entries = 1), 1).await;
+}
+
+#[tokio::test]
+async fn interrupted_backup_leaves_no_temporary_file() {
+    let mut cluster = Cluster::plan(1, |_| {});
+    let root = cluster.root.path().to_owned();
+    let temp_file = root.join("backup.m1.tmp");
+    let steps = Arc::new(AtomicU64::new(0));
+    let node = Node::start(cluster.options[&1].clone(), Endless(steps.clone())).await.unwrap();
+    let (result, ()) = tokio::join!(node.backup(root.join("backup")), async {
+        until(|| steps.load(Ordering::SeqCst) > 0).await;
+        assert!(temp_file.exists());
+        node.stop().await.unwrap();
+    });
+    assert!(result.is_err() && Arc::strong_count(&steps) == 1 && !temp_file.exists());
+
+    std::fs::write(&temp_file, "left by a crash").unwrap();
+    cluster.start(1).await;
+    let backup = || cluster.nodes[&1].backup(root.join("backup"));
+    tokio::try_join!(backup(), backup()).unwrap();
+    assert!(!temp_file.exists());
 }
 
 #[tokio::test]

@@ -2,7 +2,8 @@
 
 use super::{CHUNK_BYTES_MAX, CapturedSnapshot, SnapshotFile, SnapshotWriter};
 use crate::NodeError;
-use runtime::clock::random_u64;
+use crate::shared::Shared;
+use crate::until_stopped::UntilStopped;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use storage::{Disk, DiskOperation, disk_error};
@@ -11,16 +12,19 @@ use storage::{Disk, DiskOperation, disk_error};
 const BACKUP_ID: u64 = u64::from_be_bytes(*b"backup-1");
 
 /// Replaces the file at `path` only once the new one is complete and synced.
-pub(crate) fn write_backup(path: &Path, captured: CapturedSnapshot) -> Result<(), NodeError> {
+pub(crate) fn write_backup(path: &Path, captured: CapturedSnapshot, shared: &Shared) -> Result<(), NodeError> {
     let (dir, name) = split(path)?;
     let disk = Disk::private(dir);
-    let temp_name = format!("{name}.{:x}.tmp", random_u64());
+    let temp_name = format!("{name}.m{}.tmp", shared.options.id);
+    // A crash may have left one. If this fails, so does the creation.
+    let _ = disk.remove(&temp_name);
     let _cleanup = TempFile { disk: &disk, name: &temp_name };
 
     let mut writer = SnapshotWriter::create(&disk, &temp_name, BACKUP_ID, captured.header)?;
     let mut output = Output { writer: &mut writer, error: None };
     let written = {
-        let mut buffered = BufWriter::with_capacity(CHUNK_BYTES_MAX, &mut output);
+        let inner = BufWriter::with_capacity(CHUNK_BYTES_MAX, &mut output);
+        let mut buffered = UntilStopped { inner, has_stopped: &shared.has_stopped };
         captured.data.write_to(&mut buffered).and_then(|()| buffered.flush())
     };
     // The state machine may have ignored the disk's error.

@@ -4,7 +4,8 @@ use super::directory::{RECEIVED_SNAPSHOT, SAVED_SNAPSHOT};
 use super::{CHUNK_BYTES_MAX, Directory, SnapshotFile, SnapshotHeader, SnapshotWriter};
 use crate::NodeError;
 use crate::protocol_loop::{LocalEvent, ToReplica};
-use crate::shared::{Shared, wait_for_exit};
+use crate::shared::{Shared, wait_until};
+use crate::until_stopped::UntilStopped;
 use consensus::{Fetch, Input, Persist};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::io::{self, BufWriter, Write};
@@ -20,7 +21,7 @@ use tokio::sync::mpsc::UnboundedSender;
 /// Interval between checks for a stop while the user's snapshot produces no data.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for the function of an abandoned snapshot to return.
-const SERIALIZER_EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const SERIALIZER_EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The threads exit once this is dropped.
 pub(crate) struct DiskQueues {
@@ -111,7 +112,9 @@ impl Context {
             return Ok(());
         }
 
-        if let Err(error) = written {
+        if let Err(error) = written
+            && !self.shared.has_stopped.load(Ordering::Relaxed)
+        {
             tracing::warn!(member, index, %error, "abandoned a snapshot; the log grows until a later one succeeds");
             self.shared.snapshot_error.send_replace(Some(error.to_string()));
         }
@@ -124,15 +127,17 @@ impl Context {
     fn write_snapshot(&self, CapturedSnapshot { header, data }: CapturedSnapshot) -> Result<Option<SnapshotFile>, NodeError> {
         // The user's code gets a thread without any file, which can be left behind.
         let (sender, chunks) = sync_channel(1);
-        let serializer = Builder::new().name(format!("raft-{}-serialize", self.shared.options.id)).spawn(move || {
-            let mut output = BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkSender(sender));
+        let shared = self.shared.clone();
+        let serializer = Builder::new().name(format!("raft-{}-serialize", shared.options.id)).spawn(move || {
+            let inner = BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkSender(sender));
+            let mut output = UntilStopped { inner, has_stopped: &shared.has_stopped };
             data.write_to(&mut output).and_then(|()| output.flush())
         });
         let serializer = serializer.map_err(NodeError::thread)?;
 
         let Some(writer) = self.write_chunks(header, chunks)? else {
             // Its next write fails. Until it returns, it may hold the state machine's files, which the program wants to reopen.
-            wait_for_exit(&serializer, SERIALIZER_EXIT_TIMEOUT);
+            wait_until(|| serializer.is_finished(), SERIALIZER_EXIT_TIMEOUT);
             return Ok(None);
         };
 

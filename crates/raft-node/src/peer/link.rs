@@ -170,11 +170,13 @@ impl Link {
         reader.silence_max = reader.silence_max.max(SILENCE_MIN);
         let mut fragments = Vec::new();
         let mut reassembled = None;
+
         loop {
             let payload = match reassembled.take() {
                 Some(payload) => payload,
                 None => reader.frame(FRAME_BYTES_MAX).await?,
             };
+
             let bytes = (payload.len() + MESSAGE_OVERHEAD_BYTES) as u32;
             match message::decode(payload)? {
                 Frame::Ping { has_space, is_behind } => {

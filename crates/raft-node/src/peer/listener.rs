@@ -29,6 +29,7 @@ pub(crate) async fn serve(transport: Arc<Transport>, listener: TcpListener) {
     let mut greetings = JoinSet::new();
     let mut oldest_first = VecDeque::<AbortHandle>::new();
     let mut handshakes = JoinSet::new();
+
     loop {
         start_links(&transport, &mut links);
         tokio::select! {
@@ -40,6 +41,7 @@ pub(crate) async fn serve(transport: Arc<Transport>, listener: TcpListener) {
                         oldest.abort();
                     }
                     oldest_first.push_back(greetings.spawn(greet(transport.clone(), socket, address.ip())));
+
                     // A caller whose request has arrived must be read before later connections evict it.
                     tokio::task::yield_now().await;
                 }
@@ -48,6 +50,7 @@ pub(crate) async fn serve(transport: Arc<Transport>, listener: TcpListener) {
                     sleep(ACCEPT_RETRY_DELAY).await;
                 }
             },
+
             Some(greeted) = greetings.join_next() => {
                 if let Ok(Some((connection, request))) = greeted && handshakes.len() < HANDSHAKES_MAX {
                     let transport = transport.clone();
