@@ -102,7 +102,7 @@ impl Checker<RaftRules> {
                         let request = &mut record.protocol.vote_requests[from][usize::from(pre)];
                         record.protocol.replaced_vote_request = core::mem::replace(request, (term, last));
                     }
-                    CheckerMessageSummary::TimeoutNow => record.protocol.transfer_term = term,
+                    CheckerMessageSummary::TimeoutNow => record.protocol.transfer_term = record.protocol.transfer_term.max(term),
                     CheckerMessageSummary::HeartbeatAck(_) | CheckerMessageSummary::FollowerResponse if is_for_leader => {
                         self.record_response(member, from, now)
                     }

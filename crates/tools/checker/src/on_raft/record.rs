@@ -96,7 +96,7 @@ pub struct RaftMemberCheckerState {
     /// restart.
     pub(super) granted_lease: Option<GrantedLease>,
     pub(super) acknowledged_lease: Option<GrantedLease>,
-    /// Term of the last TimeoutNow received.
+    /// The highest term of a received TimeoutNow.
     pub transfer_term: u64,
     /// Per candidate: (term, last log position) of its latest vote request and of its latest pre-vote request.
     pub(super) vote_requests: Vec<[(u64, Position); 2]>,

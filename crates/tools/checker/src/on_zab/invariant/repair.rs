@@ -73,7 +73,7 @@ impl Checker<ZabRules> {
         }
     }
 
-    /// A server neither leads nor serves during a repair, and has its committed entries again afterwards.
+    /// A server neither leads nor serves during a repair, and a voter has its committed entries again afterwards.
     pub(crate) fn check_repair(&mut self, member: usize, lost: LostHistory, zab: &zab::Zab) {
         let record = &mut self.members[member];
         if zab.is_repairing() {
@@ -81,7 +81,14 @@ impl Checker<ZabRules> {
                 self.violate(Invariant::AbstainAfterDataLoss, format!("member {} leads or serves during its repair", member + 1));
             }
         } else if record.pending.iter().all(|pending| pending.hard_state.is_none()) {
-            record.committed_at_start = Some(lost.committed);
+            // No quorum counts on an observer, so a lagging observer master may repair it.
+            let active = zab.memberships().next().map_or(Position::ZERO, |membership| membership.version);
+            let was_pending = |version: Position| active < version && version <= lost.summary.1;
+            let is_voter = |configuration: &Configuration| configuration.voters.contains(&record.id);
+            let has_voted = is_voter(zab.configuration())
+                || self.protocol.memberships.iter().any(|(&version, logged)| was_pending(version) && is_voter(logged));
+
+            record.committed_at_start = has_voted.then_some(lost.committed);
             self.protocol.lost.remove(&member);
             self.protocol.repairs += 1;
             self.check_abstention(member, false);
