@@ -109,7 +109,9 @@ pub(crate) fn outranks_pre_candidate(ctx: &Context, log: &Log, role: &Role, riva
 /// Lets a higher-ranked candidate of the same term retry first (rule 2).
 pub(crate) fn on_rival_candidate(ctx: &Context, log: &Log, role: &mut Role, rival: VoteRequest) {
     let Role::Candidate(candidacy) = role else { return };
-    if !candidacy.is_outranked && is_outranked_by(ctx, log, rival) && ctx.members().is_voter(rival.candidate) {
+    // A longer log may have a membership in which the rival votes. This member would then outpace it without ever asking for its vote.
+    let may_be_voter = ctx.members().is_voter(rival.candidate) || rival.last > log.last();
+    if !candidacy.is_outranked && is_outranked_by(ctx, log, rival) && may_be_voter {
         candidacy.is_outranked = true;
         // This is the widest spread of the election timers.
         candidacy.election_at = candidacy.election_at + ctx.config().election_timeout;
