@@ -502,9 +502,12 @@ impl Election<'_> {
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
         let (me, round, may_lead) = (self.ensemble.id(), self.ballot.round, self.log.is_trusted() && self.ensemble.is_voter());
-        // An established leader reports its own epoch, but the zxid with which it was elected (ZOOKEEPER-1732).
+        // An established leader reports its own epoch, but the zxid with which it was elected (ZOOKEEPER-1732). So does a new leader
+        // that lacks that epoch's transactions. Once this server has accepted a later epoch, it can follow neither.
         let Vote { epoch, zxid, .. } = notification.vote;
-        let has_history = self.log.is_up_to_date(notification.vote) || epoch == self.log.current() as i64 && (zxid >> 32) < epoch;
+        let may_be_established =
+            epoch == self.log.current() as i64 && epoch == self.log.accepted() as i64 && (zxid >> 32) < epoch;
+        let has_history = self.log.is_up_to_date(notification.vote) || may_be_established;
         let is_eligible_leader = from == leader && notification.state == State::Leading && has_history;
 
         let Some(election) = &mut self.looking.election else { return };
