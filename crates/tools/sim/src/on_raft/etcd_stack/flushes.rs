@@ -111,7 +111,9 @@ fn finish_flush(world: &mut EtcdWorld, member: usize, file: DataFileId, data: &D
     let current = file.0 == world.clients.servers[member].file_number;
     let synced = {
         let checker = world.checker.borrow();
-        checker.histories.ordinal(position).is_some_and(|ordinal| ordinal <= checker.members[member].synced)
+        // An installed snapshot is durable before the protocol learns of it.
+        let record = &checker.members[member];
+        checker.histories.ordinal(position).is_some_and(|ordinal| ordinal <= record.synced.max(record.restored))
     };
     if current && !synced {
         let detail = format!("member {} flushed data up to {position} before syncing its log", member + 1);
