@@ -30,7 +30,7 @@ pub(crate) struct Leader<'a> {
     pub(crate) applier: &'a Applier,
     pub(crate) recovery: &'a Recovery,
     pub(crate) snapshots: &'a Snapshots,
-    pub(crate) successors: &'a Successors,
+    pub(crate) successors: &'a mut Successors,
 }
 
 impl Leader<'_> {
@@ -204,6 +204,7 @@ impl Leader<'_> {
         // The followers hold a lease, which only a transfer bypasses. The target cannot be brought up to date first (thesis §3.10),
         // so it may lose the election.
         if let Some(successor) = self.best_successor() {
+            self.successors.on_resigned(self.ctx, successor);
             self.ctx.send(successor, Body::TimeoutNow);
         }
         Some(because)

@@ -436,7 +436,7 @@ impl Raft {
             applier: &self.applier,
             recovery: &self.recovery,
             snapshots: &self.snapshots,
-            successors: &self.successors,
+            successors: &mut self.successors,
         })
     }
 

@@ -38,6 +38,8 @@ struct Transfer {
 pub(crate) struct Successors {
     /// See [`Raft::set_leader_eligible`](crate::Raft::set_leader_eligible).
     ineligible: SmallSet<NodeId>,
+    /// The last term in which this member resigned in favor of each peer without bringing it up to date.
+    resignations: SmallMap<NodeId, u64>,
 }
 
 /// Watches for the outcome of a transfer request that this member forwarded to its leader.
@@ -151,7 +153,13 @@ impl Successors {
         let active = voters.filter(|(_, progress)| {
             progress.last_contact().is_some_and(|active| ctx.now().since(active) <= ctx.config().election_timeout)
         });
-        active.rev().max_by_key(|&(id, progress)| (Reverse(transfers.failed_at(ctx, id)), progress.matched())).map(|(id, _)| id)
+        let rank = |id, matched| (Reverse(transfers.failed_at(ctx, id)), matched, Reverse(self.resignations.get(&id)));
+        active.rev().max_by_key(|&(id, progress)| rank(id, progress.matched())).map(|(id, _)| id)
+    }
+
+    /// Records a resignation. If `to` loses and this member is elected again, the next one goes to another voter.
+    pub(crate) fn on_resigned(&mut self, ctx: &Context, to: NodeId) {
+        self.resignations.insert(to, ctx.term());
     }
 }
 
