@@ -14,7 +14,7 @@ use consensus::{LinkKind, Rng};
 use replica::{LeaderPriority, PriorityAnnouncement, PriorityView};
 use std::time::Duration;
 
-/// Maximum time for leadership to settle. Covers a resignation and the longest probation.
+/// Maximum time for leadership to reach a higher priority. Covers a resignation and the longest probation.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(900);
 /// Time between checks of the leader. Exceeds the shortest probation.
 const CHECK_INTERVAL: Duration = Duration::from_secs(8);
@@ -62,10 +62,19 @@ pub(crate) fn settle_by_priority<P: SystemUnderTest>(world: &mut World<P>, core:
     let voters = core.iter().filter(|&&member| configuration.voters.contains(&id(member)));
     let best = voters.map(|&member| world.priorities.of(member)).max();
     world.priorities.in_final_trial = true;
-    let deadline = world.time.now() + SETTLE_TIMEOUT;
+
+    let mut deadline = world.time.now() + SETTLE_TIMEOUT;
+    let mut highest = None;
     while world.time.now() < deadline {
-        let settled =
-            world.members.agreed_leader(&world.checker, core).filter(|&leader| Some(world.priorities.of(leader)) == best);
+        let leader = world.members.agreed_leader(&world.checker, core);
+        let priority = leader.map(|leader| world.priorities.of(leader));
+        // A new leader starts each probation again.
+        if priority > highest {
+            highest = priority;
+            deadline = world.time.now() + SETTLE_TIMEOUT;
+        }
+
+        let settled = leader.filter(|_| priority == best);
         let changes = world.checker.borrow().leader_changes;
         liveness::probe_core(world, core);
         if !world.run_until(world.time.now() + CHECK_INTERVAL) {
