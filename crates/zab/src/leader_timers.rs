@@ -77,8 +77,8 @@ impl Leader<'_> {
         let learners = &self.leading.learners;
         let contacts =
             learners.iter().filter(|(_, learner)| learner.stage.has_acked() && now.since(learner.last_contact) < timeout);
-        // An observer cannot acknowledge the reconfig that promotes it, but counts in the next epoch's discovery. Java keeps leading.
-        let contacts = contacts.filter(|(_, learner)| learner.is_participant || !self.ensemble.is_reconfigurable());
+        // An observer acknowledges nothing, so a leader that needs one for a quorum of some list can never commit. Java keeps leading.
+        let contacts = contacts.filter(|(_, learner)| learner.is_participant);
         let contacts: SmallSet<NodeId> = contacts.map(|(&id, _)| id).collect();
         let in_contact = |id: NodeId, me: bool| me || contacts.contains(&id);
 

@@ -248,6 +248,25 @@ fn clone_cannot_override_follower_lists() {
     }));
 }
 
+/// The list may be that of a clone. The follower reports its own again in the next election.
+#[test]
+fn leader_steps_down_if_a_followers_list_needs_an_observer() {
+    let mut server = established();
+    server.connect(4);
+    server.receive(4, Packet::LearnerInfo { accepted: 5, observer: true, config_version: 0 });
+    server.receive(4, Packet::AckEpoch { current: None, last: Some(at(4, 2)) });
+    server.receive(4, Packet::Ack { position: at(5, 0) });
+    server.zab.record_peer_configurations(id(2), &[Configuration::of([1, 2, 3, 4, 5].map(NodeId))]);
+    assert_eq!(server.zab.learners().count(), 2);
+
+    for _ in 0..4 {
+        server.wait(server.zab.config().tick / 2);
+        server.receive(2, Packet::Ping { last: at(5, 0), touched: vec![] });
+        server.receive(4, Packet::Ping { last: at(5, 0), touched: vec![] });
+    }
+    assert_eq!(server.zab.state(), State::Looking);
+}
+
 /// A driver proposes without firing the timer first if the deadline has not passed, and relies on `next()`.
 #[test]
 fn deadline_announces_a_step_down_after_a_change_of_follower_lists() {
