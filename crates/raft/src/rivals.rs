@@ -7,6 +7,8 @@
 //!    sync its vote and request the others'. If the requests of two pre-candidates cross, the lower-ranked one withdraws.
 //! 2. A candidate that sees a higher-ranked candidate of its term postpones its next campaign, so the two do not collide again.
 //! 3. Any other candidate retries at once if only the failed leader's vote could still decide the election.
+//! 4. Without Pre-Vote, a candidate that keeps failing retries soon if its term was stale. A rival with an older membership may
+//!    be raising the term without asking for its vote, and would overtake it again within an election timeout.
 //!
 //! By rule 1, a member that has granted a pre-vote no longer counts itself. So if the running voters are a bare quorum, as two of
 //! three are, concurrent pre-votes yield one candidate. Four of five can yield two, and split 2 to 2. Rules 2 and 3 then leave one,
@@ -115,6 +117,18 @@ pub(crate) fn on_rival_candidate(ctx: &Context, log: &Log, role: &mut Role, riva
         candidacy.is_outranked = true;
         // This is the widest spread of the election timers.
         candidacy.election_at = candidacy.election_at + ctx.config().election_timeout;
+    }
+}
+
+/// Schedules the retry of a former candidate that has just learned a higher term from a rejection (rule 4).
+pub(crate) fn on_stale_campaign(ctx: &Context, log: &Log, role: &mut Role) {
+    if ctx.config().pre_vote || !has_split_often(ctx, log) {
+        return;
+    }
+
+    // If that term has a leader, its heartbeat cancels the retry.
+    if let Some(following) = role.following_mut() {
+        following.election_at = following.election_at.min(ctx.now() + ctx.config().heartbeat_interval * 2);
     }
 }
 
