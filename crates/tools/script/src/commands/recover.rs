@@ -45,14 +45,19 @@ pub(super) fn recover<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     if !world.is_replicated() {
         return Err(BadArgument::boxed("recover", "a cluster with replica=on"));
     }
-    break_others(world, &set, fault)?;
-    repair(world, &set)?;
+    recover_set(world, &set, fault)
+}
+
+fn recover_set<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: OthersFault) -> CommandResult {
+    break_others(world, set, fault)?;
+    repair(world, set)?;
+    let partners = quorum_partners(world, set, fault);
 
     let deadline = world.now + P::election_timeout(&world.settings) * RECOVERY_TIMEOUTS;
     let mut failure = None;
     while world.now < deadline {
         world.stabilize()?;
-        if let Some(serving) = serving_members(world, &set, fault)? {
+        if let Some(serving) = serving_members(world, set, fault)? {
             failure = first_failure(world, &serving)?;
             if failure.is_none() {
                 world.emit_with(|| format!("{} recovered", display::nodes(serving)));
@@ -63,8 +68,11 @@ pub(super) fn recover<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     }
 
     // A membership change that was in flight may have entered a log in the meantime.
-    if !checker::must_recover(&standings(world, &set)?.iter().collect::<Vec<_>>()) {
-        world.emit(format!("{} are not a quorum", display::nodes(set)));
+    if quorum_partners(world, set, fault) != partners {
+        return recover_set(world, set, fault);
+    }
+    if !checker::must_recover(&standings(world, set)?.iter().collect::<Vec<_>>()) {
+        world.emit(format!("{} are not a quorum", display::nodes(set.iter().copied())));
         return Ok(());
     }
     let roles = set.iter().map(|id| format!("{id} {}", world.members[id].describe_role()));
@@ -74,6 +82,7 @@ pub(super) fn recover<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 fn break_others<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: OthersFault) -> CommandResult {
     let others: Vec<NodeId> = world.ids().into_iter().filter(|id| !set.contains(id)).collect();
     let newest = others.iter().copied().max_by_key(|id| world.members[id].disk.written.last());
+    let partners = quorum_partners(world, set, fault);
     let separates_others = matches!(fault, OthersFault::Blocked | OthersFault::Partial);
 
     for &other in &others {
@@ -95,7 +104,7 @@ fn break_others<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: Others
                 OthersFault::SendOnly => (true, false),
                 OthersFault::ReceiveOnly => (false, true),
                 OthersFault::Paused | OthersFault::Stalled | OthersFault::Blocked => (true, true),
-                OthersFault::Partial if set.first() == Some(&id) && !may_be_quorum(world, [id, other]) => (true, true),
+                OthersFault::Partial if set.first() == Some(&id) && !partners.contains(&other) => (true, true),
                 OthersFault::Partial => (false, false),
             };
             set_link(world, other, id, sends)?;
@@ -111,6 +120,12 @@ fn break_others<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: Others
 
 fn set_link<P: Protocol>(world: &mut World<P>, from: NodeId, to: NodeId, is_up: bool) -> CommandResult {
     if is_up { world.heal(from, to) } else { cut::cut_one(world, from, to) }
+}
+
+/// In a partial partition, the others that are cut off from the set's first member too, because the two could serve alone.
+fn quorum_partners<P: Protocol>(world: &World<P>, set: &[NodeId], fault: OthersFault) -> Vec<NodeId> {
+    let Some(&first) = set.first().filter(|_| fault == OthersFault::Partial) else { return Vec::new() };
+    world.ids().into_iter().filter(|other| !set.contains(other) && may_be_quorum(world, [first, *other])).collect()
 }
 
 /// Whether two members are a quorum of a membership that any member uses.
