@@ -7,6 +7,7 @@
 mod backup;
 mod chart;
 mod cores;
+mod disk;
 mod etcd;
 mod floor;
 mod page;
@@ -134,9 +135,9 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
         [] => vec![&etcd::PAGE, &zookeeper::PAGE],
         [name] if name == "etcd" => vec![&etcd::PAGE],
         [name] if name == "zookeeper" => vec![&zookeeper::PAGE],
-        [name] if name == "cores" || name == "space" => Vec::new(),
+        [name] if ["cores", "disk", "space"].contains(&name.as_str()) => Vec::new(),
         _ => {
-            let expected = "[etcd | zookeeper | cores | space | backup] [--binary FILE], or node [ROUNDS]";
+            let expected = "[etcd | zookeeper | cores | disk | space | backup] [--binary FILE], or node [ROUNDS]";
             return Err(format!("unknown benchmark {:?}; expected {expected}", selected.join(" ")));
         }
     };
@@ -150,6 +151,10 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
     }
 
     let program = program()?;
+    if selected == ["disk"] {
+        return write(root().join("docs/bench-disk.md"), &(disk::measure(&program)? + build_footer(&program)?));
+    }
+
     let binary = fs::read(&program).map_err(|error| format!("cannot read {}: {error}", program.display()))?;
     let open = |page| SavedRuns::open(&root().join("target/bench-runs"), page, &binary);
     let (mut all_saved, mut errors) = (Vec::new(), Vec::new());

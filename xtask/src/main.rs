@@ -69,7 +69,7 @@ usage: cargo xtask <command>
            inject realistic failures into real clusters and show how `quorate why` diagnoses them; SEED varies
            the members and durations, and adds load
   fuzz     run libFuzzer on each target for 60 s, or divide QUORATE_FUZZ_SECONDS among the targets
-  bench [etcd | zookeeper | cores] [--binary FILE]
+  bench [etcd | zookeeper | cores | disk] [--binary FILE]
            benchmark Quorate against etcd and ZooKeeper and write the results to docs/ (about 15 minutes for all
            pages); uses a release build of HEAD unless `--binary` is given
   bench backup [--binary FILE] [--quick] [--pairs 3] [--seconds 10] [--megabytes 1000] [--writes 500000]

@@ -57,11 +57,10 @@ impl Page {
 }
 
 fn method(&Floor { fsync, round_trip }: &Floor) -> String {
-    let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
-    let processor = processor().unwrap_or_else(|| std::env::consts::ARCH.to_owned());
+    let processor = processor();
     format!(
         "\n## Method\n\nA ratio above 1 favors Quorate. CPU time is the sum over all servers.\n\
-         Results are medians of {ROUNDS} rounds on {cores} cores ({processor}).\n\n\
+         Results are medians of {ROUNDS} rounds on {processor}.\n\n\
          The latency floor of a write on this machine is **{:.2} ms**: one fsync ({fsync:.3} ms) and two loopback round trips\n\
          ({round_trip:.3} ms each), measured before each round with no server running. In the workloads, three servers sync to\n\
          that one disk.\n\n",
@@ -69,7 +68,13 @@ fn method(&Floor { fsync, round_trip }: &Floor) -> String {
     )
 }
 
-fn processor() -> Option<String> {
+/// The number of cores and their model.
+pub(super) fn processor() -> String {
+    let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
+    format!("{cores} cores ({})", processor_model().unwrap_or_else(|| std::env::consts::ARCH.to_owned()))
+}
+
+fn processor_model() -> Option<String> {
     let cpuinfo = std::fs::read_to_string("/proc/cpuinfo").ok()?;
     let (_, model) = cpuinfo.lines().find(|line| line.starts_with("model name"))?.split_once(':')?;
     Some(model.trim().to_owned())

@@ -78,6 +78,9 @@ pub struct ZooKeeperBenchArgs {
     /// Parent directory for the servers' data [default: the system temporary directory]
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
+    /// Limit each server's writes to 50 MB/s and 3,000 operations per second. Needs root
+    #[arg(long, conflicts_with = "servers")]
+    pub(crate) cloud_disk: bool,
     /// Use TLS for all connections, with generated certificates unless --servers is given
     #[arg(long)]
     pub(crate) tls: bool,

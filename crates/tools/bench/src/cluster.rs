@@ -32,7 +32,7 @@ impl LocalEtcdCluster {
         layout: ClusterLayout,
         extra_flags: &[String],
     ) -> Result<LocalEtcdCluster, String> {
-        let ClusterLayout { dir: work_dir, members, client_tls, peer_tls, proxies } = layout;
+        let ClusterLayout { dir: work_dir, members, client_tls, peer_tls, proxies, cloud_disk } = layout;
         let certificates = CertificateDir::of(&work_dir);
         let mut tls_flags = certificates.member_flags();
         tls_flags.retain(|flag| if flag.starts_with("--peer-") { peer_tls } else { client_tls });
@@ -50,7 +50,9 @@ impl LocalEtcdCluster {
             flags.push(format!("--initial-cluster-token={}", work_dir.display()));
             let subcommand = program.subcommand.iter().map(|arg| (*arg).to_owned());
             let arguments = subcommand.chain(flags).chain(tls_flags.iter().cloned()).chain(extra_flags.iter().cloned()).collect();
-            Member::new(name, client, program.path.clone(), arguments, &work_dir).in_namespace(member.namespace.as_deref())
+            Member::new(name, client, program.path.clone(), arguments, &work_dir)
+                .in_namespace(member.namespace.as_deref())
+                .on_cloud_disk(cloud_disk.then_some(&work_dir))
         });
         let members: Vec<Member> = members.collect();
         let urls: Vec<String> = members.iter().map(|member| member.client.clone()).collect();

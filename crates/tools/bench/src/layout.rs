@@ -17,6 +17,8 @@ pub(crate) struct ClusterLayout {
     pub(crate) client_tls: bool,
     pub(crate) peer_tls: bool,
     pub(crate) proxies: DelayProxies,
+    /// Whether each member has the write limits of a cloud volume.
+    pub(crate) cloud_disk: bool,
 }
 
 pub(crate) struct MemberLayout {
@@ -74,7 +76,14 @@ impl ClusterLayout {
         if tls {
             CertificateDir::of(&dir).prepare()?;
         }
-        Ok(ClusterLayout { dir, members: members.collect(), client_tls: tls, peer_tls: tls, proxies: DelayProxies::default() })
+        Ok(ClusterLayout {
+            dir,
+            members: members.collect(),
+            client_tls: tls,
+            peer_tls: tls,
+            proxies: DelayProxies::default(),
+            cloud_disk: false,
+        })
     }
 }
 

@@ -6,6 +6,7 @@
 extern crate cli;
 
 pub mod args;
+mod cloud_disk;
 mod cluster;
 mod creates;
 mod delay;

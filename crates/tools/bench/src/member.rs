@@ -1,5 +1,6 @@
 //! One server process under test: Quorate, etcd or ZooKeeper.
 
+use crate::cloud_disk::CloudDisk;
 use cli::processes::{MemberProcess, current_executable, member_command};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
@@ -13,12 +14,15 @@ pub(super) struct Member {
     program: PathBuf,
     arguments: Vec<String>,
     process: MemberProcess,
+    /// A directory on the device to which the member's writes are limited.
+    limited_dir: Option<PathBuf>,
+    cloud_disk: Option<CloudDisk>,
 }
 
 impl Member {
     /// Creates a member that logs to `dir`, without starting it.
     pub(super) fn new(name: String, client: String, program: PathBuf, arguments: Vec<String>, dir: &Path) -> Member {
-        Member { process: MemberProcess::new(dir, &name), name, client, program, arguments }
+        Member { process: MemberProcess::new(dir, &name), name, client, program, arguments, limited_dir: None, cloud_disk: None }
     }
 
     /// Makes the member run in the network namespace that is mounted at this path, if any.
@@ -31,12 +35,22 @@ impl Member {
         self
     }
 
+    /// Gives the member the write limits of a cloud volume on the device of this directory, if any.
+    pub(super) fn on_cloud_disk(mut self, dir: Option<&Path>) -> Member {
+        self.limited_dir = dir.map(Path::to_owned);
+        self
+    }
+
     pub(super) fn add_argument(&mut self, argument: &str) {
         self.arguments.push(argument.to_owned());
     }
 
     pub(super) fn spawn(&mut self) -> Result<(), String> {
-        self.process.spawn(&mut member_command(&self.program, &self.arguments))
+        self.process.spawn(&mut member_command(&self.program, &self.arguments))?;
+        if let (Some(dir), Some(pid)) = (&self.limited_dir, self.process.pid()) {
+            self.cloud_disk = Some(CloudDisk::attach(pid, dir).map_err(|error| error.to_string())?);
+        }
+        Ok(())
     }
 
     pub(super) fn signal(&self, signal: Signal) {

@@ -46,6 +46,7 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
     }
     let program = program(options.peer, options.binary.as_deref())?;
     let layout = ClusterLayout::delayed(options.members, options.dir.as_deref(), options.tls, options.round_trip).await?;
+    let layout = ClusterLayout { cloud_disk: options.cloud_disk, ..layout };
     let threads = options.threads.map(|threads| format!("threads={threads}"));
     let ensemble = Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, threads.as_deref().as_slice()).await?;
     let (servers, tls) = ensemble.bench_endpoints();

@@ -81,6 +81,9 @@ pub struct ServerArgs {
     /// Parent directory for the members' data [default: the system temporary directory]
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
+    /// Limit each member's writes to 50 MB/s and 3,000 operations per second. Needs root
+    #[arg(long, conflicts_with = "endpoints")]
+    pub(crate) cloud_disk: bool,
     /// Use TLS for all connections, with generated certificates
     #[arg(long, conflicts_with = "endpoints")]
     pub(crate) tls: bool,

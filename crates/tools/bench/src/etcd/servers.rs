@@ -39,6 +39,7 @@ impl Servers {
             let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).chain(threads).collect();
             let count = options.members.unwrap_or(count);
             let layout = ClusterLayout::delayed(count, options.dir.as_deref(), options.tls, options.round_trip).await?;
+            let layout = ClusterLayout { cloud_disk: options.cloud_disk, ..layout };
             let cluster = LocalEtcdCluster::start(program, layout, &flags).await?;
             // The results of a single client must not depend on which member won the election.
             let mut endpoints = cluster.endpoints();

@@ -90,6 +90,7 @@ impl Network {
             namespace: Some(namespaces::path(&self.dir, &host.name())),
         });
         Ok(ClusterLayout {
+            cloud_disk: false,
             dir: self.dir.clone(),
             members: members.collect(),
             client_tls: false,

@@ -71,7 +71,7 @@ impl Ensemble {
             let mut arguments = base_arguments.clone();
             arguments.push(config.display().to_string());
             let process = Member::new(name, format!("{ip}:{port}"), program.clone(), arguments, &dir);
-            members.push(process.in_namespace(member.namespace.as_deref()));
+            members.push(process.in_namespace(member.namespace.as_deref()).on_cloud_disk(layout.cloud_disk.then_some(&dir)));
         }
         let secure_addresses =
             layout.members.iter().map(|member| format!("{}:{}", member.client_ip, member.secure_client_port)).collect();
