@@ -5,6 +5,7 @@
 //!   thread.
 //! - [`repair`] records repairs and sets corrupt files aside. [`scrub`] finds them while a member runs.
 //! - [`Reserve`] holds back space for the case that the disk fills up.
+//! - [`ZeroFill`] decides when a log is filled with zeros ahead of its records.
 //! - [`paced`] makes a long read yield the CPU.
 //!
 //! This crate starts no threads, so the simulator runs the same code on a simulated disk.
@@ -25,6 +26,7 @@ pub mod scrub;
 mod size;
 mod torn;
 mod wal;
+mod zero_fill;
 
 pub use disk::{
     AvailableSpace, Disk, DiskFile, File, FileLock, FileSystem, Lock, ReadBuffer, Reserve, copy_unsynced, disk_error,
@@ -40,6 +42,7 @@ pub use wal::{
     DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogScrub, LogStep, LogSurvey,
     RecoveredLogMetadata, RecoveryError, remove_segments,
 };
+pub use zero_fill::ZeroFill;
 
 #[cfg(test)]
 #[allow(unreachable_pub, reason = "shared with other test crates")]

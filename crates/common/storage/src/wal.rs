@@ -9,7 +9,7 @@
 //!                                                     next record        next sector
 //! ```
 //!
-//! A segment ([`header`]) contains records ([`record`]) and is preallocated with zeros, so most syncs write no metadata. The log
+//! A segment ([`header`]) contains records ([`record`]) and ends with zeros ([`ZeroFill`]). The log
 //! is append-only: a truncation is an ordinary record, and truncated entries stay on disk until their segment is removed. Durable
 //! records are never overwritten.
 //!
@@ -49,6 +49,7 @@ pub use survey::LogSurvey;
 use crate::disk::{Disk, Lock, disk_error};
 use crate::error::{DiskError, DiskOperation};
 use crate::identity::Identity;
+use crate::zero_fill::ZeroFill;
 use bytes::BufMut;
 use consensus::{Append, Entry, EntrySink, GatherBuffer, HardState, Persist, Position};
 use header::{HEADER_BYTES, Header, SECTOR};
@@ -65,10 +66,6 @@ use summary::{StoredSummary, Summary, SummaryFile};
 /// Space reserved after the last record for a sync mark.
 const MARK_RESERVE_BYTES: u64 = 2 * SECTOR as u64;
 
-/// Preallocation writes chunks of this size. Linux may cache a large write as a single folio, and then visits all of its blocks
-/// on every later write and sync.
-static ZEROS: [u8; 32 << 10] = [0; _];
-
 /// Maximum write buffer capacity retained between batches.
 const BUFFER_RETAINED_BYTES_MAX: usize = 4 << 20;
 
@@ -77,7 +74,7 @@ const BUFFER_RETAINED_BYTES_MAX: usize = 4 << 20;
 pub struct LogOptions {
     /// Segment size at which the log rolls over. Default: 64 MiB.
     pub segment_bytes: u64,
-    /// Preallocation increment. Zero-filling ahead avoids a metadata write on most syncs. Default: 512 KiB.
+    /// The step in which a segment is filled with zeros while syncs are small. Default: 32 KiB.
     pub preallocate_bytes: u64,
     /// Size above which an append is split into several records. A crash may preserve only a prefix of them. Default: 256 KiB.
     pub record_bytes: usize,
@@ -85,7 +82,7 @@ pub struct LogOptions {
 
 impl Default for LogOptions {
     fn default() -> LogOptions {
-        LogOptions { segment_bytes: 64 << 20, preallocate_bytes: 512 << 10, record_bytes: 256 << 10 }
+        LogOptions { segment_bytes: 64 << 20, preallocate_bytes: ZeroFill::DEFAULT_STEP_BYTES, record_bytes: 256 << 10 }
     }
 }
 
@@ -123,6 +120,7 @@ pub struct Log {
     pending: PendingRecords,
     /// The last segment's length.
     allocated: u64,
+    zero_fill: ZeroFill,
     /// The next record's number.
     next_record: u64,
     /// Number of the last record known to be durable.
@@ -177,6 +175,7 @@ impl Log {
             index: Arc::new(Mutex::new(Index::after(base.index))),
             pending: PendingRecords { offset: 0, bytes: GatherBuffer::default(), appends: Vec::new() },
             allocated: 0,
+            zero_fill: ZeroFill::new(options.preallocate_bytes),
             next_record: 1,
             synced: 0,
             dirty: Vec::new(),
@@ -208,6 +207,7 @@ impl Log {
             index: Arc::new(Mutex::new(recovered.index)),
             pending: PendingRecords { offset: recovered.tail, bytes: GatherBuffer::default(), appends: Vec::new() },
             allocated: recovered.allocated,
+            zero_fill: ZeroFill::new(options.preallocate_bytes),
             next_record: recovered.next,
             synced: recovered.next - 1,
             dirty: Vec::new(),
@@ -254,6 +254,7 @@ impl Log {
                 log.disk.sync_dir(DIR).map_err(disk_error(&log.disk, DiskOperation::Sync, DIR))?;
             }
             log.synced = log.next_record - 1;
+            log.zero_fill.record_sync();
             log.clear_reached_bound()?;
             log.write_summary(false)?;
             log.write_mark()
@@ -438,24 +439,20 @@ impl Log {
             return Ok(());
         }
         let (from, end) = (self.pending.offset, self.pending.end());
-        // Zeros up to this offset share a write with the records.
-        let mut zeroed = self.allocated;
+        self.zero_fill.record_write(end - from);
         if end + MARK_RESERVE_BYTES > self.allocated {
-            self.allocated = (end + MARK_RESERVE_BYTES).next_multiple_of(self.options.preallocate_bytes);
-            zeroed = (end + MARK_RESERVE_BYTES).next_multiple_of(ZEROS.len() as u64).min(self.allocated);
-            self.pending.bytes.owned_mut().put_bytes(0, (zeroed - end) as usize);
+            self.allocated = self.zero_fill.end(end + MARK_RESERVE_BYTES);
+            self.pending.bytes.owned_mut().put_bytes(0, (self.allocated - end) as usize);
         }
+
         let Segment { number, file, .. } = self.last_segment();
         let number = *number;
         let slices: Vec<&[u8]> = self.pending.bytes.slices(0).collect();
         file.write_vectored_at(from, &slices).map_err(self.segment_error(DiskOperation::Write, number))?;
-        for offset in (zeroed..self.allocated).step_by(ZEROS.len()) {
-            let zeros = &ZEROS[..ZEROS.len().min((self.allocated - offset) as usize)];
-            file.write_at(offset, zeros).map_err(self.segment_error(DiskOperation::Write, number))?;
-        }
         if self.dirty.last() != Some(&number) {
             self.dirty.push(number);
         }
+
         let mut index = self.index.lock().expect("index lock poisoned");
         for (offset, after, count) in self.pending.appends.drain(..) {
             index.append(number, offset, after, count);

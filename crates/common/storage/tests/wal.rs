@@ -6,7 +6,7 @@ use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Rng, Ticket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use storage::{FileSystem, Log};
+use storage::{FileSystem, Log, LogOptions};
 
 fn create(disk: &MemoryDisk) -> Log {
     disk.create_dir("").unwrap();
@@ -35,6 +35,29 @@ fn writes_are_readable_before_and_after_reopen() {
         drop(log);
         assert_eq!(State::of(&Log::open(&disk.disk(), SMALL, IDENTITY).unwrap()), state, "seed {seed}");
     }
+}
+
+#[test]
+fn large_entries_are_written_once_and_small_ones_wait_for_few_zeros() {
+    let disk = MemoryDisk::new();
+    disk.create_dir("").unwrap();
+    let mut log = Log::create(&disk.disk(), LogOptions::default(), IDENTITY, Position::ZERO, HardState::default()).unwrap();
+    let mut append = |count: usize, bytes: usize| {
+        for _ in 0..count {
+            let after = log.last();
+            let entry =
+                Entry { position: Position::new(1, after.index + 1), kind: EntryKind::Command, data: vec![1; bytes].into() };
+            let append = Some(Append { after, entries: vec![entry] });
+            log.write(&[Persist { ticket: Ticket(1), promise: None, append }]).unwrap();
+            log.sync().unwrap();
+        }
+        disk.take_sync_sizes()
+    };
+
+    let written: usize = append(100, 20_000).iter().sum();
+    assert!(written < 2_200_000, "{written}");
+    let filled: Vec<usize> = append(500, 200).into_iter().skip(100).filter(|bytes| *bytes > 1_000).collect();
+    assert!((1..10).contains(&filled.len()) && filled.iter().all(|bytes| *bytes < 40_000), "{filled:?}");
 }
 
 /// Injects power failures during writes and recovery. Recovery must return all synced data and nothing that was never written.

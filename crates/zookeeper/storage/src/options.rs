@@ -1,13 +1,14 @@
 //! Storage options.
 
 use consensus::Position;
+use storage::ZeroFill;
 
 /// File layout and recovery settings. They may change between restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
     /// Increment by which a log file is sparsely extended (`preAllocSize`). Default: 64 MiB.
     pub preallocate_bytes: u64,
-    /// Size of each zero-filled preallocation, so that most syncs write no metadata. Default: 512 KiB.
+    /// The step in which a log file is filled with zeros while syncs are small. Default: 32 KiB.
     pub zero_fill_bytes: u64,
     /// Maximum unsynced bytes, unless a single entry is larger. A valid record further than this past an invalid one proves that
     /// the invalid one was durable. [`Log::allow_batch`](crate::Log::allow_batch) raises it. Default: 1 MiB.
@@ -47,7 +48,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             preallocate_bytes: 64 << 20,
-            zero_fill_bytes: 512 << 10,
+            zero_fill_bytes: ZeroFill::DEFAULT_STEP_BYTES,
             batch_bytes: 1 << 20,
             tail_bytes: 16 << 20,
             snapshot_retain_count: Some(3),

@@ -76,6 +76,24 @@ fn read_from_purged_position_is_empty() {
 }
 
 #[test]
+fn large_transactions_are_written_once() {
+    let disk = MemoryDisk::new();
+    let mut store = open(&disk.disk(), Options { preallocate_bytes: 4 << 20, ..Options::default() }).unwrap();
+    let mut txns = write(&mut store, &[(1, 1)]);
+    disk.take_sync_sizes();
+    for index in 2..102 {
+        let entries = vec![entry(Position::new(1, index), index, 20_000)];
+        txns.extend(entries.iter().map(txn_id));
+        store.log.write(&[persist(1, None, Some(Append { after: store.log.last(), entries }))]).unwrap();
+        store.log.sync().unwrap();
+    }
+
+    let written: usize = disk.take_sync_sizes().iter().sum();
+    assert!(written < 2_200_000, "{written}");
+    assert_eq!(history(&open(&disk.after_the_worst_power_failure().disk(), Options::default()).unwrap()), txns);
+}
+
+#[test]
 fn recovery_skips_preallocated_space() {
     const FILES: u64 = 6;
     // Larger than the apparent length of a sync mark that is misread as a record.

@@ -33,6 +33,8 @@ struct State {
     operations: u64,
     fail_syncs: bool,
     bytes_read: u64,
+    /// The bytes that each sync has covered.
+    sync_sizes: Vec<usize>,
 }
 
 #[derive(Clone, Default)]
@@ -101,6 +103,11 @@ impl MemoryDisk {
     /// Total number of bytes read.
     pub(crate) fn bytes_read(&self) -> u64 {
         self.state().bytes_read
+    }
+
+    /// The bytes that were written for each sync since the last call.
+    pub(crate) fn take_sync_sizes(&self) -> Vec<usize> {
+        std::mem::take(&mut self.state().sync_sizes)
     }
 
     /// Number of mutating operations performed.
@@ -382,6 +389,8 @@ impl DiskFile for MemoryFile {
             contents.writes.clear();
             return Err(io::Error::other("injected sync failure"));
         }
+        let bytes = state.files[self.file].writes.iter().map(|(_, data)| data.len()).sum();
+        state.sync_sizes.push(bytes);
         state.files[self.file].sync();
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Appends to the current log file.
 //!
-//! The file is extended sparsely, following Java's padding rule (FilePadding). Zeros are also physically written a short distance
-//! ahead of the records, so most syncs write no metadata. The header is durable before the first record is written.
+//! The file is extended sparsely, following Java's padding rule (FilePadding). While syncs are small, zeros are also physically
+//! written ahead of the records ([`ZeroFill`]). The header is durable before the first record is written.
 
 use super::mark::{self, MARK_BYTES, SECTOR};
 use super::record::{FILE_HEADER_BYTES, OVERHEAD, RECORD_HEADER_BYTES, encode, file_header};
@@ -9,7 +9,7 @@ use crate::directory::{log_path, recreate_file, sync_version_dir};
 use crate::options::Options;
 use consensus::{Entry, Position};
 use std::sync::Arc;
-use storage::{Disk, DiskError, DiskOperation, File, disk_error};
+use storage::{Disk, DiskError, DiskOperation, File, ZeroFill, disk_error};
 
 /// The file is extended when the records come within this many bytes of its end (FilePadding).
 const PADDING_THRESHOLD: u64 = 4096;
@@ -33,6 +33,7 @@ pub(super) struct Appender {
     /// The file's length. Zeros are physically written only up to `zeroed`.
     length: u64,
     zeroed: u64,
+    zero_fill: ZeroFill,
     /// End offset of the last sync mark, or 0.
     mark_end: u64,
 }
@@ -64,6 +65,7 @@ impl Appender {
             synced: FILE_HEADER_BYTES,
             length: FILE_HEADER_BYTES,
             zeroed: FILE_HEADER_BYTES,
+            zero_fill: ZeroFill::new(options.zero_fill_bytes),
             mark_end: 0,
         };
         appender.preallocate(FILE_HEADER_BYTES)?;
@@ -105,14 +107,17 @@ impl Appender {
         }
         let end = self.end();
         self.preallocate(end)?;
+        self.zero_fill.record_write(end - self.written);
+
         // The length field after the last record must read as zero. Zeroing the sync mark's sector now saves a write.
         let reserved_end = mark::offset_after(end) + SECTOR;
         let mut zero_end = end;
         if reserved_end > self.zeroed {
-            zero_end = reserved_end.next_multiple_of(self.options.zero_fill_bytes.max(SECTOR)).min(self.length.max(reserved_end));
+            zero_end = self.zero_fill.end(reserved_end).min(self.length.max(reserved_end));
         } else if self.mark_end > end && self.mark_end - (MARK_BYTES as u64) < end + RECORD_HEADER_BYTES as u64 {
             zero_end = self.mark_end;
         }
+
         self.buffer.resize((zero_end - self.written) as usize, 0);
         self.file.write_at(self.written, &self.buffer).map_err(self.file_error(DiskOperation::Write))?;
         self.zeroed = self.zeroed.max(zero_end);
@@ -131,6 +136,8 @@ impl Appender {
         }
         self.sync_file()?;
         self.synced = self.written;
+        self.zero_fill.record_sync();
+
         let mark_offset = mark::offset_after(self.written);
         let mark = mark::encode(self.number, self.written);
         self.mark_end = mark_offset + MARK_BYTES as u64;
