@@ -7,8 +7,8 @@
 //!    sync its vote and request the others'. If the requests of two pre-candidates cross, the lower-ranked one withdraws.
 //! 2. A candidate that sees a higher-ranked candidate of its term postpones its next campaign, so the two do not collide again.
 //! 3. Any other candidate retries at once if only the failed leader's vote could still decide the election.
-//! 4. Without Pre-Vote, a candidate that keeps failing retries soon if its term was stale. A rival with an older membership may
-//!    be raising the term without asking for its vote, and would overtake it again within an election timeout.
+//! 4. Without Pre-Vote, a candidate retries soon if its term was stale for the second time. A rival with an older membership is
+//!    then raising the term without asking for its vote, and would overtake it again within an election timeout.
 //!
 //! By rule 1, a member that has granted a pre-vote no longer counts itself. So if the running voters are a bare quorum, as two of
 //! three are, concurrent pre-votes yield one candidate. Four of five can yield two, and split 2 to 2. Rules 2 and 3 then leave one,
@@ -37,20 +37,24 @@ pub(crate) struct Rivals {
     silent_leader: Option<NodeId>,
     /// This member has granted a pre-vote, and starts none before this time.
     withdrawn_until: Instant,
+    /// Whether a campaign had a stale term since this member last knew a leader.
+    was_stale: bool,
 }
 
 impl Rivals {
     pub(crate) fn new() -> Rivals {
-        Rivals { silent_leader: None, withdrawn_until: Instant::ZERO }
+        Rivals { silent_leader: None, withdrawn_until: Instant::ZERO, was_stale: false }
     }
 
     pub(crate) fn on_leader_contact(&mut self, leader: NodeId) {
         self.silent_leader = Some(leader);
         self.withdrawn_until = Instant::ZERO;
+        self.was_stale = false;
     }
 
     pub(crate) fn on_elected(&mut self) {
         self.silent_leader = None;
+        self.was_stale = false;
     }
 
     /// Records that `peer` takes part in the election. If it was the leader, its vote is worth waiting for.
@@ -82,6 +86,20 @@ impl Rivals {
         self.withdrawn_until = ctx.now() + ctx.config().round_trip_max() + write_latency(ctx);
         // If the rival has not requested a vote by then, it has failed, and a follower has no reason to wait longer.
         role.schedule_campaign(self.withdrawn_until, None);
+    }
+
+    /// Schedules the retry of a former candidate that has just learned a higher term from a rejection (rule 4).
+    pub(crate) fn on_stale_campaign(&mut self, ctx: &Context, role: &mut Role) {
+        // The first time, this member may have just returned, and must give a healthy leader a whole timeout to reach it.
+        let is_repeated = core::mem::replace(&mut self.was_stale, true);
+        if ctx.config().pre_vote || !is_repeated {
+            return;
+        }
+
+        // If that term has a leader, its heartbeat cancels the retry.
+        if let Some(following) = role.following_mut() {
+            following.election_at = following.election_at.min(ctx.now() + ctx.config().heartbeat_interval * 2);
+        }
     }
 
     /// Whether to campaign again, because all voters but the failed leader have responded without deciding the election (rule 3).
@@ -117,18 +135,6 @@ pub(crate) fn on_rival_candidate(ctx: &Context, log: &Log, role: &mut Role, riva
         candidacy.is_outranked = true;
         // This is the widest spread of the election timers.
         candidacy.election_at = candidacy.election_at + ctx.config().election_timeout;
-    }
-}
-
-/// Schedules the retry of a former candidate that has just learned a higher term from a rejection (rule 4).
-pub(crate) fn on_stale_campaign(ctx: &Context, log: &Log, role: &mut Role) {
-    if ctx.config().pre_vote || !has_split_often(ctx, log) {
-        return;
-    }
-
-    // If that term has a leader, its heartbeat cancels the retry.
-    if let Some(following) = role.following_mut() {
-        following.election_at = following.election_at.min(ctx.now() + ctx.config().heartbeat_interval * 2);
     }
 }
 

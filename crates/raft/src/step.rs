@@ -6,7 +6,7 @@ use crate::read::{CONTEXT_BYTES_MAX, FollowerReads};
 use crate::role::{Candidacy, PreCandidacy, Role};
 use crate::vote::{VoteRequest, Voter};
 use crate::{Body, CampaignReason, Decision, Message, Raft, RaftOutput, StepDownReason, VoteKind};
-use crate::{change, commit_sharing, forward, pause, read, retention, rivals, snapshot};
+use crate::{change, commit_sharing, forward, pause, read, retention, snapshot};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{DropReason, Dropped, Entry, FetchRecipient, Input, Instant, NodeId, Output, Position, Snapshot, Ticket};
@@ -184,7 +184,7 @@ impl Raft {
             let was_rejected = matches!((&self.role, &body), (Role::Candidate(_), Body::Vote { .. }));
             self.adopt_term(term, from);
             if was_rejected {
-                rivals::on_stale_campaign(&self.ctx, &self.log, &mut self.role);
+                self.rivals.on_stale_campaign(&self.ctx, &mut self.role);
             }
         } else if term < self.term() {
             if matches!(body, Body::Append { .. } | Body::Heartbeat { .. }) {
