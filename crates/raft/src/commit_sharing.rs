@@ -17,6 +17,7 @@
 //! The rule has its own timer, and ignores roles and whether a leader is known. The only member that knows of the commit may be a
 //! learner, which no candidate contacts. The only one that can win may not know of its promotion, and so never forgets a dead
 //! leader. Contact counts only after a commit in the leader's term, because a member that cannot replicate may win every election.
+//! That leader accepts the message too: it may be waiting for the disk of a voter that is already removed.
 //!
 //! etcd has no such message. It is encoded as an append rejection at index 0 with term 0, which cannot otherwise occur and which
 //! etcd members ignore (MsgAppResp; `Progress.MaybeDecrTo` treats it as stale).

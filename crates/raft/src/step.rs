@@ -262,7 +262,12 @@ impl Raft {
     /// Handles a peer's report that `entry` is committed: see [`crate::commit_sharing`].
     fn on_shared_commit(&mut self, from: NodeId, entry: Position) {
         let is_new = entry.index > self.log.committed() && self.log.contains(entry);
-        if !is_new || self.snapshots.is_installing() || self.role.is_leader() {
+        if !is_new || self.snapshots.is_installing() {
+            return;
+        }
+
+        // A leader decides on the entries of its own term. An earlier one may be the change that gives it a working quorum.
+        if self.role.is_leader() && entry.epoch == self.term() {
             return;
         }
 

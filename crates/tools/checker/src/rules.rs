@@ -62,10 +62,8 @@ pub trait Rules: Clone + 'static {
     }
     /// Called when the checker first sees an entry committed.
     fn on_committed(_checker: &mut Checker<Self>, _ordinal: u64, _logged: EntryRecord) {}
-    /// Checks the member that was first to commit new entries.
-    fn check_commit_decision(_checker: &mut Checker<Self>, _member: usize) {}
-    /// Called when a member's commit position advances to `logged`.
-    fn on_commit_advanced(checker: &mut Checker<Self>, member: usize, logged: EntryRecord);
+    /// Checks the member that was first to commit the entries up to `logged`.
+    fn check_commit_decision(_checker: &mut Checker<Self>, _member: usize, _logged: EntryRecord) {}
     /// Whether an entry at `next` may directly follow one at `before`.
     fn follows(before: Position, next: Position) -> bool;
 }

@@ -25,7 +25,6 @@ impl<R: Rules> Checker<R> {
             let detail = format!("member {} committed {position}, beyond the end of its log", member + 1);
             return self.violate(Invariant::StateMachineSafety, detail);
         };
-        R::on_commit_advanced(self, member, logged);
         match self.committed.get(commit as usize - 1) {
             Some(known) if *known == logged => {}
             Some(known) => {
@@ -57,7 +56,7 @@ impl<R: Rules> Checker<R> {
             self.record_operation(logged.op, ordinal);
             R::on_committed(self, ordinal, logged);
         }
-        R::check_commit_decision(self, member);
+        R::check_commit_decision(self, member, logged);
     }
 
     fn record_operation(&mut self, op: u64, ordinal: u64) {

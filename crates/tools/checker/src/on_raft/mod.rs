@@ -110,11 +110,8 @@ impl Rules for RaftRules {
         checker.protocol.on_committed(ordinal, logged);
     }
 
-    fn check_commit_decision(checker: &mut Checker<Self>, member: usize) {
+    fn check_commit_decision(checker: &mut Checker<Self>, member: usize, logged: EntryRecord) {
         checker.check_overlap(member);
-    }
-
-    fn on_commit_advanced(checker: &mut Checker<Self>, member: usize, logged: EntryRecord) {
         checker.check_commit_by_counting(member, logged);
     }
 

@@ -81,8 +81,6 @@ impl Rules for ZabRules {
         checker.check_membership_quorum(ordinal, logged);
     }
 
-    fn on_commit_advanced(_checker: &mut Checker<Self>, _member: usize, _logged: EntryRecord) {}
-
     fn follows(before: Position, next: Position) -> bool {
         let same_epoch = next.epoch == before.epoch && next.index == before.index + 1;
         same_epoch || next.epoch > before.epoch && next.index == 1
