@@ -18,8 +18,8 @@ start() {
     fi
     echo "$ID" >"$VOLUME/myid"
     mkdir -p "$VOLUME/conf"
-    # admin.serverAddress is the manual's addition.
-    printf '%s\n' >"$config" admin.serverAddress=0.0.0.0 admin.serverPort=8080 \
+    # The first three settings are the manual's addition.
+    printf '%s\n' >"$config" admin.serverAddress=0.0.0.0 admin.{snapshot,restore}.enabled=false admin.serverPort=8080 \
         '4lw.commands.whitelist=cons, envi, conf, crst, srvr, stat, mntr, ruok' \
         "dataDir=$VOLUME" standaloneEnabled=false reconfigEnabled=true skipACL=yes quorumListenOnAllIPs=false \
         metricsProvider.{className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider,httpPort=7000,exportJvmInfo=true} \

@@ -381,6 +381,7 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
             Err(error) if !config.is_standalone() => warnings.push(format!("admin server disabled: {error}")),
             result => config.admin_address = Some(result?),
         }
+        warnings.extend(exposed_data_warning(values, config));
     } else {
         config.superuser_only.snapshot = !values.is_set("admin.snapshot.enabled");
         config.superuser_only.client_names =
@@ -399,4 +400,23 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
         other => warnings.push(format!("metricsProvider.className={other} is not supported: use {PROMETHEUS_PROVIDER}")),
     }
     Ok(())
+}
+
+/// Warns if other hosts can use the admin server's `snapshot` or `restore`. The ACL of `/` is not known before startup.
+fn exposed_data_warning(values: &ConfiguredValues, config: &Config) -> Option<String> {
+    let address = config.admin_address.filter(|address| !address.ip().to_canonical().is_loopback())?;
+    if values.is_true("admin.forceHttps") && values.is_true("admin.needClientAuth") {
+        return None;
+    }
+
+    let (action, settings) = match (config.admin_snapshot, config.admin_restore) {
+        (true, true) => ("download or replace", "admin.snapshot.enabled=false and admin.restore.enabled=false"),
+        (true, false) => ("download", "admin.snapshot.enabled=false"),
+        (false, true) => ("replace", "admin.restore.enabled=false"),
+        (false, false) => return None,
+    };
+    Some(format!(
+        "anyone who reaches the admin server on {address} can {action} all data, unless the ACL of / is restricted: set \
+         {settings}, or require client certificates with admin.forceHttps=true and admin.needClientAuth=true"
+    ))
 }

@@ -72,6 +72,32 @@ fn parses_ensemble_config() {
 }
 
 #[test]
+fn admin_server_that_exposes_the_data_warns() {
+    let warning = |settings: &str| {
+        let dir = ConfigDir::new(None);
+        let text = format!("clientPort=0\ndataDir={}\n{}", dir.path("data").display(), settings.replace(' ', "\n"));
+        fs::write(dir.path("zoo.cfg"), text).unwrap();
+        let (_, warnings) = dir.read_file("").unwrap();
+        warnings.into_iter().find(|warning| warning.starts_with("anyone who reaches"))
+    };
+
+    for (settings, action) in [
+        ("", Some("can download or replace all")),
+        ("admin.restore.enabled=false", Some("can download all")),
+        ("admin.snapshot.enabled=false", Some("can replace all")),
+        ("admin.needClientAuth=true admin.portUnification=true", Some("can download or replace all")),
+        ("admin.snapshot.enabled=false admin.restore.enabled=false", None),
+        ("admin.needClientAuth=true admin.forceHttps=true", None),
+        ("admin.enableServer=false", None),
+    ] {
+        let warning = warning(&format!("admin.serverAddress=0.0.0.0 {settings}"));
+        assert_eq!(warning.is_some(), action.is_some(), "{settings}: {warning:?}");
+        assert!(warning.zip(action).is_none_or(|(warning, action)| warning.contains(action)), "{settings}");
+    }
+    assert_eq!(warning(""), None);
+}
+
+#[test]
 fn parses_standalone_config() {
     let (config, warnings) = ConfigDir::new(None).read("clientPort=0\nclientPortAddress=127.0.0.1").unwrap();
     assert!(config.is_standalone() && warnings.is_empty(), "{warnings:?}");
