@@ -66,7 +66,7 @@ pub(super) fn read(
         // This Quorate-only flag is passed deliberately for a single start, so it applies even with a configuration file.
         let rebootstrap = flag_values.values.remove_entry("found-anew");
         let has_other_settings = flag_values.values.keys().any(|name| *name != "config-file") || !environment.is_empty();
-        flag_values = FlagValues::default();
+        let ignored = std::mem::take(&mut flag_values);
         flag_values.values = file::read(&path, &mut flag_values.warnings)?;
         flag_values.values.extend(rebootstrap);
         if has_other_settings {
@@ -74,6 +74,7 @@ pub(super) fn read(
                 .warnings
                 .push(format!("flags and ETCD_* variables are ignored, because the configuration file {path} is used"));
         }
+        flag_values.warn_of_ignored_extensions(&ignored, &environment);
     }
 
     flag_values.check_support()?;
@@ -157,6 +158,22 @@ impl FlagValues {
             self.warnings.push(format!("unrecognized environment variable {name}{suggestion}"));
         }
         Ok(())
+    }
+
+    /// Names each Quorate-only setting that the configuration file overrides. Nobody knows these from etcd, and a backup that
+    /// is not running may go unnoticed until it is needed.
+    fn warn_of_ignored_extensions(&mut self, arguments: &FlagValues, environment: &BTreeMap<String, String>) {
+        for flag in flags::all().filter(|flag| flag.versions().is_none()) {
+            let Some(key) = flag.key else { continue };
+            let name = if arguments.is_set(flag.name) {
+                format!("--{}", flag.name)
+            } else if environment.contains_key(&flag.env_var()) {
+                flag.env_var()
+            } else {
+                continue;
+            };
+            self.warnings.push(format!("{name} is ignored: only the key {key} in the configuration file has an effect"));
+        }
     }
 
     fn set(&mut self, flag: &'static Flag, text: &str, source: Source) -> Result<(), ConfigError> {

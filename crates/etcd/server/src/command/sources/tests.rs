@@ -154,6 +154,24 @@ fn file_overrides_flags_and_env_vars() {
 }
 
 #[test]
+fn ignored_quorate_flags_are_named_with_their_keys() {
+    let (_file, path) = file("name: m1\n");
+    let arguments = format!("--config-file {path} --name m2 --backup-url /backup");
+    let values = parse(&arguments, &[("ETCD_DISCOVERY_AUTH_TOKEN", "secret")]).expect("valid");
+
+    let mut named = values.warnings[1..].to_vec();
+    named.sort();
+    assert_eq!(
+        named,
+        [
+            "--backup-url is ignored: only the key backup-url in the configuration file has an effect",
+            "ETCD_DISCOVERY_AUTH_TOKEN is ignored: only the key discovery-config.client.auth.token in the configuration file \
+             has an effect",
+        ]
+    );
+}
+
+#[test]
 fn file_sections_and_durations_match_etcd() {
     let (_file, path) = file(
         "client-transport-security:\n  cert-file: a.pem\n  allowed-cn: [root, backup]\npeer-transport-security:\n  cert-file:\n  \
