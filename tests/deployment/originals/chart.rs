@@ -2,6 +2,7 @@
 
 use super::manifests::run;
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
+use crate::support::pages::page;
 use crate::support::{free_ports, peer, quorate_binary, stderr_text, wait};
 use saphyr::{LoadableYamlNode, Yaml};
 use serde_json::{Value, json};
@@ -342,6 +343,34 @@ fn chart_accepts_optional_keys_without_a_value() {
     let Some(helm) = Helm::find() else { return };
     let values = ["--set=product=zookeeper,jvmFlags=-Da=b,tickTime=1000", "--values=empty-keys.yaml"];
     assert_eq!(helm.template(&values), helm.template(&values[..1]));
+}
+
+/// An upgrade with `--values` keeps nothing of the previous command, so `helm template` renders what it would apply.
+#[test]
+fn later_commands_of_the_manual_keep_the_earlier_values() {
+    let Some(helm) = Helm::find() else { return };
+    let text = page("kubernetes.md");
+    let (steps, _) = text.split_once("## Apply without Helm").expect("the page has this section");
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let file = dir.path().join("values.yaml");
+
+    let mut values = String::new();
+    let mut sizes = Vec::new();
+    let mut lines = steps.lines();
+    while let Some(line) = lines.next() {
+        if line == "```yaml" {
+            values.extend(lines.by_ref().take_while(|line| *line != "```").map(|line| format!("{line}\n")));
+            fs::write(&file, &values).expect("write values");
+        } else if line.starts_with("    helm install ") || line.starts_with("    helm upgrade ") {
+            let line = line.replace("values.yaml", file.to_str().expect("UTF-8 path"));
+            let objects = helm.objects(&line.split_whitespace().skip(4).collect::<Vec<_>>());
+            let spec = &find(&objects, "StatefulSet", "r-etcd")["spec"];
+            let image = spec["template"]["spec"]["containers"][0]["image"].as_str().expect("image");
+            assert!(image.starts_with("registry.example/"), "{line}: {image}");
+            sizes.push(spec["replicas"].clone());
+        }
+    }
+    assert_eq!(sizes, [3, 3, 5]);
 }
 
 #[test]
