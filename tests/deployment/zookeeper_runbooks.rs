@@ -108,7 +108,7 @@ fn backup_with_curl_works_on_a_hardened_ensemble() {
 /// The page's steps are prose, or link to the commands for directory copies.
 #[test]
 fn disaster_recovery_runbook_works_on_a_hardened_ensemble() {
-    assert!(commands(&page("zookeeper/disaster-recovery.md")).is_empty(), "run the page's new commands in this test");
+    assert_eq!(commands(&page("zookeeper/disaster-recovery.md")), ["quorate verify z1"], "run the new commands in this test");
     let mut operator = Operator::bootstrap(SNAPSHOT_COMMANDS_OFF);
 
     operator.shell.kill("z3");
@@ -124,8 +124,11 @@ fn disaster_recovery_runbook_works_on_a_hardened_ensemble() {
     operator.shell.run(&as_user("operator", "quorate zk status --servers $servers"));
     operator.check(&[3, 1], "the replacement of a failed server");
 
-    ["z2", "z3"].into_iter().for_each(|name| operator.shell.kill(name));
+    operator.stop(&[2]);
+    wait("a write that server 2 misses", || operator.zk("app", 1, "set /greeting hello").is_ok());
+    operator.shell.kill("z3");
     operator.stop(&[1]);
+    assert!(operator.history_end(1) > operator.history_end(2), "`verify` does not identify the newer survivor");
     for line in commands(&page("zookeeper/backup.md")).iter().skip_while(|line| *line != "mkdir -p backup") {
         operator.shell.run(line);
     }
@@ -259,6 +262,14 @@ impl Operator {
 
     fn stop(&mut self, servers: &[u16]) {
         servers.iter().for_each(|server| self.shell.stop(&format!("z{server}")));
+    }
+
+    /// Returns the current epoch and the last zxid of a stopped server.
+    fn history_end(&mut self, server: u16) -> (u64, u64) {
+        let report = self.shell.run(&format!("quorate verify z{server}"));
+        let line = Regex::new(r"Current epoch (\d+), last zxid 0x(\w+)").expect("valid regex");
+        let (_, [epoch, zxid]) = line.captures(&report).expect("the report has the end of the history").extract();
+        (epoch.parse().expect("decimal epoch"), u64::from_str_radix(zxid, 16).expect("hexadecimal zxid"))
     }
 
     /// Makes a change that the next restore must undo.

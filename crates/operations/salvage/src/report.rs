@@ -19,6 +19,8 @@ pub(crate) struct Report {
     intact: bool,
     damage: Vec<DamagedFile>,
     pub(crate) warnings: Vec<String>,
+    #[serde(flatten)]
+    pub(crate) history_end: Option<HistoryEnd>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) salvage: Option<Salvage>,
 }
@@ -28,6 +30,13 @@ struct DamagedFile {
     component: &'static str,
     file: String,
     detail: String,
+}
+
+/// What a ZooKeeper server would vote with. Of two servers, the one with the higher pair has the newer history.
+#[derive(Serialize)]
+pub(crate) struct HistoryEnd {
+    pub(crate) current_epoch: u64,
+    pub(crate) last_zxid: u64,
 }
 
 #[derive(Default, Serialize)]
@@ -101,6 +110,7 @@ impl Report {
             intact,
             damage: damage.into_iter().map(convert).collect(),
             warnings: Vec::new(),
+            history_end: None,
             salvage: None,
         }
     }
@@ -126,6 +136,9 @@ impl Salvage {
 impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}: the {} data is {}", self.data_dir, self.product, if self.intact { "intact" } else { "corrupt" })?;
+        if let Some(HistoryEnd { current_epoch, last_zxid }) = self.history_end {
+            writeln!(f, "Current epoch {current_epoch}, last zxid {last_zxid:#x}")?;
+        }
         list(f, "Damage", self.damage.iter().map(|damage| format!("{}: {}", damage.file, damage.detail)))?;
         self.warnings.iter().try_for_each(|warning| writeln!(f, "Warning: {warning}"))?;
         match &self.salvage {

@@ -6,7 +6,7 @@ mod replay;
 use crate::Result;
 use crate::args::{SalvageArgs, VerifyArgs};
 use crate::output::OutputDir;
-use crate::report::Report;
+use crate::report::{HistoryEnd, Report};
 use cli::paths::resolved;
 use consensus::{Position, StateMachine};
 use replay::Replay;
@@ -142,6 +142,9 @@ fn report(args: &VerifyArgs, survey: &Survey, replay: &Replay) -> Report {
         damage.push(Damage::new(Component::Log, dir, format!("transactions are missing {}", gap.lost_writes())));
     }
     let mut report = Report::new("zookeeper", &args.data_dir, damage);
+    // A crash can leave currentEpoch behind the log, and startup then advances it.
+    let current_epoch = survey.current_epoch.max(replay.end.epoch);
+    report.history_end = Some(HistoryEnd { current_epoch, last_zxid: replay.end.zxid() });
     report
         .warnings
         .extend(obsolete.iter().map(|old| format!("{}: {}; a later snapshot replaces this data", old.file, old.detail)));

@@ -26,6 +26,8 @@ pub struct Survey {
     pub links: Links,
     /// The highest epoch that the server is known to have accepted.
     pub epoch: u64,
+    /// The value of currentEpoch, or 0 if it is missing or invalid.
+    pub current_epoch: u64,
     /// Damage to the other files.
     pub damage: Vec<Damage>,
     _locks: [Option<Lock>; 2],
@@ -50,6 +52,7 @@ impl Survey {
             synced,
             links: evidence.links,
             epoch: epochs.accepted.max(head.map(|head| head.accepted)).unwrap_or(0),
+            current_epoch: epochs.current.unwrap_or(0),
             damage,
             _locks,
         })
