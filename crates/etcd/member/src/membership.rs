@@ -47,6 +47,8 @@ impl MembershipCheck<'_> {
         } else if is_at_limit {
             return Err(KnownError::TooManyLearners);
         }
+        self.check_connected(!is_learner && is_at_limit)?;
+
         let becomes_voter = !is_learner && !is_at_limit;
         Ok(limit.addition(Member { id, peer_urls, is_learner: is_learner || becomes_voter, becomes_voter, ..Member::default() }))
     }
@@ -80,8 +82,7 @@ impl MembershipCheck<'_> {
         }
     }
 
-    /// etcd's mayAddMember. A member that starts as a learner cannot endanger the quorum, so the connectivity check counts the
-    /// new member only if it votes immediately.
+    /// etcd's IsReadyToAddVotingMember.
     fn check_addition(&self, votes_immediately: bool) -> Result<(), KnownError> {
         let voter_count = self.voters().count();
         if votes_immediately && voter_count < 3 {
@@ -94,7 +95,13 @@ impl MembershipCheck<'_> {
         if started_voters < quorum(voter_count + 1) && !(started_voters == 1 && voter_count == 1) {
             return Err(KnownError::MemberNotEnoughStarted);
         }
-        if voter_count > 1 && self.healthy_voters() < quorum(voter_count + usize::from(votes_immediately)) {
+        Ok(())
+    }
+
+    /// etcd's mayAddMember, which applies to learners too. The new member counts only if it votes immediately.
+    fn check_connected(&self, votes_immediately: bool) -> Result<(), KnownError> {
+        let voter_count = self.voters().count();
+        if self.strict && voter_count > 1 && self.healthy_voters() < quorum(voter_count + usize::from(votes_immediately)) {
             return Err(KnownError::Unhealthy);
         }
         Ok(())
@@ -135,4 +142,24 @@ fn started<'a>(members: impl Iterator<Item = &'a Member>) -> usize {
 
 fn quorum(voters: usize) -> usize {
     voters / 2 + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// etcd's TestMemberAdd relies on this refusal.
+    #[test]
+    fn learner_is_added_only_after_the_health_interval() {
+        let members = [1, 2].map(|id| Member { id, name: "started".into(), ..Member::default() });
+        let add = |age: Duration, strict: bool| {
+            let connected = [(NodeId(2), age)].into_iter().collect();
+            let check = MembershipCheck { local_id: NodeId(1), members: &members, connected, strict };
+            check.add(3, Vec::new(), true, LearnerLimit::new(1, None, false, false)).map(drop)
+        };
+
+        assert_eq!(add(Duration::ZERO, true), Err(KnownError::Unhealthy));
+        assert_eq!(add(Duration::ZERO, false), Ok(()));
+        assert_eq!(add(HEALTH_INTERVAL, true), Ok(()));
+    }
 }

@@ -82,7 +82,7 @@ async fn last_voter_cannot_be_removed_even_without_strict_check() {
 async fn members_with_different_learner_limits_agree_on_the_membership() {
     let cluster = Cluster::start(2, |config| config.max_learners = if config.name == "m1" { 2 } else { 1 }).await;
     let add_at = async |index: usize| add(&cluster.client(index), local(free_port()).as_str(), true).await;
-    add_at(1).await.unwrap();
+    until("the first learner was rejected", async || add_at(1).await.is_ok()).await;
     assert_eq!(add_at(1).await.unwrap_err().message(), "etcdserver: too many learner members in cluster");
     until("the second learner was rejected", async || add_at(0).await.is_ok()).await;
     assert_eq!(add_at(0).await.unwrap_err().message(), "etcdserver: too many learner members in cluster");
