@@ -270,7 +270,9 @@ impl Cluster {
 impl Drop for Cluster {
     /// Volumes and cgroups can be removed only when no process uses them.
     fn drop(&mut self) {
+        let was_delay_ineffective = !std::thread::panicking() && Shim::was_delay_ineffective(&self.shims);
         self.members.kill_all();
+        assert!(!was_delay_ineffective, "the test has slowed down or stalled a disk, but no sync was delayed");
         assert!(self.exits.is_empty() || std::thread::panicking(), "the members {:?} exited by themselves", self.exits);
     }
 }

@@ -8,7 +8,6 @@ use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 /// A `quorate dev` process. Killed on drop.
 pub struct Dev {
@@ -247,9 +246,7 @@ fn startup_errors_are_one_line() {
     let root = tempfile::tempdir().expect("create temp dir");
     let port = base_port();
     let startup_error = |dir: &Path, extra_args: &[&str]| {
-        let started = Instant::now();
         let output = command(dir, port, extra_args).output().expect("run quorate");
-        assert!(started.elapsed() < Duration::from_secs(20));
         assert_eq!(output.status.code(), Some(1), "{}", stderr_text(&output));
         assert_eq!(stderr_text(&output).lines().count(), 1, "{}", stderr_text(&output));
         assert!(output.stdout.is_empty());

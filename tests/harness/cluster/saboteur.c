@@ -14,24 +14,28 @@ struct control {
     long sync_delay_ms;
     long clock_offset_seconds;
     long is_full;
+    /* Written by this library, for the test. */
+    long has_delayed_a_sync;
 };
 
 static volatile struct control *control;
 
 __attribute__((constructor)) static void map_control_file(void) {
     const char *path = getenv("SABOTEUR_CONTROL");
-    int file = path ? open(path, O_RDONLY) : -1;
+    int file = path ? open(path, O_RDWR) : -1;
     if (file < 0)
         return;
-    void *page = mmap(0, sizeof(struct control), PROT_READ, MAP_SHARED, file, 0);
+    void *page = mmap(0, sizeof(struct control), PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     close(file);
     if (page != MAP_FAILED)
         control = page;
 }
 
 static void hang(void) {
-    for (long waited_ms = 0; control && waited_ms < control->sync_delay_ms; waited_ms += 10)
+    for (long waited_ms = 0; control && waited_ms < control->sync_delay_ms; waited_ms += 10) {
+        control->has_delayed_a_sync = 1;
         usleep(10000);
+    }
 }
 
 int fdatasync(int file) {

@@ -6,7 +6,7 @@ use etcd_server::{Config, FatalError};
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::{AlarmRequest, AlarmType, HashKvRequest};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::watch;
 
 #[tokio::test]
@@ -45,14 +45,13 @@ async fn killed_leader_is_replaced_immediately() {
     survivor.put("before", "1").await.unwrap();
 
     cluster.kill(leader).await;
-    let killed = Instant::now();
-    let mut attempts = 1;
-    while survivor.put("after", "2").await.is_err() {
-        attempts += 1;
+    while survivor.put("after", "2").await.is_err() {}
+    // Without the evidence of the closed port, the survivors would campaign only after an election timeout of silence.
+    let mut journals = String::new();
+    for index in [(leader + 1) % 3, (leader + 2) % 3] {
+        journals += &cluster.http(index, "/quorate/journal").await.1;
     }
-    let elapsed = killed.elapsed();
-    // Timeout-based failure detection alone would take one to two election timeouts.
-    assert!(elapsed < ELECTION_TIMEOUT / 2, "the first put after the kill took {elapsed:?} and {attempts} attempts");
+    assert!(journals.contains(r#""pre_vote":true,"reason":{"code":"leader_down""#), "{journals}");
     assert_eq!(survivor.value("before").await, "1");
 
     cluster.run(leader).await;

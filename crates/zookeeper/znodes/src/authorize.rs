@@ -30,8 +30,7 @@ impl Settings {
         if acl.is_empty() {
             return Err(ErrorCode::InvalidAcl);
         }
-        let mut seen = BTreeSet::new();
-        let is_first: Vec<bool> = acl.iter().map(|entry| seen.insert(entry)).collect();
+        let is_first = first_occurrences(&acl);
         let authenticated: Vec<&Id> = ids.iter().filter(|id| self.is_authenticated_scheme(&id.scheme)).collect();
         let authenticated_bytes: usize = authenticated.iter().map(|id| sizes::acl_entry_size(id)).sum();
         let mut expanded_bytes = 0;
@@ -193,6 +192,12 @@ fn ip_matches(address: &str, entry: &str) -> bool {
     address.width == network.width && prefix_diff == 0
 }
 
+/// Whether each item differs from all earlier ones. A client chooses the number of items, so this must not be quadratic.
+fn first_occurrences<T: Ord>(items: &[T]) -> Vec<bool> {
+    let mut seen = BTreeSet::new();
+    items.iter().map(|item| seen.insert(item)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -264,6 +269,40 @@ mod tests {
         assert_eq!(Settings::default().expand_auth(&mut multi.clone(), &ids, bytes - 1), None);
         assert_eq!(Settings::default().expand_auth(&mut multi, &ids, bytes), Some(bytes));
         assert_eq!(multi, WriteOp::Multi(vec![expanded; 2]));
+    }
+
+    #[test]
+    fn deduplication_is_not_quadratic() {
+        use core::cmp::Ordering;
+        use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+        static COMPARISONS: AtomicUsize = AtomicUsize::new(0);
+
+        #[derive(Eq)]
+        struct Counted(usize);
+
+        impl Ord for Counted {
+            fn cmp(&self, other: &Self) -> Ordering {
+                COMPARISONS.fetch_add(1, Relaxed);
+                self.0.cmp(&other.0)
+            }
+        }
+
+        impl PartialOrd for Counted {
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
+
+        impl PartialEq for Counted {
+            fn eq(&self, other: &Self) -> bool {
+                self.cmp(other).is_eq()
+            }
+        }
+
+        let items: Vec<Counted> = (0..10_000).map(Counted).collect();
+        assert!(first_occurrences(&items).into_iter().all(|is_first| is_first));
+        assert!(COMPARISONS.load(Relaxed) < 100 * items.len());
     }
 
     #[test]

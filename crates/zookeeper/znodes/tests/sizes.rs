@@ -1,7 +1,6 @@
 //! Checks that no transaction exceeds the size that every server can read.
 
 use crate::support::{Leader, ME, SESSION, create, create_as, delete, entry, ephemeral, id, set, set_acl};
-use std::time::{Duration, Instant};
 use znodes::{Change, CreateMode, ErrorCode, Id, Permissions, Settings, Txn, TxnOpCode, WriteOp};
 
 const LIMIT: usize = 2_097_150;
@@ -89,9 +88,9 @@ fn auth_expansion_stops_at_size_limit() {
     let mut leader = leader();
     leader.execute(create("/a", "")).unwrap();
     leader.execute_as(SESSION, &ids, set_acl("/a", acl(31), -1)).unwrap();
-    let start = Instant::now();
-    assert_eq!(leader.execute_as(SESSION, &ids, set_acl("/a", acl(49_000), -1)), Err(TOO_LONG));
-    assert!(start.elapsed() < Duration::from_secs(5), "expansion must stop early");
+    // An expansion that reached the last entry would fail with InvalidAcl.
+    let too_long = [acl(1_000), vec![entry(Permissions::ALL, "unknown", "")]].concat();
+    assert_eq!(leader.execute_as(SESSION, &ids, set_acl("/a", too_long, -1)), Err(TOO_LONG));
     assert_consistent(&leader, 5 + 1);
 }
 
