@@ -28,6 +28,9 @@ pub(crate) const PROCESSES: [&str; 3] = ["--workspace", "--test", "processes"];
 
 const PROCESS_MODULES: [&str; 5] = ["deployment::", "etcd::", "scenarios::", "tools::", "zookeeper::"];
 
+/// The process test that runs the README's quick start, with a cluster of each product.
+const QUICK_START: &str = "manual::readme_commands_work";
+
 /// Iteration counts of the process tests.
 pub(crate) const SHORT_EFFORT: &[(&str, &str)] = &[
     ("QUORATE_NOISE_SECONDS", "1"),
@@ -67,10 +70,10 @@ pub(crate) fn test(arguments: &[String]) -> Result<(), String> {
         [] => {
             // CI lints in the same build, and runs the tests as a new user would.
             let compiler = if is_ci() { lint::clippy_env()? } else { compiler::rustc_env()? };
-            let result = basic_tests(compiler, is_ci() && is_root()).report();
+            let result = quick_tests(compiler, is_ci() && is_root()).report();
             println!(
-                "Not run: tests against Go etcd and Java ZooKeeper, lints, generated code checks and longer simulations. Run \
-                 `cargo xtask test {REMAINING_FLAG}` to add them."
+                "Not run: most process tests, tests against Go etcd and Java ZooKeeper, lints, generated code checks and longer \
+                 simulations. Run `cargo xtask test {REMAINING_FLAG}` to add them."
             );
             result
         }
@@ -108,47 +111,63 @@ pub(crate) fn build() -> Result<(), String> {
 
 /// Runs all pre-merge checks, continuing after failed stages. Modifies no tracked files.
 pub(crate) fn checks(is_complete: bool) -> Stages {
-    let mut stages = basic_tests(lint::clippy_env().unwrap_or_default(), is_root());
+    let mut stages = quick_tests(lint::clippy_env().unwrap_or_default(), is_root());
     stages.append(remaining_checks(is_complete));
     stages
 }
 
-/// Runs the tests that need only Rust and a C compiler, and records the skipped ones for [`remaining_checks`]. Fetches nothing.
-fn basic_tests(compiler: compiler::Environment, drops_privileges: bool) -> Stages {
+/// Runs the crates' tests and the quick start, and records the skipped tests for [`remaining_checks`]. Fetches nothing.
+fn quick_tests(compiler: compiler::Environment, drops_privileges: bool) -> Stages {
     let run = TestRun { compiler, variables: default_effort(), drops_privileges };
     let mut stages = Stages::default();
-    let mut skipped = String::new();
 
-    // The tests under load wait for each other, and would otherwise occupy the threads of the other tests.
-    let passes: [(_, &[&str], &[&str]); 2] = [
-        ("tests", &ALL_TESTS, &["--skip", ORIGINALS, "--skip", UNDER_LOAD]),
-        ("tests under load", &PROCESSES, &["--test-threads=1", UNDER_LOAD]),
-    ];
+    let filter: Vec<&str> = PROCESS_MODULES.into_iter().chain([ORIGINALS]).flat_map(|module| ["--skip", module]).collect();
+    stages.run("crate tests", || {
+        let results = run.run(&ALL_TESTS, &filter)?;
+        let skipped: String = results.skipped.keys().map(|name| format!("{name}\n")).collect();
+        let path = skipped_tests_path()?;
+        fs::write(&path, skipped).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        Ok(results)
+    });
+    stages.run("quick start", || run.run(&PROCESSES, &[QUICK_START]));
+    stages
+}
+
+/// Runs the process tests that need no originals, as a user other than root. Adds those that skip to `skipped`.
+fn unprivileged_process_tests(skipped: &mut String) -> Stages {
+    let run =
+        TestRun { compiler: lint::clippy_env().unwrap_or_default(), variables: default_effort(), drops_privileges: is_root() };
+    let mut stages = Stages::default();
+
+    // Some crates have modules of the same names. The tests under load would occupy the other tests' threads while they wait for
+    // each other.
+    let filter = [&PROCESS_MODULES[..], &["--skip", ORIGINALS, "--skip", UNDER_LOAD, "--skip", QUICK_START]].concat();
+    let passes: [(_, &[&str], &[&str]); 2] =
+        [("process tests", &ALL_TESTS, &filter), ("tests under load", &PROCESSES, &["--test-threads=1", UNDER_LOAD])];
     for (name, selection, filter) in passes {
         stages.run(name, || {
             let results = run.run(selection, filter)?;
             skipped.extend(results.skipped.keys().map(|name| format!("{name}\n")));
-            let path = skipped_tests_path()?;
-            fs::write(&path, &skipped).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
             Ok(results)
         });
     }
     stages
 }
 
-/// Runs the pre-merge checks other than [`basic_tests`], and the tests that those have skipped. Unless `is_complete`, omits the
-/// search and the process tests, which the release gate runs on its own binary.
+/// Runs the pre-merge checks other than [`quick_tests`], and the tests that those have skipped. Unless `is_complete`, omits the
+/// search and the process tests that need root or the originals, which the release gate runs on its own binary.
 fn remaining_checks(is_complete: bool) -> Stages {
-    let skipped = match read_skipped_tests() {
+    let mut skipped = match read_skipped_tests() {
         Ok(skipped) => skipped,
         Err(error) => return Stages::failed("remaining tests", error),
     };
+    let mut stages = unprivileged_process_tests(&mut skipped);
+
     let mut filter: Vec<&str> = skipped.lines().chain([ORIGINALS]).collect();
     if !is_complete {
         filter.extend(PROCESS_MODULES.iter().flat_map(|module| ["--skip", module]));
     }
 
-    let mut stages = Stages::default();
     if may_install() {
         stages.run("install programs", || install_tools(ROOT_TOOLS));
     }
@@ -199,7 +218,7 @@ fn read_skipped_tests() -> Result<String, String> {
     fs::read_to_string(&path).map_err(|error| format!("cannot read {}: {error}; run `cargo xtask test` first", path.display()))
 }
 
-/// The file with the names of the tests that [`basic_tests`] has skipped, one per line.
+/// The file with the names of the tests that [`quick_tests`] has skipped, one per line.
 fn skipped_tests_path() -> Result<PathBuf, String> {
     Ok(built("xtask")?.with_file_name("skipped-tests"))
 }
