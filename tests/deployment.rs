@@ -11,5 +11,6 @@ pub mod peer_certificates;
 pub mod pods;
 pub mod slow_connections;
 pub mod systemd;
+pub mod three_hosts;
 pub mod upgrade;
 pub mod zookeeper_runbooks;

@@ -109,6 +109,11 @@ fn code(page: &str) -> Vec<(String, String)> {
     blocks
 }
 
+/// Returns each code block as a whole, for a page whose commands span lines.
+pub fn scripts(page: &str) -> Vec<String> {
+    code(page).into_iter().map(|(_, block)| block).collect()
+}
+
 /// Returns a page's commands in order, without trailing annotations, which follow two or more spaces.
 pub fn commands(page: &str) -> Vec<String> {
     let assignments = Regex::new(r"^(\w+=(<[^>]*>|\S*)\s*)+").expect("valid regex");
