@@ -1,4 +1,4 @@
-# Builds, checks and publishes a release. All logic is in xtask; see docs/install.md#make-a-release.
+# Builds, checks and publishes a release. All logic is in xtask; see CONTRIBUTING.md#make-a-release.
 name: Release
 
 on:

@@ -76,7 +76,7 @@ fn a_partial_backup_does_not_start_as_an_empty_member() {
 /// tests/releases/README.md lists what the archives hold.
 #[test]
 fn old_data_dirs_are_migrated_and_can_be_rolled_back() {
-    let manual = include_str!("../../docs/upgrades.md");
+    let manual = include_str!("../../docs/upgrades-0.1.md");
     let rollback = manual.lines().find(|line| line.contains("mv member/wal log")).expect("the documented rollback");
     let mut cluster = Cluster::start(&[Kind::Quorate]);
     let member = &mut cluster.members[0];

@@ -118,7 +118,7 @@ fn stop_and_prepare_rollback(cluster: &mut Cluster, member: usize) {
     std::fs::remove_dir_all(reserve).expect("delete the reserve");
 
     if cluster.product == Product::Etcd && std::env::var_os("QUORATE_OTHER_HAS_OLD_FORMAT").is_some() {
-        let manual = include_str!("../../docs/upgrades.md");
+        let manual = include_str!("../../docs/upgrades-0.1.md");
         let conversion = manual.lines().find(|line| line.contains("mv member/wal log")).expect("the documented conversion");
         let status = Command::new("sh").args(["-c", conversion]).current_dir(cluster.members.dir(member)).status();
         assert!(status.expect("run sh").success(), "{conversion}");

@@ -1,4 +1,4 @@
-//! Measures how a single server's read throughput scales with cores, for `docs/bench-cores.md`.
+//! Measures how a single server's read throughput scales with cores.
 //!
 //! The server is pinned to the first cores, with one thread per core. The load generators use the remaining cores or share the
 //! server's. The main thread's work cannot be parallelized, so its share of CPU time is the serial fraction in Amdahl's law.
@@ -152,7 +152,7 @@ pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<(), String> {
         }
     }
     let _ = writeln!(text, "\nMedians of {ROUNDS} rounds of {ROUND_DURATION:?} on a machine with {total_cores} cores.");
-    write(root().join("docs/bench-cores.md"), &(text + build_footer(program)?))
+    write(root().join("target/bench-cores.md"), &(text + build_footer(program)?))
 }
 
 fn speed_ups(rounds: &[Round], baseline: &[Round]) -> Vec<f64> {

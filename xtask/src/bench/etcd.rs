@@ -67,7 +67,7 @@ pub(super) const PAGE: Page = Page {
         Quorate runs with `--threads 4`.\n\n\
         Values are 256 bytes by default. Each client has one request in flight, sent in a single write as Go's client does. Clients\n\
         have their own connections, except that 1000 clients share 100. A single client connects to the leader.\n\
-        A new Go member can wait for a 7 s timeout to publish its client URLs, so the replacement does not compare transfer rates.\n\n\
+        The replacement lasts until the new member serves. In Go, that can include a timeout of 7 s, so it is no transfer rate.\n\n\
         `cargo xtask bench etcd` regenerates this page, with the Go etcd of `cargo xtask peers` or the binary that `QUORATE_GO_ETCD`\n\
         names. To run one workload, pass the arguments below its heading to `quorate bench etcd`, with `--threads 4`, `--peer go`,\n\
         or the `--endpoints` of an existing cluster.\n\n\

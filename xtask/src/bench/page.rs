@@ -59,7 +59,9 @@ impl Page {
 fn method(&Floor { fsync, round_trip }: &Floor) -> String {
     let processor = processor();
     format!(
-        "\n## Method\n\nA ratio above 1 favors Quorate. CPU time is the sum over all servers.\n\
+        "\n## Method\n\n\
+         Each round runs both implementations, and \"per round\" has its ratio. \"Ratio\" is the median of those, so it can differ from\n\
+         the ratio of the two medians beside it. A ratio above 1 favors Quorate. CPU time is the sum over all servers.\n\
          Results are medians of {ROUNDS} rounds on {processor}.\n\n\
          The latency floor of a write on this machine is **{:.2} ms**: one fsync ({fsync:.3} ms) and two loopback round trips\n\
          ({round_trip:.3} ms each), measured before each round with no server running. In the workloads, three servers sync to\n\
