@@ -77,6 +77,6 @@ mod tests {
             links(text).into_iter().filter(|link| missing(&pages, Path::new("README.md"), link).is_some()).collect();
         assert_eq!(errors, ["#none"]);
         assert_eq!(missing(&pages, Path::new("docs/none.md"), "../README.md#none"), Some("heading"));
-        assert_eq!(missing(&pages, Path::new("docs/none.md"), "README.md"), Some("file"));
+        assert_eq!(missing(&pages, Path::new("docs/none.md"), "LICENSE"), Some("file"));
     }
 }
