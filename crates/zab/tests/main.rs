@@ -11,6 +11,7 @@ mod fuzz;
 mod leader;
 mod learner;
 mod masters;
+mod memberships;
 mod overload;
 mod reads;
 mod slow_disk;
