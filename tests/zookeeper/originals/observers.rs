@@ -130,7 +130,15 @@ fn quorate_observer_fails_over_between_java_followers() {
     // A 3.9.3 follower omits the transactions of its own DIFF when it syncs an observer, so use 3.8.0 across the leader change.
     ensemble.servers[1].restart_as(Kind::Java380);
     wait_for_masters(&ensemble, &observers);
-    let master = kill_and_recover(&mut ensemble, &mut load, &observers, 2);
+    ensemble.servers[2].kill();
+    load.wait_progress();
+
+    // If the Java servers' first epoch fails at initLimit, the observer has given up on the followers and uses the leader.
+    wait("the observer to be served", || ensemble.servers[3].mode().is_some());
+    if metric(&ensemble.servers[ensemble.leader()], "zk_synced_observers") == Some(1) {
+        ensemble.servers[3].restart_as(quorate);
+    }
+    let master = wait_for_masters(&ensemble, &observers);
 
     // A Java server now leads, and the Quorate follower relays the observer's clients to it.
     ensemble.servers[2].spawn();
