@@ -172,7 +172,13 @@ impl FlagValues {
             } else {
                 continue;
             };
-            self.warnings.push(format!("{name} is ignored: only the key {key} in the configuration file has an effect"));
+
+            // In the file, `found-anew` would apply to every later start too.
+            let remedy = match flag.name {
+                "found-anew" => "the flag --found-anew".to_owned(),
+                _ => format!("the key {key} in the configuration file"),
+            };
+            self.warnings.push(format!("{name} is ignored: only {remedy} has an effect"));
         }
     }
 

@@ -157,7 +157,7 @@ fn file_overrides_flags_and_env_vars() {
 fn ignored_quorate_flags_are_named_with_their_keys() {
     let (_file, path) = file("name: m1\n");
     let arguments = format!("--config-file {path} --name m2 --backup-url /backup");
-    let values = parse(&arguments, &[("ETCD_DISCOVERY_AUTH_TOKEN", "secret")]).expect("valid");
+    let values = parse(&arguments, &[("ETCD_DISCOVERY_AUTH_TOKEN", "secret"), ("ETCD_FOUND_ANEW", "true")]).expect("valid");
 
     let mut named = values.warnings[1..].to_vec();
     named.sort();
@@ -167,6 +167,7 @@ fn ignored_quorate_flags_are_named_with_their_keys() {
             "--backup-url is ignored: only the key backup-url in the configuration file has an effect",
             "ETCD_DISCOVERY_AUTH_TOKEN is ignored: only the key discovery-config.client.auth.token in the configuration file \
              has an effect",
+            "ETCD_FOUND_ANEW is ignored: only the flag --found-anew has an effect",
         ]
     );
 }
