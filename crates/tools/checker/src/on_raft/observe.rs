@@ -22,6 +22,9 @@ impl Checker<RaftRules> {
         if let InputSummary::SnapshotArrived(position) = input_record {
             self.check_snapshot_accepted(member, position, outputs, raft);
         }
+        if let InputSummary::Applied(position) = input_record {
+            self.check_commit_written(member, position);
+        }
         let record = &mut self.members[member];
         if let InputSummary::Applied(position) | InputSummary::SnapshotInstalled(position) = input_record {
             record.protocol.reported_applied = record.protocol.reported_applied.max(position.index);

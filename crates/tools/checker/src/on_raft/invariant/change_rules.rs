@@ -55,6 +55,17 @@ impl Checker<RaftRules> {
         }
     }
 
+    /// A member writes the commit of a change before it has applied the change. After a restart, no peer may be left to repeat it.
+    pub(crate) fn check_commit_written(&mut self, member: usize, applied: Position) {
+        let record = &self.members[member];
+        let known = record.protocol.written_commit.max(record.protocol.reported_applied);
+        let unwritten = self.changes_after(member, known).next();
+        if let Some(change) = unwritten.filter(|change| change.index <= applied.index) {
+            let detail = format!("member {} applied the membership change {change} without writing its commit", member + 1);
+            self.violate(Invariant::ConfigurationsOverlap, detail);
+        }
+    }
+
     /// A member's configuration is the result of the changes that it has applied, even after a snapshot or a restart. A leader
     /// tracks exactly its members.
     pub(crate) fn check_configuration(&mut self, member: usize, raft: &raft::Raft) {
