@@ -468,10 +468,12 @@ impl Election<'_> {
         // short. Safety depends on the discovery quorum, never on this wait (DESIGN 14).
         //
         // A winner missing from the local list implies that peers use a newer list, which may contain unknown voters. The better
-        // vote of such a voter arrives only through a peer that adopts it.
+        // vote of such a voter arrives only through a peer that adopts it. The same holds if a peer reports such a list. Its own
+        // vote always arrives first, so ending the wait would split every round in the same way.
         let is_winner_known =
             u64::try_from(election.proposal.leader).is_ok_and(|leader| self.ensemble.lists.is_voter(NodeId(leader)));
-        let all_voters_known = is_winner_known && self.ensemble.knows_pending_voters();
+        let are_peer_voters_known = election.votes.keys().all(|&peer| self.ensemble.lists.knows_voters_of(peer));
+        let all_voters_known = is_winner_known && are_peer_voters_known && self.ensemble.knows_pending_voters();
         if self.ensemble.config.early_finalize && all_voters_known {
             let voted = self.ensemble.lists.voters().filter(|id| election.votes.contains_key(id)).count();
             let absent =

@@ -209,6 +209,11 @@ impl ServerLists {
         self.local().any(|list| list.voters.contains(&id))
     }
 
+    /// Whether every voter in the lists of `peer` is also a voter in a local list.
+    pub(crate) fn knows_voters_of(&self, peer: NodeId) -> bool {
+        self.is_uniform || self.foreign(peer).flat_map(|list| &list.voters).all(|&id| self.is_voter(id))
+    }
+
     /// A server's maximum weight across the local lists.
     pub(crate) fn weight(&self, id: NodeId) -> u64 {
         self.local().map(|list| list.weight(id)).max().unwrap_or(0)

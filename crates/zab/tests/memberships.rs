@@ -111,3 +111,19 @@ fn reconfig_cannot_rely_on_a_follower_that_is_configured_as_an_observer() {
     assert!(server.zab.learners().any(|(learner, status)| learner == id(4) && status.synced && !status.observer));
     assert_eq!(Vec::from_iter(server.zab.synced_followers()), [id(1), id(2)]);
 }
+
+/// Only server 3 still uses the previous list, in which 5 votes. Its own vote always arrives before the better one that it adopts.
+#[test]
+fn election_awaits_the_vote_of_a_voter_that_only_a_peer_lists() {
+    let [current, previous] = [&[2, 3][..], &[2, 3, 5]].map(|voters| Configuration::of(voters.iter().copied().map(id)));
+    let mut server = TestServer::with_config(Config::new(id(2), current.clone()), &disk(), 9);
+    let vote_for = |leader| Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader };
+    server.zab.record_peer_configurations(id(3), &[current, previous]);
+
+    server.notify(3, State::Looking, vote_for(3), server.zab.round());
+    assert_eq!(server.zab.state(), State::Looking);
+
+    server.notify(3, State::Looking, vote_for(5), server.zab.round());
+    server.wait(server.zab.config().finalize_wait);
+    assert_eq!((server.zab.state(), server.zab.vote().leader), (State::Following, 5));
+}
