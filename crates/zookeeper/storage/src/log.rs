@@ -321,6 +321,8 @@ impl Log {
             self.close_file()?;
             self.set_suffix_aside(*after)?;
             self.truncate(*after)?;
+            // The truncation has retracted the evidence of the remaining entries too, and the next sync may be far off.
+            self.record_head()?;
         }
         for entry in entries {
             let position = entry.position;

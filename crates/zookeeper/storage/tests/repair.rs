@@ -117,6 +117,18 @@ fn damage_is_detected_after_a_kill_within_a_diff_of_several_epochs() {
 }
 
 #[test]
+fn lost_file_is_detected_after_a_kill_right_after_a_truncation() {
+    let (disk, _) = server(false);
+    let mut store = start(&disk, true).unwrap();
+    let after = Position::new(3, 30);
+    store.log.write(&[persist(1, None, Some(Append { after, entries: Vec::new() }))]).unwrap();
+    drop(store);
+
+    disk.disk().remove(LAST_LOG).unwrap();
+    assert!(start(&disk, true).unwrap().recovered.repair_bound >= Some(after));
+}
+
+#[test]
 fn covered_damage_needs_no_leader() {
     let snapshot = "version-2/snapshot.100000032";
     for paths in [&[FIRST_LOG][..], &[snapshot], &[snapshot, "version-2/snapshot.0"]] {
