@@ -321,8 +321,6 @@ impl Log {
             self.close_file()?;
             self.set_suffix_aside(*after)?;
             self.truncate(*after)?;
-            // The truncation has retracted the evidence of the remaining entries too, and the next sync may be far off.
-            self.record_head()?;
         }
         for entry in entries {
             let position = entry.position;
@@ -398,22 +396,25 @@ impl Log {
             return Ok(());
         }
         self.close_file()?;
-        self.with_summary(Summary::retract)?;
+
+        let kept = self.files.iter().rfind(|file| file.first <= after);
+        let point =
+            kept.filter(|file| file.last > after).map(|file| truncate::find_point(&self.disk, file, after)).transpose()?;
+        let last = point.as_ref().map_or(kept.map_or(self.base, |file| file.last), |point| point.last);
+        self.with_summary(|summary| summary.retract(last.min(after)))?;
+
         while let Some(LogFile { number, .. }) = self.files.pop_if(|file| file.first > after) {
             directory::remove(&self.disk, &log_path(number))?;
             // Sync each removal, or a crash could leave a gap between files that no snapshot covers.
             sync_version_dir(&self.disk)?;
             self.index.lock().expect("index lock poisoned").truncate(number);
         }
-        self.last = self.base;
-        let Some(file) = self.files.last_mut() else { return Ok(()) };
-        if file.last > after {
-            let truncate::TruncationPoint { end, last } = truncate::find_point(&self.disk, file, after)?;
-            file.file = truncate::rewrite(&self.disk, file, end)?;
+        if let Some((file, point)) = self.files.last_mut().zip(point) {
+            file.file = truncate::rewrite(&self.disk, file, point.end)?;
             file.last = last;
-            self.index.lock().expect("index lock poisoned").replace(file.number, Arc::clone(&file.file), end, last);
+            self.index.lock().expect("index lock poisoned").replace(file.number, Arc::clone(&file.file), point.end, last);
         }
-        self.last = file.last;
+        self.last = last;
         Ok(())
     }
 

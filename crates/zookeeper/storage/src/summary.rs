@@ -145,9 +145,9 @@ impl Summary {
         self.write(0, &encode_head(head, self.directory))
     }
 
-    /// Must be called before transactions are discarded on purpose.
-    pub(crate) fn retract(&mut self) -> Result<(), DiskError> {
-        self.record(Head { last: Position::ZERO, open_file: None, ..self.head })?;
+    /// Must be called before the transactions after `last` are discarded on purpose.
+    pub(crate) fn retract(&mut self, last: Position) -> Result<(), DiskError> {
+        self.record(Head { last, open_file: None, ..self.head })?;
         self.sync()
     }
 

@@ -117,15 +117,31 @@ fn damage_is_detected_after_a_kill_within_a_diff_of_several_epochs() {
 }
 
 #[test]
-fn lost_file_is_detected_after_a_kill_right_after_a_truncation() {
-    let (disk, _) = server(false);
-    let mut store = start(&disk, true).unwrap();
-    let after = Position::new(3, 30);
-    store.log.write(&[persist(1, None, Some(Append { after, entries: Vec::new() }))]).unwrap();
-    drop(store);
+fn lost_file_is_detected_after_a_kill_at_any_point_of_a_truncation() {
+    let (original, _) = server(false);
+    // The third position is between two entries.
+    for (after, kept) in [((3, 30), (3, 30)), ((2, 30), (2, 30)), ((2, 70), (2, 60))] {
+        let (after, kept) = (Position::new(after.0, after.1), Position::new(kept.0, kept.1));
+        for operations in 0.. {
+            let disk = original.copy();
+            let mut store = start(&disk, true).unwrap();
+            disk.crash_after(operations);
+            let truncated = store.log.write(&[persist(1, None, Some(Append { after, entries: Vec::new() }))]);
+            drop(store);
 
-    disk.disk().remove(LAST_LOG).unwrap();
-    assert!(start(&disk, true).unwrap().recovered.repair_bound >= Some(after));
+            let intact = start(&disk.after_crash(), true).unwrap();
+            assert!(intact.recovered.repair_bound.is_none() && intact.log.last() >= kept, "{after}, {operations}");
+
+            let damaged = disk.after_crash();
+            for epoch in kept.epoch..=3 {
+                let _ = damaged.disk().remove(&format!("version-2/log.{epoch}00000001"));
+            }
+            assert!(start(&damaged, true).unwrap().recovered.repair_bound >= Some(kept), "{after}, {operations}");
+            if truncated.is_ok() {
+                break;
+            }
+        }
+    }
 }
 
 #[test]
