@@ -238,15 +238,22 @@ async fn graceful_shutdown_serves_in_flight_requests() {
 }
 
 #[tokio::test]
+async fn next_ping_follows_the_ack_by_the_interval() {
+    let pings = KeepAlive { interval: Duration::from_millis(10), timeout: Duration::from_secs(3_600) };
+    let (mut client, _server) = Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
+    let answer_pings = async {
+        for _ in 0..5 {
+            let ping = client.read_until(|frame| frame.kind == PING).await;
+            client.send(&frame(PING, ACK, 0, &ping.payload)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), answer_pings).await.expect("no ping waits for the previous one's timeout");
+}
+
+#[tokio::test]
 async fn connection_closes_on_ping_timeout() {
     let pings = KeepAlive { interval: Duration::from_millis(10), timeout: Duration::from_secs(1) };
-    let (mut client, server) = Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
-    let start = std::time::Instant::now();
-    for _ in 0..5 {
-        let ping = client.read_until(|frame| frame.kind == PING).await;
-        client.send(&frame(PING, ACK, 0, &ping.payload)).await;
-    }
-    assert!(start.elapsed() < 4 * pings.timeout, "the next ping must follow the ACK by the interval, not by the timeout");
+    let (_client, server) = Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
     assert_eq!(server.task.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
 }
 
