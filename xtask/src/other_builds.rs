@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The released commits, and whether each opens the data directories of this one without a conversion.
-const RELEASES: [(&str, bool); 4] = [("25df464", false), ("4d11ca59", false), ("b7e96573", true), ("75898aa7", true)];
+const RELEASES: [(&str, bool); 5] =
+    [("25df464", false), ("4d11ca59", false), ("b7e96573", true), ("75898aa7", true), ("634dfebf", true)];
 
 /// The commit of the latest release.
 pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1].0;

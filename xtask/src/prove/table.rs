@@ -66,7 +66,7 @@ pub(super) static STAGES: [Stage; 31] = [
         conda::fetch_seaweedfs()?;
         // Version 0.2.0 writes the legacy format.
         let legacy = other_builds::build_commit("75898aa7")?.display().to_string();
-        let previous = other_builds::build_commit("634dfebf")?.display().to_string();
+        let previous = other_builds::build_commit(other_builds::LATEST_RELEASE)?.display().to_string();
         processes(options, &["--ignored", "deployment::upgrade::backup::"], &[("QUORATE_OTHER_BINARY", &previous)])?;
 
         let filter = ["--include-ignored", "--test-threads=4", "scenarios::backup::", "deployment::upgrade::backup::"];
