@@ -10,6 +10,7 @@ mod cores;
 mod disk;
 mod etcd;
 mod floor;
+mod machine;
 mod page;
 mod saved;
 mod space;
@@ -76,11 +77,15 @@ const ROUNDS: usize = 3;
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 /// Selects Quorate, with the thread count that it has on a four-core host.
 const QUORATE_ARGS: [&str; 4] = ["--peer", "quorate", "--threads", "4"];
+/// Selects Quorate, with the thread count that it has on this host.
+const DEFAULT_THREADS_ARGS: [&str; 2] = ["--peer", "quorate"];
 
 /// The per-round results of one workload.
 struct Comparison {
     workload: &'static Workload,
     rounds: Vec<Round>,
+    /// The same rounds, with Quorate's default thread count.
+    default_threads: Vec<Round>,
 }
 
 /// The results of the original and of Quorate, in the order of the workload's metrics.
@@ -193,22 +198,25 @@ fn compare(
     errors: &mut Vec<String>,
 ) -> Result<(Vec<Comparison>, Floor), String> {
     let mut compared: Vec<Comparison> =
-        page.workloads.iter().map(|workload| Comparison { workload, rounds: Vec::new() }).collect();
+        page.workloads.iter().map(|workload| Comparison { workload, rounds: Vec::new(), default_threads: Vec::new() }).collect();
     let mut floors = Vec::new();
     for round in 1..=ROUNDS {
         floors.push(saved.get_or_measure(("floor", round), || {
             let medians: std::io::Result<_> = [floor::fsync_ms(), floor::round_trip_ms()].into_iter().collect();
             medians.map_err(|error| format!("cannot measure the latency floor: {error}"))
         })?);
-        for Comparison { workload, rounds } in &mut compared {
+        for Comparison { workload, rounds, default_threads } in &mut compared {
             eprintln!("xtask: round {round} of {ROUNDS}: {}: {}, then Quorate", workload.title, baseline.name);
             let pointers: Vec<&str> = workload.metrics.iter().map(|metric| metric.pointer).collect();
             let run = |server_args: &[&str]| {
                 let key = (&baseline.name, workload.arguments, server_args, &pointers, round);
                 saved.get_or_measure(key, || measure(program, page, workload.arguments, workload.metrics, server_args))
             };
-            match run(&baseline.args()).and_then(|theirs| Ok(Round { theirs, ours: run(&QUORATE_ARGS)? })) {
-                Ok(round) => rounds.push(round),
+            match run(&baseline.args()).and_then(|theirs| Ok((theirs, run(&QUORATE_ARGS)?, run(&DEFAULT_THREADS_ARGS)?))) {
+                Ok((theirs, with_four, with_default)) => {
+                    rounds.push(Round { theirs: theirs.clone(), ours: with_four });
+                    default_threads.push(Round { theirs, ours: with_default });
+                }
                 Err(error) => errors.push(error),
             }
         }

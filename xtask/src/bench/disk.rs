@@ -1,6 +1,6 @@
 //! Compares both products with the originals on a limited disk, and renders `docs/bench-disk.md`.
 
-use super::page::{Page, processor, round};
+use super::page::{Page, round};
 use super::{Better, Metric, QUORATE_ARGS, ROUNDS, Round, etcd, median, zookeeper};
 use std::path::Path;
 
@@ -42,7 +42,7 @@ pub(super) fn measure(program: &Path) -> Result<String, String> {
     Ok(format!(
         "{text}\nThe original and Quorate run alternately, for {ROUNDS} rounds on {}.\n\
          Each figure is a median. A ratio is the median of the rounds' ratios, and favors Quorate if it is above 1.\n\n",
-        processor()
+        super::machine::describe()
     ))
 }
 

@@ -63,15 +63,14 @@ pub(super) const PAGE: Page = Page {
     extra_args: &[],
     workloads: &WORKLOADS,
     intro: "# etcd benchmarks\n\n\
-        Go etcd and Quorate run alternately, each with three members on loopback and the load generator on the same machine.\n\
-        Quorate runs with `--threads 4`.\n\n\
+        Go etcd and Quorate run alternately, each with three members on loopback and the load generator on the same machine.\n\n\
         Values are 256 bytes by default. Each client has one request in flight, sent in a single write as Go's client does. Clients\n\
         have their own connections, except that 1000 clients share 100. A single client connects to the leader.\n\
         The replacement lasts until the new member serves. In Go, that can include a timeout of 7 s, so it is no transfer rate.\n\n\
         `cargo xtask bench etcd` regenerates this page, with the Go etcd of `cargo xtask peers` or the binary that `QUORATE_GO_ETCD`\n\
         names. To run one workload, pass the arguments below its heading to `quorate bench etcd`, with `--threads 4`, `--peer go`,\n\
         or the `--endpoints` of an existing cluster.\n\n\
-        ![CPU time and memory of Go etcd and Quorate](bench-etcd.svg)\n",
+        ![CPU time and memory of Go etcd and Quorate with four threads](bench-etcd.svg)\n",
     bars: &[(0, CPU), (1, CPU), (3, CPU), (4, CPU), (6, MEMORY)],
 };
 

@@ -1,8 +1,7 @@
 //! Renders a benchmark page for `docs/`, with one table per workload.
 
 use super::floor::Floor;
-use super::{Baseline, Comparison, ROUNDS, Workload, chart};
-use std::fmt::Write as _;
+use super::{Baseline, Better, Comparison, ROUNDS, Round, Workload, chart, machine, median};
 
 /// A benchmark page and its workloads.
 pub(super) struct Page {
@@ -26,20 +25,15 @@ impl Page {
                 text += &format!("\n## {}\n\nNot measured: a round failed.\n", workload.title);
                 continue;
             }
-            write!(
-                text,
-                "\n## {}\n\n`{}`\n\n| | {original} | Quorate | ratio | per round |\n",
-                workload.title, workload.arguments
-            )
-            .expect("writing to a String cannot fail");
-            text.push_str("|---|---:|---:|---:|---|\n");
+
+            text += &format!("\n## {}\n\n`{}`\n\n", workload.title, workload.arguments);
+            text +=
+                &format!("| | {original} | Quorate, four threads | ratio | per round | default threads | ratio | per round |\n");
+            text += "|---|---:|---:|---:|---|---:|---:|---|\n";
             for (index, metric) in workload.metrics.iter().enumerate() {
-                let (theirs, ours) = (round(compared.theirs(index)), round(compared.ours(index)));
-                let ratio = ratio(compared.median(|round| round.ratio(index, metric.better)));
-                let per_round = compared.rounds.iter().map(|round| self::ratio(round.ratio(index, metric.better)));
-                let per_round = per_round.collect::<Vec<_>>().join(", ");
-                writeln!(text, "| {} | {theirs} | {ours} | {ratio} x | {per_round} |", metric.label)
-                    .expect("writing to a String cannot fail");
+                let [four, default] =
+                    [&compared.rounds, &compared.default_threads].map(|rounds| cells(rounds, index, metric.better));
+                text += &format!("| {} | {} | {four} | {default} |\n", metric.label, round(compared.theirs(index)));
             }
         }
         text + &method(floor)
@@ -56,30 +50,27 @@ impl Page {
     }
 }
 
+/// Quorate's figure for one metric, the median of its ratios, and the ratio of each round.
+fn cells(rounds: &[Round], index: usize, better: Better) -> String {
+    let ours = round(median(rounds, |round| round.ours[index]));
+    let paired = ratio(median(rounds, |round| round.ratio(index, better)));
+    let per_round: Vec<String> = rounds.iter().map(|round| ratio(round.ratio(index, better))).collect();
+    format!("{ours} | {paired} x | {}", per_round.join(", "))
+}
+
 fn method(&Floor { fsync, round_trip }: &Floor) -> String {
-    let processor = processor();
+    let machine = machine::describe();
     format!(
         "\n## Method\n\n\
          Each round runs both implementations, and \"per round\" has its ratio. \"Ratio\" is the median of those, so it can differ from\n\
          the ratio of the two medians beside it. A ratio above 1 favors Quorate. CPU time is the sum over all servers.\n\
-         Results are medians of {ROUNDS} rounds on {processor}.\n\n\
+         Results are medians of {ROUNDS} rounds on {machine}.\n\
+         The [default thread count](etcd/tuning.md#threads) follows the number of cores.\n\n\
          The latency floor of a write on this machine is **{:.2} ms**: one fsync ({fsync:.3} ms) and two loopback round trips\n\
          ({round_trip:.3} ms each), measured before each round with no server running. In the workloads, three servers sync to\n\
          that one disk.\n\n",
         fsync + 2.0 * round_trip
     )
-}
-
-/// The number of cores and their model.
-pub(super) fn processor() -> String {
-    let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
-    format!("{cores} cores ({})", processor_model().unwrap_or_else(|| std::env::consts::ARCH.to_owned()))
-}
-
-fn processor_model() -> Option<String> {
-    let cpuinfo = std::fs::read_to_string("/proc/cpuinfo").ok()?;
-    let (_, model) = cpuinfo.lines().find(|line| line.starts_with("model name"))?.split_once(':')?;
-    Some(model.trim().to_owned())
 }
 
 pub(super) fn round(value: f64) -> String {
@@ -92,22 +83,23 @@ fn ratio(ratio: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Round, etcd, zookeeper};
+    use super::super::{etcd, zookeeper};
     use super::*;
 
     #[test]
     fn page_and_chart_show_only_workloads_with_all_rounds() {
         for page in [&etcd::PAGE, &zookeeper::PAGE] {
             let metrics = |workload: &Workload, value: f64| vec![value; workload.metrics.len()];
-            let round = |workload, theirs| Round { theirs: metrics(workload, theirs), ours: metrics(workload, 10.0) };
-            let rounds = |workload| vec![round(workload, 20.0), round(workload, 90.0), round(workload, 30.0)];
-            let mut compared: Vec<Comparison> =
-                page.workloads.iter().map(|workload| Comparison { workload, rounds: rounds(workload) }).collect();
+            let round = |workload, theirs, ours| Round { theirs: metrics(workload, theirs), ours: metrics(workload, ours) };
+            let rounds = |workload, ours| [20.0, 90.0, 30.0].map(|theirs| round(workload, theirs, ours)).into();
+            let compare =
+                |workload| Comparison { workload, rounds: rounds(workload, 10.0), default_threads: rounds(workload, 5.0) };
+            let mut compared: Vec<Comparison> = page.workloads.iter().map(compare).collect();
             let floor = Floor { fsync: 0.2, round_trip: 0.05 };
             let text = page.text("Go 1.2", &compared, &floor);
-            assert!(text.contains("| | Go 1.2 | Quorate |") && text.contains("**0.30 ms**"), "{text}");
+            assert!(text.contains("| | Go 1.2 | Quorate, four threads |") && text.contains("**0.30 ms**"), "{text}");
             assert_eq!(text.matches("\n## ").count(), page.workloads.len() + 1);
-            assert!(text.contains("| 30.00 | 10.00 | 3.0 x | 2.0, 9.0, 3.0 |"), "{text}");
+            assert!(text.contains("| 30.00 | 10.00 | 3.0 x | 2.0, 9.0, 3.0 | 5.00 | 6.0 x | 4.0, 18.0, 6.0 |"), "{text}");
             assert!(text.contains("| 30.00 | 10.00 | 0.3 x | 0.5, 0.1, 0.3 |"), "{text}");
             assert_eq!(page.chart("Go 1.2", &compared).matches("Go 1.2").count(), page.bars.len());
 

@@ -43,12 +43,12 @@ pub(super) const PAGE: Page = Page {
     workloads: &WORKLOADS,
     intro: "# ZooKeeper benchmarks\n\n\
         Java ZooKeeper 3.9.3 and Quorate run alternately, each with three servers on loopback and the load generator on the same\n\
-        machine. Quorate runs with `threads=4`.\n\n\
+        machine.\n\n\
         By default, nodes hold 256 bytes, and 100 clients each have ten requests in flight. A single client has one. It connects to a\n\
         follower, which adds a third round trip to each write. The `--warm-up` requests are not measured, and let the JVM compile\n\
         its code. The `create` workload has none, so Java's results there include compilation.\n\n\
         `cargo xtask bench zookeeper` regenerates this page. To run one workload, pass the arguments below its heading to\n\
         `quorate bench zookeeper --keep`, with `--threads 4` or `--peer java`.\n\n\
-        ![CPU time and memory of Java ZooKeeper and Quorate](bench-zookeeper.svg)\n",
+        ![CPU time and memory of Java ZooKeeper and Quorate with four threads](bench-zookeeper.svg)\n",
     bars: &[(0, CPU), (1, CPU), (2, MEMORY)],
 };
