@@ -1,5 +1,5 @@
 //! Lets a member rejoin after its disk has lost even its term and vote. This relies on a time limit for campaigns, so Quorate's
-//! servers refuse to start instead (DESIGN 11). A member that knows its term uses [`crate::lost_entries`].
+//! servers refuse to start instead (DESIGN: identity). A member that knows its term uses [`crate::lost_entries`].
 //!
 //! Such a member may have voted in the current or a later term, and entries may have been committed on its acknowledgement. It
 //! therefore stays out of all quorums until it has recovered: it does not vote or campaign, acknowledges only entries that were

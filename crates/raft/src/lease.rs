@@ -110,8 +110,9 @@ pub(crate) fn leader_lease_until(ctx: &Context, last_contact: Instant) -> Instan
 }
 
 impl Config {
-    /// Whether followers campaign as soon as the leader's process exits (DESIGN 8). This requires Pre-Vote, or a single false
-    /// report would increment the term and depose a healthy leader. It also breaks the guarantee that lease reads depend on.
+    /// Whether followers campaign as soon as the leader's process exits (DESIGN: failure detection). This requires Pre-Vote, or a
+    /// single false report would increment the term and depose a healthy leader. It also breaks the guarantee that lease reads
+    /// depend on.
     pub(crate) fn uses_early_election(&self) -> bool {
         self.early_election && self.pre_vote && !self.lease_reads
     }

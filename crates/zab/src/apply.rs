@@ -1,8 +1,8 @@
 //! Passes entries to the state machine.
 //!
 //! An entry is applied only when it is committed, so applied entries are never truncated. After a restart, entries past the
-//! snapshot stay unapplied until the next leader commits or truncates them (DESIGN 12). Java replays the whole log instead, and
-//! reloads on truncation. See `read_only` for the exception.
+//! snapshot stay unapplied until the next leader commits or truncates them (DESIGN: committed entries). Java replays the whole
+//! log instead, and reloads on truncation. See `read_only` for the exception.
 //!
 //! An entry must also be locally durable, so that no snapshot is ahead of the log. A driver that delays its snapshots instead can
 //! enable *early apply*. A serving server then does not wait for its own disk, as in Java (`CommitProcessor`).

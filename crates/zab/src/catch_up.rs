@@ -5,7 +5,7 @@
 //!   DIFF   append to the log
 //!   TRUNC  truncate the log, then append
 //!   SNAP   buffer entries until NEWLEADER, then install the snapshot and the committed entries atomically,
-//!          so that a crash cannot lose acknowledged data (DESIGN 13)
+//!          so that a crash cannot lose acknowledged data (DESIGN: snapshot installation)
 //! ```
 //!
 //! The order at NEWLEADER matters (ZOOKEEPER-3911, 4643, 4646, 4785): sync the transactions, sync currentEpoch, then send the

@@ -465,7 +465,7 @@ impl Election<'_> {
         let Some(election) = &self.looking.election else { return };
         // The wait can end once every voter has either voted in this round or is absent. An absent server may
         // just be starting, with a newer history than the winner. Discovery detects that, as it does when the 200 ms are too
-        // short. Safety depends on the discovery quorum, never on this wait (DESIGN 14).
+        // short. Safety depends on the discovery quorum, never on this wait (DESIGN: final wait).
         //
         // A winner missing from the local list implies that peers use a newer list, which may contain unknown voters. The better
         // vote of such a voter arrives only through a peer that adopts it. The same holds if a peer reports such a list. Its own

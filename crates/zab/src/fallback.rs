@@ -11,7 +11,8 @@
 //!
 //! The request loses no acknowledged write. A learner hides its history only in an epoch that it has accepted before, when its
 //! ACKEPOCH does not count anyway. The leader synchronizes no learner until a quorum has reported real histories that are not ahead
-//! of its own. The old log and currentEpoch stay in place until the snapshot and all transactions after it have arrived (DESIGN 13).
+//! of its own. The old log and currentEpoch stay in place until the snapshot and all transactions after it have arrived
+//! (DESIGN: snapshot installation).
 
 use crate::follow::{Follower, Following, Stage};
 use crate::{Config, Decision, LeaveReason};

@@ -14,7 +14,8 @@
 //! without interpreting them (`Learner.ping`), so only its own clients can lose a write.
 //!
 //! The vote for the successor claims the last possible zxid of the epoch. It therefore beats every ordinary vote, whatever the
-//! ids, on Java servers too (`totalOrderPredicate`). The claim cannot lose data: discovery compares the real logs (DESIGN 14).
+//! ids, on Java servers too (`totalOrderPredicate`). The claim cannot lose data: discovery compares the real logs
+//! (DESIGN: final wait).
 
 use crate::ensemble::Ensemble;
 use crate::lead::Leading;

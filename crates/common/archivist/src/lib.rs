@@ -1,4 +1,4 @@
-//! The decisions of the continuous backup (DESIGN 39). The `archive` crate and the simulation perform the I/O.
+//! The decisions of the continuous backup (DESIGN: backup). The `archive` crate and the simulation perform the I/O.
 //!
 //! An *archive* is a directory or an S3 prefix from which a cluster can be restored to a point in time. As in PostgreSQL, a restore
 //! loads a base snapshot and replays the archived log on it. Every member runs an [`Uploader`], and one of them at a time appends

@@ -1,4 +1,4 @@
-//! Decides whether a process is the member of this cluster that it claims to be (DESIGN 11).
+//! Decides whether a process is the member of this cluster that it claims to be (DESIGN: identity).
 //!
 //! **An address is never evidence of identity.** DNS records are stale, addresses are reused, and data directories are copied. So
 //! each end of a peer connection first describes itself in a [`Claim`]. The other end passes that claim to [`Identity::verify`]

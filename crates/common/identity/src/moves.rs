@@ -1,4 +1,4 @@
-//! The addresses that members have moved to (DESIGN 25).
+//! The addresses that members have moved to (DESIGN: moves).
 //!
 //! A change of all addresses leaves no quorum that could commit it, so moves are not log entries. Each member counts its own moves
 //! in its data directory, and peers exchange the latest that they know. The count also exposes a copy that a move has left behind.

@@ -13,7 +13,7 @@ const ADMISSION_SECONDS: u64 = 5;
 /// How a product lets a new server catch up before it votes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Joining {
-    /// etcd: the server is added as a learner whose ID is its ticket, and is promoted automatically (DESIGN 24).
+    /// etcd: the server is added as a learner whose ID is its ticket, and is promoted automatically (DESIGN: learner first).
     AsLearner,
     /// ZooKeeper: the server follows the leader from outside the membership, and is then added under its fixed ID.
     AsFollower,

@@ -16,7 +16,7 @@
 //! size, and a cluster is bootstrapped or recovered only on reports of empty volumes.
 //!
 //! A *ticket* is a random number that one process draws and never stores. An admission names a ticket, so no later process on an
-//! empty volume can use it to vote in the place of a member that lost its data (DESIGN 11).
+//! empty volume can use it to vote in the place of a member that lost its data (DESIGN: identity).
 
 #![no_std]
 #![forbid(unsafe_code)]

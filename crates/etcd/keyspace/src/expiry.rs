@@ -1,4 +1,4 @@
-//! Lease expiry timers, which run only on the leader (DESIGN 18). The replicated lease state is in [`crate::leases`].
+//! Lease expiry timers, which run only on the leader (DESIGN: lease expiry). The replicated lease state is in [`crate::leases`].
 //!
 //! ```text
 //!   granted or renewed ──▶ half the remaining TTL elapses (at most five minutes) ──▶ checkpoint, repeat

@@ -1,4 +1,4 @@
-//! Compaction: immediate for readers, while memory is freed incrementally (DESIGN 17).
+//! Compaction: immediate for readers, while memory is freed incrementally (DESIGN: compaction).
 //!
 //! A compaction only advances the oldest readable revision, which is all that clients observe. The unreadable changes are *swept*
 //! later, off the command path, in a pass over the index with a key budget per call of [`Keyspace::sweep`]. The caller must first

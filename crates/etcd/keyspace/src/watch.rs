@@ -1,8 +1,8 @@
 //! Watches: tracks each watcher's keys and its position in the history.
 //!
-//! The dispatcher pulls changes from the keyspace (DESIGN 16); `apply` pushes nothing. A *watcher* is a cursor into the history:
-//! the next revision it has not received. Watchers belong to *streams*, each with a bounded buffer of bytes that its client has
-//! not consumed.
+//! The dispatcher pulls changes from the keyspace (DESIGN: watch cursors); `apply` pushes nothing. A *watcher* is a cursor into
+//! the history: the next revision it has not received. Watchers belong to *streams*, each with a bounded buffer of bytes that its
+//! client has not consumed.
 //!
 //! ```text
 //!   keyspace ── advance ──▶ synced ────────────────────────────────▶ stream, until it is full

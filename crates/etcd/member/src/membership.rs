@@ -27,7 +27,7 @@ pub struct MembershipCheck<'a> {
 }
 
 impl MembershipCheck<'_> {
-    /// Adds an unstarted member. A new voter starts as a learner if the limit allows it (DESIGN 24).
+    /// Adds an unstarted member. A new voter starts as a learner if the limit allows it (DESIGN: learner first).
     pub fn add(
         &self,
         id: u64,

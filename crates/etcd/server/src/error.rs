@@ -65,7 +65,7 @@ pub enum StartError {
     /// Recovery from the stored data failed.
     #[error(transparent)]
     Recover(#[from] FatalError),
-    /// A member that lost its disk must not vote under its old id (DESIGN 11).
+    /// A member that lost its disk must not vote under its old id (DESIGN: identity).
     #[error(
         "member {id} has already been bootstrapped: {peer} knows it, but {dir} has no data for it. A member that lost \
          its data may have voted, so it cannot rejoin under its old id. Against another member, run `quorate member remove \

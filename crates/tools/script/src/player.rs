@@ -53,7 +53,7 @@ impl<P: Protocol> Player for Runner<P> {
             Ok(outcome) => outcome.map_err(|error| ScriptFailure {
                 is_violation: error.is::<Violation>() || error.is::<BusyLoop>(),
                 // No protocol tolerates lost hard state. In production, an etcd member that lost its disk is barred from voting
-                // (DESIGN 11).
+                // (DESIGN: identity).
                 text: if error.is::<Violation>() && self.world.checker.disk_lost {
                     format!("{error}: a member lost its disk and then voted without its previous state")
                 } else {

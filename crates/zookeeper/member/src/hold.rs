@@ -29,8 +29,8 @@
 //! Within an epoch, a session keeps its owner. A Java leader identifies the owner by its connection (`Leader.revalidateSession`),
 //! and every leader takes an observer's master for the owner. If either has changed, the next write would fail, so the hold ends.
 //!
-//! **No missed watch.** Only committed transactions are applied (DESIGN 12), so the tree advances through the same sequence as
-//! without an election, and fires the same watches. A snapshot skips transactions and therefore ends the hold.
+//! **No missed watch.** Only committed transactions are applied (DESIGN: committed entries), so the tree advances through the
+//! same sequence as without an election, and fires the same watches. A snapshot skips transactions and therefore ends the hold.
 //!
 //! **No two lock holders.** [`crate::lease`] limits all output, during a hold too. If a session has expired meanwhile, its
 //! closeSession is applied before the revalidation completes, and closes the connection.

@@ -1,4 +1,4 @@
-//! The decisions that replace an ensemble's history with an uploaded snapshot (DESIGN 27).
+//! The decisions that replace an ensemble's history with an uploaded snapshot (DESIGN: restore).
 //!
 //! ```text
 //!   follower ── requests leadership ──▶ leader, which steps down and votes for it
@@ -27,7 +27,7 @@ pub fn is_too_far_ahead(latest: Position, accepted_epoch: u64) -> bool {
 
 /// Returns the leader, and a request for its leadership: a FOLLOWING notification that votes for its sender, which occurs nowhere
 /// else. The vote beats all others from this epoch. This is safe whatever the local log contains, because it is compared with a
-/// quorum's logs before this server leads (DESIGN 14).
+/// quorum's logs before this server leads (DESIGN: final wait).
 pub fn leadership_request(zab: &Zab) -> Option<(NodeId, Notification)> {
     let leader = zab.leader().filter(|&leader| leader != zab.id())?;
     let end = Position::new(zab.current_epoch(), u32::MAX.into());

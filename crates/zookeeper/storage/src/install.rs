@@ -1,7 +1,8 @@
 //! Merges a leader's snapshot and the transactions after it into one snapshot.
 //!
 //! The leader's snapshot alone may be older than the transactions that this server has acknowledged, so a crash after installing
-//! it could lose them (DESIGN 13). It is therefore staged until NEWLEADER, and only the merged snapshot is installed.
+//! it could lose them (DESIGN: snapshot installation). It is therefore staged until NEWLEADER, and only the merged snapshot is
+//! installed.
 
 use crate::snapshot::{SnapshotError, Snapshots, SyncedTemporarySnapshot};
 use bytes::Bytes;

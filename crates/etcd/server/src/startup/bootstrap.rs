@@ -1,8 +1,8 @@
 //! Bootstraps a new cluster at a member's first start.
 //!
-//! An empty data directory may mean a lost disk (DESIGN 11). The member therefore first queries whether its peers know its id,
-//! until a quorum has responded. A restarted peer gives a definitive response only after it has caught up with a leader. Known
-//! gap: a peer on its own first start also reports that it does not know the id.
+//! An empty data directory may mean a lost disk (DESIGN: identity). The member therefore first queries whether its peers know its
+//! id, until a quorum has responded. A restarted peer gives a definitive response only after it has caught up with a leader.
+//! Known gap: a peer on its own first start also reports that it does not know the id.
 
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
@@ -161,7 +161,7 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
     }
 }
 
-/// A member that lost its disk must not vote under its old id (DESIGN 11).
+/// A member that lost its disk must not vote under its old id (DESIGN: identity).
 pub(crate) fn already_bootstrapped(config: &Config, me: NodeId, peer: &Url) -> StartError {
     let urls: Vec<&str> = config.initial_advertise_peer_urls.iter().map(Url::as_str).collect();
     StartError::AlreadyBootstrapped {

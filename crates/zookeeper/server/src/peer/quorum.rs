@@ -1,7 +1,7 @@
 //! The quorum port (2888), which connects a leader and its learners (`Leader`, `LearnerHandler`, `Learner`).
 //!
-//! The port is always open (DESIGN 15), because a learner may know the election result before the leader does. The first packet
-//! of an incoming connection identifies the learner. There is at most one link per peer, in either direction.
+//! The port is always open (DESIGN: quorum port), because a learner may know the election result before the leader does. The
+//! first packet of an incoming connection identifies the learner. There is at most one link per peer, in either direction.
 //!
 //! ```text
 //!   protocol loop ── send ──▶ outbox ── flush: one write per iteration ──▶ socket

@@ -33,7 +33,7 @@ impl Log {
     /// Prepares a repair's install of the snapshot at `position`.
     pub(super) fn begin_replacing(&mut self, position: Position) -> Result<(), DiskError> {
         let Some(marker) = self.epochs.marker() else { return Ok(()) };
-        // The leader may lack part of the history, after a restore or if this server was standalone (DESIGN 20).
+        // The leader may lack part of the history, after a restore or if this server was standalone (DESIGN: replaced history).
         let is_superseded = marker.current > 0 && position.epoch == marker.bound.epoch && position >= marker.bound;
         if !marker.is_replacing && !is_superseded {
             self.set_damaged_history_aside()?;
