@@ -70,7 +70,8 @@ impl<'a> Startup<'a> {
         empty: impl FnOnce() -> Vec<Bytes>,
     ) -> Result<RecoveredStore, OpenError> {
         let has_peers = policy.is_some_and(|policy| policy.has_peers);
-        let verified = self.evidence.head.filter(|_| has_peers).map_or(Ok(()), |head| self.verify_epochs(head));
+        let verified =
+            self.evidence.head.filter(|_| has_peers).map_or(Ok(()), |head| self.epochs.verify(self.data, self.log_disk, head));
         let recovered = verified.and_then(|()| {
             // Another implementation has followed a later leader, which may have truncated the log.
             self.evidence.head.take_if(|head| self.epochs.current > Some(head.next_current));
@@ -81,18 +82,6 @@ impl<'a> Startup<'a> {
             (Err(error), Some(policy)) if has_peers => self.await_leader(error, policy.now),
             (recovered, _) => recovered.map(|(store, _)| store),
         }
-    }
-
-    fn verify_epochs(&self, head: Head) -> Result<(), OpenError> {
-        let verified = self.epochs.verify(self.data, head);
-        if matches!(verified, Err(OpenError::LostEpoch { .. })) && self.epochs.current == self.epochs.accepted {
-            // Another implementation may have entered the accepted epoch. A transaction of that epoch proves it.
-            let last = upper_bound(self.log_disk, None)?.max(self.snapshots.search()?.newest.map(|newest| newest.position()));
-            if last.map(|last| last.epoch) == self.epochs.current {
-                return Ok(());
-            }
-        }
-        verified
     }
 
     /// Also returns the damage that did not prevent the recovery.

@@ -92,7 +92,7 @@ fn metadata_damage(data: &Disk, log: &Disk, epochs: StoredEpochs, evidence: &Evi
     }
     let epoch_check = match (epochs.marker, evidence.head) {
         (Some(_), _) => Err(StoredEpochs::unfinished_repair(data)),
-        (None, Some(head)) => epochs.verify(data, head),
+        (None, Some(head)) => epochs.verify(data, log, head),
         (None, None) => read(data, ACCEPTED).and(read(data, CURRENT)).map(drop),
     };
     for error in [my_id(data).err(), epoch_check.err()].into_iter().flatten() {

@@ -291,6 +291,7 @@ fn java_may_enter_the_accepted_epoch() {
     drop(store);
     disk.put("version-2/quorate.synced", &outdated);
     disk.put("version-2/snapshot.700000001", b"ZKSN");
+    assert_eq!(zookeeper_storage::Survey::read(&disk.copy().disk(), &disk.copy().disk()).unwrap().damage, []);
     for _ in 0..2 {
         assert_eq!(history(&start(&disk, true).unwrap()), txns);
     }

@@ -10,6 +10,8 @@ use super::{ACCEPTED, CURRENT, Epochs, PENDING, read};
 use crate::damage::is_damage;
 use crate::directory::{ACCEPT_LOSS, path, read_small};
 use crate::error::OpenError;
+use crate::log::upper_bound;
+use crate::snapshot::Snapshots;
 use crate::summary::Head;
 use consensus::Position;
 use std::fmt;
@@ -69,15 +71,23 @@ impl StoredEpochs {
     }
 
     /// Compares the files with the values that this server wrote. Another implementation may have raised them since.
-    pub(crate) fn verify(&self, disk: &Disk, head: Head) -> Result<(), OpenError> {
+    pub(crate) fn verify(&self, disk: &Disk, log_disk: &Disk, head: Head) -> Result<(), OpenError> {
         let Some(accepted) = self.accepted.filter(|&accepted| accepted >= head.accepted) else {
             return Err(OpenError::LostVote { file: disk.describe(&path(ACCEPTED)), marker: disk.describe(ACCEPT_LOSS) });
         };
         let current_max = if accepted == head.accepted { head.next_current } else { accepted };
-        if self.marker.is_none() && !self.current.is_some_and(|current| (head.current..=current_max).contains(&current)) {
-            return Err(OpenError::LostEpoch { file: disk.describe(&path(CURRENT)) });
+        if self.marker.is_some() || self.current.is_some_and(|current| (head.current..=current_max).contains(&current)) {
+            return Ok(());
         }
-        Ok(())
+
+        // Another implementation may have entered the accepted epoch. A transaction of that epoch proves it.
+        if self.current == self.accepted {
+            let snapshot = Snapshots::new(disk).search()?.newest.map(|newest| newest.position());
+            if upper_bound(log_disk, None)?.max(snapshot).is_some_and(|last| last.epoch == accepted) {
+                return Ok(());
+            }
+        }
+        Err(OpenError::LostEpoch { file: disk.describe(&path(CURRENT)) })
     }
 
     /// The error for a directory with a marker.
