@@ -100,8 +100,9 @@ fn leader_outbound_blocked(product: Product) {
     check(proxied(product), &[Cause::OutboundBlocked], lasting(Fault::Drop(Cut::OutboundLoss), 5));
 }
 
+/// In etcd, the fault lasts until the former leader shares its commit index, which must not look like a flapping link.
 fn leader_inbound_blocked(product: Product) {
-    check(proxied(product), &[Cause::InboundBlocked], lasting(Fault::Drop(Cut::InboundLoss), 5));
+    check(proxied(product), &[Cause::InboundBlocked], lasting(Fault::Drop(Cut::InboundLoss), product.select(12, 5)));
 }
 
 fn leader_link_flapping(product: Product) {

@@ -233,8 +233,12 @@ impl ProtocolIo for ProtocolLoop {
                 {
                     self.propose_forwarded(from, message.term, proposals);
                 }
+
+                let is_contact = !message.is_shared_commit();
                 self.protocol.handle(Input::Receive { from, message });
-                self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
+                if is_contact {
+                    self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
+                }
             }
 
             PeerEvent::Connected { peer, process } => {

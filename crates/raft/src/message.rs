@@ -15,6 +15,14 @@ pub struct Message {
     pub body: Body,
 }
 
+impl Message {
+    /// Whether this is the commit index that a member without a leader sends periodically. It is no response, and so does not show
+    /// that the sender receives anything.
+    pub fn is_shared_commit(&self) -> bool {
+        self.term == 0 && matches!(self.body, Body::Refused { previous: 0, .. })
+    }
+}
+
 /// The content of a message. etcd's name is in parentheses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Body {

@@ -266,10 +266,13 @@ impl ProtocolIo for ProtocolLoop {
             PeerEvent::Received { from, message, reservation } => {
                 drop(reservation);
                 let is_append = matches!(message.body, raft::Body::Append { .. });
+                let is_contact = !message.is_shared_commit();
                 if !is_append || !self.outputs.transport.shared.own_condition().is_suspended {
                     self.protocol.handle(Input::Receive { from, message });
                 }
-                self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
+                if is_contact {
+                    self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
+                }
             }
             PeerEvent::Connected { peer, incarnation, extensions } => {
                 self.protocol.consensus_mut().set_accepts_bound_proposals(peer, extensions.bound_proposals);
