@@ -278,8 +278,13 @@ impl Ensemble {
         };
 
         let (announced, epoch) = (memberships.announced, epoch.min(memberships.announced_in));
-        // An initial version is not a transaction, and may be newer than the leader's whole history.
-        let newest_kept = if announced.index == 0 { announced.min(memberships.announced_after) } else { announced };
+        let newest_kept = match announced.index {
+            // A leader assigns an initial version only if its history has no reconfig.
+            0 if announced.epoch == memberships.announced_in => Position::ZERO,
+            // An initial version is not a transaction, and may be newer than the leader's whole history.
+            0 => announced.min(memberships.announced_after),
+            _ => announced,
+        };
         let is_replaced = |version: Position| version.index > 0 && version > newest_kept && version.epoch < epoch;
 
         memberships.pending.retain(|pending| !is_replaced(pending.membership.version) || !is_selected(pending));
