@@ -253,7 +253,10 @@ async fn next_ping_follows_the_ack_by_the_interval() {
 #[tokio::test]
 async fn connection_closes_on_ping_timeout() {
     let pings = KeepAlive { interval: Duration::from_millis(10), timeout: Duration::from_secs(1) };
-    let (_client, server) = Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
+    let (mut client, server) = Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
+    // An ACK must not disarm the timeout of the next ping.
+    let ping = client.read_until(|frame| frame.kind == PING).await;
+    client.send(&frame(PING, ACK, 0, &ping.payload)).await;
     assert_eq!(server.task.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
 }
 
