@@ -227,6 +227,11 @@ impl Server {
         self.log().contains(r#"because "pif" is null"#)
     }
 
+    /// Whether Java has corrupted this server's tree through ZOOKEEPER-3598.
+    pub fn hit_zookeeper_3598(&self) -> bool {
+        has_mismatch_during_shutdown(&self.log())
+    }
+
     /// Whether the first transaction log file still exists.
     pub fn has_first_log(&self) -> bool {
         self.dir.join("version-2/log.100000001").exists()
@@ -246,6 +251,28 @@ impl Server {
     pub fn log_tail(&self, bytes: usize) -> String {
         tail(&self.process.log, bytes)
     }
+}
+
+/// Whether a Java server logged its first digest mismatch between leaving one leader and joining the next. It then replays its
+/// log without waiting for its CommitProcessor, which can apply a transaction again after later ones.
+fn has_mismatch_during_shutdown(log: &str) -> bool {
+    let is_without_role = |line: &&str| !line.contains("Peer state changed") || line.ends_with("looking");
+    let has_mismatch = |text: &str| text.lines().take_while(is_without_role).any(|line| line.contains("DataTree - First digest"));
+    log.split("CommitProcessor - Shutting down").skip(1).any(has_mismatch)
+}
+
+#[test]
+fn only_a_mismatch_during_shutdown_is_attributed_to_java() {
+    let shutdown = "INFO CommitProcessor - Shutting down";
+    let mismatch = "ERROR DataTree - First digest mismatch on txn: 334082663204782082,1092901064,4294967677,1799162012021,5";
+    let looking = "INFO QuorumPeer - Peer state changed: looking";
+    let following = "INFO QuorumPeer - Peer state changed: following";
+    let is_attributed = |lines: &[&str]| has_mismatch_during_shutdown(&lines.join("\n"));
+
+    assert!(is_attributed(&[following, shutdown, mismatch, looking]));
+    assert!(!is_attributed(&[following, mismatch, shutdown, looking]));
+    assert!(!is_attributed(&[shutdown, looking, following, mismatch]));
+    assert!(!is_attributed(&[shutdown, "ERROR First digest mismatch on txn: 0x100000376"]));
 }
 
 /// Builds a Java command with the classpath of `bundle` plus `extra_classpath`, tuned for low memory use and fast startup.

@@ -81,10 +81,6 @@ fn java_rolling_upgrade_loses_nothing() {
 }
 
 /// Migrates three Java servers of both versions to Quorate on the same data directories, then rolls back.
-///
-/// A Java follower can diverge when any leader stops under load, because it replays its log without waiting for its
-/// CommitProcessor (ZOOKEEPER-3598). Its history, or the next leader's, then shows "txns loaded" and a digest mismatch between
-/// "CommitProcessor - Shutting down" and "CommitProcessor exited loop".
 #[test]
 fn rolling_migration_and_rollback_lose_nothing() {
     if !peers() {
