@@ -50,8 +50,9 @@ usage: cargo xtask <command>
   prove [--resume] [--binary FILE] [--seed N]
            run the release gate, as root: a short form of every stage, on a release build of HEAD or on FILE, from a
            random seed; `--resume` omits the stages that have passed on this commit and binary
-  prove STAGE… [--gate] [--binary FILE] [--seed N]
-           run these stages at full length, or in the gate's form; CONTRIBUTING.md lists them. Some have options:
+  prove STAGE… [--gate | --resume] [--binary FILE] [--seed N]
+           run these stages at full length, in the gate's form, or as part of a resumed gate; CONTRIBUTING.md lists
+           them. Some have options:
              faults, combined   [--products etcd,zookeeper] [--seconds N] [--only FAULT,…]
              disks              [--products etcd,zookeeper] [--seconds N]
              corruption         [--trials 200] [--jobs 4] [--files all|data]

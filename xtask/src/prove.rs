@@ -22,19 +22,20 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
     if matches!(options.length, Length::Soak(_)) {
         return Err("--for belongs to `cargo xtask soak`".to_owned());
     }
-    if !selected.is_empty() {
+    if !selected.is_empty() && !options.resumes {
         return run(Stages::default(), &selected, &options);
     }
 
     options.length = Length::Gate;
-    run(resumable_stages(&options)?, &STAGES.iter().collect::<Vec<_>>(), &options)
+    let selected = if selected.is_empty() { STAGES.iter().collect() } else { selected };
+    run(resumable_stages(&options)?, &selected, &options)
 }
 
 /// Runs each stage for a duration.
 pub(crate) fn soak(arguments: &[String]) -> Result<(), String> {
     let (selected, options) = Options::parse(arguments)?;
-    if selected.is_empty() || !matches!(options.length, Length::Soak(_)) {
-        return Err("a soak needs a stage and a duration, as in `cargo xtask soak search --for 2h`".to_owned());
+    if selected.is_empty() || options.resumes || !matches!(options.length, Length::Soak(_)) {
+        return Err("a soak needs a stage and a duration, and cannot resume: `cargo xtask soak search --for 2h`".to_owned());
     }
     run(Stages::default(), &selected, &options)
 }

@@ -75,8 +75,8 @@ impl Options {
             }
         }
 
-        if options.resumes && !stages.is_empty() {
-            return Err("--resume applies to the whole gate: omit it, or the stages".to_owned());
+        if options.resumes && !(options.values.is_empty() && options.chart.is_empty()) {
+            return Err("--resume runs the stages as the gate does: omit it, or the stages' options".to_owned());
         }
         Ok((stages, options))
     }
@@ -185,7 +185,7 @@ mod tests {
             "--binary /nonexistent",
             "--trials 1",
             "--for 5",
-            "--resume",
+            "--resume --seconds 1",
             "x",
         ] {
             assert!(parse(&format!("faults {rest}")).is_err(), "{rest}");
