@@ -256,7 +256,8 @@ impl Zab {
         match (link, &self.role) {
             (LinkKind::Election, _) => self.on_election_link(peer),
             (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => {
-                if matches!(following.stage, follow::Stage::Connecting { .. }) {
+                // In Discovery, a retry has replaced the connection before the first packet was sent on it.
+                if matches!(following.stage, follow::Stage::Connecting { .. } | follow::Stage::Discovery) {
                     self.monitor(|monitor| monitor.on_leader_contact());
                     self.follow(|follower| follower.on_leader_connected());
                 }

@@ -27,6 +27,18 @@ fn an_epoch_is_on_disk_before_it_is_acknowledged() {
     assert_eq!(server.packets(3), [Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) }]);
 }
 
+/// A driver handles a batch of inputs before it executes their outputs. So a retry can close a connection that the batch reports.
+#[test]
+fn connection_that_replaces_the_first_gets_learner_info() {
+    let mut server = TestServer::new(1, 3, 0, &disk(), 9);
+    server.follow(3);
+    let info = server.packets(3);
+    assert!(matches!(info[..], [Packet::LearnerInfo { .. }]));
+
+    server.connect(3);
+    assert_eq!(server.packets(3), info);
+}
+
 #[test]
 fn same_epoch_is_acked_with_minus_one_and_older_is_rejected() {
     let mut server = TestServer::new(1, 3, 0, &disk(), 9);
