@@ -52,9 +52,10 @@ fn purges_only_at_startup_and_after_each_interval() {
     };
     write(&serve(None), &dir, 8);
 
+    // The replayed transactions can cause one more snapshot, which may be complete only after the purge.
     let server = serve(Some(Duration::from_secs(3600)));
-    wait("old snapshots to be purged", || count(&dir, "snapshot.") == 3);
-    wait("old logs to be purged", || count(&dir, "log.") <= 4);
+    wait("old snapshots to be purged", || (3..=4).contains(&count(&dir, "snapshot.")));
+    wait("old logs to be purged", || count(&dir, "log.") <= 5);
     write(&server, &dir, 8);
     drop(server);
 
