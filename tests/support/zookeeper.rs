@@ -191,19 +191,20 @@ pub fn run_python(program: &str, arguments: &[&str]) -> String {
 /// Asserts that all running servers have the same tree and report no digest mismatch. Restarted Java servers are exempt from the
 /// digest check: after loading a fuzzy snapshot they occasionally report a mismatch, even in an all-Java ensemble.
 ///
-/// Nothing is compared after a Java server has logged that it corrupted its own tree. If it has led since, the correct servers
-/// report mismatches, and its snapshots have spread the damage.
+/// A Java server that has logged the corruption of its own tree is left out. If it has led since, nothing is compared: the
+/// correct servers report mismatches, and its snapshots have spread the damage.
 pub fn assert_equal_trees(ensemble: &Ensemble) {
     assert_equal_trees_except(ensemble, None);
 }
 
 /// Like [`assert_equal_trees`], but leaves the `excluded` server out of the tree comparison.
 pub fn assert_equal_trees_except(ensemble: &Ensemble, excluded: Option<usize>) {
-    if let Some(server) = ensemble.servers.iter().find(|server| server.hit_zookeeper_3598()) {
-        return println!("{} hit ZOOKEEPER-3598, so the trees are not compared", server.name);
+    if let Some(server) = ensemble.servers.iter().find(|server| server.has_led_with_corrupt_tree()) {
+        return println!("{} led after ZOOKEEPER-3598, so the trees are not compared", server.name);
     }
 
-    let has_reliable_digest = |server: &&Server| server.is_running() && !(server.kind.is_java() && server.starts > 1);
+    let is_intact = |server: &Server| server.is_running() && !server.hit_zookeeper_3598();
+    let has_reliable_digest = |server: &&Server| is_intact(server) && !(server.kind.is_java() && server.starts > 1);
     for server in ensemble.servers.iter().filter(has_reliable_digest) {
         let mismatches = server.metric("zk_digest_mismatches_count");
         assert!(
@@ -213,7 +214,7 @@ pub fn assert_equal_trees_except(ensemble: &Ensemble, excluded: Option<usize>) {
             server.kind
         );
     }
-    let compared = ensemble.servers.iter().enumerate().filter(|(index, server)| server.is_running() && excluded != Some(*index));
+    let compared = ensemble.servers.iter().enumerate().filter(|(index, server)| is_intact(server) && excluded != Some(*index));
     let addresses: Vec<String> = compared.map(|(_, server)| server.address()).collect();
     println!("{}", run_python("tree.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>()).trim_end());
 }

@@ -229,7 +229,12 @@ impl Server {
 
     /// Whether Java has corrupted this server's tree through ZOOKEEPER-3598.
     pub fn hit_zookeeper_3598(&self) -> bool {
-        has_mismatch_during_shutdown(&self.log())
+        log_since_corruption(&self.log()).is_some()
+    }
+
+    /// Whether this server has led with a tree that ZOOKEEPER-3598 had corrupted.
+    pub fn has_led_with_corrupt_tree(&self) -> bool {
+        has_led_since_corruption(&self.log())
     }
 
     /// Whether the first transaction log file still exists.
@@ -253,12 +258,16 @@ impl Server {
     }
 }
 
-/// Whether a Java server logged its first digest mismatch between leaving one leader and joining the next. It then replays its
-/// log without waiting for its CommitProcessor, which can apply a transaction again after later ones.
-fn has_mismatch_during_shutdown(log: &str) -> bool {
+/// Returns the rest of a Java server's log, if its first digest mismatch came between leaving one leader and joining the next. It
+/// then replays its transactions without waiting for its CommitProcessor, which can apply one again after later ones.
+fn log_since_corruption(log: &str) -> Option<&str> {
     let is_without_role = |line: &&str| !line.contains("Peer state changed") || line.ends_with("looking");
     let has_mismatch = |text: &str| text.lines().take_while(is_without_role).any(|line| line.contains("DataTree - First digest"));
-    log.split("CommitProcessor - Shutting down").skip(1).any(has_mismatch)
+    log.match_indices("CommitProcessor - Shutting down").map(|(start, _)| &log[start..]).find(|rest| has_mismatch(rest))
+}
+
+fn has_led_since_corruption(log: &str) -> bool {
+    log_since_corruption(log).is_some_and(|rest| rest.contains("Peer state changed: leading"))
 }
 
 #[test]
@@ -267,12 +276,17 @@ fn only_a_mismatch_during_shutdown_is_attributed_to_java() {
     let mismatch = "ERROR DataTree - First digest mismatch on txn: 334082663204782082,1092901064,4294967677,1799162012021,5";
     let looking = "INFO QuorumPeer - Peer state changed: looking";
     let following = "INFO QuorumPeer - Peer state changed: following";
-    let is_attributed = |lines: &[&str]| has_mismatch_during_shutdown(&lines.join("\n"));
+    let is_attributed = |lines: &[&str]| log_since_corruption(&lines.join("\n")).is_some();
 
     assert!(is_attributed(&[following, shutdown, mismatch, looking]));
     assert!(!is_attributed(&[following, mismatch, shutdown, looking]));
     assert!(!is_attributed(&[shutdown, looking, following, mismatch]));
     assert!(!is_attributed(&[shutdown, "ERROR First digest mismatch on txn: 0x100000376"]));
+
+    let leading = "INFO QuorumPeer - Peer state changed: leading";
+    let has_led = |lines: &[&str]| has_led_since_corruption(&lines.join("\n"));
+    assert!(has_led(&[following, shutdown, mismatch, looking, leading]));
+    assert!(!has_led(&[leading, shutdown, looking, following, shutdown, mismatch, looking, following]));
 }
 
 /// Builds a Java command with the classpath of `bundle` plus `extra_classpath`, tuned for low memory use and fast startup.
