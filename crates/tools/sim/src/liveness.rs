@@ -5,6 +5,7 @@
 //! Raft does not guarantee.
 
 use crate::chaos::Phase;
+use crate::disk::FailureCause;
 use crate::member::RestartPolicy;
 use crate::members::Members;
 use crate::plan::Plan;
@@ -13,7 +14,7 @@ use crate::system_under_test::SystemUnderTest;
 use crate::trace::TraceLine;
 use crate::workload::ClientCall;
 use crate::world::{SimEvent, World};
-use crate::{chaos, healed_core, priority, trials};
+use crate::{chaos, healed_core, log_thread, priority, trials};
 use checker::{Invariant, Rules, SharedChecker};
 use consensus::{Consensus, Position, Role};
 use std::time::Duration;
@@ -388,6 +389,11 @@ fn set_path<P: SystemUnderTest>(world: &mut World<P>, from: usize, to: usize, se
 }
 
 fn heal_member<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
+    // A member that tolerates a failed operation, such as a read during a purge, runs without power until its next write.
+    if world.members[member].disk.cause() == Some(FailureCause::PowerCut) {
+        log_thread::disk_failed(world, member, &"the power has failed");
+    }
+
     let sync = world.plan.sync_latency;
     let node = &mut world.members[member];
     node.crash_loop = 0;
@@ -544,5 +550,27 @@ impl<P: SystemUnderTest> Members<P> {
         let ends: Vec<Position> = core.iter().map(|&member| checker.members[member].last()).collect();
         (!P::SESSIONS && ends.iter().any(|&end| end != committed))
             .then(|| format!("{committed} is committed, but the logs of the healed core end at {ends:?}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::on_zab::{Zab, ZabRegisterStack};
+    use crate::options::{Scenario, SimOptions, SimTarget};
+
+    #[test]
+    fn healing_completes_an_unnoticed_power_cut() {
+        let options = SimOptions { protocol: SimTarget::Zab, scenario: Some(Scenario::Recovery), ..SimOptions::new(1) };
+        let mut world = World::<Zab<ZabRegisterStack>>::new(&options);
+        assert!(world.run_until(world.time.now() + Duration::from_secs(5)));
+        let disk = world.members[0].disk.clone();
+        disk.crash_after(1);
+        assert!(disk.disk().open("version-2/currentEpoch").is_err());
+
+        heal_all(&mut world);
+        assert!(world.run_until(world.time.now() + Duration::from_secs(5)));
+        let probes = probe_and_wait(&mut world, &[0]).unwrap();
+        assert!(probes.into_iter().all(|op| world.workload.succeeded(op)));
     }
 }
