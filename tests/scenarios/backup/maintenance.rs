@@ -96,6 +96,22 @@ fn restored_zookeeper_is_archived_without_a_client() {
     original.ledger.check(&backup::read(&restored, "--latest", false).unwrap().1, version..=version).unwrap();
 }
 
+/// An empty server logs an empty write for its archive to begin at. That sync outlasts several of the uploader's rounds.
+#[test]
+fn empty_zookeeper_with_a_slow_disk_starts_its_archive() {
+    let mut cluster = Cluster::prepare(Spec { has_shim: true, ..with_directory(Product::ZooKeeper, 1) });
+    let fault = Fault::SlowDisk(1_500).inject(&mut cluster, &[0]);
+    cluster.start_all();
+
+    let server = &cluster.members.zookeeper().servers[0];
+    wait("the empty write", || {
+        assert!(!server.log().contains("panicked"), "{}", server.log());
+        server.four_letter_word("srvr").is_some_and(|text| text.contains("Zxid: 0x") && !text.contains("Zxid: 0x0\n"))
+    });
+    fault.repair(&mut cluster);
+    wait("a restorable range", || !backup::ranges(&cluster).is_empty());
+}
+
 fn check_shows_the_settings(product: Product) {
     let mut cluster = Cluster::prepare(with_directory(product, 1));
     let prefix = product.select("--backup-", "quorate.backup.");

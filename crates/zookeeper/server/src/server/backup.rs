@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Disk;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::spawn_local;
 use znodes::{ClientWriteRequest, Query, QueryOp, WriteOp};
 use zookeeper_member::Outcome;
@@ -35,6 +35,8 @@ struct BackupSource {
     data: Disk,
     lineage: Option<Lineage>,
     started_with_data: bool,
+    /// All empty writes have the same request id, so only one may be in flight.
+    empty_write: Arc<Semaphore>,
 }
 
 /// The settings that distinguish a server from a copy of its data directory.
@@ -68,6 +70,7 @@ pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogRead
         data: Disk::real(&config.data_dir),
         lineage: config.lineage,
         started_with_data: core.tree().applied() > Position::ZERO,
+        empty_write: Arc::new(Semaphore::new(1)),
     };
     backup.start(source, MemberDirs { state_file: config.data_dir.join(BACKUP_STATE_FILE), data })
 }
@@ -106,10 +109,19 @@ impl Source for BackupSource {
     }
 
     fn log_empty_write(&self) {
+        let Ok(permit) = self.empty_write.clone().try_acquire_owned() else { return };
+
         // A check outside a multi becomes an error transaction, also under a Java leader.
         let op = WriteOp::Check { path: "/".to_owned(), version: -1 };
         let write = ClientWriteRequest { session: 0, cxid: 0, ids: Vec::new(), op };
-        let _ = self.replica.send(Box::new(|core| drop(core.own_request(|token| Event::Requests(vec![(token, write)])))));
+        let request = move |core: &ReplicaThreadState| {
+            let outcome = core.own_request(|token| Event::Requests(vec![(token, write)]));
+            spawn_local(async move {
+                let _ = outcome.await;
+                drop(permit);
+            });
+        };
+        let _ = self.replica.send(Box::new(request));
     }
 
     fn addresses(&self) -> Option<Vec<String>> {
