@@ -100,6 +100,8 @@ pub struct MemberFacts {
     /// Number of connections whose clients have stopped reading their watch events.
     pub stalled_watchers: u64,
     pub is_repairing: bool,
+    /// Set while the member's vote does not count, because its disk was wiped or put back to a copy.
+    pub forgotten: Option<Forgotten>,
     /// Finished repairs of the last 24 hours.
     pub recent_repairs: u64,
     pub is_scrub_failing: bool,
@@ -117,6 +119,14 @@ pub struct MemberFacts {
     pub busiest_client: Option<Share>,
     /// Set only if one prefix dominates the space. In bytes.
     pub largest_prefix: Option<Share>,
+}
+
+/// The report of a member that has lost synced data.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Forgotten {
+    /// The command that lets the cluster continue without the lost data.
+    pub accept_command: String,
 }
 
 /// A member's view of the continuous backup.

@@ -16,8 +16,8 @@ mod terminal;
 mod verdict;
 
 pub use facts::{
-    Alarm, BackupFacts, Certificate, ClusterFacts, Contact, DiskSpace, LinkFacts, Member, MemberFacts, Product, ReloadFailure,
-    Share, SyncFacts,
+    Alarm, BackupFacts, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts, Member, MemberFacts, Product,
+    ReloadFailure, Share, SyncFacts,
 };
 pub use problem::{Kind, Problem, Severity};
 pub use recorders::{

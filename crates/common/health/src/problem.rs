@@ -67,6 +67,7 @@ kinds! {
     DiskFull "disk_full",
     QuotaFull "quota_full",
     DiskStalled "disk_stalled",
+    MemberForgot "member_forgot",
     MemberDown "member_down",
     StorageRepairing "storage_repairing",
     SlowDisk "slow_disk",

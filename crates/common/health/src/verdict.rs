@@ -2,6 +2,7 @@
 
 mod availability;
 mod backup;
+mod forgotten;
 mod network;
 mod quorum;
 mod resources;
@@ -81,6 +82,7 @@ pub enum MemberState {
 pub fn judge(cluster: &ClusterFacts) -> Verdict {
     let mut judgement = Judgement { cluster, leader: availability::leader(cluster), problems: Vec::new() };
     judgement.check_availability();
+    judgement.check_forgotten();
     judgement.check_network();
     judgement.check_resources();
     judgement.check_backup();

@@ -73,6 +73,10 @@ pub enum Event {
     VoteRejected { candidate: String, term: u64, pre_vote: bool, reason: Reason },
     /// Raft: holds a pre-vote request until the leader's lease expires.
     VoteDeferred { candidate: String },
+    /// Learned from `peer` that it has lost synced data, and does not vote.
+    DataForgotten { peer: String },
+    /// Has lost synced data, and votes again because all other voters have responded.
+    AllVotersResponded { term: u64 },
     /// Raft: caught up after losing data, and may vote again.
     VotingResumed { committed: u64 },
     /// Raft: learned a higher term.

@@ -20,6 +20,7 @@ mod disk;
 mod error;
 mod escape;
 mod identity;
+mod lazy_file;
 mod pacing;
 pub mod repair;
 pub mod scrub;
@@ -35,6 +36,7 @@ pub use disk::{
 pub use error::{DiskError, DiskOperation};
 pub use escape::{escape_controls, needs_escape};
 pub use identity::Identity;
+pub use lazy_file::LazyFile;
 pub use pacing::{pace, paced};
 pub use size::format_size;
 pub use torn::has_unwritten_sector;

@@ -124,7 +124,7 @@ impl Judgement<'_> {
             (Some(false), _) => MemberState::Down,
             (_, None) if self.leader.is_none() && has_tls_failure(self.cluster, member) => MemberState::Unknown,
             (_, Some(facts)) if facts.sync.is_some_and(|sync| sync.pending_us >= STALLED_SYNC_US) => MemberState::Stalled,
-            (_, Some(facts)) if facts.is_repairing => MemberState::Repairing,
+            (_, Some(facts)) if facts.is_repairing || facts.forgotten.is_some() => MemberState::Repairing,
             (_, Some(facts)) if facts.is_suspended => MemberState::Suspended,
             (_, Some(facts)) if facts.leader.is_none() && self.leader.is_some() => MemberState::Isolated,
             // A ZooKeeper observer may be connected to a follower instead.

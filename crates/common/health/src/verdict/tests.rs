@@ -57,6 +57,20 @@ fn tolerance_counts_only_voters_that_could_lead() {
 }
 
 #[test]
+fn member_that_forgot_is_critical_only_if_it_blocks_the_election() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 2).forgotten = Some(crate::Forgotten { accept_command: "accept".to_owned() });
+    assert_eq!(outcome(&cluster), (vec![Kind::MemberForgot], Some(0), 1));
+
+    kill(&mut cluster, 0);
+    assert_eq!(
+        judge(&cluster).headline,
+        "Critical: m2 has lost synced data, so the election waits for m0. To accept the loss of the latest writes instead, run \
+         `accept` on m1, after stopping all members. No leader."
+    );
+}
+
+#[test]
 fn zookeeper_leader_outside_the_membership_is_named() {
     let mut cluster = cluster(3);
     cluster.product = crate::Product::ZooKeeper;
