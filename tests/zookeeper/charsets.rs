@@ -1,7 +1,10 @@
 //! Java 17 in the POSIX locale hashes non-ASCII passwords and paths differently.
 
+use crate::support::quorate_binary;
 use crate::support::zookeeper::client::{Client, PERSISTENT, acl, set};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use znodes::{Acl, ErrorCode, WriteOp};
 
 const PASSWORD: &str = "app:pässword";
@@ -39,6 +42,21 @@ fn ascii_encoding_adds_the_ascii_identity_to_new_acls() {
     let server = &ensemble.servers[0];
     client(server, PASSWORD).write(create_with("/new", acl("auth", "")));
     assert_eq!(client(server, "app:p\u{fffd}\u{fffd}ssword").try_write(set("/new")), 0);
+}
+
+#[test]
+fn binary_data_reaches_a_pipe_unchanged() {
+    let ensemble = Ensemble::start(&[Kind::Quorate]);
+    let server = &ensemble.servers[0];
+    Client::new(server).write(create_with("/binary", acl("world", "anyone")));
+    Client::new(server).write(WriteOp::SetData { path: "/binary".into(), data: Some(b"\0\xff\xc3"[..].into()), version: -1 });
+
+    for (name, connect) in [("quorate", &["zk", "--servers"][..]), ("zkCli.sh", &["-server"])] {
+        let mut command = Command::new(quorate_binary());
+        let output =
+            command.arg0(name).args(connect).arg(server.address()).args(["get", "/binary"]).output().expect("run quorate");
+        assert!(output.stdout.ends_with(b"\0\xff\xc3\n"), "{name}: {output:?}");
+    }
 }
 
 /// Replaces `java` and rolls back. Each server reads the nodes of the earlier ones.

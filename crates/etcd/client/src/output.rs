@@ -121,10 +121,9 @@ impl Printer {
     }
 
     fn print(&self, bytes: impl AsRef<[u8]>) -> Result {
-        match (&self.buffer, self.dialect) {
-            (Some(buffer), _) => buffer.borrow_mut().extend_from_slice(bytes.as_ref()),
-            (None, Dialect::Quorate) => write(String::from_utf8_lossy(bytes.as_ref()).as_bytes())?,
-            (None, Dialect::Etcdctl) => write(bytes)?,
+        match &self.buffer {
+            Some(buffer) => buffer.borrow_mut().extend_from_slice(bytes.as_ref()),
+            None => write(bytes)?,
         }
         Ok(())
     }

@@ -305,7 +305,7 @@ fn data_or_stdin(data: Option<&str>) -> Result<Bytes, Failure> {
 }
 
 /// Writes to stdout. Fails if the reader has closed the pipe.
-pub(super) fn print(text: &str) -> CommandResult {
-    cli::text::write_stdout(text.as_bytes())
+pub(super) fn print(output: &(impl AsRef<[u8]> + ?Sized)) -> CommandResult {
+    cli::text::write_stdout(output.as_ref())
         .map_err(|error| Failure::Message(format!("cannot write to standard output: {error}")))
 }

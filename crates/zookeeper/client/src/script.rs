@@ -100,8 +100,8 @@ async fn run_session(mut client: Client, args: &[String]) -> Result<ExitCode, Fa
 }
 
 /// Writes to standard output immediately.
-fn print_stdout(text: &str) -> Result<(), Failure> {
-    cli::text::write_stdout(text.as_bytes()).map_err(|error| Failure::new(format!("cannot write to standard output: {error}")))
+fn print_stdout(output: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), Failure> {
+    cli::text::write_stdout(output.as_ref()).map_err(|error| Failure::new(format!("cannot write to standard output: {error}")))
 }
 
 fn print_stderr(message: &str) {

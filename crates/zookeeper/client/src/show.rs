@@ -51,7 +51,7 @@ pub(super) fn changed(path: &str, json: bool) -> String {
 }
 
 /// JSON has no byte strings, so data that is not UTF-8 is printed in base64.
-pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) -> String {
+pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) -> Vec<u8> {
     let text = data.map(|data| std::str::from_utf8(data));
     if json {
         let mut object = json!({ "path": path, "stat": stat_json(stat) });
@@ -60,9 +60,9 @@ pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) ->
             Some(Ok(text)) => object["data"] = text.into(),
             Some(Err(_)) => object["data_base64"] = STANDARD.encode(data.expect("data is present")).into(),
         }
-        return format!("{object}\n");
+        return format!("{object}\n").into_bytes();
     }
-    format!("{}\n", String::from_utf8_lossy(data.map_or(&[], |data| data)))
+    [data.map_or(&[][..], |data| data), b"\n"].concat()
 }
 
 /// Uses zkCli's field names and order, which users and scripts already know.
@@ -163,11 +163,13 @@ mod tests {
 
     #[test]
     fn non_utf8_data_is_base64_in_json() {
-        let render = |bytes: &'static [u8]| data("/a", Some(&Bytes::from_static(bytes)), &Stat::default(), true);
-        assert!(render(b"hi").contains(r#""data":"hi""#), "{}", render(b"hi"));
-        assert!(render(b"\xff").contains(r#""data_base64":"/w==""#), "{}", render(b"\xff"));
-        assert!(data("/a", None, &Stat::default(), true).contains(r#""data":null"#));
-        assert_eq!(data("/a", None, &Stat::default(), false), "\n");
+        let render = |bytes: Option<&'static [u8]>| {
+            String::from_utf8(data("/a", bytes.map(Bytes::from_static).as_ref(), &Stat::default(), true)).expect("JSON is UTF-8")
+        };
+        assert!(render(Some(b"hi")).contains(r#""data":"hi""#), "{}", render(Some(b"hi")));
+        assert!(render(Some(b"\xff")).contains(r#""data_base64":"/w==""#), "{}", render(Some(b"\xff")));
+        assert!(render(None).contains(r#""data":null"#));
+        assert_eq!(data("/a", None, &Stat::default(), false), b"\n");
     }
 
     #[test]

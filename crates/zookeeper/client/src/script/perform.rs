@@ -18,13 +18,13 @@ use zookeeper_wire::opcode;
 /// The output of a command. Java prints part of it to standard error, even on success.
 #[derive(Default)]
 pub(super) struct CommandOutput {
-    pub(super) stdout: String,
+    pub(super) stdout: Vec<u8>,
     pub(super) stderr: String,
 }
 
 impl CommandOutput {
     pub(super) fn new(stdout: String) -> CommandOutput {
-        CommandOutput { stdout, stderr: String::new() }
+        CommandOutput { stdout: stdout.into_bytes(), stderr: String::new() }
     }
 
     pub(super) fn print(&self) -> Result<(), Failure> {
@@ -75,7 +75,14 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
     let result = match command.name {
         "ls" if command.has("R") => return list_recursively(client, client_path, watches).await,
         "ls" => connection.children(&path, watches).await.map(|(children, stat)| show::names(&children) + &stat_of(&stat)),
-        "get" => connection.data(&path, watches).await.map(|(data, stat)| format_data(data, command) + &stat_of(&stat)),
+        "get" => {
+            let (data, stat) = connection.data(&path, watches).await.map_err(|error| client.failure(error, client_path))?;
+            if watches {
+                client.watches.add_data(&path);
+            }
+            let stdout = [&format_data(data, command)[..], b"\n", stat_of(&stat).as_bytes()].concat();
+            return Ok(CommandOutput { stdout, stderr: String::new() });
+        }
         "stat" => match connection.exists(&path, watches).await {
             Ok(Some(stat)) => Ok(show::stat(&stat)),
             Ok(None) => {
@@ -89,7 +96,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         "create" => {
             let created = connection.create(create_op(path.clone(), command)?).await;
             let created = created.map_err(|error| client.failure(error, client_path))?;
-            return Ok(CommandOutput { stdout: String::new(), stderr: format!("Created {}", client.client_path(&created)) });
+            return Ok(CommandOutput { stdout: Vec::new(), stderr: format!("Created {}", client.client_path(&created)) });
         }
         "set" => {
             let data = if command.has("b") {
@@ -204,14 +211,13 @@ async fn list_recursively(client: &mut Client, client_path: &str, watches: bool)
     Ok(CommandOutput::new(nodes.iter().map(|(path, _)| format!("{}\n", client.client_path(path))).collect()))
 }
 
-fn format_data(data: Option<Bytes>, command: &Command) -> String {
+fn format_data(data: Option<Bytes>, command: &Command) -> Bytes {
     let data = data.unwrap_or_else(|| Bytes::from_static(b"null"));
-    let text = match (command.has("x"), command.has("b")) {
-        (true, _) => show::hex_dump(&data),
-        (false, true) => STANDARD.encode(data),
-        (false, false) => String::from_utf8_lossy(&data).into_owned(),
-    };
-    text + "\n"
+    match (command.has("x"), command.has("b")) {
+        (true, _) => show::hex_dump(&data).into(),
+        (false, true) => STANDARD.encode(data).into(),
+        (false, false) => data,
+    }
 }
 
 fn create_op(path: String, command: &Command) -> Result<WriteOp, Failure> {

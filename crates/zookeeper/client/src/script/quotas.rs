@@ -25,11 +25,12 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             let path_notice = format!("absolute path is {}", limits_of(client_path));
             Ok(match read {
                 Some((limits, used)) => CommandOutput {
-                    stdout: format!("Output quota for {client_path} {limits}\nOutput stat for {client_path} {used}\n"),
+                    stdout: format!("Output quota for {client_path} {limits}\nOutput stat for {client_path} {used}\n")
+                        .into_bytes(),
                     stderr: path_notice,
                 },
                 None => CommandOutput {
-                    stdout: String::new(),
+                    stdout: Vec::new(),
                     stderr: format!("{path_notice}\nquota for {client_path} does not exist."),
                 },
             })
@@ -43,7 +44,7 @@ async fn set(client: &mut Client, command: &Command, path: &str) -> Result<Comma
         return Err(Failure::new(format!("one of -n, -b, -N and -B is required; expected {}", command.usage())));
     };
     // Java also exits with success after these messages.
-    let warn = |message: &str| Ok(CommandOutput { stdout: String::new(), stderr: message.to_owned() });
+    let warn = |message: &str| Ok(CommandOutput { stdout: Vec::new(), stderr: message.to_owned() });
     if path.starts_with(quota::QUOTA_ROOT) {
         return warn("cannot set a quota under the path: /zookeeper/quota");
     }
