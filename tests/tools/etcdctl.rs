@@ -120,6 +120,35 @@ fn settings_without_effect_are_reported() {
 }
 
 #[test]
+fn binary_value_reaches_a_pipe_unchanged() {
+    let cluster = Cluster::start(&[Kind::Quorate]);
+    let shell = Shell::new(&cluster.endpoints());
+    shell.run(r"printf 'k8s\0\xff\xc3' | etcdctl put k");
+
+    let endpoints = format!("--endpoints {}", shell.endpoints);
+    assert_eq!(shell.output(&format!("quorate get k --print-value-only {endpoints}")).stdout, b"k8s\0\xff\xc3\n");
+    let watch = shell.spawn(&format!("quorate watch k --rev 1 {endpoints}"));
+    wait("the event", || fs::read(&watch.stdout).expect("read the output").ends_with(b"k8s\0\xff\xc3\n"));
+}
+
+#[test]
+fn lock_stops_its_command_and_descendants_when_the_lease_is_lost() {
+    let cluster = Cluster::start(&[Kind::Quorate]);
+    let shell = Shell::new(&cluster.endpoints());
+    let worker = "trap 'echo stopped; exit' TERM; echo ${ETCD_LOCK_KEY#l/}; while sleep 0.1; do :; done";
+    fs::write(shell.dir.path().join("worker"), worker).expect("write the script");
+
+    let holder = shell.spawn("etcdctl lock l -- sh -c 'sh worker; echo continued'");
+    holder.wait_for("\n");
+    shell.run(&format!("etcdctl lease revoke {}", holder.printed()));
+    holder.wait_for("stopped");
+
+    let stdout = holder.stdout.clone();
+    assert_eq!(holder.exit_code(), Some(1));
+    assert!(!fs::read_to_string(stdout).expect("read the output").contains("continued"));
+}
+
+#[test]
 fn lock_excludes_concurrent_commands_and_fails_with_its_lease() {
     let cluster = Cluster::start(&[Kind::Quorate]);
     let shell = Shell::new(&cluster.endpoints());
@@ -173,7 +202,9 @@ fn interactive_watch_reports_events_and_progress() {
 fn mirror_copies_every_page_and_splits_large_revisions() {
     let clusters = [(); 2].map(|()| Cluster::start_with(&[Kind::Quorate], &["--unsafe-no-fsync"], &[]));
     let [source, destination] = clusters.each_ref().map(|cluster| Shell::new(&cluster.endpoints()));
-    source.run("etcdctl put other 1; for i in {0..10}; do (echo; printf 'put a/%s v\n' $i-{1..92}) | etcdctl txn; done");
+    source.run(
+        "etcdctl put other 1; for i in {0..10}; do (echo; printf 'put a/%s v\n' $i-{1..92}; echo; echo) | etcdctl txn; done",
+    );
     let keys = || destination.run("etcdctl get '' --prefix");
     let mirror = source.spawn(&format!("etcdctl make-mirror --prefix a/ --dest-prefix b/ {}", destination.endpoints));
     let expected = source.run("etcdctl get a/ --prefix").replace("a/", "b/");

@@ -24,9 +24,9 @@ pub(crate) enum SharedCommand {
     /// Delete a key or a range of keys
     Del(kv::DelArgs),
     /// Run a transaction read from standard input
-    #[command(after_help = "The input has three sections, separated by empty lines: comparisons, requests on success, \
+    #[command(after_help = "The input has three sections, each ended by an empty line: comparisons, requests on success, \
                             requests on failure.\n\n\
-                            Example: printf 'mod(\"k\") = \"0\"\\n\\nput k first\\n\\nget k\\n' | quorate txn")]
+                            Example: printf 'mod(\"k\") = \"0\"\\n\\nput k first\\n\\nget k\\n\\n' | quorate txn")]
     Txn {
         /// Prompt for each section
         #[arg(short, long)]

@@ -2,7 +2,8 @@
 //!
 //! Each contender creates the key `NAME/LEASE`. The key with the lowest create revision holds the lock or the leadership.
 
-use super::{Context, child, lease};
+use super::child::Child;
+use super::{Context, lease};
 use crate::args::etcdctl::{ElectArgs, LockArgs};
 use crate::args::kv::prefix_end;
 use crate::connection::watcher::{COMPACTED, Watcher};
@@ -120,12 +121,16 @@ impl Contender<'_> {
         let variables =
             [("ETCD_LOCK_KEY", OsString::from_vec(key.into())), ("ETCD_LOCK_REV", own.header().revision.to_string().into())];
         // A signal must not release the lock while the command is running.
-        let mut child = pin!(child::run(self.command, &variables));
-        tokio::select! {
-            result = &mut child => return result,
-            error = expiry => eprintln!("Warning: {error}: the command is still running, but no longer holds the lock"),
-        }
-        child.await
+        let mut child = Child::spawn(self.command, &variables)?;
+        let error = tokio::select! {
+            result = child.wait() => return result,
+            error = expiry => error,
+        };
+
+        // The next contender can have the lock from now on.
+        eprintln!("Warning: stopping the command, which no longer holds the lock; a longer --ttl outlasts a longer outage");
+        child.terminate().await;
+        Err(error)
     }
 
     /// Creates the key and waits until it is the oldest. Returns the key as of then.

@@ -7,6 +7,7 @@
 //!   del --prefix old/
 //!
 //!   get k                    requests on failure
+//!                            a final empty line
 //! ```
 
 use super::Context;
@@ -21,33 +22,34 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::request_op::Request;
 use etcd_wire::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
-use std::io::{BufRead, IsTerminal};
+use std::io::BufRead;
 
 const PROMPTS: [&str; 3] = ["compares:", "success requests (get, put, del):", "failure requests (get, put, del):"];
 
 pub(super) async fn run(ctx: &Context, interactive: bool) -> Result {
-    let (client, stdin) = (ctx.client()?, std::io::stdin());
-    // On a terminal, Ctrl-D cancels the transaction. Scripts written for released versions omit the final empty lines.
-    let must_be_complete = stdin.is_terminal() && (interactive || ctx.is_etcdctl());
-    let request = read(stdin.lock(), ctx.policy.dialect, interactive, must_be_complete).map_err(Error::invalid_input)?;
+    let client = ctx.client()?;
+    let request = read(std::io::stdin().lock(), ctx.policy.dialect, interactive).map_err(Error::invalid_input)?;
     ctx.printer.txn(&client.write(async |rpc| rpc.kv().txn(request.clone()).await).await?)
 }
 
-/// Reads three sections, each ended by an empty line. Trailing sections may be omitted, unless `must_be_complete`.
-fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool, must_be_complete: bool) -> Result<TxnRequest, String> {
-    let mut lines = std::iter::from_fn(|| read_line(&mut input, dialect).transpose());
+/// Reads three sections, each ended by an empty line. Only the last empty line proves that the writer has not died halfway.
+fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool) -> Result<TxnRequest, String> {
     let mut request = TxnRequest::default();
     for (section, prompt) in PROMPTS.into_iter().enumerate() {
         if interactive {
             println!("{prompt}");
         }
         loop {
-            let line = lines.next().transpose()?;
+            let line = read_line(&mut input)?;
             match (line.as_deref().map(<[u8]>::trim_ascii), section) {
-                (None, _) if must_be_complete || (dialect == Dialect::Etcdctl && request == TxnRequest::default()) => {
-                    return Err("EOF".to_owned());
+                (None, _) if dialect == Dialect::Etcdctl => return Err("EOF".to_owned()),
+                (None, _) => {
+                    return Err(format!(
+                        "the input ends in section {} of 3, so nothing was committed; end the comparisons, the requests on \
+                         success and the requests on failure each with an empty line",
+                        section + 1
+                    ));
                 }
-                (None, _) => return Ok(request),
                 (Some([]), _) => break,
                 (Some(line), 0) => request.compare.push(comparison(line)?),
                 (Some(line), 1) => request.success.push(operation(line, dialect)?),
@@ -55,30 +57,27 @@ fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool, must_be_co
             }
         }
     }
+
     // etcdctl commits without waiting for the end of its input.
-    if dialect == Dialect::Quorate
-        && !interactive
-        && let Some(line) = lines.find(|line| !line.as_ref().is_ok_and(|line| line.trim_ascii().is_empty())).transpose()?
-    {
-        let line = String::from_utf8_lossy(&line);
-        return Err(format!("{line:?} follows the third section; a transaction has three: comparisons, success, failure"));
+    if dialect == Dialect::Quorate && !interactive {
+        let mut rest = Vec::new();
+        input.read_to_end(&mut rest).map_err(unreadable)?;
+        if let Some(line) = String::from_utf8_lossy(rest.trim_ascii()).lines().next() {
+            return Err(format!("{line:?} follows the third section; a transaction has three: comparisons, success, failure"));
+        }
     }
     Ok(request)
 }
 
-/// Rejects a line without a newline: its writer may have died in the middle of it.
-fn read_line(input: &mut impl BufRead, dialect: Dialect) -> Result<Option<Vec<u8>>, String> {
+/// Returns `None` at the end of the input, and for a line without a newline.
+fn read_line(input: &mut impl BufRead) -> Result<Option<Vec<u8>>, String> {
     let mut line = Vec::new();
-    input.read_until(b'\n', &mut line).map_err(|error| format!("cannot read the transaction: {error}"))?;
-    match line.pop_if(|last| *last == b'\n') {
-        Some(_) => Ok(Some(line)),
-        None if line.trim_ascii().is_empty() => Ok(None),
-        None if dialect == Dialect::Etcdctl => Err("EOF".to_owned()),
-        None => {
-            let line = String::from_utf8_lossy(&line);
-            Err(format!("the input ends within the line {line:?}, so it may be incomplete; end that line with a newline"))
-        }
-    }
+    input.read_until(b'\n', &mut line).map_err(unreadable)?;
+    Ok(line.pop_if(|last| *last == b'\n').map(|_| line))
+}
+
+fn unreadable(error: std::io::Error) -> String {
+    format!("cannot read the transaction: {error}")
 }
 
 /// Parses a line such as `mod("k") > "5"`.
@@ -160,25 +159,18 @@ mod tests {
     use super::*;
 
     fn parse(input: &str) -> Result<TxnRequest, String> {
-        read(format!("{input}\n").as_bytes(), Dialect::Quorate, false, false)
+        read(format!("{input}\n\n\n").as_bytes(), Dialect::Quorate, false)
     }
 
     #[test]
-    fn input_that_ends_within_a_line_is_rejected() {
-        let input = &b"\nput from 0\nput to 10"[..];
-        assert_eq!(read(input, Dialect::Etcdctl, false, false), Err("EOF".to_owned()));
-        assert!(read(input, Dialect::Quorate, false, false).unwrap_err().contains("ends within the line \"put to 10\""));
-    }
-
-    #[test]
-    fn ending_the_input_on_a_terminal_cancels_the_transaction() {
-        assert_eq!(read(&b"\nput k v\n\n"[..], Dialect::Etcdctl, false, true), Err("EOF".to_owned()));
-    }
-
-    #[test]
-    fn piped_input_may_omit_the_final_empty_lines() {
-        for input in ["\nput k v\n", "\nput k v\n\n", "\nput k v\n\nget k\n"] {
-            assert_eq!(read(input.as_bytes(), Dialect::Etcdctl, false, false).expect(input).success.len(), 1);
+    fn input_that_is_cut_anywhere_is_rejected() {
+        let input = b"value(\"from\") = \"9\"\n\nput from 0\nput to 9\n\nput failed 1\nget from\n\n";
+        for length in 0..input.len() {
+            assert_eq!(read(&input[..length], Dialect::Etcdctl, false), Err("EOF".to_owned()), "{length}");
+            assert!(read(&input[..length], Dialect::Quorate, false).unwrap_err().contains("nothing was committed"), "{length}");
+        }
+        for dialect in [Dialect::Etcdctl, Dialect::Quorate] {
+            assert_eq!(read(&input[..], dialect, false).expect("complete input").failure.len(), 2);
         }
     }
 
