@@ -2,6 +2,7 @@
 
 pub mod connection_limit;
 pub mod data_directory;
+pub mod dump;
 pub mod failover;
 pub mod file_permissions;
 pub mod hosts;

@@ -25,6 +25,7 @@ macro_rules! eprintln {
 
 pub mod check;
 pub mod dev_endpoints;
+pub mod dump;
 pub mod exit_code;
 pub mod logging;
 pub mod nearest;

@@ -17,6 +17,7 @@ mod systemd;
 mod value;
 
 use crate::{Config, FatalError, Server, StartOrFatalError};
+use cli::dump;
 use cli::exit_code;
 use cli::signals;
 use cli::signals::Signals;
@@ -118,6 +119,7 @@ fn serve(config: Config, on_failure: impl FnOnce(&StartOrFatalError) -> ExitCode
 
 async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
     let mut signals = Signals::listen();
+    let report_requests = dump::listen(dump::Stream::Stderr);
     // Startup can wait for peers indefinitely, so a signal must be able to interrupt it.
     let mut member = tokio::select! {
         started = Server::start(config) => started?,
@@ -126,6 +128,7 @@ async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
             return Ok(());
         }
     };
+    member.serve_reports(report_requests);
 
     let outcome = tokio::select! {
         result = async {

@@ -7,12 +7,16 @@
 
 mod connect;
 mod initialize;
+mod report;
 mod running;
 mod shutdown;
 
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
 use crate::request_log::audit::AuditLog;
+use crate::shared::status::SharedStatus;
+use cli::dump::ReportRequests;
+use consensus::NodeId;
 use etcd_storage::layout::Layout;
 use initialize::initialize;
 use journal::{Journal, Source};
@@ -49,6 +53,7 @@ struct StartInfo {
     id: u64,
     cluster: u64,
     client_addresses: Vec<SocketAddr>,
+    status: SharedStatus,
 }
 
 impl Server {
@@ -87,6 +92,11 @@ impl Server {
     /// The TCP addresses bound for `listen_client_urls`, with the ports that the system chose for port 0.
     pub fn client_addresses(&self) -> &[SocketAddr] {
         &self.info.client_addresses
+    }
+
+    /// Responds to requests for a diagnostic dump on the caller's runtime, which runs even if the member's thread hangs.
+    pub(crate) fn serve_reports(&self, requests: ReportRequests) {
+        tokio::spawn(report::serve(NodeId(self.info.id), self.info.status.clone(), requests));
     }
 
     /// Waits until the member has a leader and is serving. Returns false if it exits first.
@@ -184,6 +194,7 @@ impl MemberRunner {
                     id: parts.me.0,
                     cluster: parts.cluster,
                     client_addresses: parts.client_addresses.clone(),
+                    status: parts.status.clone(),
                 }));
 
                 let (integrity, journal) = (parts.status.integrity().clone(), parts.journal.clone());

@@ -27,6 +27,11 @@ use product::{Etcd, ZooKeeper};
 use std::process::ExitCode;
 
 pub fn run(command: &PodCommand) -> ExitCode {
+    // A pod can wait for the others before it starts its server.
+    if matches!(command, PodCommand::Etcd { .. } | PodCommand::Zookeeper { .. }) {
+        drop(cli::dump::listen(cli::dump::Stream::Stderr));
+    }
+
     let result = match command {
         PodCommand::Etcd { member, root_password_file, flags } => {
             run::run(member, |names, ordinal, _| Etcd::load(flags, names, ordinal, root_password_file.as_deref()))

@@ -9,7 +9,6 @@ mod config;
 mod container;
 mod data_directory;
 mod dry_run;
-mod dump;
 mod encryption;
 mod kafka_script;
 mod kerberos_auth;
@@ -22,7 +21,7 @@ mod value;
 
 use crate::{Config, FatalError, Server, StartError};
 use arguments::CommandLine;
-use cli::{exit_code, logging, signals};
+use cli::{dump, exit_code, logging, signals};
 use error::ConfigError;
 use process::env_var;
 use scripts::daemon;
@@ -180,7 +179,7 @@ async fn run_until_signal(config: Config) -> Result<Result<(), FatalError>, Star
     daemon::detach();
     let mut server = tokio::select! {
         biased;
-        started = Server::start_with_diagnostics(config, dump::listen()) => started?,
+        started = Server::start_with_diagnostics(config, dump::listen(dump::Stream::Stdout)) => started?,
         () = signals.wait_for_shutdown() => {
             signals::log_startup_aborted();
             return Ok(Ok(()));

@@ -8,8 +8,6 @@ mod rewrite;
 mod scrub;
 mod standalone_peers;
 
-pub(crate) use lifecycle::ActivityReportRequest;
-
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
 use lifecycle::{ActivityReportRequests, Control, Exit};

@@ -68,6 +68,7 @@ pub(super) fn run(arguments: &[String]) -> ExitCode {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
         let result = runtime.block_on(async {
             let mut signals = Signals::listen();
+            drop(cli::dump::listen(cli::dump::Stream::Stderr));
             tokio::select! {
                 result = serve(options) => result,
                 () = signals.wait_for_shutdown() => Ok(()),

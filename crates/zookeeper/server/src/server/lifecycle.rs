@@ -59,7 +59,7 @@ use zookeeper_storage::{OpenedStoreParts, journal_add, open_and_repair};
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A request for a short report of the server's current activity.
-pub(crate) type ActivityReportRequest = oneshot::Sender<String>;
+type ActivityReportRequest = oneshot::Sender<String>;
 
 /// Incoming requests for an activity report.
 pub(super) type ActivityReportRequests = mpsc::UnboundedReceiver<ActivityReportRequest>;
