@@ -176,10 +176,18 @@ dpkg --remove quorate
 expect_systemctl "stop etcd.service" "stop zookeeper.service"
 [ -d /var/lib/etcd/default ] && [ -e /etc/default/etcd ] && [ -e /etc/zookeeper/conf/zoo.cfg ] || fail "removal deleted data or configuration"
 dpkg --purge quorate
-for path in /var/lib/etcd /var/lib/zookeeper /etc/default/etcd /etc/default/zookeeper /etc/zookeeper; do
+for path in /etc/default/etcd /etc/default/zookeeper /etc/zookeeper; do
     [ ! -e $path ] || fail "$path was not purged"
 done
+[ -d /var/lib/etcd/default/member ] && [ -d /var/lib/zookeeper/version-2 ] || fail "the purge deleted data"
+expect etcd stat -c %U /var/lib/etcd/default
+expect zookeeper stat -c %U /var/lib/zookeeper/version-2
+rm -r /var/lib/etcd/default /var/lib/zookeeper/*
+dpkg --install /trial/quorate.deb
+dpkg --purge quorate
+[ ! -e /var/lib/etcd ] && [ ! -e /var/lib/zookeeper ] || fail "the purge kept empty directories"
 expect "" getent passwd etcd zookeeper
+: >/tmp/units
 
 echo "== fresh installation"
 dpkg --install /trial/quorate.deb
