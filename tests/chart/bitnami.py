@@ -54,7 +54,7 @@ def adopt_one(release):
 
 
 def adopt_old(release):
-    """Before version 9, Bitnami's etcd chart had no component label. Both Services keep their pods, and the quota is kept."""
+    """Before version 9, Bitnami's etcd chart had no component label. Both Services keep their pods. The quota and history are kept."""
     quota = {"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(QUOTA_BYTES)}
     install_original(release, 3, omitComponent=True, extraEnvVars=[quota])
     members = release.members()
@@ -73,6 +73,8 @@ def adopt_old(release):
     with urllib.request.urlopen(f"http://{release.address()}:{release.client_port}/metrics", timeout=TIMEOUT) as response:
         reported = re.search(rb"^etcd_server_quota_backend_bytes (\S+)", response.read(), re.MULTILINE)[1]
     assert float(reported) == QUOTA_BYTES, f"the quota has changed to {reported.decode()}"
+    variables = release.namespace.pod(release.pods()[0])["spec"]["containers"][0]["env"]
+    assert {"name": "ETCD_AUTO_COMPACTION_RETENTION", "value": "0"} in variables, "the adoption has turned compaction on"
 
 
 def install_original(release, size, **values):

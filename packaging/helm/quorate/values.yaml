@@ -91,9 +91,9 @@ auth:
     # A Secret with quorum-learner-password, and with quorum-server-password if serverUsers is set.
     existingSecret: ""
 
-# etcd: how much history to keep. A retention of 0 disables compaction.
+# etcd: how much history to keep. A retention of 0 disables compaction. It defaults to 1h, or to that of an adopted Bitnami release.
 autoCompactionMode: periodic
-autoCompactionRetention: 1h
+# autoCompactionRetention: 1h
 
 # ZooKeeper: hours between purges of old snapshots and logs, and the number of snapshots to keep.
 autopurge:

@@ -15,7 +15,10 @@
 {{- end }}
 {{- $flags := list .JAVA_TOOL_OPTIONS .SERVER_JVMFLAGS .JVMFLAGS | compact | join " " }}
 {{- $pattern := "-D(jute\\.maxbuffer|zookeeper\\.(jute\\.maxbuffer\\.extrasize|globalOutstandingLimit|maxCnxns|extendedTypesEnabled|enforceQuota))=\\w+" }}
-{{- range $key, $value := dict "env" $env "config" $config "jvmFlags" (regexFindAll $pattern $flags -1 | join " ") }}
+{{- /* This chart's default retention would delete history that the release has kept. */}}
+{{- $retention := ternary (.ETCD_AUTO_COMPACTION_RETENTION | default "0") "" (eq (include "quorate.bitnamiProduct" .) "etcd") }}
+{{- $jvmFlags := regexFindAll $pattern $flags -1 | join " " }}
+{{- range $key, $value := dict "env" $env "config" $config "jvmFlags" $jvmFlags "autoCompactionRetention" $retention }}
 {{- if $value }}
 {{ toYaml (dict $key $value) }}
 {{- end }}

@@ -20,6 +20,9 @@
 {{- $_ := set $.Values "extraEnvVars" (append $.Values.extraEnvVars (dict "name" "JVMFLAGS" "value" .)) }}
 {{- end }}
 {{- include "quorate.lookUp" . }}
+{{- if not (hasKey $given "autoCompactionRetention") }}
+{{- $_ := set .Values "autoCompactionRetention" (.State.inherited.autoCompactionRetention | default "1h") }}
+{{- end }}
 {{- end }}
 {{- end }}
 
