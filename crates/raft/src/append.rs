@@ -33,7 +33,7 @@ impl Follower<'_> {
         }
 
         if previous.index < self.log.committed() {
-            // The append is stale, but all logs match up to the commit index.
+            // The append is stale, but all logs match up to the commit index: see `divergence`.
             self.ack_append(leader, self.log.committed());
         } else if self.log.contains(previous) {
             self.accept_append(leader, previous, entries, commit);
@@ -88,12 +88,7 @@ impl Follower<'_> {
         entries.truncate(change::acceptable_entry_count(self.log, &entries, known));
         let upto = previous.index + entries.len() as u64;
 
-        if let Some(first) = entries.get(known) {
-            let committed = self.log.committed();
-            if first.position.index <= committed {
-                return self.ctx.explain(Decision::ContradictsCommitted { from: leader, entry: first.position, committed });
-            }
-
+        if known < entries.len() {
             let after = if known == 0 { previous } else { entries[known - 1].position };
             extend_log(self.ctx, self.log, after, entries.into_iter().skip(known).collect());
         }
@@ -103,7 +98,7 @@ impl Follower<'_> {
         self.ack_append(leader, upto);
     }
 
-    fn reject_append(&mut self, leader: NodeId, previous: Position) {
+    pub(crate) fn reject_append(&mut self, leader: NodeId, previous: Position) {
         // The latest entry that may match: no later than `previous`, and of no higher term (end of §5.3).
         let hint = self.log.find_conflict_by_term(previous.index.min(self.log.last().index), previous.epoch);
         self.ctx.explain(Decision::RefusedAppend { leader, previous, hint });
@@ -118,7 +113,7 @@ pub(crate) fn extend_log(ctx: &mut Context, log: &mut Log, after: Position, entr
 }
 
 /// Checks that `entries` are contiguous and can follow `previous` in the log of a leader of `term`.
-fn validate_entries(previous: Position, entries: &[Entry], term: u64) -> Result<(), &'static str> {
+pub(crate) fn validate_entries(previous: Position, entries: &[Entry], term: u64) -> Result<(), &'static str> {
     if (previous.index == 0) != (previous.epoch == 0) {
         return Err("append has an invalid previous position");
     }

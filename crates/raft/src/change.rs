@@ -21,7 +21,8 @@
 //! (§5.4.1).
 //!
 //! A member also persists its commit index as soon as that covers a change. A removed member stops for good, so a voter that
-//! forgot the commit in a restart could wait for its vote forever.
+//! forgot the commit in a restart could wait for its vote forever. The last voter has no other peer to learn it from, so the
+//! leader of two voters syncs that commit index before any member, itself included, acts on it.
 //!
 //! The crate also supports joint consensus, for embedders.
 
@@ -76,6 +77,19 @@ pub(crate) fn acceptable_entry_count(log: &Log, entries: &[Entry], known: usize)
 /// Whether a committed change may still be unapplied, which prevents campaigning (rule 3).
 pub(crate) fn has_unapplied_change(log: &Log, applier: &Applier) -> bool {
     log.may_have_change_in(applier.applied(), log.committed())
+}
+
+/// Whether a leader must sync the commit index `index` before it may use it. Starts that write if necessary.
+pub(crate) fn awaits_commit_sync(ctx: &mut Context, log: &Log, index: u64) -> bool {
+    let has_change_after = |known: u64| log.may_have_change_in(known.max(log.committed()), index);
+    if !has_change_after(ctx.disk.synced_commit()) || ctx.members().voters().len() != 2 {
+        return false;
+    }
+
+    if has_change_after(ctx.disk.written_commit()) {
+        ctx.disk.write_commit_ahead(index);
+    }
+    true
 }
 
 /// Makes this step write the commit index if `committed` is the first to cover a change.

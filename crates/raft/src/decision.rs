@@ -142,11 +142,11 @@ pub enum Decision {
         /// A description of the problem.
         what: &'static str,
     },
-    /// This member rejected an append that would overwrite a committed entry.
+    /// This member has [diverged](crate::Raft::has_diverged): its leader has committed a different history.
     ContradictsCommitted {
         /// The sender.
         from: NodeId,
-        /// The first entry of the append that differs from a committed one.
+        /// A position in the sender's log that cannot be in this member's.
         entry: Position,
         /// This member's commit index.
         committed: u64,
@@ -423,11 +423,7 @@ impl fmt::Display for Decision {
             }
             Decision::Nonsense { from, what } => write!(f, "ignored a message from {from}: {what}"),
             Decision::ContradictsCommitted { from, entry, committed } => {
-                write!(
-                    f,
-                    "rejected an append from {from}: entry {entry} conflicts with the committed log (commit index \
-                     {committed})"
-                )
+                write!(f, "diverged: entry {entry} of leader {from} conflicts with the local log (commit index {committed})")
             }
             Decision::FollowerLostEntries { follower, matched } => {
                 write!(f, "{follower} lost entries that it had acknowledged up to index {matched}: resending the log")

@@ -42,6 +42,10 @@ pub(crate) struct PersistTracker {
     hard_state_ticket: Ticket,
     /// The commit index that was last written.
     committed: u64,
+    /// The commit index that was last synced.
+    synced_commit: u64,
+    /// See [`Self::write_commit_ahead`].
+    commit_ahead: u64,
 }
 
 /// The oldest pending write that contains entries.
@@ -62,6 +66,7 @@ struct PendingWrite {
     quorum_acked_at: Option<Instant>,
     /// Last index that the write makes durable, excluding entries truncated since.
     upto: Option<u64>,
+    committed: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -98,6 +103,8 @@ impl PersistTracker {
             truncates_after: None,
             hard_state_ticket: Ticket(0),
             committed,
+            synced_commit: committed,
+            commit_ahead: 0,
         }
     }
 
@@ -222,6 +229,16 @@ impl PersistTracker {
         self.hard_state_changed = true;
     }
 
+    pub(crate) fn synced_commit(&self) -> u64 {
+        self.synced_commit
+    }
+
+    /// Writes a commit index that a quorum has reached, but that the log does not show yet.
+    pub(crate) fn write_commit_ahead(&mut self, committed: u64) {
+        self.commit_ahead = committed;
+        self.require_commit_write();
+    }
+
     /// Drops the messages withheld for a removed member.
     pub(crate) fn remove_peer(&mut self, peer: NodeId) {
         self.withheld.retain(|withheld| withheld.to != peer);
@@ -233,6 +250,8 @@ impl PersistTracker {
         if !self.hard_state_changed && self.append.is_none() {
             return None;
         }
+        let committed = hard_state.committed.max(self.persistable_commit(self.commit_ahead));
+        let hard_state = HardState { committed, ..hard_state };
         let changed = self.hard_state_changed || hard_state.committed > self.committed;
         self.hard_state_changed = false;
         self.committed = hard_state.committed;
@@ -243,7 +262,7 @@ impl PersistTracker {
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position).index);
         let bytes = append.iter().flat_map(|append| &append.entries).map(entry_size).sum();
         self.pending_bytes += bytes;
-        self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, upto, bytes });
+        self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, upto, bytes, committed });
         Some(Persist { ticket, promise: changed.then_some(hard_state), append })
     }
 
@@ -256,6 +275,7 @@ impl PersistTracker {
                 break;
             }
             self.synced = self.synced.max(pending.upto.unwrap_or(0));
+            self.synced_commit = pending.committed;
             self.recent_latency = now.since(pending.since).max(self.recent_latency - self.recent_latency / 8);
             self.pending_bytes -= pending.bytes;
             self.pending.pop_front();

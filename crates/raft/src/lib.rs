@@ -117,6 +117,7 @@
 //! | `snapshot`, `retention` | snapshots for lagging followers; retaining the log for them |
 //! | `recovery` | what a member that has lost data must not do |
 //! | `lost_entries`, `abstain`, `repair` | rejoining after the loss of entries, of votes too, or of the state machine |
+//! | `divergence` | stopping if the leader has committed a different history |
 //! | `pause`, `slow_disk` | handling of process pauses and slow disks |
 //! | `log` | the log's terms, its most recent entries and its commit index |
 //! | `disk` | pending writes and the messages that depend on them |
@@ -143,6 +144,7 @@ mod context;
 mod control;
 mod decision;
 mod disk;
+mod divergence;
 mod election;
 mod former_names;
 mod forward;
@@ -182,6 +184,7 @@ use apply::Applier;
 use commit_sharing::CommitSharing;
 use consensus::{Configuration, Consensus, Input, Instant, MonitoredLeader, Output, Position, Rng, Snapshot};
 use context::Context;
+use divergence::TermAuthor;
 use forward::Forwarder;
 use lease::VoteLease;
 use log::Log;
@@ -209,6 +212,7 @@ pub struct Raft {
     applier: Applier,
     snapshots: Snapshots,
     recovery: Recovery,
+    term_author: Option<TermAuthor>,
 
     // Election state that outlasts a role.
     lease: VoteLease,
@@ -253,6 +257,7 @@ impl Raft {
             applier: Applier::new(applied.index),
             snapshots: Snapshots::new(Snapshot { position: applied, configuration }),
             recovery: Recovery::new(&ctx),
+            term_author: None,
             lease: VoteLease::new(&ctx),
             rivals: Rivals::new(),
             commit_sharing: CommitSharing::new(now),
@@ -318,7 +323,7 @@ impl Consensus for Raft {
         if due == Instant::NEVER && self.has_state_machine() && self.applier.is_ready(&self.ctx, &self.log) {
             return self.ctx.now();
         }
-        due.min(self.commit_sharing.deadline(&self.ctx, &self.log))
+        if self.has_diverged() { due } else { due.min(self.commit_sharing.deadline(&self.ctx, &self.log)) }
     }
 
     fn next(&self) -> Option<Position> {

@@ -5,6 +5,7 @@
 //! | term, vote and entries | no | no | yes | [`crate::abstain`] |
 //! | entries | as if it had them | no | yes | [`crate::lost_entries`] |
 //! | the state machine | yes | no | no | [`crate::repair`] |
+//! | the cluster's history | no | no | its own | [`crate::divergence`] |
 
 use crate::Decision;
 use crate::abstain::Abstention;
@@ -20,11 +21,13 @@ pub(crate) struct Recovery {
     abstention: Option<Abstention>,
     lost: Option<LostEntries>,
     witness: Option<Witness>,
+    has_diverged: bool,
 }
 
 impl Recovery {
     pub(crate) fn new(ctx: &Context) -> Recovery {
-        Recovery { abstention: ctx.config().abstains.then(|| Abstention::new(ctx.now())), lost: None, witness: None }
+        let abstention = ctx.config().abstains.then(|| Abstention::new(ctx.now()));
+        Recovery { abstention, lost: None, witness: None, has_diverged: false }
     }
 
     /// Whether this member may campaign: it is a voter in its own configuration and has lost no data.
@@ -85,7 +88,15 @@ impl Recovery {
         self.witness.as_mut()
     }
 
+    pub(crate) fn has_diverged(&self) -> bool {
+        self.has_diverged
+    }
+
+    pub(crate) fn on_diverged(&mut self) {
+        self.has_diverged = true;
+    }
+
     fn has_intact_log(&self) -> bool {
-        self.lost.is_none() && !self.abstains()
+        self.lost.is_none() && !self.abstains() && !self.has_diverged
     }
 }

@@ -7,12 +7,11 @@ pub(crate) use leader::Replication;
 pub(crate) use peers::Peers;
 
 use crate::append::extend_log;
-use crate::commit;
 use crate::context::Context;
 use crate::log::Log;
 use crate::progress::RejectionOutcome;
 use crate::snapshot::Snapshots;
-use crate::{Decision, ReplicationMode};
+use crate::{Decision, ReplicationMode, change, commit};
 use alloc::vec;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -51,6 +50,9 @@ impl Replicator<'_> {
     /// Commits the entries that a quorum has synced, and tells the followers that can use the new commit index.
     pub(crate) fn advance_commit(&mut self) {
         let Some(index) = commit::next_commit_index(self.ctx, self.log, self.replication) else { return };
+        if change::awaits_commit_sync(self.ctx, self.log, index) {
+            return;
+        }
 
         // If this commits a membership change, it is the last chance to notify a removed member.
         let has_change = self.log.has_change_in(self.log.committed(), index);

@@ -94,6 +94,7 @@ impl Raft {
             Input::Timeout => {}
 
             // Peers.
+            Input::Receive { .. } | Input::Connected { .. } if self.has_diverged() => {}
             Input::Receive { from, message } => self.receive(from, message),
             Input::Connected { peer, incarnation, .. } => self.on_connected(peer, incarnation),
             Input::Disconnected { peer, how, .. } => {
@@ -128,6 +129,7 @@ impl Raft {
             Input::Fetched { reader, entries } => self.on_fetched(reader, entries),
 
             // Snapshots.
+            Input::SnapshotArrived { .. } if self.has_diverged() => self.ctx.drop_request(Dropped::Snapshot, DropReason::Stale),
             Input::SnapshotTaken { snapshot, cut } => self.on_snapshot_taken(snapshot, cut),
             Input::SnapshotSent { to, delivered } => self.on_snapshot_sent(to, delivered),
             Input::SnapshotArrived { from, message } => self.on_snapshot_arrived(from, message),
@@ -205,7 +207,9 @@ impl Raft {
             }
             Body::Append { previous, entries, commit } => {
                 self.follow(from);
-                self.as_follower().on_append(from, previous, entries, commit);
+                if self.admits_append(from, previous, &entries, commit) {
+                    self.as_follower().on_append(from, previous, entries, commit);
+                }
             }
             Body::Heartbeat { commit, context } => {
                 self.follow(from);
@@ -225,6 +229,7 @@ impl Raft {
             // From any voter.
             Body::PreVote { granted } => self.on_vote_response(from, VoteKind::Pre, granted),
             Body::Vote { granted } => self.on_vote_response(from, VoteKind::Real, granted),
+            Body::ReadIndexReady { index, .. } if !self.admits_read_index(from, index) => {}
             Body::ReadIndexReady { context, index } => {
                 if let Some(abstention) = self.recovery.abstention_mut() {
                     abstention.on_read_index(self.ctx.term(), &context, index);
@@ -362,7 +367,7 @@ impl Raft {
             self.may_lead(from)
         };
 
-        if is_acceptable {
+        if is_acceptable && self.admits_snapshot(from, term, position) {
             self.install_snapshot(from, snapshot);
         } else {
             snapshot::reject(&mut self.ctx, &self.log, from, position.index, DropReason::Stale);
@@ -380,10 +385,13 @@ impl Raft {
 
     /// Starts the work that the step has made possible, whichever input it had.
     fn advance(&mut self) {
+        self.record_term_author();
         if self.role.is_leader() {
             self.commit_sharing.on_leader_seen(self.ctx.now());
         }
-        self.commit_sharing.share_if_due(&mut self.ctx, &self.log);
+        if !self.has_diverged() {
+            self.commit_sharing.share_if_due(&mut self.ctx, &self.log);
+        }
 
         let leader = self.leader();
         match self.as_leader() {

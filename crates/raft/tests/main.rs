@@ -4,6 +4,7 @@ mod changes;
 mod chaos;
 mod check_quorum;
 mod cluster;
+mod divergence;
 mod flow;
 mod former_names;
 mod hostile;

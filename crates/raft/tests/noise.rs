@@ -173,6 +173,8 @@ impl Member {
 
     fn random_action(&mut self) {
         match self.rng.below(40) {
+            // A diverged member would ignore all further messages.
+            _ if self.single.raft.has_diverged() && self.rng.one_in(1, 4) => self.restart(),
             0 => self.restart(),
             1..=3 => {
                 let wait = self.rng.between(millis(0), millis(1_500));

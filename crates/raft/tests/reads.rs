@@ -1,6 +1,6 @@
 //! Linearizable reads, and edge cases of leadership transfer.
 
-use crate::support::{Cluster, Disk, Out, SingleMember, at, id, millis};
+use crate::support::{Cluster, Disk, Out, SingleMember, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{Configuration, Consensus as _, DropReason, Dropped, Input, NodeId, Output, Position, ReadId, Role};
 use raft::{Body, Config, Raft};
@@ -327,7 +327,11 @@ fn reads_survive_leader_change() {
     leader.receive(2, 2, Body::Heartbeat { commit: 1, context: Bytes::new() });
     let requests = contexts(&leader);
     assert_eq!((requests.len(), requests[0].0), (1, 2));
-    assert_eq!(ready(leader.receive(2, 2, Body::ReadIndexReady { context: requests[0].1.clone(), index: 1 })), [1]);
+
+    leader.receive(2, 2, Body::Append { previous: at(1, 1), entries: vec![entry(2, 2, "")], commit: 2 });
+    leader.sync();
+    leader.step(Input::Applied { position: at(2, 2) });
+    assert_eq!(ready(leader.receive(2, 2, Body::ReadIndexReady { context: requests[0].1.clone(), index: 2 })), [1]);
 }
 
 #[test]

@@ -22,6 +22,8 @@ pub(crate) struct InvariantChecker {
     verified_commit: Position,
     /// Whether a disk was lost.
     pub(crate) disk_lost: bool,
+    /// Whether the members' histories may differ, so that they are not compared.
+    pub(crate) allows_fork: bool,
 }
 
 /// A violated invariant of the protocol: always a bug.
@@ -119,6 +121,9 @@ impl InvariantChecker {
 
     /// Checks Election Safety and Leader Completeness for a new leader.
     pub(crate) fn check_leader(&mut self, member: NodeId, epoch: u64, log: &DiskImage) -> Result<(), Violation> {
+        if self.allows_fork {
+            return Ok(());
+        }
         let first = *self.leaders.get_or_insert_with(epoch, || member);
         if first != member {
             return Err(Violation::TwoLeaders { epoch, first, second: member });
@@ -147,6 +152,7 @@ impl InvariantChecker {
     /// Checks State Machine Safety for `entry`, which `member` applies after `count` earlier entries.
     pub(crate) fn check_apply(&mut self, member: NodeId, count: usize, entry: &Entry) -> Result<(), Violation> {
         match self.committed.get(count) {
+            _ if self.allows_fork => Ok(()),
             Some(expected) if expected != entry => {
                 Err(Violation::DivergentApply { member, entry: entry.clone(), expected: expected.clone() })
             }

@@ -65,6 +65,7 @@
 //! | `kill 1` | kills the process; every member that can reach its address gets "connection refused" |
 //! | `corrupt 1 after=2 [bound=off]` | Raft: the stopped member 1 loses its entries after index 2, and optionally their last position |
 //! | `wipe 1` | erases the disk, so that 1 restarts with no state |
+//! | `allow-fork` | stops comparing the members' histories, to show what follows a loss that no member can notice |
 //! | `corrupt 1 [bound=off]` | Zab: the stopped server loses its history but not its epochs; with `bound=off`, also its last zxid |
 //! | `restart 1 [timer=…] [key=value…]` | restarts 1 from its disk, optionally with new settings. Zab: `tail=off` loads no entries into memory, and `saved=off` no saved memberships |
 //! | `pause 1` / `resume 1` | pauses or resumes the process; messages to a paused member are queued |

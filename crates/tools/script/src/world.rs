@@ -306,6 +306,9 @@ impl<P: Protocol> World<P> {
         if self.is_replicated() {
             return self.reconnect();
         }
+        if self.checker.allows_fork {
+            return Ok(());
+        }
         let logs: SmallMap<_, _> = self.members.iter().map(|(&id, member)| (id, &member.disk.written)).collect();
         Ok(invariant::logs_match(&logs)?)
     }

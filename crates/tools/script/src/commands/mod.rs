@@ -32,7 +32,9 @@ use std::error::Error;
 /// Runs the command `name`.
 pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<'_>) -> CommandResult {
     match name {
-        "log" | "wipe" if world.is_replicated() => return Err(BadArgument::boxed(name, "a cluster without replica=on")),
+        "log" | "wipe" | "allow-fork" if world.is_replicated() => {
+            return Err(BadArgument::boxed(name, "a cluster without replica=on"));
+        }
         "cluster" => cluster::cluster(world, &mut args)?,
         "log" => log::log(world, &mut args)?,
         "disk" => disk::disk(world, &mut args)?,
@@ -65,6 +67,7 @@ pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<
         "crash" => crash::crash(world, &mut args)?,
         "kill" => crash::kill(world, &mut args)?,
         "wipe" => crash::wipe(world, &mut args)?,
+        "allow-fork" => world.checker.allows_fork = true,
         "restart" => crash::restart(world, &mut args)?,
         "pause" => pause::pause(world, &mut args)?,
         "resume" => pause::resume(world, &mut args)?,
