@@ -1,6 +1,7 @@
 //! Tests of ZooKeeper servers.
 
 pub mod admin_tls;
+pub mod after_restore;
 pub mod audit;
 pub mod auth_schemes;
 pub mod charsets;

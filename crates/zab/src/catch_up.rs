@@ -308,6 +308,7 @@ impl Follower<'_> {
             self.following.stage = Stage::Acked;
             self.following.last_contact = self.now;
             self.log.trust();
+            self.ensemble.restore_floor = 0;
             let position = Position::new(self.following.epoch, 0);
             self.out.send(self.following.leader, Packet::Ack { position });
             self.ensemble.discard_unlogged_reconfigs(self.log, position.epoch);

@@ -237,7 +237,7 @@ impl Zab {
         self.links.remove_early(from);
 
         // A single bogus value must not exhaust the epoch range.
-        if accepted >= EPOCH_MAX || accepted > self.log.accepted() + EPOCH_JUMP_MAX {
+        if accepted >= EPOCH_MAX || accepted > self.log.accepted().max(crate::EPOCH_FLOOR_MAX) + EPOCH_JUMP_MAX {
             return self
                 .host(|host| host.drop_learner(from, DropLearnerReason::Nonsense { what: "learner's epoch is out of range" }));
         }

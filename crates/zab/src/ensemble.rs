@@ -27,6 +27,8 @@ pub(crate) struct Ensemble {
     /// The next epoch that this server proposes must exceed this value. Raised when a peer cannot follow because it accepted a
     /// later epoch.
     epoch_floor: u64,
+    /// The same for a restored history, until a leader has confirmed or replaced it.
+    pub(crate) restore_floor: u64,
 }
 
 impl Ensemble {
@@ -40,6 +42,7 @@ impl Ensemble {
             is_voter: false,
             is_participant: false,
             epoch_floor: 0,
+            restore_floor: 0,
         };
 
         ensemble.update_quorum_config(log);

@@ -298,7 +298,7 @@ impl Follower<'_> {
         if self.following.stage != Stage::Discovery {
             return Err(LeaveReason::Nonsense { what: "unexpected LEADERINFO" });
         }
-        if epoch > EPOCH_MAX.min(accepted + EPOCH_JUMP_MAX) {
+        if epoch > EPOCH_MAX.min(accepted.max(crate::EPOCH_FLOOR_MAX) + EPOCH_JUMP_MAX) {
             return Err(LeaveReason::Nonsense { what: "leader's epoch is out of range" });
         }
         if epoch < accepted {

@@ -258,10 +258,12 @@ impl Leader<'_> {
         }
 
         let has_room = self.log.last().index < self.ensemble.config.epoch_entries_max;
-        let epoch = if self.ensemble.config.goes_on && has_room {
+        // Any epoch above those of the quorum will do, so it can also skip those that a restore has lost.
+        let floor = self.ensemble.restore_floor;
+        let epoch = if self.ensemble.config.goes_on && has_room && floor == 0 {
             self.leading.highest_accepted
         } else {
-            self.leading.highest_accepted + 1
+            self.leading.highest_accepted.max(floor) + 1
         };
         // The epoch does not fit in a zxid, so this server cannot lead.
         if epoch > EPOCH_MAX {

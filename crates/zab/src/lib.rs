@@ -214,6 +214,8 @@ type ZabOutput = Output<Message, Decision>;
 const EPOCH_MAX: u64 = i32::MAX as u64;
 /// Maximum plausible lead of a peer's epoch over ours. An election raises the epoch only slightly.
 const EPOCH_JUMP_MAX: u64 = 1 << 24;
+/// Maximum [epoch floor](Zab::set_epoch_floor) that is plausible for every peer, even an empty one.
+pub const EPOCH_FLOOR_MAX: u64 = 3 << 29;
 
 /// One server of a ZooKeeper ensemble. Its driver steps it through [`Consensus`].
 #[derive(Clone, Debug)]
@@ -326,6 +328,13 @@ impl Zab {
     pub fn with_sessions(mut self, has_leases: bool, timeout_max: Duration) -> Zab {
         self.unleased.enable(self.now, has_leases, timeout_max);
         self
+    }
+
+    /// Sets the floor of a restored history, which may lack epochs that clients have seen. If this server leads before it has
+    /// synchronized with another leader, it proposes an epoch above `floor`. Peers need not agree on the floor, because only the
+    /// leader's applies. Zero, the default, removes it. Peers may reject a floor above [`EPOCH_FLOOR_MAX`].
+    pub fn set_epoch_floor(&mut self, floor: u64) {
+        self.ensemble.restore_floor = floor;
     }
 
     /// Makes leadership transfers wait for this server's clients. The driver must then call

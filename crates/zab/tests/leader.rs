@@ -7,7 +7,7 @@ use consensus::{
     Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output, Position, ReadId, SessionMessage,
     SideMessage,
 };
-use zab::{Config, Decision, Packet, State, StepDownReason, Vote};
+use zab::{Config, Decision, EPOCH_FLOOR_MAX, Packet, State, StepDownReason, Vote};
 
 /// (2,1) (2,2) (4,1) (4,2), in epoch 4.
 pub(crate) fn disk() -> Durable {
@@ -597,4 +597,24 @@ fn standalone_server_keeps_its_epoch() {
     assert_eq!(start(true, 100), Some(at(4, 3)));
     assert_eq!(start(false, 100), Some(at(5, 1)), "others may have written in epoch 4");
     assert_eq!(start(true, 2), Some(at(5, 1)), "epoch 4 is full");
+}
+
+#[test]
+fn restored_leader_skips_to_its_epoch_floor() {
+    for (floor, expected) in [(2, 5), (EPOCH_FLOOR_MAX, EPOCH_FLOOR_MAX + 1)] {
+        let mut server = TestServer::new(3, 3, 0, &disk(), 9);
+        server.zab.set_epoch_floor(floor);
+        assert_eq!(server.lead_with(2, 4, Some(at(4, 2))), expected);
+    }
+}
+
+#[test]
+fn learner_may_be_ahead_by_a_restore_but_not_by_the_whole_range() {
+    for (accepted, expected) in [(EPOCH_FLOOR_MAX, EPOCH_FLOOR_MAX + 1), (i32::MAX as u64 - 9, 4)] {
+        let mut server = TestServer::new(3, 3, 0, &disk(), 9);
+        server.win_election();
+        server.connect(2);
+        server.receive(2, Packet::LearnerInfo { accepted, observer: false, config_version: 0 });
+        assert_eq!(server.zab.accepted_epoch(), expected);
+    }
 }

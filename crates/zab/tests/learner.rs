@@ -446,3 +446,13 @@ fn log_read_that_completes_during_a_snapshot_install_is_not_applied() {
     server.receive(3, Packet::Commit { position: at(6, 1) });
     assert_eq!(server.apply(), [at(6, 1)]);
 }
+
+#[test]
+fn epoch_floor_does_not_keep_a_server_from_following() {
+    for (floor, epoch) in [(1 << 28, 5), (0, zab::EPOCH_FLOOR_MAX + 1)] {
+        let mut server = TestServer::new(1, 3, 0, &disk(), 9);
+        server.zab.set_epoch_floor(floor);
+        server.follow_in_epoch(3, epoch);
+        assert_eq!((server.zab.state(), server.zab.accepted_epoch()), (State::Following, epoch));
+    }
+}

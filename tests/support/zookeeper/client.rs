@@ -32,21 +32,33 @@ impl Client {
     }
 
     pub fn connect(port: u16, tls: Option<&Connector>, session_timeout: Duration) -> Client {
-        Client::open(port, tls, session_timeout, false, 0)
+        Client::open(port, tls, session_timeout, false, 0, 0)
     }
 
     pub fn read_only(server: &Server) -> Client {
-        Client::open(server.client, None, CLIENT_TIMEOUT, true, 0)
+        Client::open(server.client, None, CLIENT_TIMEOUT, true, 0, 0)
     }
 
     /// Resumes this client's session on a new connection, and leaves this one open.
     pub fn resume(&self, server: &Server) -> Client {
-        let client = Client::open(server.client, None, CLIENT_TIMEOUT, false, self.session);
+        let client = Client::open(server.client, None, CLIENT_TIMEOUT, false, self.session, 0);
         assert_eq!(client.session, self.session, "the session is alive");
         client
     }
 
-    fn open(port: u16, tls: Option<&Connector>, session_timeout: Duration, read_only: bool, session: i64) -> Client {
+    /// Whether the server reports this session as expired to a client that has seen `last_zxid_seen`.
+    pub fn has_expired(&self, server: &Server, last_zxid_seen: i64) -> bool {
+        Client::open(server.client, None, CLIENT_TIMEOUT, false, self.session, last_zxid_seen).session != self.session
+    }
+
+    fn open(
+        port: u16,
+        tls: Option<&Connector>,
+        session_timeout: Duration,
+        read_only: bool,
+        session: i64,
+        last_zxid_seen: i64,
+    ) -> Client {
         let runtime = Builder::new_current_thread().enable_all().build().expect("build runtime");
         let stream = runtime.block_on(async {
             let socket = TcpStream::connect(("127.0.0.1", port)).await.expect("connect to server");
@@ -60,7 +72,7 @@ impl Client {
         let (timeout, password) =
             (session_timeout.as_millis() as i32, Bytes::copy_from_slice(&zookeeper_wire::session::password(session)));
         let mut bytes = BytesMut::new();
-        ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout, session, password, read_only: Some(read_only) }
+        ConnectRequest { protocol_version: 0, last_zxid_seen, timeout, session, password, read_only: Some(read_only) }
             .encode(&mut bytes);
         client.send_bytes(&bytes);
         client.session = ConnectResponse::decode(&client.frame().expect("connect response")).expect("valid response").session;

@@ -3,6 +3,7 @@
 use crate::support::wait;
 use crate::support::zookeeper::admin::{SUPER, request, upload};
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers, run_python};
+use crate::zookeeper::after_restore::{Holder, restore_offline, save};
 use std::net::TcpStream;
 
 const SETTINGS: [&str; 2] = ["admin.enableServer=true", "admin.rateLimiterIntervalInMS=0"];
@@ -57,4 +58,32 @@ fn snapshots_restore_between_java_and_quorate() {
         upload(server.admin, &snapshot).assert_rejected(503, "server 1 runs Java ZooKeeper");
     }
     run_python("tree.py", &[&ours.servers[0].address(), &ours.servers[1].address()]);
+}
+
+#[test]
+fn java_servers_start_on_restored_directories_and_join_later() {
+    if !peers() {
+        return;
+    }
+    let mut ensemble = Ensemble::start(&[Kind::Quorate; 3]);
+    let holder = Holder::acquire(&ensemble.servers[0]);
+    let file = save(&ensemble.servers[0]);
+    ensemble.kill_all();
+
+    // Among equal histories, the highest id leads.
+    ensemble.servers[0].kind = Kind::Java393;
+    for index in [0, 2] {
+        restore_offline(&file, &ensemble.servers[index]);
+        ensemble.servers[index].spawn();
+    }
+    ensemble.wait_serving();
+    holder.succeed(&ensemble.servers[0]);
+
+    // An empty Java server accepts the epoch, and Java can lead above it.
+    std::fs::remove_dir_all(ensemble.servers[1].dir.join("version-2")).expect("remove the data");
+    ensemble.servers[1].kind = Kind::Java393;
+    ensemble.respawn_all();
+    ensemble.servers[2].kill();
+    ensemble.wait_serving();
+    run_python("write.py", &[&ensemble.servers[1].address(), "/later", "3"]);
 }

@@ -16,8 +16,6 @@ use target::Stop;
 
 /// Maximum number of revisions that a lost cluster is assumed to have used after the archive's highest.
 const UNARCHIVED_REVISIONS_MAX: u64 = 1_000_000_000;
-/// The same for ZooKeeper's epochs.
-const UNARCHIVED_EPOCHS_MAX: u64 = 1000;
 
 /// A product's state machine.
 pub trait Machine {
@@ -61,11 +59,6 @@ impl<M> Restored<M> {
     /// The `--bump-revision` with which a new etcd cluster starts above every revision that a client may have seen.
     pub fn revision_bump(&self) -> u64 {
         self.highest_point.saturating_sub(self.moment.point).saturating_add(UNARCHIVED_REVISIONS_MAX)
-    }
-
-    /// The `acceptedEpoch` with which a new ZooKeeper ensemble starts above every zxid that a client may have seen.
-    pub fn accepted_epoch(&self) -> u64 {
-        Position::from_zxid(self.highest_point).epoch + UNARCHIVED_EPOCHS_MAX
     }
 }
 

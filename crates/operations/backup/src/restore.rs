@@ -5,7 +5,7 @@ use crate::args::RestoreArgs;
 use crate::etcd::EtcdLoader;
 use crate::opened::Archive;
 use crate::output::{point_json, print};
-use crate::zookeeper::TreeLoader;
+use crate::zookeeper::{TreeLoader, epoch_floor_above};
 use archive::{Product, Restored, Result, Target};
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
@@ -77,13 +77,12 @@ fn report(product: Product, restored: &Restored<PathBuf>, file: &str) -> (Vec<St
             ]);
         }
         Product::ZooKeeper => {
-            let epoch = restored.accepted_epoch();
-            json["accepted_epoch"] = epoch.into();
+            json["accepted_epoch"] = epoch_floor_above(restored.highest_point).into();
             lines.extend([
                 "Create each server's dataDir from it:".to_owned(),
-                format!("  quorate zk snapshot restore {file} --data-dir DIR && echo {epoch} > DIR/version-2/acceptedEpoch"),
-                format!("The epoch skips past {highest}, the archive's highest, so no zxid is reused."),
-                "To replace the data of a running ensemble instead, run only the restore, with --servers.".to_owned(),
+                format!("  quorate zk snapshot restore {file} --data-dir DIR"),
+                format!("The ensemble continues above {highest}, the archive's highest, and its old sessions expire."),
+                "To replace the data of a running ensemble instead, replace --data-dir with --servers.".to_owned(),
             ]);
         }
     }
@@ -94,7 +93,11 @@ fn report(product: Product, restored: &Restored<PathBuf>, file: &str) -> (Vec<St
 fn build(archive: &Archive, target: Target, timeline: Option<u64>, scratch: &ScratchDir) -> Result<Restored<PathBuf>> {
     match archive.product() {
         Product::Etcd => export(archive.restore(target, timeline, EtcdLoader(scratch.path().join("member")))?, scratch),
-        Product::ZooKeeper => export(archive.restore(target, timeline, TreeLoader)?, scratch),
+        Product::ZooKeeper => {
+            let mut restored = archive.restore(target, timeline, TreeLoader)?;
+            restored.machine.continue_above(restored.highest_point);
+            export(restored, scratch)
+        }
     }
 }
 

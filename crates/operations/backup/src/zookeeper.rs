@@ -3,8 +3,9 @@
 use crate::Export;
 use archive::{Loader, Machine, Result, StateHash};
 use bytes::Bytes;
-use consensus::{Entry, StateMachine};
+use consensus::{Entry, Position, StateMachine, WallTime};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 use znodes::{Settings, Tree};
 
 const CHUNK_BYTES: usize = 1 << 20;
@@ -27,6 +28,16 @@ impl TreeMachine {
     pub(crate) fn into_tree(self) -> Tree {
         self.0
     }
+
+    /// Makes an ensemble that is restored from the exported file continue above `zxid`.
+    pub(crate) fn continue_above(&mut self, zxid: u64) {
+        self.0.record_epoch_floor(epoch_floor_above(zxid));
+    }
+}
+
+pub(crate) fn epoch_floor_above(zxid: u64) -> u64 {
+    let now = WallTime(UNIX_EPOCH.elapsed().unwrap_or_default());
+    znodes::epoch_floor(Position::from_zxid(zxid).epoch, now)
 }
 
 impl Machine for TreeMachine {

@@ -162,7 +162,6 @@ impl Product for ZooKeeper {
 
     fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<(), String> {
         zookeeper_client::create_data_dir(&snapshot.machine, data_dir)?;
-        zookeeper::store_accepted_epoch(data_dir, snapshot.accepted_epoch())?;
         zookeeper::store_initial_membership(&self.config, data_dir)
     }
 

@@ -10,11 +10,12 @@ use crate::report::{HistoryEnd, Report};
 use cli::paths::resolved;
 use consensus::{Position, StateMachine};
 use replay::Replay;
+use runtime::clock::wall;
 use std::fs;
 use std::path::Path;
 use storage::repair::{Component, Damage};
 use storage::{Disk, list_dir};
-use znodes::{ConfigZnodeContent, Settings, Tree};
+use znodes::{ConfigZnodeContent, Settings, Tree, epoch_floor};
 use zookeeper_storage::{OpenError, PublishedSnapshot, Survey, write_salvaged};
 
 pub(crate) const VERSION_DIR: &str = "version-2";
@@ -49,7 +50,7 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
         replay.expect_paths(snapshot.paths(), corrupt.position);
     }
     // A new epoch keeps zxids increasing for clients that saw a lost transaction.
-    let epoch = survey.epoch.max(replay.end.epoch) + 1;
+    let epoch = epoch_floor(survey.epoch.max(replay.end.epoch), wall()) + 1;
     if i32::try_from(epoch).is_err() {
         return Err(
             format!("epoch {epoch} is out of range; salvage a copy of the directory without its acceptedEpoch file").into()

@@ -312,7 +312,7 @@ impl Ensemble {
         // (`QuorumPeer.setQuorumVerifier`). So the next epoch must exceed the version's epoch, unless learners would reject the
         // jump.
         let epoch = memberships.latest().version.epoch;
-        if epoch < log.accepted() + EPOCH_JUMP_MAX / 2 {
+        if epoch < log.accepted().max(crate::EPOCH_FLOOR_MAX) + EPOCH_JUMP_MAX / 2 {
             self.epoch_floor = self.epoch_floor.max(epoch);
         }
 

@@ -7,10 +7,11 @@ use clap::Subcommand;
 use cli::progress::{Progress, with_progress};
 use cli::scratch::ScratchDir;
 use consensus::{Position, StateMachine};
+use runtime::clock::wall;
 use std::fs;
 use std::path::{Path, PathBuf};
-use znodes::{ConfigZnodeContent, Settings, Tree};
-use zookeeper_storage::{SnapshotReader, write_snapshot};
+use znodes::{ConfigZnodeContent, Settings, Tree, epoch_floor};
+use zookeeper_storage::{SnapshotReader, mark_restored_above, write_snapshot};
 
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -61,7 +62,7 @@ pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Resul
             let _progress = Progress::start("restoring the snapshot");
             load(file)?;
             let zxid = transfer::upload(args, file).await?;
-            (format!("Restored the snapshot as zxid {zxid}. Restart the clients."), serde_json::json!({"zxid": zxid}))
+            (format!("Restored the snapshot as zxid {zxid}. All sessions have expired."), serde_json::json!({"zxid": zxid}))
         }
     };
     println!("{}", if args.json { json.to_string() } else { storage::escape_controls(&text, &[]).to_string() });
@@ -76,6 +77,7 @@ async fn save(args: &ConnectionArgs, file: &Path) -> Result<Tree, String> {
     if tree.digest_mismatches().0 > 0 {
         return Err("the snapshot does not match the server's digest; try another server".to_owned());
     }
+    tree.record_epoch_floor(epoch_floor(tree.applied().epoch, wall()));
     let written = write(&mut tree, &scratch)?;
     drop(tree);
     let saved = load(&written)?;
@@ -95,10 +97,13 @@ pub fn create_data_dir(file: &Path, dir: &Path) -> Result<Position, String> {
         ));
     }
     storage::Disk::private(dir).create_dir("").map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    // All servers must store the same floor, because a Java leader rejects one with a higher floor. Quorate adds the clock at startup.
+    let floor = tree.recorded_epoch_floor().max(tree.applied().epoch);
     // The new ensemble has its own membership.
     tree.rebase(tree.applied(), &ConfigZnodeContent::default());
     let scratch = ScratchDir::inside(dir)?;
     let written = write(&mut tree, &scratch)?;
+    mark_restored_above(&storage::Disk::private(scratch.path()), floor).map_err(|error| error.to_string())?;
     scratch.publish(written.parent().expect("the snapshot is in version-2"), &version_dir).map(|()| tree.applied())
 }
 

@@ -171,7 +171,11 @@ impl Connections {
                 IterationOutput::MoveRecorded(id) => self.table.mark_dirty(id),
                 IterationOutput::StoppedServing => self.on_stopped_serving(view.now),
                 IterationOutput::StartedServing => self.on_started_serving(view),
-                IterationOutput::TreeReplaced => self.abandon_hold(),
+                IterationOutput::TreeReplaced => {
+                    self.abandon_hold();
+                    // The snapshot may be a restore, which no session survives. Java's local sessions end with every election.
+                    self.sessions.local.clear();
+                }
                 IterationOutput::TransferBegan => self.hold.begin_drain(),
             }
         }

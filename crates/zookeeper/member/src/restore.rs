@@ -11,6 +11,9 @@
 //! To Zab this is an ordinary proposal. Only the leader of e assigns zxids in e, so R is unique. It is committed once a quorum
 //! has it, and is not served before that. If the others elect a leader without R, that leader requests a truncation. This server
 //! cannot truncate a snapshot, so it receives that leader's snapshot instead.
+//!
+//! The ensemble may have been started on empty directories for the restore, so its next epoch is above the
+//! [floor](znodes::epoch_floor) of the restored tree.
 
 use consensus::{HardState, NodeId, Position};
 use zab::{Message, Notification, State, Vote, Zab};
@@ -20,9 +23,13 @@ pub const ZXID_GAP: u64 = 1 << 24;
 /// Maximum number of epochs that a snapshot may be ahead. Peers reject much larger epoch jumps.
 const EPOCHS_AHEAD_MAX: u64 = 1 << 20;
 
-/// Whether a tree whose last transaction is `latest` would force an epoch that the ensemble cannot adopt.
-pub fn is_too_far_ahead(latest: Position, accepted_epoch: u64) -> bool {
-    latest.epoch > accepted_epoch && latest.epoch > (accepted_epoch + EPOCHS_AHEAD_MAX).min(i32::MAX as u64 - EPOCHS_AHEAD_MAX)
+const _: () = assert!(znodes::CLOCK_EPOCH_MAX <= zab::EPOCH_FLOOR_MAX);
+
+/// Whether a tree whose last transaction is `latest` would force an epoch that the ensemble cannot adopt. Servers of 0.4.0 and
+/// earlier accept no epoch from the clock.
+pub fn is_too_far_ahead(latest: Position, accepted_epoch: u64, accepts_clock_epochs: bool) -> bool {
+    let plausible = if accepts_clock_epochs { accepted_epoch.max(zab::EPOCH_FLOOR_MAX) } else { accepted_epoch };
+    latest.epoch > plausible && latest.epoch > (plausible + EPOCHS_AHEAD_MAX).min(i32::MAX as u64 - EPOCHS_AHEAD_MAX)
 }
 
 /// Returns the leader, and a request for its leadership: a FOLLOWING notification that votes for its sender, which occurs nowhere
@@ -59,8 +66,8 @@ pub fn may_install(zab: &Zab, epoch: u64, position: Position, membership_version
     consensus::Consensus::serving(zab) && owns_position && membership_versions.is_none_or(|(stored, active)| active <= stored)
 }
 
-/// The epochs to persist before the snapshot, whose tree has transactions up to `snapshot_epoch`. A server that receives the
+/// The epochs to persist before the snapshot, whose tree must continue above `epoch_floor`. A server that receives the
 /// snapshot has accepted an even later epoch, and so has every future leader of this tree.
-pub fn hard_state(zab: &Zab, snapshot_epoch: u64) -> HardState {
-    HardState { epoch: zab.accepted_epoch().max(snapshot_epoch), current: zab.current_epoch(), ..HardState::default() }
+pub fn hard_state(zab: &Zab, epoch_floor: u64) -> HardState {
+    HardState { epoch: zab.accepted_epoch().max(epoch_floor), current: zab.current_epoch(), ..HardState::default() }
 }

@@ -47,7 +47,7 @@ impl SessionTouch {
 /// Session ids, local sessions, and the touches that outlive their connections.
 pub(crate) struct Sessions {
     next_id: i64,
-    /// Local sessions. They survive disconnects and leader changes.
+    /// Local sessions. They survive disconnects and leader changes, but not a leader's snapshot.
     pub(crate) local: SessionTracker,
     /// Unreported session touches from closed connections.
     pending_touches: Vec<SessionTouch>,

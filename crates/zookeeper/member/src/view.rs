@@ -30,8 +30,8 @@ impl<'a> ServerView<'a> {
     pub fn new(tree: &'a Tree, status: &Status, standalone: bool, serving: bool, now: Instant) -> ServerView<'a> {
         let reported = reported_position(status, standalone, serving);
         // A serving server has everything that was committed before its leader's epoch. It is therefore up to date with (epoch,
-        // 0), the zxid that the leader reports.
-        let epoch = if standalone || !serving { 0 } else { status.epoch };
+        // 0), the zxid that the leader reports. After a restore, that lets a client of the lost history learn that it has expired.
+        let epoch = if serving { status.epoch } else { 0 };
         ServerView {
             tree,
             zxid: reported.zxid() as i64,

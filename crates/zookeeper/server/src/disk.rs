@@ -13,6 +13,7 @@ mod batch_limit;
 pub(crate) mod data;
 mod event;
 pub(crate) mod log;
+pub(crate) mod origin;
 mod restore;
 mod rewrites;
 mod transfer;

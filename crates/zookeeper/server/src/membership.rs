@@ -17,6 +17,8 @@ use zookeeper_wire::config::{Ensemble, Server};
 const PREVIOUS_MARKER: &str = "\n#earlier";
 /// Follows the current membership in a notification to identify the sender as Quorate (see `peer_infos`).
 const QUORATE_MARKER: &str = "\n#quorate";
+/// Follows that marker if the sender accepts an [epoch from the clock](znodes::epoch_floor). Quorate 0.4.0 rejects such a jump.
+const CLOCK_EPOCHS_MARKER: &str = "\n#clock-epochs";
 /// Precedes each pending membership in the file. It is a comment, so Quorate 0.1.0 can read the file.
 const PENDING_MARKER: &str = "#pending\n";
 /// Maximum number of memberships accepted from peers. A healthy ensemble has only a few.
@@ -276,7 +278,7 @@ impl Memberships {
 
     /// Encodes the current membership for notifications. Previous ones follow as comments, which Java ignores.
     pub(crate) fn encode(&self) -> Bytes {
-        let mut text = self.current.to_string() + QUORATE_MARKER;
+        let mut text = self.current.to_string() + QUORATE_MARKER + CLOCK_EPOCHS_MARKER;
         for previous in &self.previous {
             text.push_str(PREVIOUS_MARKER);
             for line in previous.to_string().lines() {
@@ -300,6 +302,11 @@ impl Memberships {
     /// Whether the text came from a Quorate server rather than a Java one.
     pub(crate) fn is_from_quorate(text: &[u8]) -> bool {
         std::str::from_utf8(text).is_ok_and(|text| text.contains(QUORATE_MARKER))
+    }
+
+    /// Whether the text came from a server that accepts an epoch from the clock, as Java does.
+    pub(crate) fn accepts_clock_epochs(text: &[u8]) -> bool {
+        !Memberships::is_from_quorate(text) || std::str::from_utf8(text).is_ok_and(|text| text.contains(CLOCK_EPOCHS_MARKER))
     }
 
     fn text(&self) -> String {

@@ -70,8 +70,8 @@ pub(crate) struct PreparedRestore {
     pub(crate) snapshot: ReceivedSnapshot,
     /// The epoch in which this leader assigned the snapshot's zxid.
     pub(crate) leader_epoch: u64,
-    /// The highest epoch in the uploaded tree. All future transactions must have a higher one.
-    pub(crate) snapshot_epoch: u64,
+    /// All future transactions must have a higher epoch.
+    pub(crate) epoch_floor: u64,
     /// Receives `Ok` once the snapshot is installed here, or the reason why nothing was changed.
     pub(crate) reply: oneshot::Sender<Result<(), String>>,
 }

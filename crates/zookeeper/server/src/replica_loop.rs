@@ -7,6 +7,7 @@ mod admin_requests;
 mod ttl_check;
 
 use crate::clients::Clients;
+use crate::disk::origin;
 use crate::engine::{Effect, Event};
 use crate::error::FatalError;
 use crate::journal::DecisionLog;
@@ -59,6 +60,8 @@ pub(crate) struct ReplicaLoop {
     /// The tree's first digest mismatch, once it has been logged.
     logged_mismatch: Option<Position>,
     backup: Option<archive::Recorder>,
+    /// Whether the data directory is still marked as restored.
+    is_restored: bool,
 }
 
 /// The inputs collected for one iteration.
@@ -78,6 +81,7 @@ impl ReplicaLoop {
         ready: watch::Sender<bool>,
         backup: Option<archive::Recorder>,
     ) -> ReplicaLoop {
+        let is_restored = core.tree().has_restored_sessions();
         ReplicaLoop {
             now: core.clock().now(),
             core,
@@ -96,6 +100,7 @@ impl ReplicaLoop {
             quota_warnings: QuotaWarnings::default(),
             logged_mismatch: None,
             backup,
+            is_restored,
         }
     }
 
@@ -154,6 +159,7 @@ impl ReplicaLoop {
         if self.core.serving() {
             self.acl_reporter.check(&self.core.tree(), self.core.installs.get());
             self.ttl_detector.check(&self.core.tree())?;
+            self.finish_restored_start(status.role);
         }
 
         replica_loop::finish(self);
@@ -161,6 +167,18 @@ impl ReplicaLoop {
             recorder.record(self.core.serving().then_some((status.applied, status.applied.zxid())));
         }
         Ok(())
+    }
+
+    /// Restored data is current once this server has expired its sessions as the leader, or has the history of another leader.
+    fn finish_restored_start(&mut self, role: consensus::Role) {
+        if !self.is_restored || role == consensus::Role::Leader && self.core.tree().has_restored_sessions() {
+            return;
+        }
+
+        self.is_restored = false;
+        self.core.replica.borrow_mut().machine_mut().set_restored(false);
+        let data_dir = self.core.config().data_dir.clone();
+        spawn_blocking(move || origin::mark_current(&data_dir));
     }
 
     fn log_first_digest_mismatch(&mut self) {

@@ -17,6 +17,7 @@
 //!       currentEpoch.tmp            the pending currentEpoch, whose entries may already be in the log
 //!       quorate.servers, ….copy     the current and previous memberships
 //!       quorate.identity            the ensemble that the data belongs to
+//!       quorate.origin              reveals that the data was copied or restored
 //!   dataLogDir/version-2/           (defaults to dataDir/version-2)
 //!       log.<hex zxid>              transactions starting at that zxid
 //!       quorate.synced              the summary: evidence of what was durable
@@ -48,6 +49,7 @@ mod install;
 mod log;
 mod membership;
 mod options;
+mod origin;
 mod snapshot;
 mod standalone;
 mod startup;
@@ -63,6 +65,7 @@ pub use install::{MergeError, merge};
 pub use log::{CorruptRange, Log, LogReader, LogSurvey, ScrubTarget, SetAsideData, purge_unlocked};
 pub use membership::{read_servers, servers_file, write_servers};
 pub use options::{BackupNeed, Options};
+pub use origin::{is_restored, mark_current, mark_restored, mark_restored_above};
 pub use snapshot::{
     CorruptSnapshot, PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver,
     SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot, write_snapshot,

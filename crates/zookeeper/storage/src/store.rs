@@ -5,6 +5,7 @@ use crate::epochs::parse_number;
 use crate::error::{OpenError, Warning};
 use crate::log::{Log, RecoveredContents};
 use crate::options::Options;
+use crate::origin::is_unused_restore;
 use crate::snapshot::{PublishedSnapshot, Snapshots};
 use crate::standalone;
 use crate::startup::{RecoveredStore, RepairPolicy, Startup};
@@ -196,7 +197,7 @@ fn reject_misplaced(data: &Disk, log: &Disk) -> Result<(), OpenError> {
 fn reject_empty_log_dir(data: &Disk, log: &Disk) -> Result<(), OpenError> {
     let is_new = list_dir(log, VERSION_DIR)?.is_none();
     let names = list_dir(data, VERSION_DIR)?.unwrap_or_default();
-    if is_new && names.iter().any(|name| directory::snapshot_zxid(name).is_some()) {
+    if is_new && names.iter().any(|name| directory::snapshot_zxid(name).is_some()) && !is_unused_restore(data)? {
         return Err(OpenError::LogDirEmpty {
             dir: log.describe(""),
             data: data.describe(""),

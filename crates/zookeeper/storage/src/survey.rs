@@ -5,6 +5,7 @@ use crate::epochs::{ACCEPTED, CURRENT, StoredEpochs, read};
 use crate::error::OpenError;
 use crate::log::LogSurvey;
 use crate::membership::servers_damage;
+use crate::origin::mark_restored;
 use crate::snapshot::{CorruptSnapshot, PublishedSnapshot, Snapshots};
 use crate::store::{lock_if_used, my_id};
 use crate::summary::{Evidence, LOG_SUMMARY, Links};
@@ -78,6 +79,7 @@ impl Survey {
 pub fn write_salvaged(data: &Disk, position: Position, chunks: impl Iterator<Item = Bytes>) -> Result<(), DiskError> {
     create_version_dir(data)?;
     replace_file(data, "salvaged.tmp", SALVAGED, &[])?;
+    mark_restored(data)?;
     let mut writer = Snapshots::new(data).take(position)?;
     for chunk in chunks {
         writer.write(&chunk)?;

@@ -233,7 +233,7 @@ impl Tree {
     }
 
     /// Deletes the listed ephemeral nodes, then any others that the session owns (Java: `DataTree.killSession`).
-    fn close_session(&mut self, header: &Header, paths: Vec<String>, events: &mut Vec<Event>) {
+    pub(crate) fn close_session(&mut self, header: &Header, paths: Vec<String>, events: &mut Vec<Event>) {
         let owned = self.ephemerals.remove(&header.session).unwrap_or_default();
         for path in paths {
             let _already_gone = self.delete(header, &path, events);

@@ -30,6 +30,7 @@ mod acls;
 mod apply;
 mod authorize;
 mod digest;
+mod epoch_floor;
 mod error;
 mod event;
 mod local;
@@ -67,6 +68,7 @@ mod verify;
 mod watches;
 
 pub use acl::{Acl, Id, Permissions};
+pub use epoch_floor::{CLOCK_EPOCH_MAX, epoch_floor};
 pub use error::ErrorCode;
 pub use event::{Event, NodeEventKind};
 pub use owner::EphemeralOwner;

@@ -72,6 +72,9 @@ impl StateMachine for Tree {
         for &id in self.ephemerals.keys().filter(|&id| !self.sessions.contains_key(id) && !may_be_ttl_marker(*id)) {
             tracker.track(now, id, 0);
         }
+        for id in self.list_restored_sessions() {
+            tracker.expire_now(now, id);
+        }
         self.leader_state = Some(LeaderExpiryState {
             tracker,
             sweep: ContainerSweep::new(now, &self.settings),

@@ -1,9 +1,15 @@
-//! Replaces a server's tree with one that an operator uploaded (Java: `ZooKeeperServer.restoreFromSnapshot`).
+//! Replaces a server's tree with a restored one (Java: `ZooKeeperServer.restoreFromSnapshot`).
+//!
+//! No session survives a restore: its client would trust locks and watches of the lost history. A tree that gets a new zxid
+//! [loses its sessions at once](Tree::close_sessions). A tree that keeps its zxid must still equal every other tree at that zxid,
+//! so its first leader [expires the sessions](Tree::set_restored) with ordinary transactions.
 
-use crate::Tree;
 use crate::nodes::ROOT;
+use crate::owner::may_be_ttl_marker;
 use crate::path::CONFIG;
 use crate::verify::DigestCheck;
+use crate::{Header, Tree, TxnOpCode};
+use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Position;
 
@@ -13,6 +19,20 @@ pub struct ConfigZnodeContent {
     text: Bytes,
     version: i64,
     time: i64,
+}
+
+/// The sessions from before a restore.
+#[derive(Debug)]
+pub(crate) enum RestoredSessions {
+    /// All sessions that exist when this server begins to lead. The log is replayed until then.
+    All,
+    Listed(Vec<i64>),
+}
+
+impl Default for RestoredSessions {
+    fn default() -> RestoredSessions {
+        RestoredSessions::Listed(Vec::new())
+    }
 }
 
 impl Tree {
@@ -37,5 +57,38 @@ impl Tree {
         // Digests from another history do not apply.
         self.verify = DigestCheck::default();
         self.set_configuration(&config.text, config.version, config.time);
+    }
+
+    /// Closes all sessions and deletes all ephemeral nodes, outside any transaction.
+    pub fn close_sessions(&mut self) {
+        let owners = self.ephemerals.keys().filter(|&&id| !may_be_ttl_marker(id));
+        let sessions: Vec<i64> = self.sessions.keys().chain(owners).copied().collect();
+        for session in sessions {
+            let header = Header { session, cxid: 0, position: self.applied, time: 0, kind: TxnOpCode::CLOSE_SESSION };
+            self.close_session(&header, Vec::new(), &mut Vec::new());
+        }
+    }
+
+    /// Sets whether this server expires all sessions when it begins to lead.
+    pub fn set_restored(&mut self, is_restored: bool) {
+        self.restored_sessions = if is_restored { RestoredSessions::All } else { RestoredSessions::default() };
+    }
+
+    /// Whether a session from before the restore may still exist.
+    pub fn has_restored_sessions(&self) -> bool {
+        match &self.restored_sessions {
+            RestoredSessions::All => true,
+            RestoredSessions::Listed(ids) => ids.iter().any(|id| self.sessions.contains_key(id)),
+        }
+    }
+
+    /// The sessions that a new leader expires at once.
+    pub(crate) fn list_restored_sessions(&mut self) -> Vec<i64> {
+        let ids: Vec<i64> = match &self.restored_sessions {
+            RestoredSessions::All => self.sessions.keys().copied().collect(),
+            RestoredSessions::Listed(ids) => ids.iter().copied().filter(|id| self.sessions.contains_key(id)).collect(),
+        };
+        self.restored_sessions = RestoredSessions::Listed(ids.clone());
+        ids
     }
 }

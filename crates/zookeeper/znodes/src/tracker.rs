@@ -128,6 +128,18 @@ impl SessionTracker {
         }
     }
 
+    /// Makes a tracked session due, so that no touch can save it.
+    pub(crate) fn expire_now(&mut self, now: Instant, id: i64) {
+        self.close(id);
+        self.reschedule(id, now);
+    }
+
+    /// Stops tracking all sessions.
+    pub fn clear(&mut self) {
+        self.sessions.clear();
+        self.buckets.clear();
+    }
+
     /// Stops tracking a session.
     pub fn remove(&mut self, id: i64) {
         if let Some(session) = self.sessions.remove(&id) {

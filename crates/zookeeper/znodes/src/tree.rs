@@ -9,6 +9,7 @@ use crate::path::{self, CONFIG, QUOTA, ZOOKEEPER};
 use crate::paths::PathSet;
 use crate::pending::PendingChanges;
 use crate::quota::PathsWithQuota;
+use crate::replace::RestoredSessions;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
 use crate::verify::DigestCheck;
@@ -34,6 +35,7 @@ pub struct Tree {
     pub(crate) pending_acl: Option<AclKey>,
     /// Live sessions and their timeouts in milliseconds.
     pub(crate) sessions: BTreeMap<i64, i32>,
+    pub(crate) restored_sessions: RestoredSessions,
     pub(crate) ephemerals: BTreeMap<i64, PathSet>,
     pub(crate) containers: BTreeSet<NodeSlot>,
     pub(crate) ttls: BTreeSet<NodeSlot>,
@@ -97,6 +99,7 @@ impl Tree {
             acls: Acls::new(),
             pending_acl: None,
             sessions: BTreeMap::new(),
+            restored_sessions: RestoredSessions::default(),
             ephemerals: BTreeMap::new(),
             containers: BTreeSet::new(),
             ttls: BTreeSet::new(),

@@ -8,7 +8,7 @@ use crate::Result;
 use crate::report::{LostWrites, Salvage, Unit, key_name};
 use consensus::{Position, StateMachine};
 use std::collections::{BTreeMap, BTreeSet};
-use znodes::{Acl, Change, Header, MultiOpResult, OpResponse, Permissions, Tree, TreeDigest, Txn, TxnOpCode};
+use znodes::{Acl, Change, MultiOpResult, OpResponse, Permissions, Tree, TreeDigest, Txn, TxnOpCode};
 use zookeeper_storage::Survey;
 use zookeeper_wire::txn;
 
@@ -101,7 +101,10 @@ impl Replay {
         }
         let mut salvage = Salvage { lost_writes: self.gaps.iter().map(Gap::lost_writes).collect(), ..Salvage::default() };
         salvage.lost_keys = self.unapplied_nodes();
-        let Some(uncertain_upto) = self.uncertain_upto else { return (self.tree, salvage) };
+        let Some(uncertain_upto) = self.uncertain_upto else {
+            self.close_sessions(warnings);
+            return (self.tree, salvage);
+        };
         let is_proven = self.digest_matches == Some(true);
         if is_proven {
             warnings.push("the last digest proves that the lost writes affect no node outside /zookeeper".to_owned());
@@ -200,16 +203,11 @@ impl Replay {
 
     /// A client that resumed its session would assume that its locks and watches are intact.
     fn close_sessions(&mut self, warnings: &mut Vec<String>) {
-        let (sessions, nodes): (BTreeSet<i64>, _) = (self.tree.sessions().keys().copied().collect(), self.tree.node_count());
-        for &session in &sessions {
-            let position = Position::from_zxid(self.tree.applied().zxid() + 1);
-            let header = Header { session, cxid: 0, position, time: 0, kind: TxnOpCode::CLOSE_SESSION };
-            let txn = Txn { header, change: Change::CloseSession { paths: Vec::new() }, digest: None };
-            self.tree.apply(position, txn, &mut Vec::new()).expect("closing a session cannot fail");
-        }
-        if !sessions.is_empty() {
+        let (sessions, nodes) = (self.tree.sessions().len(), self.tree.node_count());
+        self.tree.close_sessions();
+        if sessions > 0 {
             let deleted = nodes - self.tree.node_count();
-            warnings.push(format!("closed {} sessions and deleted their {deleted} ephemeral nodes", sessions.len()));
+            warnings.push(format!("closed {sessions} sessions and deleted their {deleted} ephemeral nodes"));
         }
     }
 }

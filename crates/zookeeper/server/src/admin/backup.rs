@@ -9,6 +9,7 @@ use super::restore;
 use crate::admin_log::Actor;
 use crate::clients::Clients;
 use crate::config::Config;
+use crate::engine::Event;
 use crate::four_letter_words::NOT_SERVING;
 use crate::messages::AdminRequest;
 use crate::replica_state::ReplicaThreadState;
@@ -27,7 +28,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::warn;
-use znodes::Id;
+use znodes::{Id, Query, QueryOp};
+use zookeeper_member::Outcome;
 
 /// Maximum time spent draining the body of a rejected upload.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -209,6 +211,8 @@ pub(super) fn identify(clients: &Clients, caller: &Caller, credentials: &HeaderV
 
 /// Takes a snapshot and streams the file, unless the query disables `streaming`.
 async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<ResponseBody>, Rejection> {
+    sync(clients.core()).await.inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
+
     let (sender, receiver) = oneshot::channel();
     clients.core().admin_request(AdminRequest::Snapshot(sender));
     let opened = receiver
@@ -229,6 +233,15 @@ async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Respons
         response.headers_mut().insert(name, HeaderValue::from_str(&value).map_err(internal_error)?);
     }
     Ok(response)
+}
+
+/// Waits until this server has every acknowledged write. A partitioned server keeps serving its old tree for a while.
+async fn sync(core: &ReplicaThreadState) -> Result<(), Rejection> {
+    let query = Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } };
+    match core.own_request(|token| Event::Queries(vec![(token, query)])).await {
+        Ok(Outcome::Read(..)) => Ok(()),
+        _ => Err(unavailable("this server cannot reach a leader, so its data may be outdated: retry, or use another server")),
+    }
 }
 
 async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last_runs: &LastRuns) -> Result<Response<ResponseBody>, Rejection> {

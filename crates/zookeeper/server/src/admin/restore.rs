@@ -3,6 +3,7 @@
 
 use super::outcome::{Rejection, internal_error, unavailable, wait_until};
 use crate::disk::UploadedTree;
+use crate::disk::origin::next_epoch_floor;
 use crate::messages::{AdminRequest, PreparedRestore};
 use crate::replica_state::ReplicaThreadState;
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+use tracing::warn;
 use zookeeper_member::restore::{ZXID_GAP, assign_position, is_too_far_ahead};
 
 /// Maximum number of chunks buffered between the network and the disk.
@@ -33,17 +35,18 @@ pub(super) async fn restore(
 ) -> Result<Position, Rejection> {
     core.shared.check_restore_preconditions(core.config().me()).map_err(unavailable)?;
     let upload = receive(core, body).await?;
-    let (leader_epoch, position) = match choose_zxid(core, upload.latest).await {
+    let chosen = async { Ok((choose_zxid(core, upload.latest).await?, choose_epoch_floor(core, &upload).await?)) };
+    let ((leader_epoch, position), epoch_floor) = match chosen.await {
         Ok(chosen) => chosen,
         Err(rejection) => {
             spawn_blocking(move || drop(upload));
             return Err(rejection);
         }
     };
-    let (snapshot_epoch, config) = (upload.latest.epoch, core.tree().config_node());
+    let config = core.tree().config_node();
     let snapshot = core.uploads.seal(upload, position, config).await.map_err(internal_error)?.map_err(internal_error)?;
     let (installs, (reply, receiver)) = (core.installs.get(), oneshot::channel());
-    core.admin_request(AdminRequest::Replace(PreparedRestore { snapshot, leader_epoch, snapshot_epoch, reply }));
+    core.admin_request(AdminRequest::Replace(PreparedRestore { snapshot, leader_epoch, epoch_floor, reply }));
     receiver.await.map_err(|_| internal_error("server is shutting down"))?.map_err(unavailable)?;
     wait_for_commit(core, installs).await?;
     Ok(position)
@@ -96,9 +99,6 @@ fn bytes_max(core: &ReplicaThreadState) -> (u64, &'static str) {
 
 /// Acquires leadership. Returns the leader's epoch and the zxid to assign to a tree whose last transaction is `latest`.
 async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64, Position), Rejection> {
-    if is_too_far_ahead(latest, core.protocol().accepted_epoch) {
-        return Err(internal_error(format!("snapshot zxid 0x{:x} is too far ahead of the ensemble's epoch", latest.zxid())));
-    }
     acquire_leadership(core).await;
     // Observers reconnect shortly after the voters.
     wait_until(core.config().sync_timeout(), || {
@@ -112,6 +112,27 @@ async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64
     let leader_epoch = leader_epoch
         .ok_or_else(|| unavailable("this server did not become the leader: send the snapshot to the current leader"))?;
     Ok((leader_epoch, assign_position(leader_epoch, protocol.last, ZXID_GAP, latest, core.config().is_standalone())))
+}
+
+/// The epoch above which the ensemble continues. All peers must have been seen.
+async fn choose_epoch_floor(core: &ReplicaThreadState, upload: &UploadedTree) -> Result<u64, Rejection> {
+    let accepted_epoch = core.protocol().accepted_epoch;
+    let peers = core.shared.peers(core.config().me());
+    let outdated = peers.into_iter().find(|&id| !core.shared.peer_infos.accepts_clock_epochs(id));
+    if is_too_far_ahead(upload.latest, accepted_epoch, outdated.is_none()) {
+        let advice = outdated.map(|id| format!(": upgrade server {} first", id.0)).unwrap_or_default();
+        let zxid = upload.latest.zxid();
+        return Err(internal_error(format!("snapshot zxid 0x{zxid:x} is too far ahead of the ensemble's epoch{advice}")));
+    }
+
+    if let Some(id) = outdated {
+        warn!(
+            "server {} runs Quorate 0.4.0 or earlier, so the restore skips only the zxids of this ensemble and of the snapshot",
+            id.0
+        );
+        return Ok(upload.latest.epoch);
+    }
+    Ok(next_epoch_floor(accepted_epoch.max(upload.latest.epoch).max(upload.recorded_floor)).await)
 }
 
 /// Requests leadership transfers until this server is the leader or `initLimit` expires.

@@ -166,14 +166,7 @@ pub fn store_initial_membership(config: &Config, data_dir: &Path) -> Result<(), 
     store_membership(data_dir, &format!("{}\n", config.ensemble))
 }
 
-/// Makes the first leader of a restored data directory choose an epoch above `epoch`.
-pub fn store_accepted_epoch(data_dir: &Path, epoch: u64) -> Result<(), String> {
-    let disk = Disk::private(&data_dir.join(DATA));
-    storage::replace_file(&disk, "acceptedEpoch.tmp", "acceptedEpoch", epoch.to_string().as_bytes())
-        .map_err(|error| error.to_string())
-}
-
-/// Durably makes the stopped server the only member.
+/// Durably makes the stopped server the only member. It may lack acknowledged writes, so its data counts as restored.
 pub fn recover(config: &Config) -> Result<(), String> {
     let own = config.own_server().ok_or("this server has no server.N line")?.clone();
     let stored = stored_memberships(&config.data_dir).map_err(|error| error.to_string())?;
@@ -182,6 +175,7 @@ pub fn recover(config: &Config) -> Result<(), String> {
     let next_epoch = epochs.fold(epoch(&config.data_dir, "acceptedEpoch")?, u64::max) + 1;
     let ensemble =
         Ensemble { servers: [(config.me(), own)].into(), version: Position::new(next_epoch, 0).zxid(), ..Ensemble::default() };
+    zookeeper_storage::mark_restored(&Disk::real(&config.data_dir)).map_err(|error| error.to_string())?;
     store_membership(&config.data_dir, &format!("{ensemble}\n"))
 }
 

@@ -174,17 +174,17 @@ impl LogWriter for LogWorker {
 }
 
 impl LogWorker {
-    /// Removes one file. A disk that is filling up takes precedence over the backup.
+    /// Removes one file. Logs that await the backup go last.
     fn purge(&mut self) -> Result<Option<String>, DiskError> {
         let needed = self.backup.as_ref().and_then(Backup::needed_from);
-        let has_space = self.space.level() < SpaceLevel::Scarce;
-        self.log.keep_for_backup(needed.filter(|_| has_space).map(BackupNeed::new));
+        let kept = backup_need(needed, self.space.level());
+        self.log.keep_for_backup(kept);
 
         let previous_base = self.log.base();
         let removed = self.log.purge();
         let base = self.log.base();
         if needed.is_some_and(|needed| base > needed.max(previous_base)) {
-            let reason = if has_space { "their log files exceed 1 GiB" } else { "the disk is nearly full" };
+            let reason = if kept.is_some() { "their log files exceed 1 GiB" } else { "the disk is full" };
             warn!(
                 zxid = format_args!("{:x}", base.zxid()),
                 "purging transactions that are not known to be archived, because {reason}. The backup has a gap unless another \
@@ -256,5 +256,22 @@ impl LogWorker {
     fn send_event(&self, event: DiskEvent) {
         // The receiver is gone during shutdown.
         let _ = self.events.send(event);
+    }
+}
+
+/// The logs that a purge keeps for the backup. They yield only when the server is about to stop for lack of space, after it has
+/// reported `disk_full`: an outage of the archive must not become one of the ensemble.
+pub(crate) fn backup_need(unarchived: Option<Position>, space: SpaceLevel) -> Option<BackupNeed> {
+    unarchived.filter(|_| space < SpaceLevel::Full).map(BackupNeed::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unarchived_logs_are_kept_until_the_server_would_stop() {
+        let is_kept = SpaceLevel::ALL.map(|space| backup_need(Some(Position::ZERO), space).is_some());
+        assert_eq!(is_kept, [true, true, true, false, false]);
     }
 }

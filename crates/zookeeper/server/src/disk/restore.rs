@@ -4,7 +4,7 @@ use crate::config::Config;
 use crate::engine::Tree;
 use crate::error::FatalError;
 use bytes::Bytes;
-use consensus::{RestoreError, StateMachine};
+use consensus::StateMachine;
 use runtime::clock::wall;
 use std::sync::Arc;
 use tracing::info;
@@ -43,13 +43,13 @@ impl TreeFactory {
         Tree::new(Settings::clone(&self.settings)).detached_snapshot(1 << 20).collect()
     }
 
-    /// Builds a tree from snapshot chunks.
-    pub(crate) fn tree(&self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Tree, RestoreError> {
-        Tree::restore_with(Settings::clone(&self.settings), chunks).map(|tree| self.with_config_node(tree))
+    /// Loads a tree from a snapshot file.
+    pub(crate) fn read(&self, reader: SnapshotReader) -> Result<Tree, FatalError> {
+        self.read_unmodified(reader).map(|tree| self.with_config_node(tree))
     }
 
-    /// Loads a tree from a snapshot file.
-    pub(crate) fn read(&self, mut reader: SnapshotReader) -> Result<Tree, FatalError> {
+    /// Loads a tree with the file's own `/zookeeper/config`.
+    pub(super) fn read_unmodified(&self, mut reader: SnapshotReader) -> Result<Tree, FatalError> {
         let mut read_error = None;
         let mut chunks = std::iter::from_fn(|| {
             reader.next_chunk().unwrap_or_else(|error| {
@@ -57,7 +57,7 @@ impl TreeFactory {
                 None
             })
         });
-        let tree = self.tree(&mut chunks);
+        let tree = Tree::restore_with(Settings::clone(&self.settings), &mut chunks);
         // Read to the end to verify the checksums. A checksum error takes precedence over a decoding error that it may have
         // caused.
         chunks.by_ref().for_each(drop);

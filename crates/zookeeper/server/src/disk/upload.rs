@@ -25,6 +25,8 @@ pub(crate) struct UploadedTree {
     tree: Box<Tree>,
     /// The highest zxid in the tree.
     pub(crate) latest: Position,
+    /// The epoch floor that the file records.
+    pub(crate) recorded_floor: u64,
 }
 
 impl UploadedSnapshotImporter {
@@ -43,7 +45,7 @@ impl UploadedSnapshotImporter {
         })
     }
 
-    /// Writes and syncs the tree as the snapshot at `position`, without installing it.
+    /// Writes and syncs the tree, without its sessions, as the snapshot at `position`, without installing it.
     pub(crate) fn seal(
         &self,
         upload: UploadedTree,
@@ -54,6 +56,7 @@ impl UploadedSnapshotImporter {
         spawn_blocking(move || {
             let mut tree = upload.tree;
             tree.rebase(position, &config);
+            tree.close_sessions();
             let sealed = write(&mut tree, snapshots.take(position)?)?;
             Ok(ReceivedSnapshot { sealed, tree })
         })
@@ -66,7 +69,7 @@ fn read(file: &mut UploadedSnapshot, mut chunks: mpsc::Receiver<Bytes>, factory:
     }
     let reader = file.read().map_err(|error| error.to_string())?;
     // The temporary file name means nothing to the operator.
-    factory.read(reader).map_err(|error| error.to_string().replace(&file.name(), "the snapshot"))
+    factory.read_unmodified(reader).map_err(|error| error.to_string().replace(&file.name(), "the snapshot"))
 }
 
 /// Rejects a tree that this server could not serve or restart from.
@@ -79,7 +82,7 @@ fn validate(tree: Tree) -> Result<UploadedTree, String> {
             "the snapshot contains the TTL node {path}: start every server with extendedTypesEnabled=true first"
         ));
     }
-    Ok(UploadedTree { latest: tree.max_zxid(), tree: Box::new(tree) })
+    Ok(UploadedTree { latest: tree.max_zxid(), recorded_floor: tree.recorded_epoch_floor(), tree: Box::new(tree) })
 }
 
 fn write(tree: &mut Tree, mut writer: SnapshotWriter) -> Result<SyncedTemporarySnapshot, DiskError> {

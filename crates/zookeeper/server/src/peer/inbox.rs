@@ -83,6 +83,7 @@ pub(crate) enum PeerEvent {
         memberships: Vec<Ensemble>,
         from: Option<IpAddr>,
         is_quorate: bool,
+        accepts_clock_epochs: bool,
     },
     /// A learner's outbox has dropped to the low watermark, so more can be sent.
     Drained {

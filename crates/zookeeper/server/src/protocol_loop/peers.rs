@@ -84,11 +84,15 @@ impl ProtocolLoop {
                     self.send_to_data_thread(SnapshotAndFetchCommand::Fetch(fetch));
                 }
             }
-            PeerEvent::MembershipReport { peer, memberships, from, is_quorate } => {
+            PeerEvent::MembershipReport { peer, memberships, from, is_quorate, accepts_clock_epochs } => {
+                if !accepts_clock_epochs {
+                    // That peer could never follow this server above the floor.
+                    self.protocol.consensus_mut().set_epoch_floor(0);
+                }
                 self.on_membership_report(peer, &memberships, from);
                 if self.connections.contains_key(&(peer, LinkKind::Election)) {
                     self.protocol.consensus_mut().set_peer_is_java(peer, !is_quorate);
-                    self.status.peer_infos.record(peer, is_quorate, memberships);
+                    self.status.peer_infos.record(peer, is_quorate, accepts_clock_epochs, memberships);
                 }
             }
             PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),

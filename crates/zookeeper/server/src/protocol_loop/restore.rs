@@ -75,8 +75,8 @@ impl ProtocolLoop {
         restore: PreparedRestore,
         disk: &mut mpsc::UnboundedReceiver<DiskEvent>,
     ) -> Result<(), FatalError> {
-        let PreparedRestore { snapshot, snapshot_epoch, reply, .. } = restore;
-        let hard_state = restore::hard_state(self.protocol.consensus(), snapshot_epoch);
+        let PreparedRestore { snapshot, epoch_floor, reply, .. } = restore;
+        let hard_state = restore::hard_state(self.protocol.consensus(), epoch_floor);
         self.send_to_log_thread(LogCommand::Persist(vec![Persist {
             ticket: Ticket(0),
             promise: Some(hard_state),

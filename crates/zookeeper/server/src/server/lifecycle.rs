@@ -140,6 +140,7 @@ async fn start_and_serve(
     let repairs = repair::history(&data);
 
     let retained = Retained::inspect(&config);
+    let is_restored = zookeeper_storage::is_restored(&config.data_dir);
     let activity = format!("reading the log in {}", config.data_log_dir.display());
     let store = log_if_slow(activity, || {
         open_and_repair(data, log, storage_options(&config), repair_policy(&config), || factory.initial_snapshot())
@@ -151,6 +152,13 @@ async fn start_and_serve(
 
     let has_history =
         store.recovered.repair_bound.unwrap_or(store.recovered.last) > Position::ZERO || store.recovered.hard_state.epoch > 0;
+    let epoch_floor = if is_restored && has_history {
+        Some(begin_on_restored_data(&data_disk, store.recovered.hard_state.epoch).await?)
+    } else {
+        disk::origin::mark_current(&config.data_dir);
+        None
+    };
+
     let mut identities = PeerIdentities::new(&config, data_disk.clone());
     if !config.is_standalone() {
         identities.load(if has_history { retained } else { Retained::Nothing })?;
@@ -178,7 +186,7 @@ async fn start_and_serve(
         journal,
         log_commands,
         backup: _backup,
-    } = assemble(&config, (memberships, identities), factory, (store, space.clone()), ports, ready, reports)?;
+    } = assemble(&config, (memberships, identities), factory, (store, space.clone(), epoch_floor), ports, ready, reports)?;
     let _scrub = scrub::start(&core, mirror, log_commands, journal.clone()).map_err(StartError::Thread)?;
 
     if let Some(audit) = audit {
@@ -243,6 +251,16 @@ async fn start_and_serve(
     Ok((stopped, threads))
 }
 
+/// Keeps the evidence of the restore for later starts, and returns the epoch floor.
+async fn begin_on_restored_data(data: &Disk, accepted_epoch: u64) -> Result<u64, StartError> {
+    zookeeper_storage::mark_restored(data)?;
+    let floor = disk::origin::next_epoch_floor(accepted_epoch).await;
+    info!(
+        "the data was restored or copied: unless this server finds a leader, it expires all sessions and skips to epoch {floor}"
+    );
+    Ok(floor)
+}
+
 /// The running parts of a server.
 struct RunningServerParts<T> {
     core: Rc<ReplicaThreadState>,
@@ -261,18 +279,20 @@ fn assemble(
     config: &Rc<Config>,
     (memberships, identities): (Memberships, PeerIdentities),
     factory: TreeFactory,
-    (store, space): (OpenedStoreParts, SpaceMonitor),
+    (store, space, epoch_floor): (OpenedStoreParts, SpaceMonitor, Option<u64>),
     ports: Ports,
     ready: watch::Sender<bool>,
     reports: ActivityReportRequests,
 ) -> Result<RunningServerParts<impl Future<Output = FatalError> + use<>>, StartError> {
     let clock = Clock::new();
     let activity = format!("reading the newest snapshot in {}", config.data_dir.display());
-    let tree =
+    let mut tree =
         log_if_slow(activity, || assemble::load_tree(&store, &factory)).map_err(|error| StartError::Data(error.to_string()))?;
     let OpenedStoreParts { recovered, log, newest, snapshots, journal, lock, .. } = store;
 
-    let (protocol, replica) = assemble::member(config, &memberships, recovered, tree, clock);
+    tree.set_restored(epoch_floor.is_some());
+    let (mut protocol, replica) = assemble::member(config, &memberships, recovered, tree, clock);
+    protocol.consensus_mut().set_epoch_floor(epoch_floor.unwrap_or(0));
     let status = Arc::new(SharedStatus::new(config.ensemble.clone(), protocol.consensus()));
     let core = ReplicaThreadState::new(
         config.clone(),

@@ -16,18 +16,23 @@ pub(crate) struct PeerImplementationTable(Mutex<SmallMap<NodeId, PeerInfo>>);
 
 struct PeerInfo {
     is_quorate: bool,
+    accepts_clock_epochs: bool,
     memberships: Vec<Ensemble>,
 }
 
 impl PeerImplementationTable {
     /// Records the information in a peer's notification.
-    pub(crate) fn record(&self, peer: NodeId, is_quorate: bool, memberships: Vec<Ensemble>) {
-        lock(&self.0).insert(peer, PeerInfo { is_quorate, memberships });
+    pub(crate) fn record(&self, peer: NodeId, is_quorate: bool, accepts_clock_epochs: bool, memberships: Vec<Ensemble>) {
+        lock(&self.0).insert(peer, PeerInfo { is_quorate, accepts_clock_epochs, memberships });
     }
 
     /// The memberships that the peer last reported.
     pub(crate) fn memberships_of(&self, peer: NodeId) -> Vec<Ensemble> {
         lock(&self.0).get(&peer).map(|info| info.memberships.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn accepts_clock_epochs(&self, peer: NodeId) -> bool {
+        lock(&self.0).get(&peer).is_some_and(|info| info.accepts_clock_epochs)
     }
 
     pub(crate) fn is_quorate(&self, peer: NodeId) -> Option<bool> {

@@ -2,12 +2,12 @@
 
 use super::environment::{DataDirs, Environment};
 use crate::config::BACKUP_STATE_FILE;
+use crate::disk::log::backup_need;
 use replica::{SpaceLevel, SpaceLimits};
 use std::path::Path;
 use std::process::ExitCode;
 use storage::Disk;
 use zookeeper_config::zk_env::is_same_dir;
-use zookeeper_storage::BackupNeed;
 
 const USAGE: &str = "Usage:
 zkCleanup.sh [--config <conf-dir>] [dataLogDir [snapDir]] -n count
@@ -27,7 +27,7 @@ pub(super) fn run(environment: Environment, arguments: &[String]) -> Result<Exit
     }
 
     let archived = archive::needed_from_file(&dirs.data.join(BACKUP_STATE_FILE));
-    let backup = archived.filter(|_| !is_space_scarce(&dirs.log)).map(BackupNeed::new);
+    let backup = backup_need(archived, space_level(&dirs.log));
     zookeeper_storage::purge_unlocked(&Disk::real(&dirs.data), &Disk::real(&dirs.log), count, backup, print_removal)
         .map_err(|error| error.to_string())?;
     Ok(ExitCode::SUCCESS)
@@ -60,11 +60,10 @@ fn parse(environment: &Environment, arguments: &[String]) -> Result<(DataDirs, u
     Ok((dirs, count))
 }
 
-fn is_space_scarce(dir: &Path) -> bool {
-    rustix::fs::statvfs(dir).is_ok_and(|disk| {
-        let limits = SpaceLimits::new(disk.f_blocks.saturating_mul(disk.f_frsize));
-        disk.f_blocks > 0 && limits.level(disk.f_bavail.saturating_mul(disk.f_frsize), SpaceLevel::Enough) >= SpaceLevel::Scarce
-    })
+fn space_level(dir: &Path) -> SpaceLevel {
+    let Some(disk) = rustix::fs::statvfs(dir).ok().filter(|disk| disk.f_blocks > 0) else { return SpaceLevel::Enough };
+    let limits = SpaceLimits::new(disk.f_blocks.saturating_mul(disk.f_frsize));
+    limits.level(disk.f_bavail.saturating_mul(disk.f_frsize), SpaceLevel::Enough)
 }
 
 fn print_removal(path: &str) {

@@ -97,7 +97,14 @@ async fn read(
             let memberships = Memberships::decode(membership);
             if !memberships.is_empty() {
                 let is_quorate = Memberships::is_from_quorate(membership);
-                election.inbox.put(PeerEvent::MembershipReport { peer: node(sid), memberships, from, is_quorate });
+                let accepts_clock_epochs = Memberships::accepts_clock_epochs(membership);
+                election.inbox.put(PeerEvent::MembershipReport {
+                    peer: node(sid),
+                    memberships,
+                    from,
+                    is_quorate,
+                    accepts_clock_epochs,
+                });
             }
         }
 
