@@ -175,6 +175,9 @@ expect_systemctl "restart etcd.service" "restart zookeeper.service"
 dpkg --remove quorate
 expect_systemctl "stop etcd.service" "stop zookeeper.service"
 [ -d /var/lib/etcd/default ] && [ -e /etc/default/etcd ] && [ -e /etc/zookeeper/conf/zoo.cfg ] || fail "removal deleted data or configuration"
+install -d -o zookeeper /var/lib/zookeeper/version-2 # the dataDir of the trial is elsewhere
+echo 7 >/etc/zookeeper/conf/myid
+ln -sf /etc/zookeeper/conf/myid /var/lib/zookeeper/myid
 dpkg --purge quorate
 for path in /etc/default/etcd /etc/default/zookeeper /etc/zookeeper; do
     [ ! -e $path ] || fail "$path was not purged"
@@ -182,6 +185,7 @@ done
 [ -d /var/lib/etcd/default/member ] && [ -d /var/lib/zookeeper/version-2 ] || fail "the purge deleted data"
 expect etcd stat -c %U /var/lib/etcd/default
 expect zookeeper stat -c %U /var/lib/zookeeper/version-2
+expect 7 cat /var/lib/zookeeper/myid
 rm -r /var/lib/etcd/default /var/lib/zookeeper/*
 dpkg --install /trial/quorate.deb
 dpkg --purge quorate
