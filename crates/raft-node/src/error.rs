@@ -82,10 +82,10 @@ pub enum NodeError {
     /// A newer release wrote the data.
     #[error("{0}; upgrade raft-node")]
     Unsupported(String),
-    /// The cluster knows this id with another data directory, or with a newer state of this one. The path is that of the marker
+    /// The cluster knows this id with another data directory. The path is that of the marker
     /// file that rejects further starts with the same data.
     #[error(
-        "this member's data directory was wiped, replaced or rolled back, so it lacks earlier votes and entries; {REPLACE}; \
+        "this member's data directory was wiped or replaced, so it lacks earlier votes and entries; {REPLACE}; \
          only if you have put its latest data back, delete {0} instead"
     )]
     DataLost(PathBuf),

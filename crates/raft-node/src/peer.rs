@@ -36,7 +36,7 @@ use crate::frame::invalid;
 use crate::protocol_loop::LocalEvent;
 use crate::recorder::Recorder;
 use crate::shared::Shared;
-use consensus::{DirId, HostProbe, LinkLoss, NodeId, Position, ProbeOutcome};
+use consensus::{DirId, HostProbe, LinkLoss, NodeId, ProbeOutcome};
 use raft::Message;
 use replica::Roster;
 use runtime::clock::random_u64;
@@ -56,13 +56,12 @@ const INBOX_BYTES_MAX: usize = 64 << 20;
 /// An input for the protocol loop from the network.
 pub(crate) enum PeerEvent {
     Received { from: NodeId, dir_id: Option<DirId>, message: Message, _permit: OwnedSemaphorePermit },
-    Connected { peer: NodeId, process: u64 },
+    Connected { peer: NodeId, process: u64, sends_reports: bool },
     Disconnected { peer: NodeId, how: LinkLoss },
     HostProbed(HostProbe, ProbeOutcome),
     SnapshotSent { to: NodeId, delivered: bool },
     SnapshotArrived { from: NodeId, term: u64, received: Box<ReceivedSnapshot> },
     Ping { peer: NodeId, has_space: bool, is_behind: bool },
-    Acknowledged(Position),
 }
 
 pub(crate) struct Transport {
@@ -183,6 +182,7 @@ impl Transport {
             process: self.process,
             applied: self.shared.applied.load(Ordering::Relaxed),
             has_space: self.shared.has_space(),
+            sends_reports: true,
             metadata,
         }
     }

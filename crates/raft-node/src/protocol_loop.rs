@@ -6,7 +6,7 @@ use crate::peer::{Frame, PeerEvent, Transport};
 use crate::recorder::Recorder;
 use crate::{Leadership, codec};
 use bytes::Bytes;
-use consensus::{EntryKind, Input, LinkKind, NodeId, Position, Role, SmallSet, Snapshot};
+use consensus::{EntryKind, Input, LinkKind, NodeId, Role, SmallSet, Snapshot};
 use journal::Event;
 use raft::{Body, Decision, Message, Raft};
 use replica::{
@@ -15,6 +15,7 @@ use replica::{
 };
 use runtime::clock::{ClockJumpDetector, wall};
 use runtime::contacts::{ContactAction, ContactTracker};
+use runtime::peers_file::PeersFile;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::timer::LoopTimer;
 use std::convert::Infallible;
@@ -50,6 +51,7 @@ pub(crate) struct ProtocolLoop {
     protocol: replica::ProtocolLoop<Raft>,
     transport: Arc<Transport>,
     disk: DiskQueues,
+    peers_file: PeersFile,
     leadership: watch::Sender<Leadership>,
     /// At least as new as the protocol's configuration, whereas the stored roster may lag.
     roster: Roster,
@@ -68,6 +70,7 @@ impl ProtocolLoop {
         runner: ProtocolRunner<Raft>,
         transport: Arc<Transport>,
         disk: DiskQueues,
+        peers_file: PeersFile,
         leadership: watch::Sender<Leadership>,
         roster: Roster,
     ) -> Self {
@@ -76,6 +79,7 @@ impl ProtocolLoop {
             contacts: ContactTracker::new(transport.shared.options.election_timeout / 2, |id| id.to_string()),
             transport,
             disk,
+            peers_file,
             leadership,
             roster,
             has_lost_data: false,
@@ -153,26 +157,13 @@ impl ProtocolLoop {
     fn adopt_roster(&mut self, roster: Roster) {
         let shared = &self.transport.shared;
         if !roster.admits(shared.id(), shared.metadata().dir_id()) {
-            self.stop_for_lost_data();
+            self.has_lost_data = true;
+            shared.fail_for_lost_data();
         }
         if roster.index > self.roster.index {
             self.roster.clone_from(&roster);
         }
         self.transport.store_roster(roster);
-    }
-
-    fn stop_for_lost_data(&mut self) {
-        self.has_lost_data = true;
-        self.transport.shared.fail_for_lost_data();
-    }
-
-    /// Tells a follower how far its log must reach, before the protocol resets its progress.
-    fn send_acknowledged(&self, peer: NodeId) {
-        let raft = self.protocol.consensus();
-        if let Some((_, progress)) = raft.progress().find(|&(id, _)| id == peer) {
-            let index = progress.matched().min(raft.commit_index());
-            self.transport.send(peer, &Frame::Acknowledged(Position::new(raft.term_at(index).unwrap_or(0), index)));
-        }
     }
 
     /// The message with which a removed member would report its commit index. That member may have stopped.
@@ -234,15 +225,15 @@ impl ProtocolIo for ProtocolLoop {
                     self.propose_forwarded(from, message.term, proposals);
                 }
 
-                let is_contact = !message.is_shared_commit();
+                let is_contact = !message.is_shared_commit() && !message.is_report();
                 self.protocol.handle(Input::Receive { from, message });
                 if is_contact {
                     self.contacts.on_message(self.protocol.now(), from, self.protocol.role());
                 }
             }
 
-            PeerEvent::Connected { peer, process } => {
-                self.send_acknowledged(peer);
+            PeerEvent::Connected { peer, process, sends_reports } => {
+                self.protocol.consensus_mut().set_sends_reports(peer, sends_reports);
                 self.protocol.consensus_mut().set_accepts_bound_proposals(peer, true);
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, true);
                 self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation: process });
@@ -266,12 +257,6 @@ impl ProtocolIo for ProtocolLoop {
                 let priority = if is_behind { LeaderPriority::LOWEST } else { LeaderPriority::default() };
                 self.protocol.on_peer_priority(peer, Some(PriorityAnnouncement::not_ready(priority)));
                 self.protocol.consensus_mut().set_leader_eligible(peer, has_space);
-            }
-            PeerEvent::Acknowledged(position) => {
-                let raft = self.protocol.consensus();
-                if identity::is_rolled_back(raft.lost_entries().unwrap_or(raft.last()), position) {
-                    self.stop_for_lost_data();
-                }
             }
         }
     }
@@ -306,6 +291,7 @@ impl ProtocolIo for ProtocolLoop {
         let raft = self.protocol.consensus();
         self.transport.shared.term.store(raft.term(), Ordering::Relaxed);
         self.transport.shared.log.publish(raft);
+        self.peers_file.store(raft.peer_memory());
 
         let token = fencing_token(raft.role(), raft.term(), raft.term_at(raft.applied()), self.is_stopping);
         self.publish(Leadership { leader: raft.leader().map(|leader| leader.0), token });

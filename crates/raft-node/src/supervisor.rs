@@ -18,6 +18,7 @@ use raft::Raft;
 use replica::{ProtocolRunner, Replica, Shutdown, ShutdownPlan, ShutdownStep};
 use runtime::clock::random_u64;
 use runtime::disk_thread::DiskThread;
+use runtime::peers_file::PeersFile;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::replica_queue;
 use runtime::space::SpaceMonitorGuard;
@@ -165,7 +166,9 @@ impl<S: StateMachine> Supervisor<S> {
 
         let roster = metadata.with_roster(&base.roster).roster;
         let machine = Machine::new(state, shared.clone(), &base, stored_index.unwrap_or(0));
-        let (runner, replica) = assemble(&shared, &log, machine, stored_index.is_some());
+        let (mut runner, replica) = assemble(&shared, &log, machine, stored_index.is_some());
+        let (peers_file, thread) = PeersFile::open(&directory.disk, runner.consensus_mut(), ()).map_err(NodeError::thread)?;
+        self.threads.push(thread);
         let queues = DiskQueues::start(log, &shared, &directory, local_events, &mut self.threads).map_err(NodeError::thread)?;
 
         let (to_protocol, from_replica) = replica_queue::channel();
@@ -176,7 +179,7 @@ impl<S: StateMachine> Supervisor<S> {
         let calls = Arc::new(Calls::new(to_replica.clone(), shared.clone(), Ticks(self.ticks.subscribe())));
 
         let inputs = ProtocolInputQueues { peers, disk, replica: from_replica };
-        let protocol_loop = ProtocolLoop::new(runner, transport.clone(), queues, leadership, roster);
+        let protocol_loop = ProtocolLoop::new(runner, transport.clone(), queues, peers_file, leadership, roster);
         transport.spawn(protocol_loop.run(inputs, move |messages| drop(to_replica.send(ReplicaInput::Protocol(messages)))));
 
         Ok(Member { transport, calls, directory, _space_monitor })

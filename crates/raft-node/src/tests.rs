@@ -124,8 +124,11 @@ async fn unverified_caller_cannot_declare_the_data_lost() {
     cluster.start(1).await;
     let clone = |id| Metadata::new(id, cluster.options[&1].peers.clone());
     let metadata = clone(2).merge(&clone(1), NodeId(1)).unwrap();
-    let request =
-        Request { to: 1, purpose: Purpose::Invite, caller: Some(Hello { process: 1, applied: 0, has_space: true, metadata }) };
+    let request = Request {
+        to: 1,
+        purpose: Purpose::Invite,
+        caller: Some(Hello { process: 1, applied: 0, has_space: true, sends_reports: true, metadata }),
+    };
     let _connection =
         Connection::dial(&Security::Plaintext, &cluster.options[&1], &cluster.address(1), None, &request).await.unwrap();
 

@@ -1,6 +1,7 @@
 //! Processes that are not the expected peer, host names and TLS.
 
 use crate::cluster::{Cluster, soon, until};
+use consensus::NodeId;
 use raft_node::{Cause, Error, NodeError, Tls};
 use std::fs;
 use std::time::Duration;
@@ -111,24 +112,39 @@ async fn wiped_later_voter_stops_although_a_lagging_member_accepted_it() {
 }
 
 #[tokio::test]
-async fn rolled_back_member_stops() {
-    // Only the leader that received an acknowledgement knows of it, and a sole voter remains the leader.
-    let mut cluster = Cluster::growable().await;
-    cluster.nodes[&1].add_learner(2, cluster.address(2)).await.unwrap();
-    cluster.start(2).await;
+async fn reverted_member_elects_no_leader_until_it_has_caught_up() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.write(2, 1).await;
     cluster.stop(2).await;
     cluster.copy_dir(2, 6);
     cluster.start(2).await;
-    // A member syncs and acknowledges a membership change before it applies it.
-    cluster.nodes[&2].add_learner(3, cluster.address(3)).await.unwrap();
-    cluster.write(2, 3).await;
+
+    // Member 3 records that 2 has more than the copy, and misses the last write.
+    cluster.write(2, 1).await;
+    let synced = cluster.nodes[&2].status().applied;
+    let records = cluster.dir(3).join("peers");
+    let recorded = || consensus::PeerRecords::parse(fs::read_to_string(&records).ok()?.lines().next()?)?.get(NodeId(2));
+    until(|| recorded().is_some_and(|record| record.position.index >= synced)).await;
+    cluster.stop(3).await;
+    cluster.leader().await;
+    cluster.write(2, 1).await;
+    cluster.stop(1).await;
     cluster.stop(2).await;
 
-    let start_copy = || cluster.try_start(2, |options| options.dir = cluster.dir(6));
-    assert!(matches!(soon(start_copy().await.unwrap().stopped()).await, Err(NodeError::DataLost(_))));
-    assert!(matches!(start_copy().await.unwrap_err(), NodeError::DataLost(_)));
+    cluster.options.get_mut(&2).unwrap().dir = cluster.dir(6);
     cluster.start(2).await;
+    cluster.start(3).await;
+    until(|| cluster.journal(2).contains("vote_rejected")).await;
+    assert!(cluster.journal(2).contains("data_forgotten"));
+    assert_eq!(cluster.nodes[&3].status().leader, None);
+
+    cluster.start(1).await;
+    cluster.leader().await;
     cluster.verify().await;
+    until(|| !fs::read_to_string(cluster.dir(2).join("peers")).unwrap().starts_with("forgotten")).await;
+    cluster.stop(1).await;
+    cluster.leader().await;
+    cluster.write(2, 1).await;
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! Lets a member rejoin after its disk has lost even its term and vote. This relies on a time limit for campaigns, so Quorate's
-//! servers refuse to start instead (DESIGN: identity). A member that knows its term uses [`crate::lost_entries`].
+//! Lets a member rejoin under a leader after its disk has lost even its term and vote. [`crate::forgetting`] detects such a loss,
+//! and ends the abstention if there is no leader. A member that knows its term uses [`crate::lost_entries`].
 //!
 //! Such a member may have voted in the current or a later term, and entries may have been committed on its acknowledgement. It
 //! therefore stays out of all quorums until it has recovered: it does not vote or campaign, acknowledges only entries that were
@@ -11,7 +11,7 @@
 //!
 //! The read index is confirmed after the restart by a quorum of *other* members, so it covers all earlier commits and proves that
 //! there is no other leader. The member also waits two election timeouts, so that every campaign in which it may have voted has
-//! ended. Its vote for the current term goes to the leader, which has already won that term.
+//! ended. It then uses up its vote for the current term, which the leader has already won.
 //!
 //! The leader, in turn, resets the member's [`crate::Progress`] when the link reports a new incarnation.
 
@@ -37,7 +37,7 @@ enum AbstentionStage {
     /// A ReadIndex request is in flight.
     Requested { leader: NodeId, context: Bytes, since: Instant },
     /// The leader of `term` confirmed that `index` covers all committed entries.
-    Confirmed { leader: NodeId, term: u64, index: u64 },
+    Confirmed { term: u64, index: u64 },
     /// The log has caught up, and the hard state is being persisted.
     Persisting(Ticket),
 }
@@ -53,10 +53,9 @@ impl Abstention {
         match &mut self.stage {
             AbstentionStage::Persisting(_) => {}
 
-            AbstentionStage::Confirmed { leader, term, index } if *term == ctx.term() => {
-                let campaigns_expired = now.since(self.since) >= ctx.config().election_timeout * 2;
-                if campaigns_expired && *index <= log.committed().min(ctx.disk.synced()) {
-                    ctx.vote_for(ctx.vote().unwrap_or(*leader));
+            AbstentionStage::Confirmed { term, index } if *term == ctx.term() => {
+                if has_outlasted_campaigns(ctx, self.since) && *index <= log.committed().min(ctx.disk.synced()) {
+                    ctx.vote_for(ctx.vote().unwrap_or(ctx.id()));
                     self.stage = AbstentionStage::Persisting(ctx.disk.hard_state_ticket());
                 }
             }
@@ -83,10 +82,24 @@ impl Abstention {
 
     /// Records a read index that was confirmed in `term`, if it matches the request.
     pub(crate) fn on_read_index(&mut self, term: u64, confirmed: &Bytes, index: u64) {
-        if let AbstentionStage::Requested { leader, context, .. } = &self.stage
+        if let AbstentionStage::Requested { context, .. } = &self.stage
             && confirmed.starts_with(context)
         {
-            self.stage = AbstentionStage::Confirmed { leader: *leader, term, index };
+            self.stage = AbstentionStage::Confirmed { term, index };
+        }
+    }
+
+    /// Whether only the missing entries keep the abstention from ending.
+    pub(crate) fn is_confirmed(&self, ctx: &Context) -> bool {
+        matches!(self.stage, AbstentionStage::Confirmed { .. }) && has_outlasted_campaigns(ctx, self.since)
+    }
+
+    /// Whether no leader is about to end the abstention. `last_contact` is that with the current leader.
+    pub(crate) fn lacks_leader(&self, ctx: &Context, last_contact: Option<Instant>) -> bool {
+        match self.stage {
+            AbstentionStage::NoLeader | AbstentionStage::Requested { .. } => has_outlasted_campaigns(ctx, self.since),
+            AbstentionStage::Confirmed { .. } => has_outlasted_campaigns(ctx, last_contact.unwrap_or(self.since)),
+            AbstentionStage::Persisting(_) => false,
         }
     }
 
@@ -94,4 +107,9 @@ impl Abstention {
     pub(crate) fn is_complete(&self, ctx: &Context) -> bool {
         matches!(self.stage, AbstentionStage::Persisting(ticket) if ctx.disk.is_synced(ticket))
     }
+}
+
+/// Whether every campaign that was running at `since` has ended.
+fn has_outlasted_campaigns(ctx: &Context, since: Instant) -> bool {
+    ctx.now().since(since) >= ctx.config().election_timeout * 2
 }

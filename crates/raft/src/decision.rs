@@ -192,6 +192,22 @@ pub enum Decision {
         /// The reason for the failure.
         because: &'static str,
     },
+    /// This member learned that its disk has lost synced data, and abstains: see [`Raft::remember_peers`](crate::Raft::remember_peers).
+    Forgot {
+        /// The peer that has the evidence.
+        from: NodeId,
+        /// The index of a committed entry that this member had synced.
+        synced: u64,
+        /// The last index of this member's log.
+        last: u64,
+    },
+    /// This member ended its abstention without a leader, because all other voters have responded.
+    AllResponded {
+        /// The term that this member entered, after all of theirs.
+        term: u64,
+        /// The position that a candidate's log must reach to get this member's vote.
+        longest: Position,
+    },
     /// This member resumed voting after data loss: it has persisted all entries that a leader confirmed as committed.
     VotesAgain {
         /// This member's commit index.
@@ -438,6 +454,14 @@ impl fmt::Display for Decision {
                 write!(f, "transferring leadership to {to} (match index {matched}, last index {last})")
             }
             Decision::TransferEnded { to, because } => write!(f, "did not transfer leadership to {to}: {because}"),
+            Decision::Forgot { from, synced, last } => write!(
+                f,
+                "lost synced data: {from} knows that this member had entry {synced}, but its log ends at {last}. It votes again once it \
+                 has caught up, or all other voters have responded"
+            ),
+            Decision::AllResponded { term, longest } => {
+                write!(f, "all other voters have responded: votes from term {term} on, for a log that reaches {longest}")
+            }
             Decision::VotesAgain { committed } => {
                 write!(f, "resumed voting: the log is durable up to commit index {committed}")
             }

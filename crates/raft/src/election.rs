@@ -342,19 +342,25 @@ impl Raft {
         self.ctx.send_at(term, peer, request, self.ctx.disk.hard_state_ticket());
     }
 
+    /// Counts the votes again after a report.
+    pub(crate) fn recount_votes(&mut self) {
+        self.tally_votes(if matches!(self.role, Role::PreCandidate(_)) { VoteKind::Pre } else { VoteKind::Real });
+    }
+
     fn tally_votes(&mut self, kind: VoteKind) {
-        let responses = match &self.role {
-            Role::PreCandidate(candidacy) => &candidacy.responses,
-            Role::Candidate(candidacy) => &candidacy.responses,
+        let (mut responses, term) = match &self.role {
+            Role::PreCandidate(candidacy) => (candidacy.responses.clone(), self.term() + 1),
+            Role::Candidate(candidacy) => (candidacy.responses.clone(), self.term()),
             _ => return,
         };
+        responses.retain(|&voter, granted| !*granted || voter == self.id() || self.reports.counts_vote(voter, term));
         let members = self.ctx.members();
         let count = |granted: bool| responses.iter().filter(|&(&id, &vote)| vote == granted && members.is_voter(id)).count();
         let votes = count(true);
         let against = count(false);
         let of = members.voters().len();
 
-        match (members.tally(responses), kind) {
+        match (members.tally(&responses), kind) {
             (VoteResult::Open, _) => {
                 if matches!(&self.role, Role::Candidate(candidacy) if self.rivals.should_retry(&self.ctx, &self.log, candidacy)) {
                     self.campaign(CampaignReason::Undecided);
@@ -372,7 +378,6 @@ impl Raft {
             }
 
             (VoteResult::Lost, _) => {
-                let term = if kind == VoteKind::Pre { self.term() + 1 } else { self.term() };
                 self.ctx.explain(Decision::Lost { ballot: kind, term, against, of });
                 self.become_follower(None);
             }
@@ -445,7 +450,12 @@ impl Raft {
         self.rivals.record_participant(request.candidate);
         self.commit_sharing.share_with_candidate(&mut self.ctx, &self.log, &self.recovery, request.candidate);
 
-        match (self.voter().rejection(request), request.kind) {
+        let rejection = self.voter().rejection(request);
+        if rejection.is_none() {
+            self.send_report(request.candidate);
+        }
+
+        match (rejection, request.kind) {
             (Some(because @ VoteRejection::LogBehind { .. }), VoteKind::Pre) => {
                 request.reject(&mut self.ctx, because);
                 self.on_outdated_pre_candidate();

@@ -118,6 +118,7 @@
 //! | `recovery` | what a member that has lost data must not do |
 //! | `lost_entries`, `abstain`, `repair` | rejoining after the loss of entries, of votes too, or of the state machine |
 //! | `divergence` | stopping if the leader has committed a different history |
+//! | `forgetting`, `report` | detecting a member whose disk was put back to a copy |
 //! | `pause`, `slow_disk` | handling of process pauses and slow disks |
 //! | `log` | the log's terms, its most recent entries and its commit index |
 //! | `disk` | pending writes and the messages that depend on them |
@@ -146,6 +147,7 @@ mod decision;
 mod disk;
 mod divergence;
 mod election;
+mod forgetting;
 mod former_names;
 mod forward;
 mod invariant;
@@ -162,6 +164,7 @@ mod reconfigure;
 mod recovery;
 mod repair;
 mod replicate;
+mod report;
 mod retention;
 mod rivals;
 mod role;
@@ -174,6 +177,7 @@ mod vote;
 
 pub use config::{Config, Recovered};
 pub use decision::{CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, VoteRejection};
+pub use forgetting::PeerMemory;
 pub use former_names::{Ballot, Downfall, Pace, Refusal, Unfit, Why};
 pub use members::Joint;
 pub use message::{Body, Message};
@@ -185,6 +189,7 @@ use commit_sharing::CommitSharing;
 use consensus::{Configuration, Consensus, Input, Instant, MonitoredLeader, Output, Position, Rng, Snapshot};
 use context::Context;
 use divergence::TermAuthor;
+use forgetting::Reports;
 use forward::Forwarder;
 use lease::VoteLease;
 use log::Log;
@@ -227,6 +232,7 @@ pub struct Raft {
     // Knowledge of the peers that outlasts a term.
     peers: Peers,
     successors: Successors,
+    reports: Reports,
 }
 
 impl Raft {
@@ -266,6 +272,7 @@ impl Raft {
             forwarded_transfer: ForwardedTransfer::default(),
             peers: Peers::default(),
             successors: Successors::default(),
+            reports: Reports::default(),
             ctx,
         };
 
@@ -323,7 +330,11 @@ impl Consensus for Raft {
         if due == Instant::NEVER && self.has_state_machine() && self.applier.is_ready(&self.ctx, &self.log) {
             return self.ctx.now();
         }
-        if self.has_diverged() { due } else { due.min(self.commit_sharing.deadline(&self.ctx, &self.log)) }
+        if self.has_diverged() {
+            due
+        } else {
+            due.min(self.commit_sharing.deadline(&self.ctx, &self.log)).min(self.report_deadline())
+        }
     }
 
     fn next(&self) -> Option<Position> {

@@ -13,13 +13,15 @@ use crate::context::Context;
 use crate::log::Log;
 use crate::lost_entries::LostEntries;
 use crate::repair::Witness;
-use consensus::Position;
+use consensus::{Instant, Position};
 
 /// The recoveries in progress. They are independent of each other.
 #[derive(Clone, Debug)]
 pub(crate) struct Recovery {
     abstention: Option<Abstention>,
     lost: Option<LostEntries>,
+    /// Bounds the entries that a former abstainer may have acknowledged.
+    forgotten: Option<LostEntries>,
     witness: Option<Witness>,
     has_diverged: bool,
 }
@@ -27,7 +29,7 @@ pub(crate) struct Recovery {
 impl Recovery {
     pub(crate) fn new(ctx: &Context) -> Recovery {
         let abstention = ctx.config().abstains.then(|| Abstention::new(ctx.now()));
-        Recovery { abstention, lost: None, witness: None, has_diverged: false }
+        Recovery { abstention, lost: None, forgotten: None, witness: None, has_diverged: false }
     }
 
     /// Whether this member may campaign: it is a voter in its own configuration and has lost no data.
@@ -44,6 +46,14 @@ impl Recovery {
         self.abstention.is_some()
     }
 
+    pub(crate) fn abstain(&mut self, now: Instant) {
+        self.abstention = Some(Abstention::new(now));
+    }
+
+    pub(crate) fn abstention(&self) -> Option<&Abstention> {
+        self.abstention.as_ref()
+    }
+
     pub(crate) fn abstention_mut(&mut self) -> Option<&mut Abstention> {
         self.abstention.as_mut()
     }
@@ -57,9 +67,19 @@ impl Recovery {
         has_ended
     }
 
+    /// Replaces the abstention, or the earlier bound, with a bound on the forgotten entries.
+    pub(crate) fn bound_forgotten(&mut self, log: &Log, bound: Position) {
+        self.abstention = None;
+        self.forgotten = LostEntries::new(log, bound);
+    }
+
+    pub(crate) fn forgotten_bound(&self) -> Option<Position> {
+        self.forgotten.map(LostEntries::bound)
+    }
+
     /// Upper bound on the entries that the log has lost.
     pub(crate) fn lost_bound(&self) -> Option<Position> {
-        self.lost.map(LostEntries::bound)
+        self.lost.map(LostEntries::bound).max(self.forgotten_bound())
     }
 
     pub(crate) fn on_entries_lost(&mut self, lost: LostEntries) {
@@ -69,7 +89,12 @@ impl Recovery {
     /// Ends the recovery of lost entries once the synced log has reached their bound. Returns true if it has just ended.
     pub(crate) fn try_end_entry_recovery(&mut self, ctx: &mut Context, log: &Log) -> bool {
         let synced = ctx.disk.synced();
-        let has_ended = self.lost.take_if(|lost| lost.is_recovered(log, synced)).is_some();
+        let had_lost = self.lost_bound().is_some();
+        for lost in [&mut self.lost, &mut self.forgotten] {
+            lost.take_if(|lost| lost.is_recovered(log, synced));
+        }
+
+        let has_ended = had_lost && self.lost_bound().is_none();
         if has_ended {
             ctx.explain(Decision::VotesAgain { committed: log.committed().min(synced) });
         }
@@ -97,6 +122,6 @@ impl Recovery {
     }
 
     fn has_intact_log(&self) -> bool {
-        self.lost.is_none() && !self.abstains() && !self.has_diverged
+        self.lost_bound().is_none() && !self.abstains() && !self.has_diverged
     }
 }

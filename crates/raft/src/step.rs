@@ -159,12 +159,14 @@ impl Raft {
             Body::Propose { proposals } => return forward::on_forwarded(&mut self.ctx, &self.role, from, term, proposals),
             Body::ReadIndex { context } => return self.on_read_index(from, term, context),
             Body::Refused { previous: 0, hint } if term == 0 => return self.on_shared_commit(from, hint),
+            Body::HeartbeatAck { context } if term == 0 => return self.on_report(from, &context),
             Body::TransferLeadership { to } if term <= self.term() => return self.on_transfer_leadership(from, to),
             // Snapshots must arrive through `SnapshotArrived`.
             Body::InstallSnapshot { .. } => {
                 return self.ctx.explain(Decision::Nonsense { from, what: "snapshot message without snapshot data" });
             }
             _ if term == 0 => return self.ctx.explain(Decision::Nonsense { from, what: "missing term" }),
+            _ if !self.admits_sender(from, term, &body) => return,
             _ => {}
         }
 
@@ -214,6 +216,7 @@ impl Raft {
             Body::Heartbeat { commit, context } => {
                 self.follow(from);
                 self.as_follower().on_heartbeat(from, commit, context);
+                self.check_acknowledged(from, commit);
             }
             Body::TimeoutNow => self.on_timeout_now(from),
 
@@ -288,6 +291,7 @@ impl Raft {
     /// Repeats the messages that were lost while `peer` was disconnected.
     fn on_connected(&mut self, peer: NodeId, incarnation: u64) {
         let has_restarted = self.peers.on_connected(peer, incarnation);
+        self.introduce(peer, has_restarted);
         self.if_leader(|leader| leader.replicator().on_connected(peer, has_restarted));
         self.request_vote(peer);
 
@@ -367,7 +371,7 @@ impl Raft {
             self.may_lead(from)
         };
 
-        if is_acceptable && self.admits_snapshot(from, term, position) {
+        if is_acceptable && self.is_introduced(from) && self.admits_snapshot(from, term, position) {
             self.install_snapshot(from, snapshot);
         } else {
             snapshot::reject(&mut self.ctx, &self.log, from, position.index, DropReason::Stale);
@@ -408,6 +412,7 @@ impl Raft {
         if self.recovery.try_end_entry_recovery(&mut self.ctx, &self.log) {
             self.restart_election_timer();
         }
+        self.advance_reports();
     }
 
     /// Emits the step's outputs in their documented order.

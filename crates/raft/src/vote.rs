@@ -66,7 +66,7 @@ impl Voter<'_> {
     }
 
     /// The position that a candidate's log must reach to get this member's vote: see [`crate::lost_entries`].
-    fn voting_position(&self) -> Position {
+    pub(crate) fn voting_position(&self) -> Position {
         self.log.last().max(self.recovery.lost_bound().unwrap_or(Position::ZERO))
     }
 }

@@ -428,7 +428,7 @@ fn wiped_member_abstains_until_caught_up() {
     assert!(wiped.raft.abstains(), "abstains until the hard state is durable");
     wiped.sync();
     assert!(!wiped.raft.abstains());
-    assert_eq!(wiped.raft.vote(), Some(id(2)), "the vote goes to the current leader");
+    assert_eq!(wiped.raft.vote(), Some(id(1)), "the vote of the current term is used up");
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! Detects a member whose data directory was wiped or rolled back. It must not vote under its old id, because it has forgotten
+//! Detects a member whose data directory was wiped. It must not vote under its old id, because it has forgotten
 //! entries that it acknowledged.
 
 use crate::Identity;
-use consensus::{DirIds, NodeId, Position};
+use consensus::{DirIds, NodeId};
 
 /// What a member is configured to do if its data directory is empty.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,9 +54,4 @@ impl Identity {
         let is_ancestor = self.history.lineage.zip(peer.history.lineage).is_some_and(|(own, theirs)| theirs.supersedes(own));
         is_ancestor && self.history.cluster == peer.history.cluster && self.history.dir_ids.merge(&peer.history.dir_ids).is_ok()
     }
-}
-
-/// Whether a log that ends at `last` lacks a committed entry that its member has `acknowledged`. Pass an unknown term as 0.
-pub fn is_rolled_back(last: Position, acknowledged: Position) -> bool {
-    last.index < acknowledged.index || last.epoch < acknowledged.epoch
 }

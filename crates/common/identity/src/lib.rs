@@ -41,7 +41,7 @@ mod verify;
 pub use bootstrap::FounderState;
 pub use caller::{CallerRejection, Incumbent};
 pub use claim::Claim;
-pub use data_loss::{FirstStart, is_rolled_back};
+pub use data_loss::FirstStart;
 pub use founding::Founding;
 pub use history::{History, Lineage};
 pub use moves::Moves;

@@ -1,7 +1,7 @@
 //! Wiped and rolled-back directories.
 
-use consensus::{DirIds, NodeId, Position};
-use identity::{FirstStart, History, Identity, Lineage, Moves, is_rolled_back};
+use consensus::{DirIds, NodeId};
+use identity::{FirstStart, History, Identity, Lineage, Moves};
 
 fn member(id: u64, dir_ids: &str) -> Identity {
     Identity {
@@ -31,12 +31,6 @@ fn committed_directory_takes_precedence_within_one_bootstrap() {
 
     let is_displaced = |own| member(4, own).is_displaced(&member(1, "1=a,4=d"), &committed, |id| id == NodeId(1));
     assert_eq!(["1=a,4=e", "1=a,4=d", "1=b,4=e"].map(is_displaced), [true, false, false]);
-}
-
-#[test]
-fn log_must_reach_the_acknowledged_entry() {
-    let logs = [(2, 5), (3, 6), (2, 4), (1, 9)].map(|(term, index)| Position::new(term, index));
-    assert_eq!(logs.map(|last| is_rolled_back(last, Position::new(2, 5))), [false, false, true, true]);
 }
 
 #[test]

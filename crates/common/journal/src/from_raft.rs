@@ -64,6 +64,8 @@ impl From<&Decision> for Event {
             Decision::RefusedSnapshot { from, index, .. } => Event::SnapshotRejected { peer: from.to_string(), index },
             Decision::Transfers { to, .. } => Event::TransferStarted { to: to.to_string() },
             Decision::TransferEnded { to, .. } => Event::TransferFailed { to: to.to_string() },
+            Decision::Forgot { from, .. } => Event::DataForgotten { peer: from.to_string() },
+            Decision::AllResponded { term, .. } => Event::AllVotersResponded { term },
             Decision::VotesAgain { committed } => Event::VotingResumed { committed },
             Decision::MembersChanged { ref configuration, ref old } => Event::MembershipChanged {
                 voters: configuration.voters.iter().map(NodeId::to_string).collect(),

@@ -24,6 +24,7 @@ pub mod own_pod;
 pub mod page;
 pub mod panic_watch;
 pub mod peer_socket;
+pub mod peers_file;
 pub mod process_usage;
 pub mod protocol_queues;
 pub mod replica_queue;

@@ -3,28 +3,29 @@
 //! The file has one line of text and its checksum. It is overwritten in place, so an update needs no disk space, and a tool that copies
 //! the directory meets no temporary file.
 
-use crate::{Disk, without_reserve};
+use crate::{Disk, File, without_reserve};
 use std::io::{self, ErrorKind};
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// Minimum time between two writes in the background.
-const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time between two writes in the background, and between two syncs.
+const WRITE_INTERVAL: Duration = Duration::from_millis(20);
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 const BYTES_MAX: usize = 64 << 10;
 
-/// Writes a file in the background. Its thread writes the last change and exits once this is dropped.
+/// Writes a file in the background. Its thread syncs the last change and exits once this is dropped.
 pub struct LazyFile {
     writer: Arc<Writer>,
-    _keeps_running: Sender<()>,
+    changes: SyncSender<()>,
 }
 
 struct Writer {
     disk: Disk,
     name: &'static str,
-    unwritten: Mutex<Option<String>>,
-    /// Held during a write, so that an older text cannot replace a newer one.
+    line: Mutex<String>,
+    /// Held during a write, so that an older line cannot replace a newer one.
     writing: Mutex<()>,
 }
 
@@ -39,16 +40,12 @@ impl LazyFile {
 
     /// Starts the thread. It drops `guard`, such as the directory's lock, after its last write.
     pub fn start(disk: Disk, name: &'static str, guard: impl Send + 'static) -> io::Result<(LazyFile, JoinHandle<()>)> {
-        let writer = Arc::new(Writer { disk, name, unwritten: Mutex::default(), writing: Mutex::default() });
-        let (_keeps_running, dropped) = channel();
-        let file = LazyFile { writer: writer.clone(), _keeps_running };
+        let writer = Arc::new(Writer { disk, name, line: Mutex::default(), writing: Mutex::default() });
+        let (changes, changed) = sync_channel(1);
+        let file = LazyFile { writer: writer.clone(), changes };
 
         let thread = thread::Builder::new().name(name.to_owned()).spawn(move || {
-            // A write that fails is repeated. The log's own writes report a failing disk.
-            while dropped.recv_timeout(WRITE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                drop(writer.flush());
-            }
-            drop(writer.flush());
+            writer.run(&changed);
             drop(guard);
         })?;
         Ok((file, thread))
@@ -56,37 +53,53 @@ impl LazyFile {
 
     /// Replaces the line. Never waits for the disk.
     pub fn set(&self, line: String) {
-        *lock(&self.writer.unwritten) = Some(line);
+        *lock(&self.writer.line) = line;
+        let _ = self.changes.try_send(());
     }
 
-    /// Waits until the current line is durable.
+    /// Waits until the line of the last [`set`](Self::set) is durable.
     pub fn flush(&self) -> io::Result<()> {
-        self.writer.flush()
+        self.writer.write()?.sync()
     }
 }
 
 impl Writer {
-    fn flush(&self) -> io::Result<()> {
-        let _writing = lock(&self.writing);
-        let Some(line) = lock(&self.unwritten).take() else { return Ok(()) };
-        let (written, _) = without_reserve(|| self.write(&line));
-        if written.is_err() {
-            lock(&self.unwritten).get_or_insert(line);
+    /// A write that fails is repeated. The log's own writes report a failing disk.
+    fn run(&self, changed: &Receiver<()>) {
+        while changed.recv().is_ok() {
+            let sync_at = Instant::now() + SYNC_INTERVAL;
+            let is_dropped = loop {
+                drop(self.write());
+                thread::sleep(WRITE_INTERVAL);
+                match changed.recv_timeout(sync_at.saturating_duration_since(Instant::now())) {
+                    Ok(()) if Instant::now() < sync_at => {}
+                    result => break result == Err(RecvTimeoutError::Disconnected),
+                }
+            };
+
+            while self.write().and_then(|file| file.sync()).is_err() && !is_dropped {
+                if changed.recv_timeout(SYNC_INTERVAL) == Err(RecvTimeoutError::Disconnected) {
+                    return;
+                }
+            }
         }
-        written
     }
 
-    fn write(&self, line: &str) -> io::Result<()> {
-        let file = match self.disk.open(self.name) {
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                let created = self.disk.create(self.name)?;
-                self.disk.sync_dir("")?;
-                created
-            }
-            opened => opened?,
-        };
-        file.write_at(0, encode(line).as_bytes())?;
-        file.sync()
+    fn write(&self) -> io::Result<File> {
+        let _writing = lock(&self.writing);
+        let text = encode(&lock(&self.line));
+        let (written, _) = without_reserve(|| {
+            let file = match self.disk.open(self.name) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {
+                    let created = self.disk.create(self.name)?;
+                    self.disk.sync_dir("")?;
+                    created
+                }
+                opened => opened?,
+            };
+            file.write_at(0, text.as_bytes()).map(|()| file)
+        });
+        written
     }
 }
 

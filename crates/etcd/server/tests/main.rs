@@ -26,6 +26,7 @@ mod probes;
 mod range_stream;
 mod recovery_flags;
 mod rejected_peers;
+mod reverted_disk;
 mod scrub;
 mod standalone;
 mod startup;

@@ -51,6 +51,9 @@ pub(crate) struct Hello {
     pub(crate) process: u64,
     pub(crate) applied: u64,
     pub(crate) has_space: bool,
+    /// Version 0.4.0 omits it.
+    #[serde(default)]
+    pub(crate) sends_reports: bool,
     pub(crate) metadata: Metadata,
 }
 

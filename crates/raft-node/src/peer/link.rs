@@ -144,7 +144,7 @@ impl Link {
     async fn exchange(&self, Connection { reader, writer, .. }: Connection, hello: Box<Hello>) -> io::Result<Infallible> {
         let process = hello.process;
         let session = self.transport.shared.links.open(self.peer, process, reader.received_bytes.clone());
-        self.transport.report(PeerEvent::Connected { peer: self.peer, process });
+        self.transport.report(PeerEvent::Connected { peer: self.peer, process, sends_reports: hello.sends_reports });
         tokio::select! {
             biased;
             never = self.announce(&session) => Ok(never),
@@ -182,7 +182,7 @@ impl Link {
                 Frame::Ping { has_space, is_behind } => {
                     self.transport.report(PeerEvent::Ping { peer: self.peer, has_space, is_behind })
                 }
-                Frame::Acknowledged(position) => self.transport.report(PeerEvent::Acknowledged(position)),
+                Frame::Acknowledged(_) => {}
                 Frame::Metadata(metadata) => self.transport.learn_update(self.peer, *metadata).await?,
                 Frame::Fragment { data, .. } if fragments.len() + data.len() > FRAME_BYTES_MAX => {
                     return Err(invalid("the peer sent an oversized message"));

@@ -33,7 +33,7 @@ pub(crate) enum Frame {
         data: Bytes,
         is_last: bool,
     },
-    /// From the leader: the last committed entry that the receiver has acknowledged.
+    /// From a leader of version 0.4.0 or earlier, and ignored.
     Acknowledged(Position),
 }
 

@@ -30,7 +30,7 @@ impl Peers {
         incarnation != 0 && self.incarnations.insert(peer, incarnation) != Some(incarnation)
     }
 
-    pub(super) fn reports_restarts(&self, peer: NodeId) -> bool {
+    pub(crate) fn reports_restarts(&self, peer: NodeId) -> bool {
         self.incarnations.contains_key(&peer)
     }
 

@@ -28,7 +28,7 @@
 //! | A write's call ends without success | [`Checker::on_write_abandoned`] |
 //! | A process exits | [`Checker::on_exit`] |
 //! | Zab files are damaged | [`Checker::on_damaged`] |
-//! | A disk is wiped | [`Checker::on_wiped`] or [`Checker::on_recoverable_wipe`] |
+//! | A disk is wiped, or put back to a copy | [`Checker::on_wiped`] or [`Checker::on_recoverable_wipe`] |
 //! | A data file is corrupt, and is replaced | [`Checker::on_snapshot_lost`], [`Checker::on_snapshot_replaced`] |
 //!
 //! Public fields are only for reading. To fork a cluster, call [`SharedChecker::fork`], clone each core, and call

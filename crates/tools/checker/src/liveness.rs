@@ -19,6 +19,11 @@ pub struct Standing {
     pub shares_commits: bool,
 }
 
+impl Standing {
+    /// The `lost_rank` of a member that has forgotten. No candidate reaches it.
+    pub const FORGOTTEN: (u64, Position) = (u64::MAX, Position::ZERO);
+}
+
 /// Whether these members must recover: they must contain a quorum of the latest membership that they know to be committed, and of
 /// every later one that any of them has logged.
 ///

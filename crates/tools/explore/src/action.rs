@@ -1,6 +1,7 @@
 //! The commands that a search may run, and the states in which each is possible.
 
 use crate::setup::{Explored, Setup};
+use checker::Standing;
 use clap::ValueEnum;
 use consensus::NodeId;
 use script::{ClusterView, MemberView, MessageView, ProcessState};
@@ -28,6 +29,8 @@ pub(crate) enum Kind {
     Restart,
     /// Lose entries of a member that is down
     Corrupt,
+    /// Copy a disk, put the copy back, or wipe the disk
+    Revert,
     Pause,
     Resume,
     /// Delay a member's syncs
@@ -117,7 +120,14 @@ impl Kind {
             Kind::Heal => view.cuts.iter().flat_map(|&(a, b)| [Action::OnLink("heal", a, b), Action::HealAll]).collect(),
             Kind::Crash => alive().map(on("crash", "")).chain(alive().map(on("kill", ""))).collect(),
             Kind::Restart => in_state(ProcessState::Down).map(on("restart", "")).collect(),
+            // The entries of a member that has forgotten may have only one other copy.
+            Kind::Corrupt if all().any(|it| it.standing.lost_rank == Some(Standing::FORGOTTEN)) => Vec::new(),
             Kind::Corrupt => in_state(ProcessState::Down).filter(|it| !it.is_original).flat_map(P::corruptions).collect(),
+            Kind::Revert => {
+                let commands = [("save", ""), ("revert", "tolerated=on"), ("wipe", "tolerated=on")];
+                let members = all().filter(|_| setup.commands[0].contains("records=on"));
+                members.flat_map(|member| commands.map(|(verb, rest)| on(verb, rest)(member))).collect()
+            }
             Kind::Pause => running().map(on("pause", "")).collect(),
             Kind::Resume => {
                 let replicas = alive().filter(|member| member.is_replica_paused).map(on("replica", "resume"));

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 /// A disk that syncs either immediately or on the `sync` command.
 #[derive(Clone, Default)]
-pub(crate) struct Disk {
+pub struct Disk {
     /// State that survives power loss.
     pub(crate) synced: DiskImage,
     /// State as the core sees it: `synced` plus `pending`.

@@ -64,7 +64,8 @@
 //! | `crash 1` | simulates power loss, discarding unsynced writes. No member is notified |
 //! | `kill 1` | kills the process; every member that can reach its address gets "connection refused" |
 //! | `corrupt 1 after=2 [bound=off]` | Raft: the stopped member 1 loses its entries after index 2, and optionally their last position |
-//! | `wipe 1` | erases the disk, so that 1 restarts with no state |
+//! | `wipe 1 [tolerated=on]` | erases the disk, so that 1 restarts with no state; with `tolerated=on`, only if its peers can tell |
+//! | `save 1` / `revert 1 [tolerated=on]` | copies the disk; stops 1 and puts the copy back. Members notice with `records=on` |
 //! | `allow-fork` | stops comparing the members' histories, to show what follows a loss that no member can notice |
 //! | `corrupt 1 [bound=off]` | Zab: the stopped server loses its history but not its epochs; with `bound=off`, also its last zxid |
 //! | `restart 1 [timer=…] [key=value…]` | restarts 1 from its disk, optionally with new settings. Zab: `tail=off` loads no entries into memory, and `saved=off` no saved memberships |
@@ -82,7 +83,7 @@
 //!
 //! With `replica=on`, each member also runs the production replica, and every step is checked against the simulator's invariants
 //! (the `checker` crate). `cargo xtask explore` searches such clusters, and prints its findings as scripts. Each write gets a number,
-//! as in `"x #21"`. `change` takes one member: `learn` adds it, `add` promotes it. `log`, `wipe`, `slow-install` and Zab's `join`
+//! as in `"x #21"`. `change` takes one member: `learn` adds it, `add` promotes it. `log`, `slow-install` and Zab's `join`
 //! are unavailable.
 //!
 //! The `originals` lack Quorate's extensions, and have the bugs that `raft/go` and `zab/java` describe.

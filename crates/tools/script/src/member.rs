@@ -11,6 +11,7 @@ use consensus::{Configuration, Consensus, EntryKind, Instant, NodeId, Position, 
 use core::ops::{Deref, DerefMut};
 use core::time::Duration;
 use replica::Options;
+use std::rc::Rc;
 
 #[derive(Clone)]
 pub(crate) struct Member<P: Protocol> {
@@ -37,6 +38,10 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) unreported_install: Option<consensus::Snapshot>,
     /// Protocol-specific persistent state besides the hard state and the log.
     pub(crate) extra_state: P::ExtraState,
+    /// The state that the `save` command has copied.
+    pub(crate) saved: Option<Rc<(Disk, P::ExtraState)>>,
+    /// Whether the disk was wiped or reverted, and the member has not noticed yet.
+    pub(crate) has_unnoticed_loss: bool,
     pub(crate) settings: P::Settings,
     /// Whether the process starts with the failure detector enabled.
     pub(crate) has_detector: bool,
@@ -109,6 +114,8 @@ impl<P: Protocol> Member<P> {
             received_snapshot: None,
             unreported_install: None,
             extra_state: P::ExtraState::default(),
+            saved: None,
+            has_unnoticed_loss: false,
             settings,
             has_detector,
             prober: Prober::default(),
@@ -191,10 +198,14 @@ impl<P: Protocol> Member<P> {
         Standing {
             id: self.id,
             rank: (hard_state.current, last),
-            lost_rank: lost.map(|bound| (hard_state.current, bound)),
+            lost_rank: self.has_forgotten().then_some(Standing::FORGOTTEN).or(lost.map(|bound| (hard_state.current, bound))),
             memberships: P::saved_memberships(&self.extra_state).unwrap_or_else(|| self.logged_memberships(initial)),
             shares_commits: !self.is_original || P::ORDERS_WRITES,
         }
+    }
+
+    pub(crate) fn has_forgotten(&self) -> bool {
+        self.has_unnoticed_loss || P::has_forgotten(&self.extra_state)
     }
 
     fn logged_memberships(&self, initial: &Configuration) -> Vec<(Position, Configuration)> {

@@ -1,7 +1,7 @@
 //! The interface between the runner and a protocol, and the state that a member starts with.
 
 use crate::args::Args;
-use crate::disk::DiskImage;
+use crate::disk::{Disk, DiskImage};
 use crate::members::ClusterMembership;
 use crate::world::World;
 use checker::{Checker, Rules, SharedChecker};
@@ -122,6 +122,21 @@ pub trait Protocol: Clone + 'static {
 
     /// Updates the extra state to restore after a restart.
     fn save_extra_state(_core: &Self::Core, _state: &mut Self::ExtraState, _checker: Option<&SharedChecker<Self::Rules>>) {}
+
+    /// Erases the part of the extra state that is in the data directory.
+    fn wipe_extra_state(state: &mut Self::ExtraState) {
+        *state = Self::ExtraState::default();
+    }
+
+    /// Whether a member knows that it has lost synced data, and has not caught up yet.
+    fn has_forgotten(_state: &Self::ExtraState) -> bool {
+        false
+    }
+
+    /// Whether the protocol must stay safe if the disk of member `id` is replaced with `kept`.
+    fn tolerates_loss(_world: &World<Self>, _id: NodeId, _kept: &Disk) -> bool {
+        false
+    }
 
     /// The protocol's part of the simulator's checker, for a new cluster.
     fn checker_record(settings: &Self::Settings, configuration: &Configuration) -> <Self::Rules as Rules>::ProtocolRecord;

@@ -85,6 +85,7 @@ pub(crate) fn on_chaos<P: SystemUnderTest>(world: &mut World<P>) {
         Fault::RestartAll => restart_all(world),
         Fault::Pause => pause_one(world),
         Fault::Wipe => wipe_one(world),
+        Fault::Revert => P::revert_disk(world),
         Fault::ServerListChange => P::change_membership(world),
         Fault::CorruptLog => P::damage_storage(world),
         Fault::CorruptDataFile => {

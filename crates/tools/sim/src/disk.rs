@@ -157,6 +157,7 @@ impl SimDisk {
         to.durable_names = to.names.clone();
         to.dirs = from.durable_dirs.clone();
         to.durable_dirs = from.durable_dirs.clone();
+        to.boot_id = from.boot_id + 1;
         drop(to);
         copy
     }

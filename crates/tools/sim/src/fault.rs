@@ -61,6 +61,8 @@ faults! {
     Pause => "pause",
     /// A disk is replaced by an empty one.
     Wipe => "wiped member",
+    /// A disk is put back to an earlier copy.
+    Revert => "reverted member",
     /// Synced log data is corrupted: a bit, a few bytes, a sector, or everything after an offset.
     CorruptLog => "corrupt log",
     /// etcd's data file is corrupted or removed.

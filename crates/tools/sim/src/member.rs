@@ -46,6 +46,8 @@ pub(crate) struct Member<P: SystemUnderTest> {
     /// The data file is corrupt, and has not been replaced yet. The member may detect this at any time.
     pub(crate) silently_corrupt: bool,
     pub(crate) wiped: bool,
+    /// The disk was put back to a copy. Once the member notices, it counts as `corrupt` instead.
+    pub(crate) reverted: bool,
     /// The operator has not started the member yet, or has decommissioned it.
     pub(crate) out_of_service: bool,
     /// Number of back-to-back timeouts handled.
@@ -57,7 +59,7 @@ pub(crate) struct Member<P: SystemUnderTest> {
 impl<P: SystemUnderTest> Member<P> {
     /// Whether the member has all its synced data and may vote.
     pub(crate) fn is_healthy(&self) -> bool {
-        !self.wiped && !self.corrupt && !self.silently_corrupt && self.restart_policy == RestartPolicy::Restart
+        !self.wiped && !self.reverted && !self.corrupt && !self.silently_corrupt && self.restart_policy == RestartPolicy::Restart
     }
 
     /// Takes the oldest event that backpressure has delayed, if the process reads it now.

@@ -74,6 +74,7 @@ fn new_member<P: SystemUnderTest>(plan: &Plan<P>, rng: &mut Rng) -> Member<P> {
         corrupt: false,
         silently_corrupt: false,
         wiped: false,
+        reverted: false,
         out_of_service: false,
     }
 }

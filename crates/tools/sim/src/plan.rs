@@ -111,6 +111,8 @@ impl<P: SystemUnderTest> Plan<P> {
         enabled.extend(HOST_FAULTS.into_iter().filter(|_| host_rng.one_in(1, 3)));
         let mut stream_rng = Rng::new(options.seed ^ 0x7374_726d);
         enabled.extend(STREAM_FAULTS.into_iter().filter(|&fault| stream_rng.one_in(1, 3) && P::supports_fault(&config, fault)));
+        let reverts = Rng::new(options.seed ^ 0x7276_7274).one_in(1, 3) && P::supports_fault(&config, Fault::Revert);
+        enabled.extend([Fault::Revert; 2].into_iter().filter(|_| reverts));
         let focus = Focus::of(options.seed);
         // Rare states need a cluster that makes progress.
         let (fault_intervals, fault_seconds_max) = match focus {
@@ -207,7 +209,7 @@ impl<P: SystemUnderTest> Plan<P> {
 fn swarm<P: SystemUnderTest>(config: &P::Config, rng: &mut Rng) -> Vec<Fault> {
     let usable = |fault: &&Fault| {
         let is_excluded = EXCLUDED_FROM_SWARM.contains(fault) || HOST_FAULTS.contains(fault) || STREAM_FAULTS.contains(fault);
-        !is_excluded && P::supports_fault(config, **fault)
+        !is_excluded && **fault != Fault::Revert && P::supports_fault(config, **fault)
     };
     loop {
         let selected: Vec<Fault> = Fault::ALL.iter().filter(usable).copied().filter(|_| rng.one_in(1, 2)).collect();

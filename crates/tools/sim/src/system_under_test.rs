@@ -248,6 +248,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         Vec::new()
     }
 
+    /// Injects [`Fault::Revert`].
+    fn revert_disk(_world: &mut World<Self>) {}
     /// Injects [`Fault::CorruptLog`].
     fn damage_storage(world: &mut World<Self>) {
         chaos::corrupt_one(world);

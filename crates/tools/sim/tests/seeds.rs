@@ -68,6 +68,17 @@ fn search_with_corrupt_wals(seeds: u64) {
 }
 
 #[test]
+fn reverted_members_decide_no_election() {
+    for members in [3, 5] {
+        let faults = vec![Fault::Revert, Fault::Revert, Fault::Kill, Fault::Partition];
+        let options = SimOptions { faults, members, member_changes: Some(false), scenario: Some(Scenario::Chaos), ..short(1) };
+        let summary = search(1..=4, &options, 2, |_| true);
+        assert_eq!(summary.violations, [], "{members} members");
+        assert!(summary.faults.of(Fault::Revert) > 0, "{members} members");
+    }
+}
+
+#[test]
 fn clusters_of_any_size_survive() {
     for members in [1, 2, 3, 4, 7] {
         let summary = search(1..=3, &SimOptions { members, ..short(1) }, 2, |_| true);
@@ -252,7 +263,7 @@ fn seeds_cover_every_fault() {
     // TCP does not drop, duplicate or reorder data. ZooKeeper clusters are not recreated.
     let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile, Fault::ClusterRecreated];
     // Only etcd's transport has streams.
-    let zab_excluded = [&zab_excluded[..], &[Fault::DeadStream]].concat();
+    let zab_excluded = [&zab_excluded[..], &[Fault::DeadStream, Fault::Revert]].concat();
     for (protocol, excluded) in [(SimTarget::Raft, &[Fault::CorruptDataFile][..]), (SimTarget::Zab, &zab_excluded[..])] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
         println!("{summary}");

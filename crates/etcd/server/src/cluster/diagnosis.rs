@@ -12,7 +12,9 @@ use crate::shared::top::MemberUsage;
 use consensus::{NodeId, Role};
 use etcd_member::StartupState;
 use futures_util::future::join_all;
-use health::{Alarm, Certificate, ClusterFacts, Contact, DiskSpace, LinkFacts, Member, MemberFacts, Product, TICK_INTERVAL};
+use health::{
+    Alarm, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts, Member, MemberFacts, Product, TICK_INTERVAL,
+};
 use keyspace::{AlarmAction, AlarmKind, AlarmRequest, Command};
 use replica::SpaceLevel;
 use runtime::task::spawn;
@@ -157,6 +159,11 @@ impl Diagnosis {
             is_at_connection_limit: recorders.clients.is_at_limit(),
             stalled_watchers: recorders.clients.stalled_watchers(),
             is_repairing: storage.repairing || !has_data,
+            // Facts are public, so they omit the directory.
+            forgotten: self
+                .status
+                .has_forgotten()
+                .then(|| Forgotten { accept_command: "quorate recover DATA_DIR --yes".to_owned() }),
             recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
             is_scrub_failing: storage.scrub.error.is_some(),
             backup: storage.backup,

@@ -21,6 +21,7 @@ use raft::{CampaignReason, Decision};
 use replica::{Diagnostic, InputBatch, NetworkOp, PriorityView, ProtocolIo, ProtocolReport, StorageOp, event_loop};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::contacts::{ContactAction, ContactTracker};
+use runtime::peers_file::PeersFile;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::task::spawn;
 use runtime::timer::LoopTimer;
@@ -60,6 +61,7 @@ pub(crate) struct ProtocolLoop {
     /// The data file's latest durable position, required to compact the log.
     flushed: Option<DurablePosition>,
     is_repairing: bool,
+    peers_file: PeersFile,
     /// The most recently logged leader.
     leader: Option<NodeId>,
     contacts: ContactTracker,
@@ -69,13 +71,14 @@ pub(crate) struct ProtocolLoop {
 }
 
 impl ProtocolLoop {
-    pub(crate) fn new(protocol: ProtocolRunner, clock: Clock, outputs: ProtocolOutputs) -> ProtocolLoop {
+    pub(crate) fn new(protocol: ProtocolRunner, peers_file: PeersFile, clock: Clock, outputs: ProtocolOutputs) -> ProtocolLoop {
         ProtocolLoop {
             protocol: replica::ProtocolLoop::new(protocol, clock.now()),
             clock,
             contacts: ContactTracker::new(outputs.transport.shared.election_timeout / 2, |id| id.to_string()),
             is_repairing: outputs.transport.shared.own_condition().is_repairing,
             outputs,
+            peers_file,
             snapshot_permit: None,
             flushed: None,
             leader: None,
@@ -266,7 +269,7 @@ impl ProtocolIo for ProtocolLoop {
             PeerEvent::Received { from, message, reservation } => {
                 drop(reservation);
                 let is_append = matches!(message.body, raft::Body::Append { .. });
-                let is_contact = !message.is_shared_commit();
+                let is_contact = !message.is_shared_commit() && !message.is_report();
                 if !is_append || !self.outputs.transport.shared.own_condition().is_suspended {
                     self.protocol.handle(Input::Receive { from, message });
                 }
@@ -277,6 +280,7 @@ impl ProtocolIo for ProtocolLoop {
             PeerEvent::Connected { peer, incarnation, extensions } => {
                 self.protocol.consensus_mut().set_accepts_bound_proposals(peer, extensions.bound_proposals);
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, extensions.bound_reads);
+                self.protocol.consensus_mut().set_sends_reports(peer, extensions.reports);
 
                 info!("peer-id" = %peer, "peer became active");
                 self.outputs.metrics.peer_connected(me, peer);
@@ -348,6 +352,9 @@ impl ProtocolIo for ProtocolLoop {
         let raft = self.protocol.consensus();
         let own = (self.outputs.me, raft.last().index);
         self.outputs.status.refresh_last_indexes(|| raft.progress().map(|(id, progress)| (id, progress.matched())).chain([own]));
+        if self.peers_file.store(raft.peer_memory()) {
+            self.outputs.status.set_forgotten(raft.peer_memory().has_forgotten);
+        }
         self.update_timeline();
         self.announce_repair();
         Ok(())

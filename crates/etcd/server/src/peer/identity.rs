@@ -17,6 +17,8 @@ const INCARNATION: &str = "x-quorate-incarnation";
 const BOUND_PROPOSALS: &str = "x-quorate-bound-proposals";
 /// Announces that the sender accepts ReadIndex requests that are bound to a term.
 const BOUND_READS: &str = "x-quorate-bound-reads";
+/// Announces that the sender exchanges reports of what each member has synced.
+const REPORTS: &str = "x-quorate-reports";
 
 /// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a copy of a member's data
 /// directory.
@@ -129,6 +131,7 @@ impl Identity {
         headers.insert(INCARNATION, header_value(&format_args!("{:x}", self.incarnation)));
         headers.insert(BOUND_PROPOSALS, HeaderValue::from_static("1"));
         headers.insert(BOUND_READS, HeaderValue::from_static("1"));
+        headers.insert(REPORTS, HeaderValue::from_static("1"));
     }
 
     /// Adds the cluster id without identifying the sender.
@@ -180,11 +183,16 @@ pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
 pub(crate) struct RaftExtensions {
     pub(crate) bound_proposals: bool,
     pub(crate) bound_reads: bool,
+    pub(crate) reports: bool,
 }
 
 impl RaftExtensions {
     pub(super) fn announced_in(headers: &HeaderMap) -> RaftExtensions {
-        RaftExtensions { bound_proposals: headers.contains_key(BOUND_PROPOSALS), bound_reads: headers.contains_key(BOUND_READS) }
+        RaftExtensions {
+            bound_proposals: headers.contains_key(BOUND_PROPOSALS),
+            bound_reads: headers.contains_key(BOUND_READS),
+            reports: headers.contains_key(REPORTS),
+        }
     }
 }
 

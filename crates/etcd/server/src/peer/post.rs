@@ -67,7 +67,8 @@ impl HttpPostQueue {
         if self.queued_bytes.load(Ordering::Relaxed) >= BYTES_MAX {
             return false;
         }
-        let permit = serves_read(&outgoing.message.body).then(|| self.read_permits.clone().try_acquire_owned());
+        let permit = (serves_read(&outgoing.message.body) && !outgoing.message.is_report())
+            .then(|| self.read_permits.clone().try_acquire_owned());
         let Ok(permit) = permit.transpose() else { return false };
 
         // Add the size first, because a worker may dequeue the message and subtract it immediately.

@@ -31,6 +31,7 @@ use etcd_storage::{AwaitedSnapshot, MembershipFile};
 use journal::Journal;
 use keyspace::{WatchDispatcher, WatchServerSettings};
 use runtime::clock::{Clock, random_u64};
+use runtime::peers_file::PeersFile;
 use runtime::replica_queue;
 use runtime::scrub::ScrubHandle;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
@@ -105,7 +106,7 @@ fn start(
     listeners: Listeners,
     rke2: Option<Rke2Dir>,
 ) -> io::Result<RunningMemberParts> {
-    let UnconnectedMemberParts { disk, protocol, replica, cluster, clock, status, shared, audit } = parts;
+    let UnconnectedMemberParts { disk, mut protocol, replica, cluster, clock, status, shared, audit } = parts;
     let StorageWithoutKeyspace { log, snapshots, journal, lock, root, awaited_snapshot, member_list, mirrors, space } = disk;
     let (me, cluster_id, metrics) = (shared.identity.me, shared.identity.cluster, &shared.metrics);
     let (lock, snapshots) = (Arc::new(lock), Arc::new(snapshots));
@@ -115,7 +116,10 @@ fn start(
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone())?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone(), space.clone())?;
     let log = disk::log::start(&config.name, log, root.clone(), lock.clone(), disk_events.clone(), metrics.clone())?;
-    let (threads, log, data, reads) = (vec![log.handle, data.handle, reads.handle], log.commands, data.commands, reads.commands);
+    let (peers_file, peers_thread) = PeersFile::open(&root, protocol.consensus_mut(), lock.clone())?;
+    status.set_forgotten(protocol.consensus().peer_memory().has_forgotten);
+    let (threads, log, data, reads) =
+        (vec![log.handle, data.handle, reads.handle, peers_thread], log.commands, data.commands, reads.commands);
 
     let (peer_events, peers) = mpsc::unbounded_channel();
     shared.known_members.set_writer(log.clone());
@@ -140,7 +144,7 @@ fn start(
     let (scrub, backup) = (wiring.start_scrub(mirrors)?, wiring.start_backup(log_reader)?);
 
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
-    let protocol = ProtocolLoop::new(protocol, clock, wiring.protocol_outputs(to_replica, peer_events));
+    let protocol = ProtocolLoop::new(protocol, peers_file, clock, wiring.protocol_outputs(to_replica, peer_events));
     let (replica, replica_stopped) = wiring.start_replica(replica, data_repair.is_some(), clients, to_protocol, from_protocol)?;
 
     let Wiring { member, journal, root, .. } = wiring;

@@ -82,6 +82,7 @@ struct StatusState {
     impairment: Option<Impairment>,
     /// Whether the log keeps fewer entries for slow followers, to save disk space.
     trims_log: bool,
+    has_forgotten: bool,
 }
 
 impl SharedStatus {
@@ -100,6 +101,7 @@ impl SharedStatus {
             phase: StartupState::Replaying,
             impairment: None,
             trims_log: false,
+            has_forgotten: false,
         };
         let term_and_role = Arc::new(ArcSwap::from_pointee(TermAndRole::of(&status)));
         SharedStatus {
@@ -186,6 +188,15 @@ impl SharedStatus {
 
     pub(crate) fn trims_log(&self) -> bool {
         self.inner().trims_log
+    }
+
+    pub(crate) fn set_forgotten(&self, has_forgotten: bool) {
+        self.inner().has_forgotten = has_forgotten;
+    }
+
+    /// Whether this member's disk was put back to a copy, and it has not caught up yet.
+    pub(crate) fn has_forgotten(&self) -> bool {
+        self.inner().has_forgotten
     }
 
     pub(crate) fn set_voters(&self, voters: impl IntoIterator<Item = NodeId>) {

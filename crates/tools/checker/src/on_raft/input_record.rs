@@ -69,6 +69,7 @@ pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
             from: member_index(*from),
             term: message.term,
             message: match &message.body {
+                _ if message.is_report() => CheckerMessageSummary::Other,
                 Body::RequestPreVote { last } => {
                     CheckerMessageSummary::VoteRequest { pre_vote: true, last: *last, transfer: false }
                 }

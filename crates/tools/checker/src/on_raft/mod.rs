@@ -80,6 +80,10 @@ impl Rules for RaftRules {
 
     fn on_start(checker: &mut Checker<Self>, member: usize, state: &RecoveredState) {
         let record = &mut checker.members[member];
+        // After a revert, the invariants on votes and commits show whether the member has respected what it forgot.
+        if std::mem::take(&mut record.corrupt) {
+            record.protocol.lost = None;
+        }
         // A write can carry a commit index that covers its own entries. If they are lost in a torn write, the index is clamped.
         let commit = state.hard_state.committed.min(state.last.index);
         (record.hard_state.committed, record.hard_state_synced.committed) = (commit, commit);

@@ -29,6 +29,7 @@ impl Checker<RaftRules> {
         if let InputSummary::Applied(position) | InputSummary::SnapshotInstalled(position) = input_record {
             record.protocol.reported_applied = record.protocol.reported_applied.max(position.index);
         }
+        record.protocol.abstains = raft.abstains();
         record.protocol.leader_term = if record.is_leader() { record.term } else { 0 };
         self.on_input(member, now, input_record);
         self.check_reads_confirmed(member, input_record, outputs);

@@ -96,6 +96,8 @@ pub struct RaftMemberCheckerState {
     /// restart.
     pub(super) granted_lease: Option<GrantedLease>,
     pub(super) acknowledged_lease: Option<GrantedLease>,
+    /// Whether the member abstains. The vote that it then stores is never sent.
+    pub(super) abstains: bool,
     /// The highest term of a received TimeoutNow.
     pub transfer_term: u64,
     /// Per candidate: (term, last log position) of its latest vote request and of its latest pre-vote request.
@@ -219,6 +221,7 @@ impl RaftMemberCheckerState {
             lost: None,
             granted_lease: None,
             acknowledged_lease: None,
+            abstains: false,
             transfer_term: 0,
             vote_requests: vec![[(0, Position::ZERO); 2]; members],
             replaced_vote_request: (0, Position::ZERO),

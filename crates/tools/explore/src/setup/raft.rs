@@ -36,11 +36,16 @@ impl Explored for Raft {
             setup.tolerated_faults = &["isolated", "receive-only", "paused"];
         }
 
+        let has_records = setup.maybe_set(rng, 2, "records=on");
+
         setup.commands.extend((voters + 1..=count).map(|id| format!("join {id}")));
         if rng.one_in(7, 8) {
             setup.commands.push("run 2s".into());
             if voters < count && rng.one_in(2, 3) {
                 setup.commands.extend([format!("change 1 \"learn {}\"", voters + 1), "run 200ms".into()]);
+            }
+            if has_records && rng.one_in(1, 2) {
+                setup.commands.extend([format!("save {}", 1 + rng.below(voters)), "propose 1 x".into(), "run 2s".into()]);
             }
         }
         setup
@@ -49,8 +54,16 @@ impl Explored for Raft {
     /// Fixed timers are kept, unless a member would wait for many timeouts.
     fn scripted_setup(commands: Vec<String>) -> Option<Setup> {
         let timers = ["1=1", "2=1", "3=1", "4=1", "5=1"];
-        let supported =
-            ["leasereads=", "boundreads=", "heartbeat=400ms", "inflight=", "checkquorum=on", "lease=on", "prevote=on"];
+        let supported = [
+            "leasereads=",
+            "boundreads=",
+            "records=",
+            "heartbeat=400ms",
+            "inflight=",
+            "checkquorum=on",
+            "lease=on",
+            "prevote=on",
+        ];
         Setup::scripted(commands, &[&timers[..], &supported].concat(), TIMEOUT_MS)
     }
 

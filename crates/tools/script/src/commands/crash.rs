@@ -1,4 +1,4 @@
-//! `crash 1`, `kill 1`, `wipe 1`, `restart 1`: process failures, disk loss and restarts.
+//! `crash 1`, `kill 1`, `wipe 1`, `save 1`, `revert 1`, `restart 1`: process failures, disk loss and restarts.
 
 use super::cluster::{announce, connect, start};
 use super::refuse::notify_refused;
@@ -9,6 +9,7 @@ use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use checker::member_index;
 use consensus::{NodeId, Position};
+use std::rc::Rc;
 
 /// Simulates power loss, discarding unsynced writes. No member is notified.
 pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
@@ -23,15 +24,62 @@ pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> C
 
 /// Stops the process and erases its disk, so that the member restarts with no state.
 pub(super) fn wipe<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
+    let only_if_tolerated = args.key("tolerated").map(args::switch).transpose()?.unwrap_or(false);
     for id in args.nodes()? {
-        if world.member(id)?.process.is_some() {
-            stop(world, id)?;
+        if !only_if_tolerated || P::tolerates_loss(world, id, &Disk::default()) {
+            replace_disk(world, id, Disk::default())?;
+            P::wipe_extra_state(&mut world.member_mut(id)?.extra_state);
+            world.emit(format!("{id} has lost its disk"));
         }
+    }
+    Ok(())
+}
+
+/// Copies what the members have synced.
+pub(super) fn save<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
+    for id in args.nodes()? {
         let member = world.member_mut(id)?;
-        member.disk = Disk { manual: member.disk.manual, ..Disk::default() };
-        (member.machine, member.epoch, member.committed) = (StateMachine::default(), 0, Position::ZERO);
-        world.checker.forget(id);
-        world.emit(format!("{id} has lost its disk"));
+        let mut copy = member.disk.clone();
+        copy.lose_power();
+        member.saved = Some(Rc::new((copy, member.extra_state.clone())));
+    }
+    Ok(())
+}
+
+/// Stops the process, and puts its disk back to the copy of the last `save`.
+pub(super) fn revert<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
+    let only_if_tolerated = args.key("tolerated").map(args::switch).transpose()?.unwrap_or(false);
+    for id in args.nodes()? {
+        let saved = world.member(id)?.saved.clone();
+        if only_if_tolerated && !saved.as_ref().is_some_and(|saved| P::tolerates_loss(world, id, &saved.0)) {
+            continue;
+        }
+
+        let (disk, extra_state) = Rc::unwrap_or_clone(saved.ok_or_else(|| BadArgument::boxed("revert", "an earlier save"))?);
+        let last = disk.synced.last();
+        replace_disk(world, id, disk)?;
+        world.member_mut(id)?.extra_state = extra_state;
+        world.emit(format!("{id} is put back to a copy that ends at {last}"));
+    }
+    Ok(())
+}
+
+fn replace_disk<P: Protocol>(world: &mut World<P>, id: NodeId, disk: Disk) -> CommandResult {
+    if world.member(id)?.process.is_some() {
+        stop(world, id)?;
+    }
+
+    let is_replicated = world.is_replicated();
+    let member = world.member_mut(id)?;
+    member.disk = Disk { manual: member.disk.manual, ..disk };
+    member.has_unnoticed_loss = is_replicated;
+    (member.machine, member.epoch, member.committed) = (StateMachine::default(), 0, Position::ZERO);
+    world.checker.forget(id);
+    world.reports.report(|checker| checker.on_recoverable_wipe(member_index(id)));
+
+    // Replacing a disk takes longer than any message.
+    if is_replicated {
+        world.network.take_all(|envelope| envelope.from == id);
     }
     Ok(())
 }

@@ -32,7 +32,7 @@ use std::error::Error;
 /// Runs the command `name`.
 pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<'_>) -> CommandResult {
     match name {
-        "log" | "wipe" | "allow-fork" if world.is_replicated() => {
+        "log" | "allow-fork" if world.is_replicated() => {
             return Err(BadArgument::boxed(name, "a cluster without replica=on"));
         }
         "cluster" => cluster::cluster(world, &mut args)?,
@@ -68,6 +68,8 @@ pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<
         "kill" => crash::kill(world, &mut args)?,
         "wipe" => crash::wipe(world, &mut args)?,
         "allow-fork" => world.checker.allows_fork = true,
+        "save" => crash::save(world, &mut args)?,
+        "revert" => crash::revert(world, &mut args)?,
         "restart" => crash::restart(world, &mut args)?,
         "pause" => pause::pause(world, &mut args)?,
         "resume" => pause::resume(world, &mut args)?,

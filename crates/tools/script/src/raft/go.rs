@@ -15,9 +15,9 @@ pub struct Go {
     rounds: Vec<(Bytes, Bytes)>,
 }
 
-/// Go etcd neither shares its commit index nor sends receipts, and ignores both.
+/// Go etcd sends no shared commit index, receipts or reports, and ignores them.
 fn is_extension(message: &Message) -> bool {
-    matches!(message.body, Body::Refused { previous: 0, .. })
+    matches!(message.body, Body::Refused { previous: 0, .. }) || message.is_report()
 }
 
 impl Imitation<Message> for Go {

@@ -8,17 +8,17 @@ mod table;
 
 use crate::args::Args;
 use crate::commands::MEMBERS_MAX;
-use crate::disk::DiskImage;
+use crate::disk::{Disk, DiskImage};
 use crate::members::ClusterMembership;
 use crate::protocol::{Protocol, RecoveredState};
 use crate::replicated::request;
 use crate::world::World;
 use bytes::Bytes;
-use checker::{Checker, RaftCheckerState, RaftRules, member_index};
+use checker::{Checker, RaftCheckerState, RaftRules, SharedChecker, member_index};
 use consensus::{Configuration, Consensus as _, Instant, NodeId, Output};
 use core::time::Duration;
 use display::ContextNames;
-use raft::{Body, Joint, Message, Recovered};
+use raft::{Body, Joint, Message, PeerMemory, Recovered};
 use settings::Settings;
 use std::error::Error;
 
@@ -40,7 +40,7 @@ impl Protocol for Raft {
     type Settings = Settings;
     type Names = ContextNames;
     type Attachment = ();
-    type ExtraState = ();
+    type ExtraState = PeerMemory;
 
     const EPOCH: &'static str = "term";
 
@@ -52,7 +52,7 @@ impl Protocol for Raft {
         settings.election_timeout()
     }
 
-    fn start(settings: &Settings, state: RecoveredState<'_, ()>) -> raft::Raft {
+    fn start(settings: &Settings, state: RecoveredState<'_, PeerMemory>) -> raft::Raft {
         let log = state.disk;
         let mut terms: Vec<(u64, u64)> = Vec::new();
         for entry in &log.entries {
@@ -78,7 +78,33 @@ impl Protocol for Raft {
         if let Some(bound) = log.lost {
             core.recover_lost_entries(bound);
         }
+        if settings.has_records && !state.is_original {
+            core.remember_peers(state.extra_state.clone());
+            (1..=MEMBERS_MAX).for_each(|peer| core.set_sends_reports(NodeId(peer), true));
+        }
         core
+    }
+
+    fn save_extra_state(core: &raft::Raft, memory: &mut PeerMemory, _: Option<&SharedChecker<RaftRules>>) {
+        memory.clone_from(core.peer_memory());
+    }
+
+    fn has_forgotten(memory: &PeerMemory) -> bool {
+        memory.has_forgotten
+    }
+
+    /// Every other member has the evidence and all of its own data, and the member needs one of them for a quorum.
+    fn tolerates_loss(world: &World<Raft>, id: NodeId, kept: &Disk) -> bool {
+        let is_evident = world.members.values().all(|member| {
+            let has_evidence = member.id == id || member.extra_state.records.has_forgotten(id, None, kept.synced.last());
+            has_evidence && !member.is_original && !member.has_forgotten() && member.disk.synced.lost.is_none()
+        });
+
+        is_evident && kept.synced.lost.is_none() && {
+            let mut reverted = world.members[&id].clone();
+            (reverted.disk, reverted.process) = (kept.clone(), None);
+            reverted.standing(&world.configuration).memberships.iter().all(|(_, members)| members.voters.len() > 1)
+        }
     }
 
     fn reconfigure(
@@ -124,6 +150,7 @@ impl Protocol for Raft {
         let has_extensions = !is_peer_original && !is_original;
         core.set_accepts_bound_reads(peer, has_extensions && settings.bound_reads());
         core.set_accepts_bound_proposals(peer, has_extensions);
+        core.set_sends_reports(peer, has_extensions);
     }
 
     fn event(decision: &Self::Decision) -> journal::Event {
@@ -131,11 +158,14 @@ impl Protocol for Raft {
     }
 
     fn name(message: &Message) -> &'static str {
-        display::name(&message.body)
+        if message.is_report() { "Report" } else { display::name(&message.body) }
     }
 
     fn describe(names: &mut ContextNames, message: &Message) -> String {
-        display::describe(names, message)
+        match &message.body {
+            Body::HeartbeatAck { context } if message.is_report() => format!("Report {}", String::from_utf8_lossy(context)),
+            _ => display::describe(names, message),
+        }
     }
 
     fn replicates_log(message: &Message) -> bool {
@@ -146,6 +176,7 @@ impl Protocol for Raft {
         // A context marks a pending read, except with lease reads, where it may only identify the heartbeat that renews the
         // lease.
         match &message.body {
+            _ if message.is_report() => true,
             Body::Heartbeat { context, .. } | Body::HeartbeatAck { context } => context.is_empty() || settings.lease_reads(),
             _ => false,
         }

@@ -11,11 +11,13 @@ use std::error::Error;
 pub struct Settings {
     config: Config,
     bound_reads: bool,
+    /// Whether the members keep records of each other.
+    pub(super) has_records: bool,
 }
 
 impl Default for Settings {
     fn default() -> Settings {
-        Settings { config: Config::new(NodeId(0)), bound_reads: false }
+        Settings { config: Config::new(NodeId(0)), bound_reads: false, has_records: false }
     }
 }
 
@@ -32,6 +34,7 @@ impl Settings {
             "early" => config.early_election = args::switch(value)?,
             "leasereads" => config.lease_reads = args::switch(value)?,
             "boundreads" => self.bound_reads = args::switch(value)?,
+            "records" => self.has_records = args::switch(value)?,
             "inflight" => config.inflight_messages_max = args::number(value)?,
             "bytes" => config.message_bytes_max = args::number(value)?,
             "cache" => config.cache_bytes_max = args::number(value)?,

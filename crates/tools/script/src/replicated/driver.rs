@@ -156,6 +156,7 @@ impl<P: Protocol> World<P> {
         let core = member.process.as_deref().expect("member is running");
         let committed = core.committed();
         P::save_extra_state(core, &mut member.extra_state, self.reports.checker());
+        member.has_unnoticed_loss &= !P::has_forgotten(&member.extra_state);
 
         let mut inputs = FollowUpInputs::<P>::new();
         self.execute_outputs(id, committed, outputs, &mut inputs)?;

@@ -25,6 +25,7 @@ pub(super) fn describe_message(message: &Message) -> String {
         Body::Refused { previous: 0, .. } if term > 0 => format!("append received (term {term})"),
         Body::Refused { previous, hint } => format!("append after {previous} rejected, hint {hint} (term {term})"),
         Body::Heartbeat { commit, context } => format!("heartbeat (term {term}, commit {commit}){}", context_suffix(context)),
+        Body::HeartbeatAck { context } if term == 0 => format!("report {}", String::from_utf8_lossy(context)),
         Body::HeartbeatAck { context } => format!("heartbeat response (term {term}){}", context_suffix(context)),
         Body::InstallSnapshot { snapshot } => format!("install snapshot at {} (term {term})", snapshot.position),
         Body::Propose { proposals } => format!("forward {} proposals", proposals.len()),

@@ -3,6 +3,7 @@
 use crate::fault::Fault;
 use crate::members::Members;
 use crate::on_raft::operator::Operator;
+use crate::on_raft::reverts::DiskExtras;
 use crate::on_raft::snapshot_transfer::SnapshotTransfer;
 use crate::on_raft::stalled_links::Stall;
 use crate::on_raft::streams::{Outage, Stream};
@@ -24,6 +25,7 @@ pub(crate) struct Links {
     ends: Vec<ReceivingLinkEnd>,
     /// The data directory ids known to each member.
     pub(super) dir_ids: Vec<DirIds>,
+    pub(super) disks: Vec<DiskExtras>,
     pub(super) operator: Operator,
     /// Whether each member now belongs to the other cluster.
     pub(super) in_other_cluster: Vec<bool>,
@@ -122,6 +124,7 @@ impl Links {
             members,
             ends: vec![end; members * members],
             dir_ids,
+            disks: (0..members).map(|_| DiskExtras::default()).collect(),
             operator,
             in_other_cluster: vec![false; members],
             sent_to_other_cluster: Vec::new(),
@@ -222,6 +225,7 @@ pub(crate) fn on_dial<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer:
             let accepts = !(peer as u64 + incarnation).is_multiple_of(5);
             world.process(member).protocol.consensus_mut().core_mut().set_accepts_bound_proposals(id(peer), accepts);
             world.process(member).protocol.consensus_mut().core_mut().set_accepts_bound_reads(id(peer), accepts);
+            world.process(member).protocol.consensus_mut().core_mut().set_sends_reports(id(peer), true);
             world.step(member, Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation });
             return;
         }

@@ -8,6 +8,7 @@ mod links;
 mod machine_storage;
 mod operator;
 mod recreated_cluster;
+mod reverts;
 mod send;
 mod snapshot_storage;
 mod snapshot_transfer;
@@ -186,7 +187,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn supports_fault(config: &raft::Config, fault: Fault) -> bool {
-        config::supports_fault(config, fault) && (S::HAS_DATA_FILE || fault != Fault::CorruptDataFile)
+        config::supports_fault(config, fault) && fault != if S::HAS_DATA_FILE { Fault::Revert } else { Fault::CorruptDataFile }
     }
 
     fn drift(config: &raft::Config) -> u64 {
@@ -233,6 +234,10 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn after_event(world: &mut World<Raft<S>>, member: usize) {
         S::after_event(world, member);
+    }
+
+    fn after_protocol(world: &mut World<Raft<S>>, member: usize) {
+        reverts::store_memory(world, member);
     }
 
     fn check_counts(world: &World<Raft<S>>) -> SmallMap<&'static str, u64> {
@@ -313,6 +318,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         if let Some(bound) = store.lost() {
             core.recover_lost_entries(bound);
         }
+        core.remember_peers(world.links.disks[member].memory.clone());
         core
     }
 
@@ -341,7 +347,11 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn abstains(core: &raft::Raft) -> bool {
-        core.lost_entries().is_some()
+        core.lost_entries().is_some() || core.peer_memory().has_forgotten
+    }
+
+    fn revert_disk(world: &mut World<Raft<S>>) {
+        reverts::copy_or_revert(world);
     }
 
     fn install(

@@ -122,7 +122,7 @@ fn replace_disks<S: Stack>(world: &mut World<Raft<S>>, loss: &QuorumLoss, option
         other.faults.corrupted_members.push(member);
         other.links.in_other_cluster[member] = true;
         let node = &mut world.members[member];
-        if !node.wiped && !node.corrupt && !node.silently_corrupt {
+        if !node.wiped && !node.reverted && !node.corrupt && !node.silently_corrupt {
             node.restart_policy = RestartPolicy::Restart;
             world.schedule_after(TIME_STEP, SimEvent::Start { member });
         }

@@ -87,6 +87,7 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
 
 pub(super) fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
     match fault {
+        Fault::Revert => false,
         Fault::Wipe => config.may_wipe_disks,
         // A repair relies on the promises of the other servers.
         Fault::CorruptLog => !config.may_wipe_disks,

@@ -25,6 +25,9 @@ impl Checker<RaftRules> {
     }
 
     fn on_vote(&mut self, member: usize, term: u64, candidate: NodeId) {
+        if self.members[member].protocol.abstains && self.member_of(candidate) == Some(member) {
+            return;
+        }
         self.members[member].protocol.unsynced_votes.push(term);
         let (earlier, _) = *self.protocol.votes.entry((term, member)).or_insert((candidate, false));
         if earlier != candidate {

@@ -68,7 +68,7 @@ impl Checker<RaftRules> {
 }
 
 fn is_acknowledgement(output: &Output<Message, Decision>) -> bool {
-    matches!(output, Output::Send { message: Message { body: Body::HeartbeatAck { .. } | Body::Appended { .. }, .. }, .. })
+    matches!(output, Output::Send { message: Message { body: Body::HeartbeatAck { .. } | Body::Appended { .. }, term: 1.. }, .. })
 }
 
 #[cfg(test)]

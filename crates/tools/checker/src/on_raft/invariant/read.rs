@@ -122,7 +122,7 @@ impl Checker<RaftRules> {
 fn is_confirmation(output: &Output<Message, Decision>) -> bool {
     let Output::Send { message: Message { term, body }, .. } = output else { return false };
     match body {
-        Body::HeartbeatAck { context } => !context.is_empty(),
+        Body::HeartbeatAck { context } => *term > 0 && !context.is_empty(),
         Body::ReadIndex { .. } | Body::ReadIndexReady { .. } => *term > 0,
         _ => false,
     }
