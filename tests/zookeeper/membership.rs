@@ -87,16 +87,17 @@ fn ensemble_grows_and_shrinks_by_rolling_restart() {
 }
 
 #[test]
-fn ensemble_shrinks_to_half_of_its_servers() {
-    let mut ensemble = start_subset(&[1, 2, 3, 4], &[Kind::Quorate; 4]);
-    restart_separately(&mut ensemble, &[4], &[3, 4]);
-    [1, 2, 3].iter().for_each(|id| ensemble.servers[id - 1].wait_serving());
-    assert_single_ensemble(&ensemble, "/during", &[1, 2, 3]);
+fn ensemble_shrinks_to_half_of_its_servers_or_fewer() {
+    for size in [4, 5] {
+        let all: Vec<usize> = (1..=size).collect();
+        let mut ensemble = start_subset(&all, &vec![Kind::Quorate; size]);
+        rolling_restart(&mut ensemble, &[1, 2], &[1, 2], &all);
+        assert_single_ensemble(&ensemble, "/during", &[3, 1, 2]);
 
-    restart_separately(&mut ensemble, &[3], &[3, 4]);
-    ensemble.servers[..2].iter_mut().for_each(Server::kill);
-    ensemble.servers[2..].iter().for_each(Server::wait_serving);
-    assert_eq!(zk(&ensemble, 4, &["get", "/during"]).expect("node survives the change").trim(), "once");
+        ensemble.servers[2..].iter_mut().for_each(Server::kill);
+        wait("the change to complete", || ensemble.servers[0].log().contains("membership change complete"));
+        assert_eq!(zk(&ensemble, 1, &["get", "/during"]).expect("node survives the change").trim(), "once");
+    }
 }
 
 #[test]
@@ -117,45 +118,39 @@ fn shrink_that_stopped_the_removed_servers_too_early_has_a_way_out() {
 }
 
 #[test]
-fn minority_that_lists_only_itself_is_a_separate_ensemble() {
-    let mut ensemble = Ensemble::start(&[Kind::Quorate; 5]);
-    assert_single_ensemble(&ensemble, "/common", &[1, 2, 3, 4, 5]);
-    restart_separately(&mut ensemble, &[4, 5], &[4, 5]);
-    ensemble.servers.iter().for_each(Server::wait_serving);
-    assert_single_ensemble(&ensemble, "/new", &[4, 5]);
+fn split_completes_once_both_sides_have_their_lines() {
+    let mut ensemble = start_subset(&[1, 2, 3, 4, 5], &[Kind::Quorate; 5]);
+    rolling_restart(&mut ensemble, &[4, 5], &[4, 5], &[1, 2, 3, 4, 5]);
+    rolling_restart(&mut ensemble, &[1, 2, 3], &[1, 2, 3], &[1, 2, 3]);
 
-    // Server 1 still lists the others, and finds only their leader.
-    ensemble.servers[..3].iter_mut().for_each(Server::kill);
-    let logged = ensemble.servers[0].log().len();
-    ensemble.servers[0].spawn();
-    wait("the votes to be ignored", || ensemble.servers[0].log()[logged..].contains("ignoring the votes of server 5"));
-    assert_single_ensemble(&ensemble, "/alone", &[4, 5]);
-
-    ensemble.servers[1..3].iter_mut().for_each(Server::spawn);
-    ensemble.servers.iter().for_each(Server::wait_serving);
-    assert_single_ensemble(&ensemble, "/new", &[1, 2, 3]);
-    zk(&ensemble, 4, &["get", "/common"]).expect("node survives the split");
+    wait("the change to complete", || ensemble.servers[3].log().contains("membership change complete"));
+    for side in [&[4, 5][..], &[1, 2, 3]] {
+        side.iter().for_each(|id| ensemble.servers[id - 1].wait_serving());
+        assert_single_ensemble(&ensemble, "/new", side);
+        zk(&ensemble, side[0], &["get", "/first"]).expect("node survives the split");
+    }
 }
 
 #[test]
-fn replaced_server_does_not_follow_servers_that_have_split_off() {
-    let mut ensemble = Ensemble::start(&[Kind::Quorate; 5]);
-    restart_separately(&mut ensemble, &[4, 5], &[4, 5]);
-    ensemble.servers.iter().for_each(Server::wait_serving);
-    assert_single_ensemble(&ensemble, "/old", &[1, 2, 3]);
+fn removed_majority_that_returns_serves_only_with_its_own_lines() {
+    let settings = &["standaloneEnabled=false", "syncLimit=2"];
+    let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings, ..Setup::default() });
+    assert_single_ensemble(&ensemble, "/common", &[1, 2, 3]);
+    ensemble.kill_all();
+    start_with_membership(&mut ensemble, &[1], &[1]);
+    ensemble.servers[0].wait_serving();
+    assert!(ensemble.servers[0].log().contains("may have writes that the remaining servers lack"));
 
-    // The empty server finds only the other side at first.
-    ensemble.servers[..3].iter_mut().for_each(Server::kill);
-    fs::remove_dir_all(ensemble.servers[0].dir.join("version-2")).expect("remove data");
-    ensemble.servers[0].spawn();
-    for id in [4, 5] {
-        wait("the warning", || ensemble.servers[0].log().contains(&format!("not following server {id}")));
+    for server in &mut ensemble.servers[1..] {
+        server.spawn();
+        wait("the refusal", || server.log().contains("electing no leader, because server 1 continues this ensemble"));
     }
+    assert_single_ensemble(&ensemble, "/new", &[1]);
+    assert_eq!(ensemble.servers[2].mode(), None);
 
-    ensemble.servers[1..3].iter_mut().for_each(Server::spawn);
+    restart_separately(&mut ensemble, &[2, 3], &[2, 3]);
     ensemble.servers.iter().for_each(Server::wait_serving);
-    zk(&ensemble, 1, &["get", "/old"]).expect("the server has the data of its own side");
-    assert_single_ensemble(&ensemble, "/later", &[1, 2, 3]);
+    assert_single_ensemble(&ensemble, "/new", &[2, 3]);
 }
 
 #[test]
@@ -253,37 +248,68 @@ fn moved_server_rejoins_peers_with_stale_config() {
     rolling_restart(&mut ensemble, &[2, 1], &[1, 2, 3], &[1, 2, 3]);
 }
 
-#[test]
-fn standalone_data_is_preserved_when_joining_ensemble() {
-    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup::default());
-    let lines = server_lines(&ensemble, &[1, 2, 3]);
+/// Starts server 1 without server lines, creates `/orders`, and stops it again.
+fn write_as_standalone(ensemble: &mut Ensemble) {
     ensemble.servers[0].set_membership(&[]);
     ensemble.servers[0].spawn();
     ensemble.servers[0].wait_serving();
-    zk(&ensemble, 1, &["create", "/orders", "worth keeping"]).expect("create node");
+    zk(ensemble, 1, &["create", "/orders", "worth keeping"]).expect("create node");
     ensemble.servers[0].terminate();
-    for id in [2, 3] {
-        ensemble.servers[id - 1].spawn();
-    }
-    for id in [2, 3] {
-        ensemble.servers[id - 1].wait_serving();
-    }
-    for node in 0..50 {
-        zk(&ensemble, 2, &["create", &format!("/other{node}"), "theirs"]).expect("create node");
-    }
-    ensemble.servers[0].set_membership(&lines);
-    ensemble.servers[0].spawn();
-    ensemble.servers[0].wait_serving();
-    assert!(zk(&ensemble, 1, &["get", "/orders"]).is_err(), "the ensemble's history must replace the standalone server's");
+}
 
-    // The log names the directory with the preserved data, which a standalone server can serve.
-    let log = ensemble.servers[0].log();
-    let dir = log.split("quorate.set-aside.").nth(1).expect("log names the directory");
-    let dir = format!("quorate.set-aside.{}", dir.chars().take_while(char::is_ascii_alphanumeric).collect::<String>());
-    let preserved = ensemble.servers[0].dir.join(dir);
+fn wait_for_rejection(server: &Server) {
+    wait("the other ensemble to be rejected", || server.log().contains("its data belongs to another cluster"));
+    assert_eq!(server.mode(), None);
+}
+
+#[test]
+fn standalone_server_keeps_its_tree_if_the_new_servers_have_started_without_it() {
+    for has_run_java in [false, true] {
+        let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup::default());
+        write_as_standalone(&mut ensemble);
+        for name in ["quorate.servers", "quorate.servers.copy"].iter().filter(|_| has_run_java) {
+            fs::remove_file(ensemble.servers[0].dir.join("version-2").join(name)).expect("remove the membership");
+        }
+
+        start_with_membership(&mut ensemble, &[2, 3], &[1, 2, 3]);
+        ensemble.servers[1..].iter().for_each(Server::wait_serving);
+        assert_single_ensemble(&ensemble, "/other", &[2, 3]);
+        start_with_membership(&mut ensemble, &[1], &[1, 2, 3]);
+        wait_for_rejection(&ensemble.servers[0]);
+
+        for server in &mut ensemble.servers[1..] {
+            server.kill();
+            fs::remove_dir_all(server.dir.join("version-2")).expect("remove data");
+        }
+        for id in [2, 3] {
+            ensemble.servers[id - 1].spawn();
+            ensemble.servers[id - 1].wait_serving();
+            assert_eq!(zk(&ensemble, id, &["get", "/orders"]).expect("node was kept").trim(), "worth keeping");
+        }
+    }
+}
+
+#[test]
+fn member_that_has_run_standalone_does_not_overwrite_its_ensemble() {
+    let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate; 3]);
     ensemble.servers[0].terminate();
-    ensemble.servers[0].set_membership(&[format!("dataDir={}", preserved.display())]);
+    write_as_standalone(&mut ensemble);
+    assert_single_ensemble(&ensemble, "/meanwhile", &[2, 3]);
+
+    start_with_membership(&mut ensemble, &[1], &[1, 2, 3]);
+    wait_for_rejection(&ensemble.servers[0]);
+    zk(&ensemble, 2, &["get", "/meanwhile"]).expect("the ensemble keeps its writes");
+}
+
+#[test]
+fn server_that_has_run_standalone_without_nodes_joins_an_ensemble() {
+    let mut ensemble = start_subset(&[2, 3], &[Kind::Quorate; 3]);
+    ensemble.servers[0].set_membership(&[]);
     ensemble.servers[0].spawn();
     ensemble.servers[0].wait_serving();
-    assert_eq!(zk(&ensemble, 1, &["get", "/orders"]).expect("node was preserved").trim(), "worth keeping");
+    zk(&ensemble, 1, &["ls", "/"]).expect("open a session");
+
+    restart_separately(&mut ensemble, &[1], &[1, 2, 3]);
+    ensemble.servers[0].wait_serving();
+    zk(&ensemble, 1, &["get", "/first"]).expect("the server has the ensemble's data");
 }

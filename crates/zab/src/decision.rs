@@ -114,6 +114,8 @@ pub enum Decision {
         /// The backoff delay.
         pause: Duration,
     },
+    /// This server acted on server lists that have no quorum of voters in common.
+    Split(crate::SplitDecision),
     /// This server started to synchronize with its leader.
     #[doc(alias = "SyncStarted")]
     IsBroughtUpToDate {
@@ -200,6 +202,7 @@ impl fmt::Display for Decision {
             Decision::KeepsAway { leader: NodeId(leader), times, pause } => {
                 write!(f, "rejected by leader {leader} {times} times in a row: retrying in {}", DurationDisplay(*pause))
             }
+            Decision::Split(decision) => decision.fmt(f),
             Decision::Leads { epoch, last, have, of } => {
                 write!(f, "leading epoch {epoch}: {have} of {of} voters are synced up to {}", ZxidDisplay(*last))
             }

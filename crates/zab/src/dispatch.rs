@@ -129,6 +129,10 @@ impl Zab {
         // The sender is running, so an earlier refusal of its election port is outdated.
         self.polls.set_refused(from, false);
 
+        if self.is_from_other_ensemble(from, &notification) {
+            return;
+        }
+
         // A Java server whose leader was designated by a reconfig reports no round (`QuorumPeer.processReconfig`).
         if notification.round == -1 && notification.state != State::Looking {
             notification.round = 0;
@@ -379,6 +383,7 @@ impl Zab {
     pub(crate) fn finish_step(&mut self) {
         self.ensemble.unpin_disconnected_lists(&self.role, &self.log);
         self.prune_lists();
+        self.advance_separation();
         self.step_down_if_replaced();
         if let Err(reason) = self.handover.advance(&mut self.role, &self.ensemble, &self.log, &mut self.out, self.now) {
             self.stop_leading(reason);

@@ -120,6 +120,7 @@
 //! | `unleased` | keeping sessions alive for servers that cannot confirm their leader |
 //! | `log`, `history`, `disk` | epochs and history; the in-memory log tail; pending writes and withheld messages |
 //! | `ensemble`, `lists` | voters and quorums; joint quorums during a membership change by rolling restart |
+//! | `lists::split`, `separation` | server lists that keep no quorum of the previous voters: growth, shrink or split |
 //! | `ensemble::memberships` | quorums and leadership transfer during dynamic reconfiguration |
 //! | `repair` | voting and recovery after the loss of the history |
 //! | `transfer` | leadership transfer on request |
@@ -171,6 +172,7 @@ mod reason;
 mod rejection;
 mod repair;
 mod role;
+mod separation;
 mod slow_disk;
 mod status;
 mod suspicion;
@@ -184,9 +186,11 @@ pub use decision::Decision;
 pub use ensemble::memberships::{Membership, ReconfigInfo, ReconfigSetup};
 #[expect(deprecated)]
 pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason, Leaving, Reconfiguration, Step, Sync};
+pub use lists::KeptVoters;
 pub use message::{Message, Notification, Packet, State};
 pub use observe::ObserverConfig;
 pub use reason::{DropLearnerReason, EpochPhase, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode};
+pub use separation::SplitDecision;
 pub use status::LearnerStatus;
 pub use vote::Vote;
 

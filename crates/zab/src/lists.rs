@@ -20,9 +20,15 @@
 //!
 //! No command starts or ends the change. A previous list is dropped once a quorum of the new list has everything that was
 //! committed under it. Lists are pinned because a process on a copied data directory may send others under the follower's id.
+//! `split` covers lists that keep no quorum of the previous voters.
+
+mod split;
+
+pub use split::KeptVoters;
 
 use alloc::vec::Vec;
-use consensus::{Configuration, NodeId, Position, SmallMap};
+use consensus::{Configuration, NodeId, Position, SmallMap, SmallSet};
+use split::SplitEvidence;
 
 /// The server lists that determine this server's quorums.
 #[derive(Clone, Debug)]
@@ -38,6 +44,9 @@ pub(crate) struct ServerLists {
     pinned: SmallMap<NodeId, Vec<Configuration>>,
     /// Whether all known lists are equivalent to the current list.
     is_uniform: bool,
+    evidence: SplitEvidence,
+    /// The peers whose latest notification came from another ensemble.
+    pub(crate) ignored: SmallSet<NodeId>,
 }
 
 fn same_quorums(first: &Configuration, second: &Configuration) -> bool {
@@ -48,9 +57,11 @@ fn same_quorums(first: &Configuration, second: &Configuration) -> bool {
 
 impl ServerLists {
     pub(crate) fn new(me: NodeId, current: Configuration, previous: Vec<Configuration>) -> ServerLists {
-        let previous = previous.into_iter().filter(|previous| !same_quorums(previous, &current)).collect();
+        let applies = |list: &Configuration| !same_quorums(list, &current) && KeptVoters::of(list, &current) != KeptVoters::None;
+        let previous = previous.into_iter().filter(applies).collect();
         let (peers, reports, pinned) = (SmallMap::new(), SmallMap::new(), SmallMap::new());
-        let mut lists = ServerLists { me, current, previous, peers, reports, pinned, is_uniform: false };
+        let (evidence, ignored) = (SplitEvidence::default(), SmallSet::new());
+        let mut lists = ServerLists { me, current, previous, peers, reports, pinned, is_uniform: false, evidence, ignored };
         lists.update_uniform();
         lists
     }
@@ -67,8 +78,7 @@ impl ServerLists {
         &self.previous
     }
 
-    /// Records the lists that a peer uses. A server without history (`is_fresh`) also adopts them, so that it cannot help to
-    /// overwrite data committed under them.
+    /// Records the lists that a peer uses. A server without history (`is_fresh`) also adopts them.
     pub(crate) fn record(&mut self, server: NodeId, lists: &[Configuration], is_fresh: bool) {
         let lists: Vec<Configuration> = lists.iter().filter(|list| !list.voters.is_empty()).cloned().collect();
         if lists.is_empty() {
@@ -84,12 +94,11 @@ impl ServerLists {
             return;
         }
 
-        if is_fresh && self.current.contains(server) {
-            for list in &lists {
-                if !self.local().any(|local| same_quorums(local, list)) {
-                    self.previous.push(list.clone());
-                }
-            }
+        self.evidence.apart.remove(&server);
+        if is_fresh {
+            self.adopt(server);
+        } else {
+            self.adopt_missed_minority(server);
         }
 
         self.peers.insert(server, lists);
@@ -182,6 +191,10 @@ impl ServerLists {
         self.update_uniform();
     }
 
+    pub(crate) fn is_uniform(&self) -> bool {
+        self.is_uniform
+    }
+
     fn update_uniform(&mut self) {
         let mut peers = self.peers.values().flatten();
         self.is_uniform = self.previous.is_empty() && peers.all(|list| same_quorums(list, &self.current));
@@ -252,7 +265,7 @@ impl ServerLists {
 
     /// Whether the servers that satisfy `predicate` form a quorum.
     pub(crate) fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
-        if !self.is_local_quorum(&predicate) {
+        if !self.is_local_quorum(&predicate) || self.is_superseded() {
             return false;
         }
 

@@ -75,6 +75,8 @@ pub enum LeaveReason {
     },
     /// A reconfig changed the server from observer to participant or vice versa. The server reconnects in its new role.
     OtherPart,
+    /// The server no longer requires the voters that its list omits, or its leader belongs to a separate ensemble.
+    Separated,
     /// The local disk is stalled.
     DiskStuck {
         /// Age of the oldest pending write.
@@ -153,6 +155,8 @@ pub enum StepDownReason {
         /// The last transaction of the epoch.
         last: Position,
     },
+    /// The leader no longer requires the voters that its list omits.
+    Separated,
     /// A reconfig removed the leader from the voters.
     Replaced {
         /// The next leader.
@@ -273,6 +277,7 @@ impl fmt::Display for LeaveReason {
             }
             LeaveReason::HandsOver { to: NodeId(to) } => write!(f, "reconfig designated server {to} as leader"),
             &LeaveReason::ROLE_CHANGED => f.write_str("reconfig changed this server's role, reconnecting"),
+            LeaveReason::Separated => f.write_str("the ensemble has separated from the omitted servers"),
             LeaveReason::OldEpoch { theirs, accepted } => {
                 write!(f, "leader's epoch {theirs} is below the accepted epoch {accepted}")
             }
@@ -302,6 +307,7 @@ impl fmt::Display for StepDownReason {
             }
             StepDownReason::DiskStuck { lasted } => write!(f, "transaction log write pending for {}", DurationDisplay(*lasted)),
             StepDownReason::EpochFull { last } => write!(f, "zxid counter exhausted at {}", ZxidDisplay(*last)),
+            StepDownReason::Separated => f.write_str("the ensemble has separated from the omitted servers"),
             StepDownReason::Replaced { by: NodeId(by) } => write!(f, "reconfig designated server {by} as leader"),
             StepDownReason::OldList { peer: NodeId(peer), version } => {
                 write!(f, "server {peer} has the newer configuration {}", ZxidDisplay(*version))

@@ -15,6 +15,7 @@ mod memberships;
 mod overload;
 mod reads;
 mod slow_disk;
+mod split;
 mod support;
 #[path = "../examples/three_servers.rs"]
 mod three_servers;

@@ -15,7 +15,7 @@
 //! A server stores founders only together with its leader's data, so a server of another ensemble cannot plant its own.
 
 use crate::Claim;
-use consensus::{Configuration, DirId, DirIds, NodeId, SmallMap};
+use consensus::{Configuration, DirId, DirIds, NodeId, Position, SmallMap};
 
 /// Chooses or learns the founders while a server synchronizes with its leader or its learners.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +26,12 @@ pub struct Founding {
 }
 
 impl Founding {
+    /// The founders of an ensemble that grows from the standalone history that ends at `last`. Empty servers adopt them, whereas
+    /// an ensemble that was founded without that history has others. They name no server, so that copies of the history agree.
+    pub fn of_standalone(last: Position) -> DirIds {
+        DirId::new(last.zxid() | 1 << 63).map(|dir_id| DirIds::of(NodeId(0), dir_id)).unwrap_or_default()
+    }
+
     /// Discards the state of the previous leader, whether or not it was established.
     pub fn reset(&mut self) {
         *self = Founding::default();

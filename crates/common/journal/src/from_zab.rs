@@ -2,7 +2,7 @@
 
 use crate::{Event, Reason, millis};
 use consensus::{NodeId, Position};
-use zab::{Decision, DropLearnerReason, FinalizeWaitEndReason, LeaveReason, StepDownReason};
+use zab::{Decision, DropLearnerReason, FinalizeWaitEndReason, LeaveReason, SplitDecision, StepDownReason};
 
 impl From<&Decision> for Event {
     fn from(decision: &Decision) -> Event {
@@ -32,6 +32,13 @@ impl From<&Decision> for Event {
             }
             Decision::WantsSnapshot { leader, .. } => Event::SnapshotRequested { leader: decimal(leader) },
             Decision::Reconfigured { version, voters } => Event::Reconfigured { zxid: zxid(version), voters },
+            Decision::Split(SplitDecision::IgnoresPeer { peer, .. } | SplitDecision::Superseded { peer }) => {
+                Event::MessageIgnored { peer: decimal(peer), reason: Reason::StaleConfiguration }
+            }
+            // A membership from zoo.cfg has no version.
+            Decision::Split(SplitDecision::Fenced { voters } | SplitDecision::Separated { voters, .. }) => {
+                Event::Reconfigured { zxid: zxid(Position::ZERO), voters }
+            }
             Decision::Left { leader, because: reason } => Event::LeaderLeft { leader: decimal(leader), reason: reason.into() },
             Decision::StoppedLeading { epoch, because: reason } => Event::SteppedDown { term: epoch, reason: reason.into() },
             Decision::Dismissed { learner, because: reason } => {
@@ -50,7 +57,7 @@ impl From<LeaveReason> for Reason {
             LeaveReason::Unreachable { .. } => Reason::Unreachable,
             LeaveReason::Silence { lasted } => Reason::PeerSilent { elapsed_ms: millis(lasted) },
             LeaveReason::OldEpoch { .. } => Reason::StaleTerm,
-            LeaveReason::HandsOver { .. } | LeaveReason::ROLE_CHANGED => Reason::Reconfigured,
+            LeaveReason::HandsOver { .. } | LeaveReason::ROLE_CHANGED | LeaveReason::Separated => Reason::Reconfigured,
             LeaveReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
             LeaveReason::Nonsense { .. } => Reason::ProtocolViolation,
         }
@@ -68,7 +75,7 @@ impl From<StepDownReason> for Reason {
             StepDownReason::PromisedElsewhere { .. } => Reason::StaleTerm,
             StepDownReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
             StepDownReason::EpochFull { .. } => Reason::ZxidsExhausted,
-            StepDownReason::Replaced { .. } => Reason::Reconfigured,
+            StepDownReason::Replaced { .. } | StepDownReason::Separated => Reason::Reconfigured,
             StepDownReason::OldList { .. } => Reason::StaleConfiguration,
             StepDownReason::HandsOver { .. } => Reason::Transfer,
         }

@@ -155,6 +155,7 @@ impl Kind {
                     |id| others(id).map(move |to| Action::Transfer(id, to)).chain([Action::OnMember("transfer", id, "")]);
                 leaders.flat_map(|member| targets(member.id)).collect()
             }
+            Kind::Change if !setup.rollout.is_empty() => setup.rollout.clone(),
             Kind::Change => running().filter(|_| setup.changes_members).flat_map(|member| P::changes(member, view)).collect(),
             Kind::Snapshot => running().filter(|member| member.applied > member.base).map(on("snapshot", "")).collect(),
             Kind::Gap => running().filter(|member| member.is_original && P::ORDERS_WRITES).map(on("gap", "")).collect(),

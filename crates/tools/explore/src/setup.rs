@@ -38,6 +38,8 @@ pub(crate) struct Setup {
     /// The election timeout. Delays are chosen relative to it.
     pub(crate) timeout_ms: u64,
     pub(crate) changes_members: bool,
+    /// Zab: the restarts that change a server's list.
+    pub(crate) rollout: Vec<Action>,
     /// The faults of other members that must not keep a quorum from recovering.
     pub(crate) tolerated_faults: &'static [&'static str],
 }
@@ -56,14 +58,20 @@ const COMMON_SETTINGS: [&str; 5] = ["replica=", "seed=", "originals=", "detector
 impl Setup {
     fn new(commands: &[&str], timeout_ms: u64) -> Setup {
         let commands = commands.iter().map(|&command| command.to_owned()).collect();
-        Setup { commands, timeout_ms, changes_members: true, tolerated_faults: &ALL_FAULTS }
+        Setup { commands, timeout_ms, changes_members: true, rollout: Vec::new(), tolerated_faults: &ALL_FAULTS }
     }
 
     /// Takes `commands` if all settings of their cluster begin with one of `supported`.
     fn scripted(commands: Vec<String>, supported: &[&str], timeout_ms: u64) -> Option<Setup> {
         let mut settings = commands[0].split(' ').filter(|word| word.contains('='));
         let is_supported = settings.all(|setting| COMMON_SETTINGS.iter().chain(supported).any(|it| setting.starts_with(it)));
-        is_supported.then_some(Setup { commands, timeout_ms, changes_members: true, tolerated_faults: &ALL_FAULTS })
+        is_supported.then_some(Setup {
+            commands,
+            timeout_ms,
+            changes_members: true,
+            rollout: Vec::new(),
+            tolerated_faults: &ALL_FAULTS,
+        })
     }
 
     /// Appends settings to the `cluster` command. They override earlier ones.

@@ -201,6 +201,13 @@ impl Ensemble {
         }
     }
 
+    /// Whether the sender of the incoming notification has split from this server. Between versions, the later one applies instead.
+    pub(crate) fn has_sender_split_off(&self) -> bool {
+        let Some(Memberships { present, received, .. }) = &self.memberships else { return false };
+        let theirs = received.membership.as_ref().filter(|theirs| theirs.version == present.version);
+        theirs.is_some_and(|theirs| self.lists.is_split_from(core::slice::from_ref(&theirs.configuration)))
+    }
+
     /// Discards metadata that the message handler did not consume.
     pub(crate) fn clear_reconfig_info(&mut self) {
         if let Some(memberships) = &mut self.memberships {

@@ -72,7 +72,6 @@ pub mod restore;
 mod revalidations;
 mod send;
 mod session;
-pub mod split;
 mod stats;
 pub mod stored_membership;
 mod submissions;

@@ -135,7 +135,7 @@ fn describe(stored: &Ensemble) -> String {
 }
 
 /// Whether the memberships have no peer address in common.
-fn is_relocated(configured: &Ensemble, stored: &Ensemble) -> bool {
+pub fn is_relocated(configured: &Ensemble, stored: &Ensemble) -> bool {
     let shared: Vec<_> = configured.servers.iter().filter_map(|(id, server)| Some([server, stored.servers.get(id)?])).collect();
     // A wildcard may stand for any address.
     let real: Vec<_> = shared.iter().filter(|pair| !pair.iter().any(|server| server.is_wildcard())).collect();

@@ -8,8 +8,8 @@ use consensus::{Configuration, NodeId, SmallMap};
 use std::path::Path;
 use storage::Disk;
 use tracing::{info, warn};
-use zookeeper_member::split;
-use zookeeper_member::stored_membership::StoredMemberships;
+use zab::KeptVoters;
+use zookeeper_member::stored_membership::{StoredMemberships, is_relocated};
 use zookeeper_storage::{read_servers, servers_file, write_servers};
 use zookeeper_wire::config::{Ensemble, Server};
 
@@ -34,7 +34,6 @@ pub(crate) struct Memberships {
     reported: Vec<Ensemble>,
     /// The current membership that each peer last reported.
     by_peer: SmallMap<NodeId, Ensemble>,
-    was_standalone: bool,
     reconfig_enabled: bool,
 }
 
@@ -50,7 +49,6 @@ impl Memberships {
     ) -> Result<Memberships, StartError> {
         let file = read(&disk)?;
         let stored = &file.all;
-        let was_standalone = stored.is_empty() && read_servers(&disk)?.is_some();
         let configuration = current.configuration();
         let mut previous: Vec<Ensemble> = Vec::new();
 
@@ -87,25 +85,24 @@ impl Memberships {
                 && membership.servers.keys().all(|id| configuration.voters.contains(id))
         };
 
-        let mut binding: Vec<&Ensemble> = stored
-            .iter()
-            .filter(|membership| (is_bound && is_candidate(membership)) || is_former_standalone(membership))
-            .collect();
-        if let Some(left) = binding.iter().find(|membership| !split::continues(&current, membership)) {
-            warn!(
-                earlier = voter_ids(&left.configuration()),
-                present = voter_ids(&configuration),
-                "zoo.cfg lists no majority of the previous voters, so its servers form a separate ensemble once they all use it. \
-                 Later writes through the omitted servers will not reach them"
-            );
-        }
-
-        binding.retain(|membership| !reconfig_enabled || split::continues(&current, membership));
-        for membership in binding.into_iter().flat_map(|membership| split::remainder(&current, membership)) {
+        let binding =
+            stored.iter().filter(|membership| (is_bound && is_candidate(membership)) || is_former_standalone(membership));
+        for membership in binding {
             let quorum = membership.configuration();
+            let kept = KeptVoters::of(&quorum, &configuration);
+            if kept == KeptVoters::None || kept == KeptVoters::Minority && reconfig_enabled {
+                warn!(
+                    earlier = voter_ids(&quorum),
+                    present = voter_ids(&configuration),
+                    "zoo.cfg lists no majority of the previous voters, so its servers form a separate ensemble. Later writes \
+                     through the omitted servers will not reach them"
+                );
+                continue;
+            }
+
             let same_quorum = |config: &Configuration| (&config.voters, &config.hierarchy) == (&quorum.voters, &quorum.hierarchy);
             if !same_quorum(&configuration) && !previous.iter().any(|previous| same_quorum(&previous.configuration())) {
-                previous.push(membership);
+                previous.push(membership.clone());
             }
         }
 
@@ -122,24 +119,32 @@ impl Memberships {
         // The file may have the only copy of a pending membership.
         previous.extend(file.pending().filter(|membership| reconfig_enabled && membership.version > current.version).cloned());
         let (reported, by_peer) = (Vec::new(), SmallMap::new());
-        let memberships = Memberships { disk, current, previous, reported, by_peer, was_standalone, reconfig_enabled };
+        let memberships = Memberships { disk, current, previous, reported, by_peer, reconfig_enabled };
         write_servers(&memberships.disk, memberships.text().as_bytes())?;
 
         for previous in memberships.previous.iter().filter(|_| !reconfig_enabled) {
             warn!(
                 earlier = voter_ids(&previous.configuration()),
                 present = voter_ids(&configuration),
-                "membership changed: the previous membership also counts toward quorums until a majority of it has adopted \
-                 the new one. Keep removed servers running until then. If the quorum is lost, start them again; see \
-                 docs/identity.md"
+                "membership changed: the previous membership also counts toward quorums. Keep removed servers running \
+                 until the remaining ones serve with the new lines. If the quorum is lost, start them again; see docs/identity.md"
             );
         }
         Ok(memberships)
     }
 
-    /// Whether a standalone server was the last to use the data directory.
-    pub(crate) fn was_standalone(&self) -> bool {
-        self.was_standalone
+    /// Drops the previous memberships through which a copy at new addresses would find its original, and ask it to shrink.
+    pub(crate) fn separate_from_original(&mut self) -> Result<(), StartError> {
+        let configuration = self.current.configuration();
+        let is_original = |previous: &Ensemble| {
+            KeptVoters::of(&previous.configuration(), &configuration) == KeptVoters::Minority
+                && is_relocated(&self.current, previous)
+        };
+        if !self.reconfig_enabled && self.previous.iter().any(is_original) {
+            self.previous.retain(|previous| !is_original(previous));
+            write_servers(&self.disk, self.text().as_bytes())?;
+        }
+        Ok(())
     }
 
     /// Counts a voter that ran standalone as a previous membership of one. Every quorum then includes it, until a quorum of the
@@ -148,7 +153,7 @@ impl Memberships {
         let configuration = self.current.configuration();
         let is_required = self.previous.iter().any(|previous| previous.servers.keys().eq([&id]));
         if !is_required && configuration.voters.len() > 1 && configuration.voters.contains(&id) {
-            self.previous.push(Ensemble { servers: [(id, self.current.servers[&id].clone())].into(), ..Ensemble::default() });
+            self.previous.extend(self.sole_voter(&Configuration::of([id])));
             write_servers(&self.disk, self.text().as_bytes())?;
         }
         Ok(())
@@ -163,7 +168,6 @@ impl Memberships {
             previous: Vec::new(),
             reported: Vec::new(),
             by_peer: SmallMap::new(),
-            was_standalone: false,
             reconfig_enabled: false,
         }
     }
@@ -216,23 +220,13 @@ impl Memberships {
         self.previous.iter().map(Ensemble::configuration).collect()
     }
 
-    /// The part of a peer's report that concerns this server's ensemble.
-    pub(crate) fn remainder(&self, reported: &[Ensemble]) -> Vec<Ensemble> {
-        split::reported_remainder(&self.current, reported)
-    }
-
-    /// Whether a peer that reports `theirs` belongs to an ensemble that has split from this server's.
-    pub(crate) fn has_split_off(&self, me: NodeId, theirs: &Ensemble) -> bool {
-        split::has_split_off(theirs, me, &self.current, &self.previous)
-    }
-
-    /// See [`split::is_growth`].
-    pub(crate) fn grows_from(&self, theirs: &Ensemble, is_empty: impl Fn(NodeId) -> bool) -> bool {
-        split::is_growth(theirs, &self.current, is_empty)
-    }
-
-    /// Records memberships reported by a peer. Returns whether any was new.
+    /// Records memberships reported by a peer, unless they are all of another ensemble. Returns whether any was new.
     pub(crate) fn record_reported(&mut self, memberships: &[Ensemble]) -> bool {
+        let current = self.current.configuration();
+        if memberships.iter().all(|membership| KeptVoters::of(&membership.configuration(), &current) == KeptVoters::None) {
+            return false;
+        }
+
         let before = self.reported.len();
         for membership in memberships {
             if self.reported.len() < REPORTED_MAX && *membership != self.current && !self.reported.contains(membership) {
@@ -260,7 +254,8 @@ impl Memberships {
         self.previous.retain(|membership| active.iter().any(|config| has_config(membership, config)));
         for config in active {
             if !self.previous.iter().any(|membership| has_config(membership, config)) {
-                self.previous.extend(self.reported.iter().find(|membership| has_config(membership, config)).cloned());
+                let reported = self.reported.iter().find(|membership| has_config(membership, config)).cloned();
+                self.previous.extend(reported.or_else(|| self.sole_voter(config)));
             }
         }
 
@@ -269,11 +264,18 @@ impl Memberships {
             return Ok(false);
         }
 
-        if self.previous.len() < before.len() {
-            info!("membership change complete: a majority of the previous membership has adopted the new one");
+        if self.previous.is_empty() {
+            info!("membership change complete: only the new membership counts toward quorums");
         }
         write_servers(&self.disk, self.text().as_bytes())?;
         Ok(true)
+    }
+
+    /// The membership of the only voter in `configuration`, at its current address.
+    fn sole_voter(&self, configuration: &Configuration) -> Option<Ensemble> {
+        let &id = configuration.voters.first().filter(|_| configuration.voters.len() == 1)?;
+        let server = Server { observer: false, ..self.current.servers.get(&id)?.clone() };
+        Some(Ensemble { servers: [(id, server)].into(), ..Ensemble::default() })
     }
 
     /// Encodes the current membership for notifications. Previous ones follow as comments, which Java ignores.
@@ -328,7 +330,7 @@ pub(crate) fn was_used_by_java(data_dir: &Path, log_dir: &Path) -> bool {
     epoch.and_then(was_used).unwrap_or(false)
 }
 
-fn read(disk: &Disk) -> Result<StoredMemberships, StartError> {
+pub(crate) fn read(disk: &Disk) -> Result<StoredMemberships, StartError> {
     parse(&read_servers(disk)?.unwrap_or_default()).map_err(|reason| {
         let file = servers_file(disk);
         StartError::Data(format!(
@@ -385,8 +387,24 @@ mod tests {
         std::fs::create_dir(dir.path().join("version-2")).unwrap();
         let open = |ids: &[u64]| Memberships::open(Disk::real(dir.path()), ensemble(ids), true, false).unwrap();
         open(&[1, 2, 3, 4]);
-        for _ in 0..2 {
-            assert_eq!(open(&[3, 4]).previous(), [3, 4].map(|id| ensemble(&[id]).configuration()));
+        assert_eq!(open(&[3, 4]).previous(), [ensemble(&[1, 2, 3, 4]).configuration()]);
+
+        let remaining = [3, 4].map(|id| Configuration::of([NodeId(id)]));
+        open(&[3, 4]).set_previous(&remaining).unwrap();
+        assert_eq!(open(&[3, 4]).previous(), remaining);
+    }
+
+    #[test]
+    fn copy_of_a_minority_at_new_addresses_does_not_contact_its_original() {
+        for (host, known) in [("127.0.0.1", 3), ("127.0.0.2", 1)] {
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::create_dir(dir.path().join("version-2")).unwrap();
+            let open = |current| Memberships::open(Disk::real(dir.path()), current, true, false).unwrap();
+            open(ensemble(&[1, 2, 3]));
+
+            let mut copy = open(format!("server.1={host}:2001:3001").parse().unwrap());
+            copy.separate_from_original().unwrap();
+            assert_eq!(copy.servers().count(), known);
         }
     }
 

@@ -104,10 +104,6 @@ struct ProtocolLoop {
     membership_text: Bytes,
     /// The memberships that each peer has sent over its current election connection.
     peer_memberships: SmallMap<NodeId, Vec<Ensemble>>,
-    /// Reports that this server has not adopted, because it has no history and cannot yet tell a growth from a split.
-    deferred_reports: SmallMap<NodeId, Vec<Ensemble>>,
-    /// The peers whose latest vote was for a server without history, so that they have none themselves.
-    empty_peers: SmallSet<NodeId>,
     /// A restore to install after this iteration.
     restore: Option<PreparedRestore>,
     /// A restore that this iteration has received, with the membership version in its tree.
@@ -182,8 +178,6 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         stored_versions: Vec::new(),
         membership_text: Bytes::new(),
         peer_memberships: SmallMap::new(),
-        deferred_reports: SmallMap::new(),
-        empty_peers: SmallSet::new(),
         restore: None,
         requested_restore: None,
         membership_change: None,
@@ -237,7 +231,6 @@ impl ProtocolLoop {
 
         self.quorum.flush();
         self.quorum.serve_observers(self.protocol.consensus().is_observer_master());
-        self.persist_previous_memberships();
         self.mark_commit();
         self.publish();
 
@@ -331,7 +324,11 @@ impl ProtocolLoop {
 
     fn record_decision(&mut self, decision: &Decision) {
         let text = decision.to_string();
-        info!("{text}");
+        if matches!(decision, Decision::Split(_)) {
+            warn!("{text}");
+        } else {
+            info!("{text}");
+        }
 
         // Never throttle these: the leader history is reconstructed from them.
         let is_leader_change = matches!(
@@ -436,6 +433,7 @@ impl ProtocolIo for ProtocolLoop {
     fn before_effects(&mut self) -> Result<(), FatalError> {
         self.replica_outbox.extend(self.membership_change.take());
         self.membership_change = self.persist_memberships()?;
+        self.persist_previous_memberships();
         Ok(())
     }
 

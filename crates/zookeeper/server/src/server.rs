@@ -1,6 +1,7 @@
 //! The handle through which a program starts and stops a server.
 
 mod backup;
+mod former_standalone;
 mod lifecycle;
 pub(crate) mod managed;
 mod ports;

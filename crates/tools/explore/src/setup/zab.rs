@@ -36,12 +36,22 @@ impl Explored for Zab {
             setup.commands.push("run 1s".into());
             setup.commands.extend(rng.one_in(1, 2).then(|| ["propose 1 x".into(), "stabilize".into()]).into_iter().flatten());
         }
+
+        let mut rng = Rng::new(rng.clone().draw());
+        if !setup.changes_members && observers == 0 && !setup.commands[0].contains("originals") && rng.one_in(2, 3) {
+            add_removal(&mut setup, count, &mut rng);
+        }
         setup
     }
 
     fn scripted_setup(commands: Vec<String>) -> Option<Setup> {
         let timeout_ms = if commands[0].contains("tick=400ms") { TIMEOUT_MS } else { DEFAULT_TIMEOUT_MS };
         let supported = ["tick=400ms", "reconfig=", "observers=", "masters=", "history=", "tail="];
+
+        // A fault before the fence can make such a script lose writes; see `add_removal`.
+        if commands.iter().any(|command| command.contains(" servers=")) {
+            return None;
+        }
 
         let mut setup = Setup::scripted(commands, &supported, timeout_ms)?;
         setup.changes_members = setup.commands[0].contains("reconfig=on");
@@ -102,5 +112,23 @@ impl Explored for Zab {
     /// A server sends its last notification again on a new election connection.
     fn may_copy(message: &MessageView, _: &ClusterView) -> bool {
         !message.is_on_connection
+    }
+}
+
+/// Lets the search remove all but the first servers by a rolling restart.
+fn add_removal(setup: &mut Setup, count: u64, rng: &mut Rng) {
+    const LISTS: [&str; 5] =
+        [r#"servers="1""#, r#"servers="1 2""#, r#"servers="1 2 3""#, r#"servers="1 2 3 4""#, r#"servers="1 2 3 4 5""#];
+    let remaining = 1 + rng.below(count - 1);
+    let restart_with =
+        |size: u64| (1..=remaining).map(move |id| Action::OnMember("restart", NodeId(id), LISTS[size as usize - 1]));
+
+    if 2 * remaining >= count {
+        // The operator may also change their mind.
+        setup.rollout = restart_with(remaining).chain(restart_with(remaining)).chain(restart_with(count)).collect();
+    } else {
+        // No server can tell a partition from a stopped majority. So faults begin once that majority has seen the new list.
+        let restarts = restart_with(remaining).map(|restart| restart.to_string());
+        setup.commands.extend(["run 1s".to_owned()].into_iter().chain(restarts).chain(["run 2s".to_owned()]));
     }
 }

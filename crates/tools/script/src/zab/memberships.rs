@@ -3,6 +3,7 @@
 use crate::display;
 use crate::replicated::request;
 use bytes::Bytes;
+use checker::{SharedChecker, ZabRules};
 use consensus::{Configuration, Entry, NodeId, Position};
 use zab::{Membership, ReconfigSetup};
 
@@ -44,4 +45,26 @@ pub(super) fn reconfiguration(initial: &Configuration, persisted: &[Membership])
 pub(super) fn add_logged(setup: &mut ReconfigSetup, log: &[Entry]) {
     setup.pending.extend(log.iter().filter_map(read));
     setup.pending.sort_by_key(|membership| membership.version);
+}
+
+/// A server's lists, starting with its current one. They change by `restart 1 servers="1 2"`.
+pub(super) fn lists(core: &zab::Zab) -> Vec<Configuration> {
+    std::iter::once(core.configuration()).chain(core.previous_configurations()).cloned().collect()
+}
+
+/// The lists of a server's previous run.
+pub(super) fn stored_lists(initial: &Configuration, persisted: &[Membership]) -> Vec<Configuration> {
+    if persisted.is_empty() { vec![initial.clone()] } else { persisted.iter().map(|it| it.configuration.clone()).collect() }
+}
+
+/// Without dynamic reconfiguration, persists a server's lists as memberships without versions, from their first change on.
+pub(super) fn save_lists(core: &zab::Zab, persisted: &mut Vec<Membership>, checker: Option<&SharedChecker<ZabRules>>) {
+    if persisted.is_empty() && core.previous_configurations().is_empty() {
+        return;
+    }
+    if let Some(checker) = checker.filter(|_| persisted.first().is_none_or(|it| it.configuration != *core.configuration())) {
+        checker.borrow_mut().add_configuration(core.configuration().clone());
+    }
+    let unversioned = |configuration| Membership { version: Position::ZERO, configuration, text: Bytes::new() };
+    *persisted = lists(core).into_iter().map(unversioned).collect();
 }

@@ -29,7 +29,7 @@ impl Protocol for Zab {
     type Imitation = java::Java;
     type Settings = Settings;
     type Names = ();
-    type Attachment = ReconfigInfo;
+    type Attachment = (ReconfigInfo, Option<(NodeId, Vec<Configuration>)>);
     type ExtraState = Vec<Membership>;
 
     const EPOCH: &'static str = "epoch";
@@ -109,15 +109,22 @@ impl Protocol for Zab {
         if state.has_replica && !state.is_original { core.with_empty_write("empty".into()) } else { core }
     }
 
-    fn attachment(core: &zab::Zab, message: &Message) -> ReconfigInfo {
-        core.reconfig_info(message)
+    fn attachment(core: &zab::Zab, message: &Message) -> Self::Attachment {
+        let lists = matches!(message, Message::Notification(_)).then(|| (core.id(), memberships::lists(core)));
+        (core.reconfig_info(message), lists)
     }
 
-    fn receive_attachment(core: &mut zab::Zab, attachment: ReconfigInfo) {
-        core.receive_reconfig_info(attachment);
+    fn receive_attachment(core: &mut zab::Zab, (reconfig_info, lists): Self::Attachment) {
+        core.receive_reconfig_info(reconfig_info);
+        if let Some((sender, lists)) = lists {
+            core.record_peer_configurations(sender, &lists);
+        }
     }
 
     fn save_extra_state(core: &zab::Zab, memberships: &mut Vec<Membership>, checker: Option<&SharedChecker<ZabRules>>) {
+        if core.config().reconfiguration.is_none() {
+            return memberships::save_lists(core, memberships, checker);
+        }
         if core.memberships().eq(memberships.iter()) {
             return;
         }

@@ -17,6 +17,8 @@ pub struct Settings {
     pub(super) observer_config: ObserverConfig,
     /// Groups and weights, or `None` for a majority quorum.
     hierarchy: Option<Hierarchy>,
+    /// The voters in zoo.cfg, if they differ from the cluster's.
+    servers: Option<Configuration>,
     /// Whether dynamic reconfiguration is enabled.
     pub(super) reconfig: bool,
     /// Whether a server starts with its log in memory. A real one loads only the end.
@@ -33,6 +35,7 @@ impl Default for Settings {
             observers: 0,
             observer_config: ObserverConfig::default(),
             hierarchy: None,
+            servers: None,
             reconfig: false,
             loads_tail: true,
             has_saved_memberships: true,
@@ -55,6 +58,7 @@ impl Settings {
             "tail" => self.loads_tail = args::switch(value)?,
             "saved" => self.has_saved_memberships = args::switch(value)?,
             "observers" => self.observers = args::number(value)?,
+            "servers" => self.servers = Some(Configuration::of(value.split(' ').map(args::node).collect::<Result<Vec<_>, _>>()?)),
             "masters" => self.observer_config.masters = args::switch(value)?,
             _ => {
                 if let Some(group) = key.strip_prefix("group.") {
@@ -90,6 +94,8 @@ impl Settings {
     pub(super) fn config_for(&self, id: NodeId, configuration: &Configuration, persisted: &[Membership]) -> Config {
         let persisted = if self.has_saved_memberships { persisted } else { &[] };
         let reconfiguration = self.reconfig.then(|| memberships::reconfiguration(configuration, persisted));
-        Config { id, configuration: configuration.clone(), reconfiguration, ..self.config.clone() }
+        let earlier = if self.reconfig { Vec::new() } else { memberships::stored_lists(configuration, persisted) };
+        let configuration = self.servers.as_ref().unwrap_or(configuration).clone();
+        Config { id, configuration, earlier, reconfiguration, ..self.config.clone() }
     }
 }

@@ -1,6 +1,7 @@
 //! Static membership changes: the operator edits zoo.cfg and performs a rolling restart.
 //!
-//! Every server is in every membership, as a voter or an observer. Only voters count toward quorums.
+//! A change switches servers between voter and observer, or removes up to half of the voters. Removed servers keep running with
+//! their old membership, and return with the next change or in the calm phase.
 
 use crate::fault::Fault;
 use crate::member::RestartPolicy;
@@ -11,9 +12,9 @@ use crate::topology::shuffle;
 use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id, member_index};
 use checker::{SharedChecker, ZabRules};
-use consensus::Configuration;
+use consensus::{Configuration, NodeId};
 use std::time::Duration;
-use zab::Membership;
+use zab::{KeptVoters, Membership};
 
 /// Minimum number of voters.
 pub(super) const VOTERS_MIN: usize = 2;
@@ -71,7 +72,7 @@ impl MembershipRollout {
 
     fn set_target(&mut self, member: usize) -> bool {
         let known = &mut self.members[member];
-        let changed = known.current != self.target;
+        let changed = known.current != self.target && self.target.contains(id(member));
         if changed {
             known.configured.push(self.target.clone());
             let before = std::mem::replace(&mut known.current, self.target.clone());
@@ -82,11 +83,16 @@ impl MembershipRollout {
         changed
     }
 
-    /// A server may drop an earlier membership only after a quorum of it was restarted with the server's current one.
+    /// A server may drop an earlier membership only after a quorum of it was restarted with the server's current one, or all of
+    /// its remaining voters if they are no quorum.
     fn check_obsolete(&self, checker: &SharedChecker<ZabRules>, member: usize, dropped: &Configuration) {
         let members = &self.members;
         let is_current = |membership: &Configuration| membership.voters == members[member].current.voters;
-        if !is_current(dropped) && !dropped.is_quorum(|voter| members[member_index(voter)].configured.iter().any(is_current)) {
+        let has_switched = |voter: NodeId| members[member_index(voter)].configured.iter().any(is_current);
+        let current = &members[member].current;
+        let has_separated = KeptVoters::of(dropped, current) == KeptVoters::Minority
+            && dropped.voters.iter().all(|&voter| !current.contains(voter) || has_switched(voter));
+        if !is_current(dropped) && !dropped.is_quorum(has_switched) && !has_separated {
             let detail = format!("member {} ignores the voters {:?}, which can still form a quorum", member + 1, dropped.voters);
             checker.violate(crate::Invariant::ConfigurationsOverlap, detail);
         }
@@ -113,7 +119,7 @@ pub(super) fn hold_back_server<S: Stack>(world: &mut World<Zab<S>>) {
         MembershipRollout { late_joiner: Some(late_joiner), ..MembershipRollout::new(world.members.len(), membership) };
 }
 
-/// Switches one or two servers between voter and observer.
+/// Switches one or two servers between voter and observer, or removes voters.
 pub(super) fn start_rollout<S: Stack>(world: &mut World<Zab<S>>) {
     if !world.links.rollout.remaining.is_empty() {
         return;
@@ -131,8 +137,12 @@ pub(super) fn start_rollout<S: Stack>(world: &mut World<Zab<S>>) {
     if membership.voters.len() < VOTERS_MIN || membership == world.links.rollout.target {
         return;
     }
+    if joiner.is_none() && !world.links.rollout.is_changing() {
+        remove_demoted_voters(&world.links.rollout.target, &mut membership);
+    }
     let voters: Vec<String> = membership.voters.iter().map(|voter| format!("m{voter}")).collect();
-    world.fault(Fault::ServerListChange, || format!("new voters: {}", voters.join(", ")));
+    let removed = world.members.len() - membership.members().count();
+    world.fault(Fault::ServerListChange, || format!("new voters: {}; {removed} removed", voters.join(", ")));
     world.checker.borrow_mut().add_configuration(membership.clone());
     world.links.rollout.target = membership;
     world.links.rollout.remaining = (0..world.members.len()).collect();
@@ -144,6 +154,14 @@ pub(super) fn start_rollout<S: Stack>(world: &mut World<Zab<S>>) {
         world.schedule_after(Duration::from_millis(1), SimEvent::Start { member });
     }
     world.schedule_after(Duration::from_millis(1), SimEvent::Link(LinkOrClientEvent::RestartNextServer));
+}
+
+/// Omits the voters that `membership` makes observers, unless they are a quorum. No server can tell a partition from a stopped
+/// quorum, so such a change is safe only once that quorum has seen it.
+fn remove_demoted_voters(previous: &Configuration, membership: &mut Configuration) {
+    if !previous.is_quorum(|id| membership.learners.contains(&id)) {
+        membership.learners.retain(|id| !previous.voters.contains(id));
+    }
 }
 
 /// Restarts the next server with the target membership.
@@ -161,6 +179,8 @@ pub(super) fn restart_next_server<S: Stack>(world: &mut World<Zab<S>>) {
 /// Restarts all remaining servers with the target membership.
 pub(super) fn finish_rollout<S: Stack>(world: &mut World<Zab<S>>) {
     world.links.rollout.remaining.clear();
+    let target = &mut world.links.rollout.target;
+    target.learners = (0..world.members.len()).map(id).filter(|id| !target.voters.contains(id)).collect();
     for member in 0..world.members.len() {
         restart_with_target(world, member);
     }

@@ -192,6 +192,16 @@ impl ElectionTransport {
         }
     }
 
+    /// Gives the queued and the last notifications the latest memberships. A removed server that returns would otherwise be told
+    /// that this server still requires it.
+    pub(crate) fn refresh_notifications(&self) {
+        for peer in self.peers.borrow_mut().values_mut() {
+            for outgoing in [&mut peer.pending, &mut peer.pending_poll, &mut peer.last_sent].into_iter().flatten() {
+                outgoing.configuration = self.configuration.borrow().clone();
+            }
+        }
+    }
+
     pub(crate) fn set_priority(&self, announcement: PriorityAnnouncement) {
         self.priority.set(announcement);
     }

@@ -77,6 +77,12 @@ impl PeerIdentities {
         Ok(())
     }
 
+    /// Durably makes the history that ends at `last` the identity of the ensemble.
+    pub(crate) fn found_on_standalone_history(&mut self, last: consensus::Position) -> Result<(), storage::DiskError> {
+        self.own.sender.history.founders = Founding::of_standalone(last);
+        self.store()
+    }
+
     pub(crate) fn update_memberships(&mut self, memberships: &Memberships) {
         let hosts =
             memberships.servers().map(|(id, server)| (id, server.addresses.into_iter().map(|address| address.host).collect()));

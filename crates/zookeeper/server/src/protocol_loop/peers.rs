@@ -41,7 +41,6 @@ impl ProtocolLoop {
                 self.status.links.mark_down(peer, link, loss);
                 self.handle(Input::Disconnected { peer, link, how: loss });
             }
-            PeerEvent::Received { peer, link: LinkKind::Election, .. } if self.has_split_off(peer) => {}
             PeerEvent::Received { peer, link, connection, messages, extras, permit } => {
                 drop(permit);
                 self.note_contact(peer, link, &messages);
@@ -52,7 +51,6 @@ impl ProtocolLoop {
                     // Recheck for each message: an earlier one may have closed the connection.
                     if self.is_current(peer, link, connection) && !self.on_transfer_request(peer, &message) {
                         self.on_claim(&message, extras.as_ref());
-                        self.note_empty_peer(peer, &message);
                         self.on_packet_extras(peer, &mut message, extras);
                         self.handle(Input::Receive { from: peer, message });
                     }

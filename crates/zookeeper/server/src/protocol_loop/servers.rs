@@ -4,7 +4,7 @@ use super::ProtocolLoop;
 use crate::error::FatalError;
 use crate::messages::MessageFromProtocol;
 use crate::status::lock;
-use consensus::{LinkKind, NodeId, Position};
+use consensus::{LinkKind, NodeId};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tracing::{error, warn};
@@ -108,67 +108,17 @@ impl ProtocolLoop {
         }
 
         self.peer_memberships.insert(peer, ensembles.to_vec());
-        let remainder = self.memberships.remainder(ensembles);
         // Do not take leader addresses from an unlisted peer.
         let is_listed = self.memberships.servers().any(|(id, _)| id == peer);
         // Use `|` instead of `||`, so that both calls record the report.
-        if is_listed && (self.memberships.record_reported(&remainder) | self.memberships.record_peer_current(peer, ensemble)) {
+        if is_listed && (self.memberships.record_reported(ensembles) | self.memberships.record_peer_current(peer, ensemble)) {
             self.membership_text = self.memberships.resolve_wildcards(Ensemble::clone(&self.status.servers())).to_string().into();
             self.election.update_memberships(&self.memberships);
             self.quorum.update_memberships(&self.memberships);
         }
 
-        self.deferred_reports.remove(&peer);
-        self.count_report(peer, ensembles.to_vec());
-        self.count_deferred_reports();
-        if self.deferred_reports.contains_key(&peer) {
-            warn!(
-                "not following server {peer}, whose membership omits this empty server. If the ensemble grows, start the other \
-                 new servers, or restart server {peer} with the new lines. If it has split off, delete its line"
-            );
-        } else if self.has_split_off(peer) {
-            warn!("ignoring the votes of server {peer}, which is configured as a separate ensemble: compare the server lines");
-        }
-    }
-
-    /// Must be called before the protocol counts the vote, which could elect a leader without data.
-    pub(super) fn note_empty_peer(&mut self, peer: NodeId, message: &Message) {
-        let Message::Notification(notification) = message else { return };
-        if (notification.vote.epoch, notification.vote.zxid) == (0, 0) {
-            self.empty_peers.insert(peer);
-            self.count_deferred_reports();
-        } else if !notification.is_poll() {
-            self.empty_peers.remove(&peer);
-        }
-    }
-
-    fn count_deferred_reports(&mut self) {
-        for (peer, ensembles) in std::mem::take(&mut self.deferred_reports) {
-            self.count_report(peer, ensembles);
-        }
-    }
-
-    /// Passes a peer's memberships to the protocol, unless this server would adopt those of a separate ensemble.
-    fn count_report(&mut self, peer: NodeId, mut ensembles: Vec<Ensemble>) {
-        let protocol = self.protocol.consensus_mut();
-        if protocol.last() == Position::ZERO && protocol.current_epoch() == 0 {
-            let me = self.config.me();
-            let is_empty = |id| id == me || self.empty_peers.contains(&id);
-            if self.memberships.has_split_off(me, &ensembles[0]) && !self.memberships.grows_from(&ensembles[0], is_empty) {
-                self.deferred_reports.insert(peer, ensembles);
-                return;
-            }
-            // A server without history adopts the report, and must not wait for servers that its membership leaves behind.
-            ensembles = self.memberships.remainder(&ensembles);
-        }
-        protocol.record_peer_configurations(peer, &ensembles.iter().map(Ensemble::configuration).collect::<Vec<_>>());
-        self.persist_previous_memberships();
-    }
-
-    /// Whether the latest report of `peer` shows that its votes are for another ensemble's leader.
-    pub(super) fn has_split_off(&self, peer: NodeId) -> bool {
-        let theirs = self.peer_memberships.get(&peer).and_then(|reported| reported.first());
-        theirs.is_some_and(|theirs| self.memberships.has_split_off(self.config.me(), theirs))
+        let configurations: Vec<_> = ensembles.iter().map(Ensemble::configuration).collect();
+        self.protocol.consensus_mut().record_peer_configurations(peer, &configurations);
     }
 
     /// Warns if this server's membership omits its leader, whom Java would not follow.
@@ -194,6 +144,7 @@ impl ProtocolLoop {
             warn!(%error, "failed to persist the active memberships: one may be lost on restart");
         }
         self.election.update_memberships(&self.memberships);
+        self.election.refresh_notifications();
         self.quorum.update_memberships(&self.memberships);
     }
 }

@@ -7,7 +7,7 @@
 
 use super::backup;
 use super::ports::Ports;
-use super::{managed, rewrite, scrub, standalone_peers};
+use super::{former_standalone, managed, rewrite, scrub, standalone_peers};
 use crate::admin::SnapshotNodes;
 use crate::admin_log::Actor;
 use crate::assemble::{self, repair_policy, storage_options, tree_settings};
@@ -164,13 +164,21 @@ async fn start_and_serve(
         identities.load(if has_history { retained } else { Retained::Nothing })?;
     }
 
+    let was_standalone = !config.is_standalone() && former_standalone::has_own_history(&data_disk, &store.recovered)?;
+    if was_standalone {
+        identities.found_on_standalone_history(store.recovered.last)?;
+    }
+
     let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
+    if epoch_floor.is_some() {
+        memberships.separate_from_original()?;
+    }
     if config.reconfig.is_none() && !has_history {
         for id in standalone_peers::find(&config).await {
             warn!("server {} runs standalone: to keep its data, no leader is elected until it restarts as a member", id.0);
             memberships.require_former_standalone(id)?;
         }
-    } else if config.reconfig.is_none() && memberships.was_standalone() {
+    } else if config.reconfig.is_none() && was_standalone {
         memberships.require_former_standalone(config.me())?;
     }
 
