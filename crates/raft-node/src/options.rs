@@ -30,7 +30,7 @@ pub struct Options {
     /// A member that has bootstrapped alone must be restarted with this option before it can add members.
     pub join: bool,
     /// Whether to bootstrap although the address of another initial member is silent. **If that member is only paused or
-    /// partitioned and has data, this starts a second, empty cluster with lower fencing tokens.** Default: wait for that member.
+    /// partitioned and has data, this starts a second, empty cluster.** Default: wait for that member.
     pub force_bootstrap: bool,
     /// The address to listen on. Default: this member's address in `peers`.
     pub listen: Option<SocketAddr>,

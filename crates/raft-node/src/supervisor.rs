@@ -15,8 +15,8 @@ use crate::{Leadership, NodeError, Options, StateMachine};
 use consensus::{NodeId, Position, Role, StateMachine as _};
 use journal::{Event, RAFT_NODE_PREFIX, millis};
 use raft::Raft;
-use replica::{ProtocolRunner, Replica, Shutdown, ShutdownPlan, ShutdownStep};
-use runtime::clock::random_u64;
+use replica::{ProtocolRunner, Replica, Shutdown, ShutdownPlan, ShutdownStep, term_after_recovery};
+use runtime::clock::{random_u64, wall};
 use runtime::disk_thread::DiskThread;
 use runtime::peers_file::PeersFile;
 use runtime::protocol_queues::ProtocolInputQueues;
@@ -234,7 +234,8 @@ pub(crate) fn assemble<S: StateMachine>(
     shared.snapshot.store(applied.index, Ordering::Relaxed);
 
     let Options { heartbeat_interval, election_timeout, request_timeout, snapshot_entries, snapshot_bytes, .. } = shared.options;
-    let config = raft::Config { heartbeat_interval, election_timeout, ..raft::Config::new(shared.id()) };
+    let first_term = term_after_recovery(0, wall());
+    let config = raft::Config { heartbeat_interval, election_timeout, first_term, ..raft::Config::new(shared.id()) };
     let defaults = replica::Options::default();
     let options = replica::Options {
         request_timeout,

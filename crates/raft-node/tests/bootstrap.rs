@@ -58,6 +58,19 @@ async fn wiped_founders_wait_for_a_paused_survivor_and_then_stop() {
 }
 
 #[tokio::test]
+async fn wiped_founders_beside_a_stopped_survivor_continue_above_its_tokens() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    let (_, token) = cluster.leader().await;
+    for id in 1..=3 {
+        cluster.stop(id).await;
+    }
+    [1, 2].into_iter().for_each(|id| fs::remove_dir_all(cluster.dir(id)).unwrap());
+
+    start_two(&mut cluster).await;
+    assert!((token + 1000..1 << 53).contains(&cluster.leader().await.1));
+}
+
+#[tokio::test]
 async fn one_member_can_force_a_bootstrap_beside_a_silent_one() {
     let mut cluster = Cluster::plan(3, |options| options.force_bootstrap = options.id == 2);
     let _silent = pause(&cluster, 3);

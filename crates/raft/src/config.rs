@@ -17,6 +17,9 @@ pub struct Config {
     /// For tests only: replaces the randomized election timer, to control which member campaigns first. Leave it `None`
     /// otherwise, because equal timers repeatedly split the vote.
     pub election_timer: Option<Duration>,
+    /// The lowest term in which a member with an empty log campaigns, and thus the lowest term of a new cluster. Terms need only
+    /// increase (Raft §5.1). Those that serve as fencing tokens must exceed the terms of an earlier cluster. Default: 1.
+    pub first_term: u64,
     /// Enables Pre-Vote: a member checks that it could win before it starts an election (thesis §9.6). Enabled in etcd.
     pub pre_vote: bool,
     /// Enables Check Quorum: a leader steps down after an election timeout without contact with a quorum, or after 1.75 if the
@@ -66,6 +69,7 @@ impl Config {
             heartbeat_interval: Duration::from_millis(100),
             election_timeout: Duration::from_millis(1000),
             election_timer: None,
+            first_term: 1,
             pre_vote: true,
             check_quorum: true,
             vote_lease: true,

@@ -125,7 +125,8 @@ impl Raft {
         // Allow for two fsyncs: the candidate's vote, then the voters'.
         let election_at = self.random_election_deadline() + write_latency(&self.ctx) * 2;
         self.become_follower(None);
-        self.ctx.enter_term(self.term() + 1, Some(self.id()));
+        let term_min = if self.log.last().index == 0 { self.config().first_term } else { 0 };
+        self.ctx.enter_term(term_min.max(self.term() + 1), Some(self.id()));
 
         let own_vote = self.ctx.disk.hard_state_ticket();
         self.role =

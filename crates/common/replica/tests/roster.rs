@@ -75,4 +75,8 @@ fn term_after_a_recovery_rises_with_any_clock() {
     assert!(term(7, 0) > 7);
     // An old backup is restored after a recovery.
     assert!(term(3, 1_800_000_001) > term(7, 1_800_000_000) + 1000);
+    // One backup is restored twice with a clock that is behind.
+    let known = term(7, 1_800_000_000);
+    assert!(term(known, 0) > known && term(known, 1_000_000_010) > term(known, 1_000_000_000) + 1000);
+    assert!((known..1 << 53).contains(&term(known, u64::MAX)));
 }
