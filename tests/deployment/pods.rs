@@ -182,9 +182,9 @@ fn pod_restores_the_given_point_and_timeline() {
         let keys = String::from_utf8(set.client(0, true, &["get", "--prefix", "/"]).stdout).unwrap();
         assert!(keys.contains("revision-3") && !keys.contains("revision-4"), "{keys}");
 
-        // The bump counts from the archive's highest revision.
-        let header = String::from_utf8(set.client(0, true, &["get", "/", "--json"]).stdout).unwrap();
-        assert!(header.contains("1000000004"), "{header}");
+        // Revision 4 is not used again.
+        let lost = set.client(0, true, &["get", "/", "--rev", "4"]);
+        assert!(stderr_text(&lost).contains("compacted"), "{}", stderr_text(&lost));
         let log = fs::read_to_string(set.path("0.log")).unwrap();
         assert!(log.lines().any(|line| line.contains("restored revision 3 at") && line.contains("on timeline 1")), "{log}");
     });

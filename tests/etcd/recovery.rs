@@ -70,7 +70,10 @@ fn single_survivor_recovers_from_quorum_loss() {
     let first = &cluster.members[0];
     assert!(client(first, "get key").contains("value"));
     assert_eq!((member_names(first), first.status().expect("member reports status").id), (vec!["m1".to_owned()], id));
+    assert!(first.status().expect("member reports status").revision > 1000, "the revisions of lost writes must be skipped");
+    assert!(client(first, "get key --rev 2").contains("value"));
     client(first, "put after x");
+    let seen = first.status().expect("member reports status").revision;
 
     // Recover m3 with the flag instead. A returning member of the old cluster must not affect either new cluster.
     cluster.members[2].set_flag("--force-new-cluster", Some(Path::new("true")));
@@ -82,6 +85,7 @@ fn single_survivor_recovers_from_quorum_loss() {
     }
     assert_eq!(member_names(&cluster.members[2]), ["m3"]);
     assert!(client(&cluster.members[2], "get key").contains("value"));
+    assert!(cluster.members[2].status().expect("member reports status").revision > seen);
     wait("m2 to detect the history mismatch", || cluster.members[1].log_contains(&["has a different history of this cluster"]));
     assert!(client(&cluster.members[0], "get after").contains('x'));
     cluster.members[1].kill();
@@ -97,6 +101,19 @@ fn single_survivor_recovers_from_quorum_loss() {
     wait("the new member to become a voter", || {
         quorate(&["get", "after", "--endpoints", &joined.client]).stdout.starts_with(b"after")
     });
+}
+
+#[test]
+fn member_without_a_quorum_sends_a_snapshot_only_on_request() {
+    let mut cluster = Cluster::start_with(&[Kind::Quorate; 2], &["--election-timeout=500"], &[]);
+    cluster.members[1].kill();
+    let survivor = &cluster.members[0];
+    wait("the quorum loss", || survivor.status().is_some_and(|status| status.leader == 0));
+
+    let file = survivor.data_dir().with_extension("db");
+    let rejected = quorate(&["snapshot", "save", file.to_str().expect("UTF-8 path"), "--endpoints", &survivor.client]);
+    assert!(stderr_text(&rejected).contains("--consistency s") && !file.exists(), "{}", stderr_text(&rejected));
+    client(survivor, &format!("snapshot save {} --consistency s", file.display()));
 }
 
 /// The cluster was rebuilt under the same names. A host of the old cluster returns at another address, and dials its former peer.

@@ -2,8 +2,8 @@
 
 use crate::support::watching::{WatchStream, connect};
 use crate::support::{Addresses, Cluster, Kind, Member, free_ports, quorate_binary, stderr_text, wait};
-use etcd_wire::pb::etcdserverpb::HashKvRequest;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::{HashKvRequest, WatchResponse};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
@@ -68,13 +68,35 @@ fn keyspace(member: &Member) -> (Value, Value) {
     (response["kvs"].clone(), response["header"]["revision"].clone())
 }
 
-fn hashes(cluster: &Cluster) -> Vec<u32> {
+fn revision_of((_, revision): &(Value, Value)) -> i64 {
+    revision.as_i64().expect("numeric revision")
+}
+
+/// Checks that all members have the restored keys at one much higher revision, and returns it.
+fn assert_continues_above(cluster: &Cluster, restored: &(Value, Value)) -> i64 {
+    let state = keyspace(&cluster.members[0]);
+    assert_eq!(state.0, restored.0);
+    assert!((revision_of(restored) + 1000..1 << 53).contains(&revision_of(&state)), "{state:?} after {restored:?}");
+    cluster.members.iter().for_each(|member| assert_eq!(keyspace(member), state));
+    revision_of(&state)
+}
+
+/// The first response to a watch of `key` from `revision`.
+fn watch_from(member: &Member, revision: i64) -> WatchResponse {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    runtime.block_on(async {
+        let mut watch = WatchStream::open(connect(member).await, false, ("key", "", revision)).await.expect("open watch stream");
+        watch.next().await.expect("receive watch response")
+    })
+}
+
+fn hashes(cluster: &Cluster, revision: i64) -> Vec<u32> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     runtime.block_on(async {
         let mut hashes = Vec::new();
         for member in &cluster.members {
             let mut maintenance = MaintenanceClient::new(connect(member).await);
-            hashes.push(maintenance.hash_kv(HashKvRequest { revision: 0 }).await.expect("HashKV succeeds").into_inner().hash);
+            hashes.push(maintenance.hash_kv(HashKvRequest { revision }).await.expect("HashKV succeeds").into_inner().hash);
         }
         hashes
     })
@@ -98,7 +120,7 @@ fn populated_cluster() -> (Cluster, String) {
 #[test]
 fn data_dirs_restore_to_independent_cluster() {
     let (mut old, lease) = populated_cluster();
-    let (expected, old_hashes) = (keyspace(&old.members[0]), hashes(&old));
+    let (expected, old_hashes) = (keyspace(&old.members[0]), hashes(&old, 0));
     // Let one member fall behind.
     old.members[1].kill();
     client(&old.members[0], "put after x");
@@ -124,8 +146,8 @@ fn data_dirs_restore_to_independent_cluster() {
     // Run both clusters side by side.
     old.respawn_all();
     new.respawn_all();
-    assert_eq!(keyspace(&new.members[2]), last);
-    assert_eq!(hashes(&new), hashes(&old));
+    assert_continues_above(&new, &last);
+    assert_eq!(hashes(&new, revision_of(&last)), hashes(&old, 0));
     assert_eq!(old_hashes.len(), 3);
     assert!(client(&new.members[1], &format!("lease ttl {lease} --keys")).contains("leased"));
     let [old_ids, new_ids] = [&old, &new]
@@ -138,7 +160,7 @@ fn data_dirs_restore_to_independent_cluster() {
     new.kill_all();
     new.respawn_all();
     assert!(client(&new.members[2], "get only-here").contains('x'));
-    let hashes = hashes(&new);
+    let hashes = hashes(&new, 0);
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
 }
 
@@ -160,14 +182,9 @@ fn mark_compacted_cancels_watch_ahead_of_backup() {
     (0..5).for_each(|_| drop(client(&old.members[0], "put later x")));
     let seen = keyspace(&old.members[0]).1.as_i64().expect("numeric revision");
     let (_, revision) = keyspace(&new.members[0]);
-    assert!(revision.as_i64().expect("numeric revision") > 1000 && seen < 1000);
+    assert!((1001..1100).contains(&revision.as_i64().expect("numeric revision")) && seen < 1000);
     assert!(client(&new.members[0], "get last").contains('x'), "restored keys must stay readable");
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
-    let response = runtime.block_on(async {
-        let mut watch =
-            WatchStream::open(connect(&new.members[0]).await, false, ("key", "", seen + 1)).await.expect("open watch stream");
-        watch.next().await.expect("receive watch response")
-    });
+    let response = watch_from(&new.members[0], seen + 1);
     assert!(response.canceled && response.compact_revision > 1000, "{response:?}");
 }
 
@@ -258,7 +275,7 @@ fn invalid_restore_inputs_are_reported() {
 #[test]
 fn snapshot_restores_to_new_cluster() {
     let (old, lease) = populated_cluster();
-    let (expected, old_hashes) = (keyspace(&old.members[1]), hashes(&old));
+    let (expected, old_hashes) = (keyspace(&old.members[1]), hashes(&old, 0));
     let root = tempfile::tempdir().expect("create temp dir");
     let file = root.path().join("backup.db");
     let args = ["snapshot", "save", file.to_str().expect("UTF-8 path"), "--endpoints", &old.members[1].client];
@@ -272,10 +289,35 @@ fn snapshot_restores_to_new_cluster() {
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(stdout.contains("from the same snapshot") && !stdout.contains("Warning"), "{stdout}");
     }
-    new.respawn_all();
-    assert_eq!(keyspace(&new.members[0]), expected);
-    assert_eq!(hashes(&new), old_hashes);
+    let unstarted = quorate(&["to-etcd", new.members[2].data_dir().to_str().expect("UTF-8 path")]);
+    assert!(stderr_text(&unstarted).contains("have yet to agree"), "{}", stderr_text(&unstarted));
+
+    // The last member starts after the others have served.
+    new.members[..2].iter_mut().for_each(Member::spawn);
+    new.members[..2].iter().for_each(Member::wait_healthy);
+    let first = revision_of(&keyspace(&new.members[0]));
+    new.members[2].spawn();
+    new.wait_healthy();
+    assert_eq!(assert_continues_above(&new, &expected), first);
+    assert_eq!(hashes(&new, revision_of(&expected)), old_hashes);
     assert!(client(&new.members[2], &format!("lease timetolive {lease} --keys")).contains("leased"));
+
+    // A second attempt with the same snapshot continues above the first, also after a restart.
+    client(&new.members[0], "put key lost");
+    let mut second = restore_target(1);
+    assert!(restore(&second.members[0], &[file], &[]).status.success());
+    second.respawn_all();
+    let revision = assert_continues_above(&second, &expected);
+    second.kill_all();
+    second.respawn_all();
+
+    let member = &second.members[0];
+    assert!(revision > first + 1 && revision_of(&keyspace(member)) == revision);
+    assert_eq!(client(member, "get key --rev 4 --print-value-only").trim(), "2");
+    assert_eq!(watch_from(member, 4).events.len(), 3);
+    for seen in [revision_of(&expected) + 1, first + 1] {
+        assert_eq!(watch_from(member, seen + 1).compact_revision, revision);
+    }
 }
 
 #[test]

@@ -124,8 +124,10 @@ impl Operator {
     /// Checks that the restored cluster has the source cluster's history and is independent of it.
     fn check_restored_cluster(&mut self) {
         RESTORED_PORTS.into_iter().for_each(|port| self.wait_voter(port));
-        assert_eq!(self.check(RESTORED_PORTS[1], "quorate restore"), self.read(PORTS[0]).1);
-        let hash = |port| self.json(port, "etcdctl endpoint hashkv")[0]["HashKV"]["hash"].as_u64().expect("response has a hash");
+        let revision = self.read(PORTS[0]).1;
+        assert!(self.check(RESTORED_PORTS[1], "quorate restore") > revision);
+        let command = format!("etcdctl endpoint hashkv --rev {revision}");
+        let hash = |port| self.json(port, &command)[0]["HashKV"]["hash"].as_u64().expect("response has a hash");
         let hashes: Vec<u64> = RESTORED_PORTS.into_iter().chain(PORTS).map(hash).collect();
         assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
         self.shell.run(&at(RESTORED_PORTS[2], "etcdctl del '' --prefix"));
@@ -213,7 +215,7 @@ impl Operator {
                 }
                 line if line.starts_with("quorate etcd ") => {
                     self.shell.spawn("m1", line);
-                    assert_eq!(self.check(PORTS[0], "the recovery"), revision);
+                    assert!(self.check(PORTS[0], "the recovery") > revision);
                 }
                 line => drop(self.shell.run(line)),
             }

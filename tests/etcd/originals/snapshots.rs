@@ -53,6 +53,10 @@ impl GoTools {
         state
     }
 
+    fn revision(&self, member: &Member) -> i64 {
+        self.json(member, "get key")["header"]["revision"].as_i64().expect("numeric revision")
+    }
+
     fn hash_kv(&self, member: &Member) -> Value {
         self.json(member, "endpoint hashkv")[0]["HashKV"]["hash"].clone()
     }
@@ -74,6 +78,25 @@ fn restore_target(kind: Kind) -> Cluster {
 
 fn restore_flags(member: &Member) -> Vec<String> {
     member.flags().iter().filter(|flag| RESTORE_FLAGS.iter().any(|name| flag.starts_with(name))).cloned().collect()
+}
+
+/// Adds a member through `leader`, starts it, and returns its index.
+fn join(go: &GoTools, cluster: &mut Cluster, leader: usize, kind: Kind) -> usize {
+    let joiner = cluster.joiner(kind);
+    let (name, peer) = (cluster.members[joiner].name.clone(), cluster.members[joiner].peer.clone());
+    let mut stdout = String::new();
+    wait("`member add` to succeed", || {
+        let line = ["member", "add", &name, &format!("--peer-urls={peer}")];
+        let added = etcdctl(&go.etcdctl, &cluster.members[leader].client, &line, "");
+        stdout = added.stdout;
+        added.code == Some(0)
+    });
+    let initial =
+        stdout.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
+    cluster.members[joiner].set_flag("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
+    cluster.members[joiner].spawn();
+    cluster.members[joiner].wait_healthy();
+    joiner
 }
 
 /// Writes overwritten, leased, deleted and large keys, then compacts.
@@ -143,6 +166,8 @@ fn go_leader_repairs_a_corrupt_data_file() {
         member.spawn();
     }
     cluster.wait_healthy();
+    // The Go members cannot skip revisions, so no member does.
+    assert_eq!(cluster.members.iter().map(|member| go.revision(member)).collect::<Vec<_>>(), [11; 3]);
 
     let member = &mut cluster.members[0];
     member.kill();
@@ -182,8 +207,8 @@ fn quorate_restores_go_snapshot() {
         new.wait_healthy();
         let member = &new.members[0];
         assert_eq!(go.visible_state(member), expected);
-        assert_eq!(go.hash_kv(member), hash);
-        assert_eq!(go.json(member, "put another x")["header"]["revision"], 12);
+        assert_eq!(go.json(member, "endpoint hashkv --rev=11")[0]["HashKV"]["hash"], hash);
+        assert!(go.revision(member) > 1 << 40);
     }
 }
 
@@ -202,6 +227,42 @@ fn data_dir_restored_by_an_older_etcdctl_is_imported() {
     new.members[0].spawn();
     new.wait_healthy();
     assert_eq!(go.visible_state(&new.members[0]), expected);
+    assert!(go.revision(&new.members[0]) > 1 << 40);
+}
+
+#[test]
+fn go_member_joins_after_revisions_were_skipped() {
+    let Some(go) = GoTools::find() else { return };
+    let mut cluster = Cluster::start(&[Kind::Go; 2]);
+    populate(&go, &cluster.members[0]);
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let file = dir.path().join("backup.db").display().to_string();
+    go.ctl(&cluster.members[0], &format!("snapshot save {file}"));
+    cluster.kill_all();
+
+    for member in &mut cluster.members {
+        fs::remove_dir_all(member.data_dir()).expect("remove data directory");
+        run(&go.etcdutl, &["snapshot", "restore", &file], &restore_flags(member));
+        member.kind = Kind::Quorate;
+    }
+    cluster.respawn_all();
+    let restored = go.revision(&cluster.members[0]);
+    assert!(restored > 1 << 40 && go.revision(&cluster.members[1]) == restored);
+
+    cluster.kill_all();
+    run(&quorate_binary(), &["recover", "--yes"], &[cluster.members[0].data_dir().display().to_string()]);
+    cluster.members[0].spawn();
+    cluster.members[0].wait_healthy();
+    let recovered = go.revision(&cluster.members[0]);
+    assert!(recovered > restored);
+
+    let joiner = join(&go, &mut cluster, 0, Kind::Go);
+    let [first, joined] = [0, joiner].map(|index| &cluster.members[index]);
+    assert_eq!((go.revision(joined), go.hash_kv(joined)), (recovered, go.hash_kv(first)));
+    assert_eq!(go.ctl(joined, "get key --rev=4 --print-value-only"), "2\n");
+    go.ctl(joined, "put key together");
+    go.ctl(joined, &format!("compaction {} --physical", restored + 1));
+    wait("matching KV hashes", || go.hash_kv(joined) == go.hash_kv(first));
 }
 
 #[test]
@@ -265,24 +326,11 @@ fn each_implementation_catches_up_from_the_others_snapshot() {
     cluster.wait_healthy();
     let (expected, hash) = (go.visible_state(&cluster.members[0]), go.hash_kv(&cluster.members[0]));
     for (leader, kind) in [(0, Kind::Quorate), (1, Kind::Go)] {
-        let joiner = cluster.joiner(kind);
-        let (name, peer) = (cluster.members[joiner].name.clone(), cluster.members[joiner].peer.clone());
-        let mut stdout = String::new();
-        wait("`member add` to succeed", || {
-            let line = ["member", "add", &name, &format!("--peer-urls={peer}")];
-            let added = etcdctl(&go.etcdctl, &cluster.members[leader].client, &line, "");
-            stdout = added.stdout;
-            added.code == Some(0)
-        });
-        let initial =
-            stdout.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
-        cluster.members[joiner].set_flag("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
-        cluster.members[joiner].spawn();
-        cluster.members[joiner].wait_healthy();
+        let joiner = join(&go, &mut cluster, leader, kind);
         let member = &cluster.members[joiner];
         assert_eq!(go.visible_state(member), expected);
         assert_eq!(go.hash_kv(member), hash);
-        assert!(member.log_contains(&["received a snapshot", "applied snapshot"]), "{name} did not receive a snapshot");
+        assert!(member.log_contains(&["received a snapshot", "applied snapshot"]), "{} did not receive a snapshot", member.name);
         if kind == Kind::Quorate {
             // Transfer leadership to the Quorate member, so that it sends the next snapshot.
             let id = format!("{:x}", member.status().expect("member reports status").id);

@@ -54,13 +54,9 @@ fn recover_first_member(mut cluster: Cluster, shared: u64) {
     assert_continues(&cluster);
     point_on(&cluster, old_timeline, shared);
 
-    // Both timelines have this revision, with different writes.
-    let new_timeline = newest_timeline(&cluster);
-    let error = backup::point(&cluster, lost, false).unwrap_err().subject;
-    assert!([old_timeline, new_timeline].iter().all(|it| error.contains(&format!("--timeline {it} (from"))), "{error}");
-    point_on(&cluster, new_timeline, lost);
+    // Only the old timeline has this revision.
     cluster.ledger = old_ledger;
-    point_on(&cluster, old_timeline, lost);
+    backup::point(&cluster, lost, false).unwrap();
 }
 
 fn point_on(cluster: &Cluster, timeline: u64, revision: u64) {

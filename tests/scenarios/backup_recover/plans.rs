@@ -4,8 +4,8 @@ use super::{TIMEOUT, archived_point, command, failure, group, recover, run_all, 
 use crate::harness::checkers::backup;
 use crate::harness::{Product, for_both_products};
 use crate::support::pages::Shell;
+use crate::support::wait;
 use crate::support::zookeeper::succeeded;
-use crate::support::{run_as, wait};
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -113,9 +113,8 @@ fn etcd_printed_command_stays_on_its_timeline() {
         let plan = recover(&cluster, 0, "/app/ --latest");
         cluster.stop(&[0]);
 
-        // The recovery goes back to the copy, and reuses the plan's revision for other keys.
+        // The copy is put back without a recovery, and so reuses the plan's revision for other keys.
         execute(&shell, &format!("rm -r {data} && mv {copy} {data}")).unwrap();
-        run_as("quorate", &["recover", &data, "--yes"], "");
         cluster.start_all();
         let newest_timeline =
             || backup::query(&cluster, "list")["ranges"].as_array().unwrap().last().unwrap()["timeline"].clone();
@@ -123,6 +122,9 @@ fn etcd_printed_command_stays_on_its_timeline() {
         wait("a new timeline", || newest_timeline() != plan["timeline"]);
         run_all(&cluster, &["put /other 1", "del /app/lock"]);
         archived_point(&cluster);
+
+        let ambiguous = backup::point(&cluster, backup::version_of(&plan), false).unwrap_err().subject;
+        assert!(ambiguous.contains(&format!("--timeline {} (from", plan["timeline"])), "{ambiguous}");
 
         let output = execute(&shell, plan["command"].as_str().unwrap()).unwrap();
         assert!(output.contains(&format!("on timeline {}", plan["timeline"])), "{output}");

@@ -57,6 +57,7 @@ fn compacted_member() -> Cluster {
     salvage(&member.data_dir(), &[], 0);
     start_salvaged(member);
     assert_ne!(member.status().unwrap().id, id);
+    assert!(values(member, &["--rev=6"]).contains("compacted"), "the next revisions must be skipped");
     cluster
 }
 

@@ -14,9 +14,6 @@ use consensus::{Entry, Position};
 use nearest::{Point, nearest};
 use target::Stop;
 
-/// Maximum number of revisions that a lost cluster is assumed to have used after the archive's highest.
-const UNARCHIVED_REVISIONS_MAX: u64 = 1_000_000_000;
-
 /// A product's state machine.
 pub trait Machine {
     fn apply(&mut self, entry: &Entry) -> Result<()>;
@@ -54,11 +51,6 @@ impl<M> Restored<M> {
     /// The revision or zxid, its time and its timeline.
     pub fn describe(&self, product: Product) -> String {
         Point { timeline: self.timeline, moment: self.moment }.describe(product)
-    }
-
-    /// The `--bump-revision` with which a new etcd cluster starts above every revision that a client may have seen.
-    pub fn revision_bump(&self) -> u64 {
-        self.highest_point.saturating_sub(self.moment.point).saturating_add(UNARCHIVED_REVISIONS_MAX)
     }
 }
 

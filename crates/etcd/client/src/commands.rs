@@ -72,7 +72,9 @@ pub(crate) fn run(ctx: &Context, command: SharedCommand) -> Result {
         SharedCommand::Auth(command) => block_on(auth::auth(ctx, command)),
         SharedCommand::User(command) => block_on(auth::user(ctx, command)),
         SharedCommand::Role(command) => block_on(auth::role(ctx, command)),
-        SharedCommand::Snapshot(SnapshotCommand::Save { file }) => block_on(snapshot::save(ctx, &file)),
+        SharedCommand::Snapshot(SnapshotCommand::Save { file, consistency }) => {
+            block_on(snapshot::save(ctx, &file, consistency == "s"))
+        }
         SharedCommand::Snapshot(SnapshotCommand::File(SnapshotFileCommand::Status { file })) => snapshot::status(ctx, &file),
         SharedCommand::Snapshot(SnapshotCommand::File(SnapshotFileCommand::Restore(args))) => {
             restore::run(&args, ctx.policy.dialect)

@@ -171,6 +171,12 @@ impl<V: ValueStore> Keyspace<V> {
                 self.set_downgrade(downgrade);
                 KeyspaceResponse::Done
             }
+            Command::SkipRevisions { to } => {
+                if !self.has_served() {
+                    self.skip_revisions(to);
+                }
+                KeyspaceResponse::Done
+            }
             Command::Auth(request) => {
                 let response = self.auth.apply(position, request)?;
                 KeyspaceResponse::Auth { revision: self.revision, response }

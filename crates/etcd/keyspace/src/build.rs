@@ -3,6 +3,7 @@
 //! A file may hold ten million keys, so the index is bulk-loaded: index rows (marks) are collected in revision order, sorted by
 //! key, and packed into full nodes. No values are read.
 
+use crate::gaps::Gaps;
 use crate::history::{KeyHistory, KeyRevision};
 use crate::restore::{COUNTER_MAX, SnapshotHead};
 use crate::row::{decode_lease, decode_mark};
@@ -49,6 +50,7 @@ pub struct KeyspaceBuilder {
     /// All keys, concatenated.
     keys: Vec<u8>,
     entries: Vec<PendingIndexEntry>,
+    gaps: Gaps,
 }
 
 #[derive(Debug)]
@@ -62,7 +64,8 @@ struct PendingIndexEntry {
 impl KeyspaceBuilder {
     /// Creates a builder from an encoded [`SnapshotHead`].
     pub fn new(head: &Bytes) -> Result<KeyspaceBuilder, RowError> {
-        Ok(KeyspaceBuilder { head: SnapshotHead::decode(head)?, leases: Vec::new(), keys: Vec::new(), entries: Vec::new() })
+        let head = SnapshotHead::decode(head)?;
+        Ok(KeyspaceBuilder { head, leases: Vec::new(), keys: Vec::new(), entries: Vec::new(), gaps: Gaps::default() })
     }
 
     /// Adds a lease.
@@ -81,6 +84,9 @@ impl KeyspaceBuilder {
         if mark.version > COUNTER_MAX {
             return Err(invalid("a key version within range"));
         }
+        if key.is_empty() {
+            self.gaps.push(self.entries.last().map_or(0, |last| last.key_rev.at.main), at.main);
+        }
         self.entries.push(PendingIndexEntry { key: self.keys.len(), length: key.len(), key_rev: mark, lease });
         self.keys.extend_from_slice(key);
         Ok(())
@@ -88,10 +94,11 @@ impl KeyspaceBuilder {
 
     /// Builds the keyspace on the value store that the index rows describe.
     pub fn finish<V: ValueStore>(self, values: V) -> Result<Keyspace<V>, RowError> {
-        let KeyspaceBuilder { head, leases, keys, entries } = self;
+        let KeyspaceBuilder { head, leases, keys, entries, gaps } = self;
         let compacted = head.compacted;
         let mut keyspace = Keyspace::with_values(values);
         head.install_into(&mut keyspace);
+        keyspace.index.gaps = gaps;
         for (id, row) in leases {
             let ttl = decode_lease(&row)
                 .ok_or_else(|| RowError { at: None, expected: format!("a valid TTL record for lease {id}") })?;

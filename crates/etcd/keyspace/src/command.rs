@@ -47,6 +47,12 @@ pub enum Command {
     ClusterVersion(String),
     /// Enables or cancels a cluster downgrade. The keyspace only stores this state.
     Downgrade(DowngradeState),
+    /// Makes a restored cluster continue at a higher revision. It has no effect once a member has served clients, nor ever on
+    /// Go members.
+    SkipRevisions {
+        /// The new revision.
+        to: i64,
+    },
     /// Reads or changes users and roles.
     Auth(AuthRequest),
     /// A command on behalf of a user. Permissions are checked when it is applied. Never nested.

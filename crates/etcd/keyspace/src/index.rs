@@ -2,6 +2,7 @@
 //!
 //! Counts, deletions, key listings and most response sizes (`value_length`) need only the index. Startup reads no values either.
 
+use crate::gaps::Gaps;
 use crate::history::{KeyHistory, KeyRevision, PruneOutcome};
 use crate::shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 use crate::stored_key::copy_key;
@@ -15,6 +16,7 @@ use bytes::Bytes;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     keys: SharedMap<Bytes, KeyHistory>,
+    pub(crate) gaps: Gaps,
 }
 
 /// The outcome of a put in the index.
@@ -37,9 +39,9 @@ pub(crate) struct DeletedKey<'a> {
 }
 
 impl Index {
-    /// The number of live keys.
+    /// The number of live keys, without the empty key that ends a gap.
     pub(crate) fn live_keys(&self) -> u64 {
-        self.keys.live_count() as u64
+        self.keys.live_count() as u64 - u64::from(self.history(b"").is_some_and(KeyHistory::is_alive))
     }
 
     pub(crate) fn history(&self, key: &[u8]) -> Option<&KeyHistory> {

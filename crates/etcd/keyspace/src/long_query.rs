@@ -27,7 +27,7 @@ impl<V: ValueStore> Keyspace<V> {
                 Ok(()) => self.start_incremental_query(*query),
                 Err(error) => Ok(Err(error)),
             },
-            Query::Range(request) => match self.view().find(&request) {
+            Query::Range(request) => match self.view().check_outside_gaps(&request).and_then(|()| self.view().find(&request)) {
                 Ok(range_fetch) => self.fetch(range_fetch, None),
                 Err(error) => Ok(Err(error)),
             },

@@ -26,7 +26,7 @@ impl<V: ValueStore> Keyspace<V> {
         let (head, mut frame, mut checksum) = SnapshotHead::read(&mut source)?;
         let mut keyspace = Keyspace::with_values(values);
         head.install_into(&mut keyspace);
-        let mut restoring = RestoreInProgress { keyspace, last_lease: None, next: Revision::default() };
+        let mut restoring = RestoreInProgress { keyspace, last_lease: None, last_change: 0, next: Revision::default() };
         let mut last_kind = kind::LEASE;
         loop {
             // The three kinds of history frame may be interleaved.
@@ -215,6 +215,8 @@ impl SnapshotHead {
 struct RestoreInProgress<V> {
     keyspace: Keyspace<V>,
     last_lease: Option<i64>,
+    /// The revision of the last change, or 0.
+    last_change: i64,
     /// Lower bound on the revision of the next change.
     next: Revision,
 }
@@ -253,6 +255,10 @@ impl<V: ValueStore> RestoreInProgress<V> {
     fn change(&mut self, frame: &mut Frame, key_rev: KeyRevision, lease: i64) -> Result<Bytes, RestoreError> {
         let key = frame.bytes()?;
         let indexed_key = self.keyspace.index.restore(&key, key_rev, lease, self.keyspace.compacted);
+        if key.is_empty() {
+            self.keyspace.index.gaps.push(self.last_change, key_rev.at.main);
+        }
+        self.last_change = key_rev.at.main;
         self.next = Revision::new(key_rev.at.main, key_rev.at.sub + 1);
         indexed_key.ok_or_else(|| expected(frame.offset, "a change consistent with the key's history"))
     }

@@ -31,6 +31,7 @@ struct FoundKey<'a> {
 
 impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResult, KeyspaceError> {
+        self.check_outside_gaps(request)?;
         if request.range_end.is_empty() && !request.keys_only && request.is_in_key_order() {
             // Fast path for the most common request, a single-key get.
             let at = self.revision_to_read(request.revision)?;
@@ -100,6 +101,11 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     /// Reads a put from the value store.
     pub(crate) fn fetch(&self, key_rev: KeyRevision) -> KeyValue {
         expect_put(key_rev.at, self.values.get(key_rev.at))
+    }
+
+    /// Rejects a read at a revision of a lost history. The result must not affect the state (see [`crate::gaps`]).
+    pub(crate) fn check_outside_gaps(&self, request: &RangeRequest) -> Result<(), KeyspaceError> {
+        if self.index.gaps.contains(request.revision) { Err(KeyspaceError::Compacted) } else { Ok(()) }
     }
 
     pub(crate) fn revision_to_read(&self, requested: i64) -> Result<i64, KeyspaceError> {

@@ -17,7 +17,8 @@
 //! - *Unsynced* watchers started in the past or filled their stream, and cost only a cursor. When a stream has capacity,
 //!   [`WatchDispatcher::replay`] reads the history in pages, one stream at a time. A page serves every watcher whose cursor falls
 //!   within it. A watcher that reaches the head becomes synced.
-//! - A watcher whose cursor is below the compaction revision is canceled, and its client is notified.
+//! - A watcher whose cursor is below the compaction revision is canceled, and its client is notified. So is one that starts in a
+//!   gap ([`crate::gaps`]).
 //!
 //! etcd's API guarantees hold. Events are *ordered* by revision, *unique*, and never skipped (*reliable*). The events of one
 //! revision arrive together (*atomic*) unless the watcher enabled fragmentation. A watch that starts after the last received

@@ -160,7 +160,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         (count, next)
     }
 
-    fn put_value(&mut self, key: &Bytes, value: Bytes, lease: i64) {
+    pub(crate) fn put_value(&mut self, key: &Bytes, value: Bytes, lease: i64) {
         let Keyspace { index, values, leases, .. } = &mut *self.keyspace;
         let put = index.put(key, self.at, lease, value.len());
         if put.old_lease != lease {

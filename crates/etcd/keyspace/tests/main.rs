@@ -5,6 +5,7 @@ mod auth_random;
 mod check;
 mod clocks;
 mod compaction;
+mod gaps;
 mod hashes;
 mod incremental;
 mod index_only;

@@ -53,9 +53,6 @@ pub struct GoFile<S = File> {
     keys: Bucket,
     /// All buckets except the keys.
     pub contents: BackendStateWithoutKeys,
-    /// Whether to keep the keyless rows that `--bump-revision` writes. They are needed within an existing cluster, because every
-    /// member has them and members compare KV hashes.
-    pub(crate) keep_revision_bumps: bool,
 }
 
 impl GoFile {
@@ -92,7 +89,7 @@ impl<S: ReadAt> GoFile<S> {
             }
         }
         let Some(keys) = keys else { return Err(GoFileError::NotEtcd(path.to_owned())) };
-        Ok(GoFile { path: path.to_owned(), file, keys, contents, keep_revision_bumps: true })
+        Ok(GoFile { path: path.to_owned(), file, keys, contents })
     }
 
     /// Streams the database as chunks of a Quorate snapshot. On an error, the iterator ends early and stores the error in
@@ -151,11 +148,10 @@ impl<S: ReadAt> GoFile<S> {
     ) -> Result<(), GoFileError> {
         let Value::Bytes(value) = row.value else { return Err(GoFileError::NotEtcd(self.path.clone())) };
         let (revision, change): (Revision, _) = key_row(&row.key, value).map_err(|source| self.row_error(source))?;
-        if let Some(change) = change.or_else(|| self.keep_revision_bumps.then(|| revision_bump(revision, last_bump))) {
-            let mut encoded = Vec::new();
-            row::encode_change(&change, &mut encoded);
-            row::change_frame(revision, &encoded, out);
-        }
+        let change = change.unwrap_or_else(|| revision_bump(revision, last_bump));
+        let mut encoded = Vec::new();
+        row::encode_change(&change, &mut encoded);
+        row::change_frame(revision, &encoded, out);
         Ok(())
     }
 
@@ -255,14 +251,13 @@ mod tests {
     #[test]
     fn hash_after_revision_bump_matches_go() {
         let file = file_with_bumps(1);
-        let mut file = GoFile::open(file.path()).expect("open database");
+        let file = GoFile::open(file.path()).expect("open database");
         let Ok(KeyspaceResponse::HashKv(hash)) = keyspace(&file).read(Query::HashKv { revision: 0 }) else {
             panic!("expected a HashKv response")
         };
         // The values that etcd 3.5.16 and 3.6.14 return.
         assert_eq!((hash.hash, hash.compact_revision, hash.revision), (313_846_857, 1_000_006, 1_000_006));
-        // A new cluster drops the revision bump row.
-        file.keep_revision_bumps = false;
+        assert!(keyspace(&file).ends_with_bump());
         let status = keyspace(&file).status();
         assert_eq!((status.keys, status.revision), (5, 1_000_006));
     }

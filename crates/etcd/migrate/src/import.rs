@@ -25,7 +25,7 @@ use crate::backend::{GoFile, GoFileError};
 use crate::staging::{self, Staging};
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::layout::{Layout, MEMBER};
-use etcd_storage::{DIR_IDS_FILE, DataFileCacheSizes, MARKER, OpenOutcome, open_keyspace};
+use etcd_storage::{DIR_IDS_FILE, DataFileCacheSizes, MARKER, OpenOutcome, PendingRestore, open_keyspace};
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, Version, check_supported, storage_version};
@@ -175,8 +175,8 @@ fn build_member(data_dir: &Path, v2_keys: V2Keys) -> Result<(Identity, Position,
     contents.applied = applied;
     membership::reconstruct(contents, &member_dir.join("snap"), &log, is_exact, v2_keys)?;
 
-    let target = Layout::current(&Staging::import(data_dir).path).disk(Disk::private);
-    let opened = open_keyspace(target, LogOptions::default(), DataFileCacheSizes::default())?;
+    let disk = Layout::current(&Staging::import(data_dir).path).disk(Disk::private);
+    let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default())?;
     let OpenOutcome::Blank(blank) = opened else { panic!("a new directory must be blank") };
     let identity = Identity::of(log.cluster, log.member);
     let first = index.saturating_sub(CATCH_UP_ENTRIES).max(replay_base(&log)?.index);
@@ -190,6 +190,9 @@ fn build_member(data_dir: &Path, v2_keys: V2Keys) -> Result<(Identity, Position,
     failure.map_or(Ok(()), Err)?;
     let (machine, mut target) = result?;
     assert_eq!(machine.applied(), applied, "the imported keyspace must be at the applied entry");
+    if replay_base(&log)? != log.base() && !machine.has_served() && !machine.ends_with_bump() {
+        PendingRestore { revision: machine.revision(), is_by_go: true }.write(&disk)?;
+    }
 
     let mut batch: Vec<Entry> = Vec::new();
     let mut bytes = 0;

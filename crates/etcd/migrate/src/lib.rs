@@ -22,8 +22,11 @@ pub mod import;
 pub mod initial_cluster;
 pub mod offline;
 pub mod recover;
+mod replay;
 pub mod restore;
 mod salvage_hint;
 pub mod snapshot_status;
 mod staging;
 pub mod to_etcd;
+
+pub use replay::ReplayError;

@@ -1,12 +1,15 @@
 //! Recovers from quorum loss using one surviving member: `--force-new-cluster` and `quorate recover`.
 //!
 //! ```text
-//!   log   … applied … committed … last │ remove m2 │ remove m3 │
-//!                                       └─ appended by recovery, which then commits the whole log
+//!   log   … applied … committed … last │ empty │ remove m2 │ remove m3 │
+//!         └─ moved into the data file ─────────┘└─ the new log ────────┘
 //! ```
 //!
-//! The member keeps its ID, its cluster ID and its whole log, which includes every write that it helped to commit. It gets a new
-//! data directory ID ([`consensus::DirIds`]), so if the other members return, they detect the diverged history and stop.
+//! The member keeps its ID, its cluster ID and the effect of its whole log, which includes every write that it helped to commit. It
+//! gets a new data directory ID ([`consensus::DirIds`]), so if the other members return, they detect the diverged history and stop.
+//!
+//! The data file then skips the revisions of the lost writes. No log reproduces that, so the log before it is discarded: later members
+//! and the backup archive start from a snapshot.
 
 mod quorum;
 mod summary;
@@ -15,6 +18,8 @@ pub use quorum::running_quorum;
 pub use summary::{StoppedMemberSummary, describe};
 
 use crate::offline::{self, Access, OpenStoppedMemberError};
+use crate::replay::{self, ReplayError};
+use bytes::Bytes;
 use consensus::{Append, DirId, Entry, EntryKind, HardState, Persist, Position, SmallMap, StateMachine, Ticket};
 use etcd_storage::layout::Layout;
 use etcd_storage::{DirIdsFile, MembershipFile, OpenError, OpenedMemberDir};
@@ -55,6 +60,8 @@ pub enum RecoverError {
     /// A WAL entry cannot be decoded.
     #[error("{0}")]
     InvalidEntry(String),
+    #[error(transparent)]
+    Replay(#[from] ReplayError),
     /// The HTTP client for the quorum check could not be created.
     #[error("cannot check for a running quorum: {0}")]
     Probe(std::io::Error),
@@ -150,8 +157,12 @@ fn for_each_unapplied_change(store: &OpenedMemberDir, mut visit: impl FnMut(u64,
     Ok(())
 }
 
-/// Removes all other members. Safe to repeat after a crash.
-pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMemberDir, disk: &Disk) -> Result<(), OpenError> {
+/// Skips the revisions that clients may have seen, and removes all other members. Safe to repeat after a crash.
+pub fn remove_other_members(
+    summary: &StoppedMemberSummary,
+    store: &mut OpenedMemberDir,
+    disk: &Disk,
+) -> Result<(), RecoverError> {
     store.ensure_wal_complete()?;
     let member_id = summary.identity.member();
     etcd_storage::ensure_no_data_repair(disk)?;
@@ -161,9 +172,12 @@ pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMe
     let (file, dir_ids) = DirIdsFile::open(disk, member_id, new_dir_id())?;
     file.save(&dir_ids.with_dir_id(member_id, new_dir_id()))?;
 
-    let after = summary.last;
     // The old peers may have used this term too, but in a separate history.
     let epoch = store.recovered.hard_state.epoch + 1;
+    let hard_state = HardState { epoch, vote: Some(member_id), ..store.recovered.hard_state };
+    // This comes first, so that a member whose recovery was interrupted has no quorum.
+    let after = skip_lost_revisions(store, hard_state)?;
+
     let promote = summary.member.is_learner.then_some(MemberChange::Promote { id: member_id.0 });
     let changes = promote.into_iter().chain(summary.others.iter().map(|other| MemberChange::Remove { id: other.id }));
     let entries: Vec<Entry> = (after.index + 1..)
@@ -174,7 +188,7 @@ pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMe
         })
         .collect();
     let last = entries.last().map_or(after.index, |last| last.position.index);
-    let hard_state = HardState { epoch, vote: Some(member_id), ..store.recovered.hard_state };
+    let hard_state = store.log.hard_state();
     let mut persist = |persist| {
         store.log.write(&[persist])?;
         store.log.sync()
@@ -193,6 +207,23 @@ pub fn remove_other_members(summary: &StoppedMemberSummary, store: &mut OpenedMe
     removed.extend(summary.others.iter().map(|other| other.id));
     let members = vec![Member { is_learner: false, ..summary.member.clone() }];
     Ok(MembershipFile { position: store.log.last(), members, removed }.update(disk)?)
+}
+
+/// Moves the whole log into the data file, and skips revisions there. Returns the new start of the log.
+fn skip_lost_revisions(store: &mut OpenedMemberDir, hard_state: HardState) -> Result<Position, RecoverError> {
+    // The result needs a position of its own, or a backup archive that ends at the last entry would continue from there.
+    let after = store.log.last();
+    let position = Position::new(hard_state.epoch, after.index + 1);
+    let append = Append { after, entries: vec![Entry { position, kind: EntryKind::Command, data: Bytes::new() }] };
+    store.log.write(&[Persist { ticket: Ticket(0), promise: Some(hard_state), append: Some(append) }])?;
+    store.log.sync()?;
+
+    // The summary counts every learner in the log as a member.
+    store.machine.set_learners_max(usize::MAX);
+    replay::catch_up(&mut store.machine, &store.log)?;
+    replay::skip_revisions(&mut store.machine).map_err(ReplayError::from)?;
+    store.log.reset_to(position)?;
+    Ok(position)
 }
 
 #[cfg(test)]
@@ -219,15 +250,18 @@ mod tests {
         assert_eq!(summarize(&store).unwrap().others.len(), 2);
         remove_other_members(&summarize(&store).unwrap(), &mut store, &disk).unwrap();
         assert!(summarize(&store).unwrap().is_only_member());
+        let first_revision = store.machine.revision();
+        assert!(first_revision > 1 && store.recovered.base.index > before.committed);
 
         // Simulate a crash before the commit index was written.
-        let hard_state = HardState { committed: before.committed, ..store.recovered.hard_state };
+        let hard_state = HardState { committed: store.recovered.base.index, ..store.recovered.hard_state };
         store.log.write(&[Persist { ticket: Ticket(0), promise: Some(hard_state), append: None }]).unwrap();
         store.recovered = store.log.metadata();
         let summary = summarize(&store).unwrap();
         assert!(summary.others.is_empty() && !summary.is_only_member(), "the removals are not committed yet");
         remove_other_members(&summarize(&store).unwrap(), &mut store, &disk).unwrap();
         assert_eq!(store.recovered.hard_state.committed, store.recovered.last);
+        assert!(store.machine.revision() > first_revision);
         assert!(summarize(&store).unwrap().is_only_member());
     }
 }

@@ -15,6 +15,9 @@
 //! the URLs and token, but also from the last entry of the old log or the snapshot's checksum. A member that was restored from
 //! other data, or not restored at all, has a different cluster ID and is rejected.
 //!
+//! For the same reason, the revision at which the cluster continues is not chosen here. The members agree on it at their first
+//! start ([`PendingRestore`]).
+//!
 //! A separate WAL directory needs no special handling: the member moves its WAL there on first start.
 
 mod error;
@@ -26,24 +29,22 @@ pub use report::{InputDirSummary, RestoreReport, RestoredFrom};
 
 use crate::backend::{GoFile, GoFileError, checksum};
 use crate::initial_cluster::check_member;
+use crate::replay::{BATCH_BYTES, catch_up, flush, flush_if_needed};
 use bytes::Bytes;
 use consensus::{HardState, NodeId, Position, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{
-    DataError, DataFileCacheSizes, DirIdsFile, Machine, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError,
+    DataFileCacheSizes, DirIdsFile, Machine, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, PendingRestore, ReceiveError,
     duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_wal_dir, open_keyspace,
 };
 use etcd_wire::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
-use etcd_wire::codec;
 use etcd_wire::url::Url;
 use etcd_wire::version::{MAX_CLUSTER, storage_version};
-use keyspace::{Member, ValueStore};
+use keyspace::Member;
 use scratch::RestoreStagingDir;
 use std::path::{Path, PathBuf};
 use storage::{Disk, Identity, LogOptions};
 
-/// Size of one WAL read, and the amount of buffered changes that triggers a flush.
-const BATCH_BYTES: usize = 8 << 20;
 /// Amount of compaction work between two checks of the flush threshold.
 const SWEEP_BATCH: usize = 10_000;
 
@@ -57,7 +58,7 @@ pub struct RestoreOptions {
     pub without_logs: bool,
     /// The member to create.
     pub member: RestoreTarget,
-    /// Amount to add to the revision. If set, the history is compacted at the new revision.
+    /// Amount to add to the revision. If set, the history is compacted at the new revision, and no further one is skipped.
     pub bump_revision: Option<i64>,
 }
 
@@ -111,6 +112,10 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreReport, RestoreError> 
         other => panic!("expected a HashKv response, got {other:?}"),
     };
     drop(restored);
+    if options.bump_revision.is_none() {
+        let disk = Layout::current(&scratch.output_dir()).disk(Disk::private);
+        PendingRestore { revision: status.revision, is_by_go: false }.write(&disk)?;
+    }
     scratch.finish()?;
     Ok(RestoreReport { from, identity, keys: status.keys, revision: status.revision, hash })
 }
@@ -129,8 +134,8 @@ impl RecoveredState {
             return Err(RestoreError::MixedInputs(file.clone()));
         }
         let (summaries, selected, store) = open_most_recent(copies, without_logs, scratch)?;
-        let OpenedMemberDir { recovered, log, mut machine, .. } = store;
-        catch_up(&mut machine, &log.reader(), recovered.last, &summaries[selected].path)?;
+        let OpenedMemberDir { log, mut machine, .. } = store;
+        catch_up(&mut machine, &log).map_err(|source| RestoreError::Replay { copy: summaries[selected].path.clone(), source })?;
         let voters = machine.members().filter(|member| !member.is_learner).map(|member| NodeId(member.id)).collect();
         let InputDirSummary { identity, last, .. } = summaries[selected];
         let origin = format!("cluster {:x} after entry {last}", identity.cluster());
@@ -141,8 +146,7 @@ impl RecoveredState {
         if is_data_file(path) {
             return RecoveredState::from_data_file(path, skip_hash_check, scratch);
         }
-        let mut file = GoFile::open(path)?;
-        file.keep_revision_bumps = false;
+        let file = GoFile::open(path)?;
         let sha256 = checksum(path, skip_hash_check)?;
         let mut failure = None;
         let mut chunks = file.chunks(&mut failure)?;
@@ -229,51 +233,10 @@ fn open_most_recent(
     Ok((summaries, selected, store))
 }
 
-/// Applies the log entries that are not yet in the data file.
-fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &Path) -> Result<(), RestoreError> {
-    while machine.applied().index < last {
-        let entries = log.read(machine.applied().index + 1, last, BATCH_BYTES)?;
-        assert!(!entries.is_empty(), "an open log has no gaps");
-        for entry in entries {
-            let position = entry.position;
-            let invalid = |error: etcd_wire::Malformed| RestoreError::InvalidEntry {
-                copy: copy.to_owned(),
-                position,
-                reason: error.to_string(),
-            };
-            match codec::decode(&entry).map_err(invalid)?.command {
-                Some(mut command) => {
-                    command.unshare_minor_values(entry.data.len());
-                    drop(machine.apply(position, command, &mut Vec::new()));
-                }
-                None => machine.skip(position),
-            }
-        }
-        flush_if_needed(machine)?;
-    }
-    Ok(())
-}
-
-fn flush_if_needed(machine: &mut Machine) -> Result<(), DataError> {
-    if machine.values().waiting_bytes() < BATCH_BYTES { Ok(()) } else { flush(machine) }
-}
-
-fn flush(machine: &mut Machine) -> Result<(), DataError> {
-    loop {
-        let flush = machine.flush();
-        machine.values().file().write(&flush)?;
-        machine.flushed();
-        machine.values_mut().take_error().map_or(Ok(()), Err)?;
-        if !machine.values().has_deferred_removals() {
-            return Ok(());
-        }
-    }
-}
-
 /// Builds the token from which, together with the URLs, the new IDs are derived. It covers every input that affects the initial
 /// state.
 fn token(member: &RestoreTarget, origin: &str, bump: Option<i64>) -> String {
-    let bump_suffix = bump.map(|amount| format!(", {amount} revisions later")).unwrap_or_default();
+    let bump_suffix = bump.map_or_else(|| ", skipping revisions".to_owned(), |amount| format!(", {amount} revisions later"));
     format!("{} restored from {origin}{bump_suffix}", member.initial_cluster_token)
 }
 

@@ -12,11 +12,12 @@
 use crate::bolt::Writer;
 use crate::export::{ExportError, cluster, write_database};
 use crate::offline::{self, Access, OpenStoppedMemberError};
+use crate::replay::{self, ReplayError};
 use crate::salvage_hint;
 use crate::staging::{self, Staging, sync};
 use consensus::{HardState, Position};
 use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
-use etcd_storage::{DIR_IDS_FILE, OpenError, OpenedMemberDir};
+use etcd_storage::{DIR_IDS_FILE, OpenError, OpenedMemberDir, PendingRestore};
 use etcd_wire::v2_store::{self, Membership};
 use etcd_wire::wal::{FIRST_SEGMENT, Record, WalSegmentWriter};
 use std::fs::File;
@@ -40,6 +41,15 @@ pub enum ConversionError {
     /// Writing the database file failed.
     #[error(transparent)]
     Export(#[from] ExportError),
+    #[error(transparent)]
+    Replay(#[from] ReplayError),
+    /// The members of a restored cluster may skip revisions in a log entry, which Go etcd would ignore.
+    #[error(
+        "{} was restored, and its members have yet to agree on the revision at which they continue. Run this member with Quorate until \
+         it serves clients, or restore all members with Go's etcdutl",
+        .0.display()
+    )]
+    PendingRestore(PathBuf),
     #[error("could not {action} {}: {source}", .path.display())]
     Io { action: &'static str, path: PathBuf, source: io::Error },
 }
@@ -57,6 +67,7 @@ pub fn convert_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBu
         (store, _) = offline::open(data_dir, wal_dir, Access::Modify)?;
     }
     store.ensure_wal_complete()?;
+    complete_restore(data_dir, &mut store)?;
     staging.clear()?;
     // Go etcd has no use for them, and a member that starts again refills them.
     [Layout::current(data_dir).root()].into_iter().chain(wal_dir).for_each(storage::Reserve::release);
@@ -67,6 +78,19 @@ pub fn convert_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBu
     })?;
     staging::copy(&data_dir.join(MEMBER).join(DIR_IDS_FILE), &converted.join(DIR_IDS_FILE))?;
     Ok(staging.commit()?)
+}
+
+/// Skips the revisions that a restored cluster would skip at its first start. Only a sole member can decide that alone.
+fn complete_restore(data_dir: &Path, store: &mut OpenedMemberDir) -> Result<(), ConversionError> {
+    let Some(restore) = PendingRestore::read(data_dir, &store.machine) else { return Ok(()) };
+    if store.machine.members().len() > 1 {
+        let is_as_go_left_it = restore.is_by_go && store.recovered.last == store.recovered.base.index;
+        return if is_as_go_left_it { Ok(()) } else { Err(ConversionError::PendingRestore(data_dir.to_owned())) };
+    }
+
+    replay::catch_up(&mut store.machine, &store.log)?;
+    let finish = if store.machine.has_served() { replay::flush } else { replay::skip_revisions };
+    Ok(finish(&mut store.machine).map_err(ReplayError::from)?)
 }
 
 /// Durably writes a Go etcd `member` directory.

@@ -12,5 +12,6 @@ pub(crate) mod lessor;
 pub(crate) mod managed;
 pub(crate) mod membership;
 pub(crate) mod promotion;
+mod restored;
 pub(crate) mod space;
 pub(crate) mod version;

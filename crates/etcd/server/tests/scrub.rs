@@ -55,10 +55,15 @@ async fn damaged_leader_starts_a_transfer_before_it_stops() {
 }
 
 #[tokio::test]
-async fn sole_member_keeps_a_deleted_data_file_open() {
-    let cluster = start(1).await;
+async fn sole_member_keeps_a_deleted_data_file_open_and_saves_it() {
+    let mut cluster = start(1).await;
     cluster.client(0).put("key", "value").await.unwrap();
     fs::remove_file(cluster.configs[0].data_dir.join("member/snap/db")).unwrap();
-    wait_for_text(&cluster, "/quorate/status", "snapshot save").await;
+    wait_for_text(&cluster, "/quorate/status", "the snapshot saved in").await;
     assert_eq!(cluster.client(0).value("key").await, "value");
+
+    cluster.client(0).put("key", "last").await.unwrap();
+    cluster.stop(0).await;
+    let rescued = cluster.configs[0].data_dir.join("rescued.db");
+    assert_eq!(etcd_migrate::snapshot_status::snapshot_status(&rescued).unwrap().revision, 3);
 }

@@ -118,7 +118,8 @@ async fn recovered_member_does_not_wait_for_its_former_peers() {
     cluster.kill(1).await;
     let dir = cluster.configs[0].data_dir.clone();
     std::thread::spawn(move || etcd_migrate::recover::recover_last_member(&dir, None).unwrap()).join().unwrap();
-    zero(&path(&cluster, 0, SEGMENT));
+    // A recovery starts a new segment.
+    zero(&path(&cluster, 0, "wal/0000000000000002.log"));
     let error = Server::start(cluster.configs[0].clone()).await.unwrap_err();
     assert!(error.to_string().contains("no other voter"), "{error}");
 }

@@ -6,6 +6,7 @@
 //!   quorate.copy, births.copy     second copies, for repairs
 //!   wal-summary                   a second copy of the WAL's hard state and end
 //!   membership                    a second copy of the member list, for repairs
+//!   restored                      the revision of the restore that created the directory
 //!   lock                          held by the process that has the directory open
 //!   log/0000000000000001.log …    the WAL: hard state and entries
 //!   data/keyspace.data            the keyspace as of some entry: redb over checksummed pages
@@ -40,6 +41,7 @@ mod membership;
 mod metadata_repair;
 mod open;
 mod permissions;
+mod restored;
 mod survey;
 mod wal_directory;
 mod wal_repair;
@@ -58,6 +60,7 @@ pub use membership::MembershipFile;
 pub use metadata_repair::repair_metadata;
 pub use open::{OpenOutcome, OpenedMemberDir, open_and_repair, open_keyspace};
 pub use permissions::{LoosePermissions, restrict_permissions};
+pub use restored::PendingRestore;
 pub use survey::SurveyedDirs;
 pub use wal_directory::{ConfiguredWalDir, MemberDirs};
 pub use wal_repair::{CorruptWal, WalRepairError, with_wal_repair};

@@ -12,6 +12,7 @@
 mod auth;
 mod deep;
 mod put;
+mod skip;
 
 use crate::conf_change::ConfChange;
 use crate::json::Attributes;
@@ -51,6 +52,7 @@ pub fn encode(id: u64, command: &Command) -> Bytes {
     match command {
         Command::Put(request) => put::encode(id, caller, request),
         Command::Member(change) => ConfChange { id, change: change.clone() }.encode(),
+        Command::SkipRevisions { to } => skip::encode(id, *to),
         _ => request(id, caller, command).encode_to_vec().into(),
     }
 }
@@ -99,7 +101,7 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
         Command::ClusterVersion(version) => {
             request.cluster_version_set = Some(membershippb::ClusterVersionSetRequest { ver: version.clone() });
         }
-        Command::Put(_) | Command::Member(_) | Command::AsUser(..) => {
+        Command::Put(_) | Command::Member(_) | Command::SkipRevisions { .. } | Command::AsUser(..) => {
             unreachable!("{command:?} is handled by encode()")
         }
         Command::Unsupported(name) => panic!("unsupported command {name} must not be proposed"),
@@ -141,6 +143,9 @@ fn decode_request(data: &Bytes) -> Result<DecodedEntry, Malformed> {
                 0 => request.header.as_ref().map_or(0, |header| header.id),
                 id => id,
             };
+            if let Some(skip) = skip::decode(&request, data) {
+                return Ok(DecodedEntry { id: nonzero_id(id), command: Some(skip) });
+            }
             let caller = auth::caller(request.header.as_ref());
             Ok(DecodedEntry { id: nonzero_id(id), command: command(id, request)?.map(|command| with_caller(caller, command)) })
         }

@@ -23,6 +23,9 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 use tonic::codegen::BoxStream;
 use tonic::codegen::tokio_stream::{Stream, StreamExt};
 
+/// Metadata key of a Snapshot request that accepts the member's local state without a quorum. An extension.
+pub const SERIALIZABLE_SNAPSHOT: &str = "quorate-serializable";
+
 /// Size of the gRPC message prefix: a compression flag byte and a 4-byte length.
 pub const PREFIX_BYTES: usize = 5;
 

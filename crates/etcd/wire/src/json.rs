@@ -77,6 +77,9 @@ pub struct VersionSupport {
     pub max_cluster: String,
     /// Whether the member's process started without data.
     pub is_new: bool,
+    /// Whether the member applies [`keyspace::Command::SkipRevisions`].
+    #[serde(default)]
+    pub skips_revisions: bool,
 }
 
 /// The `/health` response.

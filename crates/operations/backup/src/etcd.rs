@@ -1,12 +1,13 @@
 //! Replays an etcd archive into a temporary data file, and exports it in Go etcd's format.
 
 use crate::Export;
-use archive::{Loader, Machine, Result, StateHash};
+use archive::{Loader, Machine, Restored, Result, StateHash};
 use bytes::Bytes;
 use consensus::{Entry, HardState, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
-use keyspace::{KeyValue, Query, RangeCursor, RangeRequest, ValueStore};
+use keyspace::{KeyValue, LOST_REVISIONS_MAX, Query, RangeCursor, RangeRequest, ValueStore, revision_after_restore};
+use runtime::clock::wall;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use storage::{Disk, Identity, LogOptions};
@@ -34,6 +35,26 @@ impl Loader for EtcdLoader {
         };
         blank.restore_keyspace(Identity([0; 16]), HardState::default(), chunks, sizes).map(EtcdMachine).map_err(text)
     }
+}
+
+/// The revision of the snapshot file. It is the restored one, unless an earlier restore has taken the archive far beyond that. The
+/// file then skips those revisions itself, so that even a member with a wrong clock continues above them.
+fn snapshot_revision<M>(restored: &Restored<M>) -> i64 {
+    let point = restored.moment.point.cast_signed();
+    let highest = restored.highest_point.cast_signed();
+    if highest - point > LOST_REVISIONS_MAX / 2 { highest + 1 } else { point }
+}
+
+/// Makes the state end at the revision of its snapshot file.
+pub(crate) fn skip_later_timelines(mut restored: Restored<EtcdMachine>) -> Restored<EtcdMachine> {
+    let revision = snapshot_revision(&restored);
+    restored.machine.0.skip_revisions(revision);
+    restored
+}
+
+/// The `--bump-revision` with which Go's etcdutl restores the snapshot file above every revision that a client may have seen.
+pub(crate) fn revision_bump<M>(restored: &Restored<M>) -> i64 {
+    revision_after_restore(restored.highest_point.cast_signed() + 1, wall()) - snapshot_revision(restored)
 }
 
 impl EtcdMachine {

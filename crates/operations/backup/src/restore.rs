@@ -2,7 +2,7 @@
 
 use crate::Export;
 use crate::args::RestoreArgs;
-use crate::etcd::EtcdLoader;
+use crate::etcd::{EtcdLoader, revision_bump, skip_later_timelines};
 use crate::opened::Archive;
 use crate::output::{point_json, print};
 use crate::zookeeper::{TreeLoader, epoch_floor_above};
@@ -68,12 +68,12 @@ fn report(product: Product, restored: &Restored<PathBuf>, file: &str) -> (Vec<St
     let highest = product.point(restored.highest_point);
     match product {
         Product::Etcd => {
-            let bump = restored.revision_bump();
+            let bump = revision_bump(restored);
             json["bump_revision"] = bump.into();
             lines.extend([
                 "Create each member of the new cluster from it:".to_owned(),
-                format!("  quorate snapshot restore {file} --bump-revision {bump} --mark-compacted --name NAME --initial-cluster ..."),
-                format!("The bump skips past {highest}, the archive's highest, so Kubernetes and other watchers list their keys again."),
+                format!("  quorate snapshot restore {file} --name NAME --initial-cluster ..."),
+                format!("It continues above {highest}, the archive's highest. Go's etcdutl needs --bump-revision {bump} --mark-compacted for that."),
             ]);
         }
         Product::ZooKeeper => {
@@ -92,7 +92,10 @@ fn report(product: Product, restored: &Restored<PathBuf>, file: &str) -> (Vec<St
 /// The result has the state as a file in `scratch`.
 fn build(archive: &Archive, target: Target, timeline: Option<u64>, scratch: &ScratchDir) -> Result<Restored<PathBuf>> {
     match archive.product() {
-        Product::Etcd => export(archive.restore(target, timeline, EtcdLoader(scratch.path().join("member")))?, scratch),
+        Product::Etcd => {
+            let restored = archive.restore(target, timeline, EtcdLoader(scratch.path().join("member")))?;
+            export(skip_later_timelines(restored), scratch)
+        }
         Product::ZooKeeper => {
             let mut restored = archive.restore(target, timeline, TreeLoader)?;
             restored.machine.continue_above(restored.highest_point);

@@ -104,8 +104,7 @@ impl Product for Etcd {
             initial_advertise_peer_urls: self.config.initial_advertise_peer_urls.clone(),
         };
         let copies = vec![snapshot.machine.clone()];
-        let bump_revision = Some(snapshot.revision_bump().try_into().unwrap_or(i64::MAX));
-        let options = RestoreOptions { copies, skip_hash_check: false, without_logs: false, member, bump_revision };
+        let options = RestoreOptions { copies, skip_hash_check: false, without_logs: false, member, bump_revision: None };
         etcd_migrate::restore::restore(&options).map(drop).map_err(|error| error.to_string())
     }
 

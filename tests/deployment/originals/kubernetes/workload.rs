@@ -122,7 +122,7 @@ fn watch_survives_leader_failure(api: &Client, members: &mut [Node], group: &str
     assert_eq!(watched, stored);
 }
 
-/// `--bump-revision` and `--mark-compacted` must make the API server discard its cache.
+/// A restore must make the API server discard its cache.
 fn restore_rewinds_running_api_server(api: &Client, members: &mut [Node]) {
     let saved = api.get(MAPS).json()["items"].take();
     let (backup, pki) = (members[1].path("/backup.db").display().to_string(), "/etc/kubernetes/pki/etcd");
@@ -140,7 +140,7 @@ fn restore_rewinds_running_api_server(api: &Client, members: &mut [Node]) {
         fs::remove_dir_all(member.path("/var/lib/etcd")).expect("remove data directory");
         member.quorate(&format!(
             "snapshot restore {backup} --data-dir=/var/lib/etcd --name={} --initial-advertise-peer-urls={} \
-             --initial-cluster={cluster} --bump-revision=1000000000 --mark-compacted",
+             --initial-cluster={cluster}",
             member.name,
             member.peer_url()
         ));

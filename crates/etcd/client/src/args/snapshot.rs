@@ -9,6 +9,9 @@ pub(crate) enum SnapshotCommand {
     Save {
         /// Output file; an existing file is replaced only after the snapshot is complete
         file: PathBuf,
+        /// Linearizable (l), or serializable (s): the member's own data, which needs no quorum and may lack acknowledged writes
+        #[arg(long, default_value = "l", value_parser = ["l", "s"])]
+        consistency: String,
     },
     #[command(flatten)]
     File(SnapshotFileCommand),
@@ -60,8 +63,8 @@ pub(crate) struct RestoreArgs {
     /// Comma-separated peer URLs of the new member
     #[arg(long, value_delimiter = ',', default_value = "http://localhost:2380")]
     pub(crate) initial_advertise_peer_urls: Vec<String>,
-    /// Amount to add to the revision. Choose more than the number of writes since the backup, so that clients never see the
-    /// revision decrease
+    /// Amount to add to the revision, the same on every member. By default, the cluster continues at a revision derived from the
+    /// clock, above all that clients can have seen, and keeps its history
     #[arg(long, value_name = "REVISIONS", default_value_t = 0, requires = "mark_compacted")]
     #[arg(value_parser = value_parser!(i64).range(0..))]
     pub(crate) bump_revision: i64,

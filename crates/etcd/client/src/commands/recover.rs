@@ -61,14 +61,20 @@ fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &Reco
     let summary = action(data_dir, wal_dir.as_deref()).map_err(|error| error.to_string())?;
     let directory = data_dir.display();
     if summary.is_only_member() {
+        let revisions = if *yes {
+            "It now continues above every revision that a client can have seen."
+        } else {
+            "If this directory is an older copy, add --yes to continue above every revision that a client can have seen."
+        };
         return Ok(format!(
-            "{directory}: {} is already the only member of its cluster. Start it as before.",
+            "{directory}: {} is already the only member of its cluster. {revisions} Start it as before.",
             summary.member.name
         ));
     }
     let next = if *yes {
         format!(
-            "{} is now the only member of its cluster. Start it as before. Move the data directories of the removed members \
+            "{} is now the only member of its cluster, and continues above every revision that a client can have seen. Start it as \
+             before. Move the data directories of the removed members \
              aside before adding new members with `quorate member add`.",
             summary.member.name
         )

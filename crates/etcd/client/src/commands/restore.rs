@@ -76,6 +76,9 @@ fn print_report(options: &RestoreOptions, report: &RestoreReport) {
         RestoredFrom::Snapshot { .. } => {}
     }
     println!("{}: {identity}, with {keys} keys at revision {revision}, checksum {hash}", options.member.data_dir.display());
+    if options.bump_revision.is_none() {
+        println!("At its first start, the cluster continues above every revision that a client can have seen.");
+    }
     if let Some(directory) = &options.member.wal_dir {
         println!("The WAL is in the data directory. Start the member with --wal-dir={} to move it.", directory.display());
     }

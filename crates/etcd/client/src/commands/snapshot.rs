@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cli::dev_endpoints::{Product, endpoints_file_path, read_dev};
 use cli::progress::{Progress, with_progress};
 use etcd_migrate::snapshot_status::snapshot_status;
-use etcd_wire::grpc::Streaming;
+use etcd_wire::grpc::{SERIALIZABLE_SNAPSHOT, Streaming};
 use etcd_wire::pb::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -18,6 +18,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tls::crypto::Sha256;
+use tonic::Request;
+use tonic::metadata::MetadataValue;
 
 /// Timeout for the start of the transfer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -26,8 +28,8 @@ pub(super) fn status(ctx: &Context, path: &Path) -> Result {
     ctx.printer.snapshot_status(&with_progress("verifying the snapshot", || snapshot_status(path)).map_err(Error::failed)?)
 }
 
-/// Saves a snapshot from the first member that responds, even if it has no leader.
-pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
+/// Saves a snapshot from the first member that responds, preferably one that has a leader.
+pub(super) async fn save(ctx: &Context, path: &Path, is_serializable: bool) -> Result {
     let mut args = ctx.connection.clone();
     // Backups run unattended, so a development cluster must not take the place of a real member.
     if !ctx.is_etcdctl() && args.endpoints.iter().all(String::is_empty) && dev_cluster_shadows_default_endpoint() {
@@ -38,7 +40,8 @@ pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
     if ctx.is_etcdctl() {
         client.policy.timeout = client.policy.timeout.max(client.policy.connect_timeout);
     }
-    let saved = tokio::time::timeout(ctx.policy.transfer_timeout.unwrap_or(Duration::MAX), transfer(client, path)).await;
+    let saved =
+        tokio::time::timeout(ctx.policy.transfer_timeout.unwrap_or(Duration::MAX), transfer(client, path, is_serializable)).await;
     let saved = saved.unwrap_or_else(|_| Err(Error::failed(DEADLINE_EXCEEDED)));
     let version = saved.map_err(|error| Error { kind: ErrorKind::Interrupted, ..error })?;
     if ctx.is_quorate_json() {
@@ -49,15 +52,23 @@ pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
 }
 
 /// Returns the storage version of the snapshot.
-async fn transfer(mut client: Client, path: &Path) -> Result<String> {
+async fn transfer(mut client: Client, path: &Path, is_serializable: bool) -> Result<String> {
     client.connect().await?;
     let _progress = Progress::start("saving a snapshot");
     // A member may take long to prepare a large snapshot.
     client.policy.timeout = client.policy.timeout.max(PREPARE_TIMEOUT);
     client.policy.retry_unreachable = false;
-    let chunks = client.read(async |rpc: Session| rpc.maintenance().snapshot(SnapshotRequest {}).await).await?;
+    let chunks = client.read(async |rpc: Session| rpc.maintenance().snapshot(request(is_serializable)).await).await?;
     let saved = save_atomically(chunks, path).await;
     saved.map_err(|error| Error::failed(format!("cannot save a snapshot to {}: {error}", path.display())))
+}
+
+fn request(is_serializable: bool) -> Request<SnapshotRequest> {
+    let mut request = Request::new(SnapshotRequest {});
+    if is_serializable {
+        request.metadata_mut().insert(SERIALIZABLE_SNAPSHOT, MetadataValue::from_static("true"));
+    }
+    request
 }
 
 fn dev_cluster_shadows_default_endpoint() -> bool {

@@ -73,6 +73,7 @@ impl<V: ReadValues> ReadView<V> {
     pub fn begin_chunked(&self, query: &Query, mut bytes: usize) -> Result<(KeyspaceResponse, Vec<RangeCursor>), KeyspaceError> {
         let mut cursors = Vec::new();
         let mut begin = |request: &RangeRequest| {
+            self.view().check_outside_gaps(request)?;
             let at = self.view().revision_to_read(request.revision)?;
             let count = self.index.count(KeyRange::new(&request.key, &request.range_end), at);
             let (mut cursor, more) = self.open_cursor(request, Revision::end_of(at), count);

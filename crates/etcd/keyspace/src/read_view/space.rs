@@ -24,7 +24,9 @@ pub struct SpaceCursor {
 impl SpaceCursor {
     /// Starts a scan of the keys with `prefix`, as of `revision`.
     pub fn new(prefix: Bytes, revision: i64) -> SpaceCursor {
-        SpaceCursor { next: (prefix.clone(), Revision::default()), prefix, revision }
+        // The empty key is no client's: it ends a gap.
+        let first_key = if prefix.is_empty() { Bytes::from_static(b"\0") } else { prefix.clone() };
+        SpaceCursor { next: (first_key, Revision::default()), prefix, revision }
     }
 }
 

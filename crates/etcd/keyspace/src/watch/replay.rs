@@ -8,7 +8,7 @@ use super::WatchDispatcher;
 use super::page::{Page, PageRequest};
 use super::response::{WatchPayload, WatchResponse};
 use super::stream::StreamId;
-use super::watcher::SyncState;
+use super::watcher::{SyncState, Watcher};
 use crate::{Keyspace, ValueStore};
 use alloc::vec::Vec;
 
@@ -90,7 +90,7 @@ impl WatchDispatcher {
             && let Some(&(cursor, slot)) = stream.replaying.first()
             && cursor < keyspace.compacted
         {
-            self.cancel_as_compacted(slot, keyspace.compacted);
+            self.cancel_as_compacted(slot, keyspace);
         }
     }
 
@@ -100,8 +100,9 @@ impl WatchDispatcher {
         let mut served: Vec<u32> = within.map(|&(_, slot)| slot).collect();
         served.retain(|&slot| {
             // A compaction during the read may have removed changes from the page.
-            if self.watchers[slot].cursor < keyspace.compacted {
-                self.cancel_as_compacted(slot, keyspace.compacted);
+            let Watcher { cursor, start_revision, .. } = self.watchers[slot];
+            if cursor < keyspace.compacted || start_revision < keyspace.index.gaps.first_watchable(start_revision) {
+                self.cancel_as_compacted(slot, keyspace);
                 return false;
             }
             self.remove_cursor(slot);
@@ -124,8 +125,9 @@ impl WatchDispatcher {
         }
     }
 
-    fn cancel_as_compacted(&mut self, slot: u32, compact_revision: i64) {
-        let (stream, watch_id) = (self.watchers[slot].stream, self.watchers[slot].id);
+    fn cancel_as_compacted<V: ValueStore>(&mut self, slot: u32, keyspace: &Keyspace<V>) {
+        let Watcher { stream, id: watch_id, start_revision, .. } = self.watchers[slot];
+        let compact_revision = keyspace.index.gaps.first_watchable(start_revision.max(keyspace.compacted));
         self.remove_watcher(slot);
         self.send(stream, WatchResponse { watch_id, revision: 0, payload: WatchPayload::Compacted { compact_revision } });
     }

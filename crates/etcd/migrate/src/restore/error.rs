@@ -1,10 +1,11 @@
 //! Errors of a restore.
 
 use super::report::InputDirSummary;
+use crate::ReplayError;
 use crate::backend::GoFileError;
 use crate::initial_cluster::NotInCluster;
 use crate::salvage_hint;
-use consensus::{DirIdMismatch, Position};
+use consensus::DirIdMismatch;
 use etcd_storage::{DataError, OpenError, ReceiveError};
 use std::path::PathBuf;
 use storage::DiskError;
@@ -36,9 +37,8 @@ pub enum RestoreError {
     #[error("{} and {} have diverged histories, because the cluster was re-bootstrapped after data loss: the data directory ID \
          of member {} is {} in the first and {} in the second; use copies from a single history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
     DivergedHistories(PathBuf, PathBuf, DirIdMismatch),
-    /// A WAL entry cannot be decoded.
-    #[error("cannot replay the WAL of {}: entry {position}: {reason}", .copy.display())]
-    InvalidEntry { copy: PathBuf, position: Position, reason: String },
+    #[error("cannot replay the WAL of {}: {source}", .copy.display())]
+    Replay { copy: PathBuf, source: ReplayError },
     #[error("{} already exists and is not empty; set --data-dir to a new directory", .0.display())]
     Exists(PathBuf),
     #[error("another `quorate restore` is running in {}; use a separate --data-dir for each member", .0.display())]

@@ -1,16 +1,18 @@
 //! Publishes the member's name and client URLs.
 
+use super::restored;
 use crate::config::Config;
 use crate::peer::TransportState;
 use crate::peer::version::{NEGOTIATION_TIMEOUT, member_versions};
 use crate::shared::handle::{Operation, ReplicaHandle};
+use etcd_storage::PendingRestore;
 use etcd_wire::url::Url;
 use etcd_wire::version::{MIN_CLUSTER, Version};
 use futures_util::future::join_all;
 use keyspace::{Command, Member};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
 /// Delay between attempts to publish.
@@ -18,8 +20,14 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Publishes this member's attributes, retrying indefinitely. On return, the cluster has a leader and this member is replicating
 /// its log. Runs on every start, because the flags may have changed.
-pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, config: Arc<Config>) {
+pub(crate) async fn publish(
+    handle: ReplicaHandle,
+    shared: Arc<TransportState>,
+    config: Arc<Config>,
+    restore: Option<PendingRestore>,
+) {
     let client_urls: Vec<String> = config.advertise_client_urls.iter().map(Url::to_string).collect();
+    let mut first_read_at = None;
     loop {
         // Wait for a linearizable read, because the local cluster version may be stale or missing.
         let Some(members) = handle.linearizable_members().await else {
@@ -27,6 +35,14 @@ pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, 
             tokio::time::sleep(RETRY_DELAY).await;
             continue;
         };
+
+        let since = *first_read_at.get_or_insert_with(Instant::now);
+        if let Some(restore) = restore
+            && !restored::skip_revisions(&handle, &shared, restore, &members.members, since).await
+        {
+            tokio::time::sleep(RETRY_DELAY).await;
+            continue;
+        }
 
         // Peers older than 3.5 need v2 requests. Query their versions only if the cluster version does not rule them out.
         let cluster = handle.cluster_version().await.as_deref().and_then(Version::parse);

@@ -13,7 +13,7 @@ use crate::config::Retention;
 use crate::shared::handle::{Operation, ReplicaHandle};
 use crate::shared::status::SharedStatus;
 use consensus::Role;
-use keyspace::{Command, CompactRequest, KeyspaceError};
+use keyspace::{Command, CompactRequest, KeyspaceError, Query, RangeRequest};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -119,6 +119,12 @@ pub(crate) async fn run(handle: ReplicaHandle, shared_status: SharedStatus, rete
 
 /// Proposes a compaction. Returns false if it must be retried.
 async fn compact(handle: &ReplicaHandle, revision: i64) -> bool {
+    // Revisions that a restore has skipped read as compacted. They must not count toward the retention.
+    let read = RangeRequest { key: "\0".into(), revision, count_only: true, ..RangeRequest::default() };
+    if matches!(handle.request(Operation::LocalRead(Query::Range(read))).await, Ok(Err(KeyspaceError::Compacted))) {
+        return true;
+    }
+
     match handle.request(Operation::Write(Command::Compact(CompactRequest { revision, ..CompactRequest::default() }))).await {
         Ok(Ok(_)) => {
             info!(revision, "completed auto-compaction");

@@ -138,7 +138,8 @@ impl ClusterVersionHandle {
         if Version::parse_cluster(&versions.server) != Some(offer) {
             versions.server = offer.to_string();
         }
-        versions.quorate = Some(VersionSupport { max_cluster: MAX_CLUSTER.to_string(), is_new: self.policy.is_new });
+        versions.quorate =
+            Some(VersionSupport { max_cluster: MAX_CLUSTER.to_string(), is_new: self.policy.is_new, skips_revisions: true });
         Ok(versions)
     }
 

@@ -39,7 +39,10 @@ impl replica::Codec for EtcdCodec {
     }
 
     fn is_repeatable(&self, request: &Command) -> bool {
-        matches!(request.inner(), Command::Auth(AuthRequest::Authenticate { .. }) | Command::MemberAttributes { .. })
+        matches!(
+            request.inner(),
+            Command::Auth(AuthRequest::Authenticate { .. }) | Command::MemberAttributes { .. } | Command::SkipRevisions { .. }
+        )
     }
 
     fn encode_request(&self, id: RequestId, request: &Command) -> Bytes {

@@ -47,6 +47,7 @@ pub(crate) fn requested(command: &Command) -> Vec<Change> {
         | Command::Range(_)
         | Command::LeaseCheckpoint(_)
         | Command::MemberAttributes { .. }
+        | Command::SkipRevisions { .. }
         | Command::AsUser(..)
         | Command::Unsupported(_) => return Vec::new(),
     };

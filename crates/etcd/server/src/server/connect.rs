@@ -27,7 +27,7 @@ use crate::startup::rke2::Rke2Dir;
 use archive::{Backup, BackupGuard, MemberDirs};
 use consensus::{NodeId, Position, StateMachine};
 use etcd_member::{Housekeeping, Publisher, Startup};
-use etcd_storage::{AwaitedSnapshot, MembershipFile};
+use etcd_storage::{AwaitedSnapshot, MembershipFile, PendingRestore};
 use journal::Journal;
 use keyspace::{WatchDispatcher, WatchServerSettings};
 use runtime::clock::{Clock, random_u64};
@@ -70,6 +70,7 @@ pub(super) struct StorageWithoutKeyspace {
     pub mirrors: Vec<Mirror>,
     pub space: SpaceMonitor,
     pub root: Disk,
+    pub restore: Option<PendingRestore>,
     pub awaited_snapshot: Option<AwaitedSnapshot>,
     pub member_list: Option<MembershipFile>,
 }
@@ -107,7 +108,8 @@ fn start(
     rke2: Option<Rke2Dir>,
 ) -> io::Result<RunningMemberParts> {
     let UnconnectedMemberParts { disk, mut protocol, replica, cluster, clock, status, shared, audit } = parts;
-    let StorageWithoutKeyspace { log, snapshots, journal, lock, root, awaited_snapshot, member_list, mirrors, space } = disk;
+    let StorageWithoutKeyspace { log, snapshots, journal, lock, root, restore, awaited_snapshot, member_list, mirrors, space } =
+        disk;
     let (me, cluster_id, metrics) = (shared.identity.me, shared.identity.cluster, &shared.metrics);
     let (lock, snapshots) = (Arc::new(lock), Arc::new(snapshots));
 
@@ -170,6 +172,7 @@ fn start(
         rke2,
         data_repair,
         root,
+        restore,
         scrub,
         backup,
     })
@@ -184,8 +187,15 @@ impl Wiring<'_> {
 
     fn start_scrub(&self, mirrors: Vec<Mirror>) -> io::Result<ScrubHandle> {
         let (integrity, snapshots) = (self.member.status.integrity().clone(), self.member.snapshots.clone());
-        let files =
-            MemberFiles { root: self.root.clone(), mirrors, snapshots, log: self.log.clone(), integrity: integrity.clone() };
+        let mut files = MemberFiles {
+            root: self.root.clone(),
+            mirrors,
+            snapshots,
+            log: self.log.clone(),
+            integrity: integrity.clone(),
+            data_dir: self.config.data_dir.clone(),
+            is_only_copy: false,
+        };
         let (shared, journal) = (self.member.transport.shared.clone(), self.journal.clone());
         let record = move |event, text| journal.record(event, text);
         runtime::scrub::start(self.config.scrub, integrity, record, move |scrubber| {

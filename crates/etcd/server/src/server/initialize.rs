@@ -23,7 +23,7 @@ use crate::startup::superseded;
 use crate::startup::{assemble, data_dir, recovery_flags, versions};
 use consensus::{DirId, StateMachine};
 use etcd_member::StorageCondition;
-use etcd_storage::{DirIdsFile, MembershipFile, OpenOutcome, OpenedMemberDir};
+use etcd_storage::{DirIdsFile, MembershipFile, OpenOutcome, OpenedMemberDir, PendingRestore};
 use etcd_wire::bootstrap::FIRST_TERM;
 use keyspace::ReadValues;
 use runtime::clock::{Clock, random_u64, wall};
@@ -121,6 +121,7 @@ pub(super) async fn initialize(
     mirrors.iter().for_each(Mirror::load);
     let codec = EtcdCodec::new(me, wall().0, shared.has_legacy_peer.clone());
     let disk = StorageWithoutKeyspace {
+        restore: PendingRestore::read(&config.data_dir, &machine),
         log,
         snapshots: SnapshotTransfers::new(dir, machine.values().file().clone()),
         journal,

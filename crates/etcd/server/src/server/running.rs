@@ -25,6 +25,7 @@ use crate::startup::superseded;
 use consensus::NodeId;
 use etcd_member::StartupState;
 use etcd_member::iteration::shutdown_plan;
+use etcd_storage::PendingRestore;
 use runtime::integrity;
 use runtime::scrub::ScrubHandle;
 use runtime::second_loop::SpawnedLoopHandle;
@@ -63,6 +64,7 @@ pub(super) struct RunningMemberParts {
     pub scrub: ScrubHandle,
     pub backup: Option<archive::BackupGuard>,
     pub root: Disk,
+    pub restore: Option<PendingRestore>,
 }
 
 impl RunningMemberParts {
@@ -93,6 +95,7 @@ impl RunningMemberParts {
             rke2,
             data_repair,
             root,
+            restore,
             scrub: _scrub,
             backup: _backup,
         } = self;
@@ -123,7 +126,8 @@ impl RunningMemberParts {
         spawn(panic_watch.task(corruption::monitor(handle.clone(), status.clone(), shared.clone(), schedule)));
 
         let config = Arc::new(config.with_bound_ports(&client_addresses));
-        let announcing = spawn(panic_watch.task(announce(handle.clone(), shared.clone(), status.clone(), config.clone(), ready)));
+        let announcing =
+            spawn(panic_watch.task(announce(handle.clone(), shared.clone(), status.clone(), config.clone(), restore, ready)));
 
         // Run until a task fails, or until the member is told to stop.
         let mut stopped = tokio::select! {
@@ -200,13 +204,14 @@ async fn announce(
     shared: Arc<TransportState>,
     status: SharedStatus,
     config: Arc<Config>,
+    restore: Option<PendingRestore>,
     ready: watch::Sender<bool>,
 ) {
     if status.startup() == StartupState::Repairing {
         return std::future::pending().await;
     }
 
-    publish(handle, shared, config.clone()).await;
+    publish(handle, shared, config.clone(), restore).await;
     status.serving().await;
 
     for url in &config.listen_client_urls {

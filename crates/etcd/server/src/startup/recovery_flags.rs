@@ -13,7 +13,7 @@ use etcd_wire::url::Url;
 use journal::Journal;
 use std::io;
 use storage::{Disk, DiskError, DiskOperation};
-use tracing::{info, warn};
+use tracing::warn;
 
 /// Applies the flags to a member that has data.
 pub(crate) async fn apply(
@@ -48,28 +48,31 @@ pub(crate) async fn apply(
         let advice = "Remove the flag to repair the file from a peer, recover from another member, or run `quorate salvage`";
         return Err(FatalError::Log(format!("--force-new-cluster: {}. {advice}", awaited.damage())).into());
     }
-    let summary = match recover::summarize(store) {
-        Ok(summary) => summary,
-        Err(RecoverError::Disk(error)) => return Err(error.into()),
-        Err(reason) => return Err(FatalError::Log(reason.to_string()).into()),
-    };
+    let summary = recover::summarize(store).map_err(start_error)?;
 
     let get = async |url: &Url, path: &str, timeout| {
         client.get(url, path, client.scaled(timeout)).await.ok().map(|(head, body)| head.map(|()| body))
     };
-    if summary.is_only_member() {
-        info!("--force-new-cluster: this is already the only member");
-    } else if let Some(running) = running_quorum(&summary, get).await {
+    if let Some(running) = running_quorum(&summary, get).await {
         ignore(&format!("the cluster still has a quorum (running: {running})"));
     } else {
-        recover::remove_other_members(&summary, store, disk)?;
+        recover::remove_other_members(&summary, store, disk).map_err(start_error)?;
         warn!(
             removed = recover::describe(&summary.others),
+            revision = store.machine.revision(),
             "--force-new-cluster: this member is now the cluster's only member and has kept all of its log entries. Remove \
              the flag"
         );
     }
     Ok(())
+}
+
+fn start_error(error: RecoverError) -> StartError {
+    match error {
+        RecoverError::Disk(error) => error.into(),
+        RecoverError::Open(error) => error.into(),
+        reason => FatalError::Log(reason.to_string()).into(),
+    }
 }
 
 /// Records durably whether this start has `--force-new-cluster`. Called before the cluster can grow.

@@ -1,17 +1,17 @@
 //! Writes the salvaged keyspace as the only member of a new cluster.
 
-use super::replay::{REVISION_BUMP, Replay};
+use super::replay::Replay;
 use crate::Result;
 use crate::report::{LostRevision, Salvage, key_name};
 use bytes::Bytes;
 use consensus::{HardState, Position, SmallSet};
 use etcd_storage::layout::Layout;
-use etcd_storage::{DataFileCacheSizes, Machine, OpenOutcome, open_keyspace};
+use etcd_storage::{DataFileCacheSizes, Machine, OpenOutcome, PendingRestore, open_keyspace};
 use etcd_wire::bootstrap::{FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::url::Url;
 use etcd_wire::version::{MAX_CLUSTER, storage_version};
-use keyspace::{KeyChange, LeaseTerms, Member, ReadValues, Revision, SnapshotHead, row};
-use runtime::clock::random_u64;
+use keyspace::{KeyChange, LeaseTerms, Member, ReadValues, Revision, SnapshotHead, revision_after_restore, row};
+use runtime::clock::{random_u64, wall};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::iter::{once, once_with};
@@ -53,6 +53,11 @@ pub(super) fn write(
     let leases = replay.machine.leases().collect();
     let keys = create(dir, Identity::of(cluster.cluster_id, id), cluster.hard_state, &head, &leases, changes)?.status().keys;
     replay.flush()?;
+
+    // Even complete files may be an old copy, or lack writes that other members have acknowledged.
+    if !replay.has_diverged && head.revision == old_head.revision {
+        PendingRestore { revision: head.revision, is_by_go: false }.write(&Layout::current(dir).disk(Disk::private))?;
+    }
     Ok(Salvage { keys, revision: head.revision, ..replay.report })
 }
 
@@ -105,7 +110,8 @@ enum KeyState {
 /// Lists the lost and uncertain keys, and compacts `head` so that no read needs a lost value. Returns each key's last lost change.
 fn report_losses(replay: &mut Replay, head: &mut SnapshotHead) -> BTreeMap<Bytes, Revision> {
     let (mut states, mut last_lost) = (BTreeMap::new(), BTreeMap::new());
-    for (at, change) in replay.machine.values().scan(Revision::default()) {
+    // The empty key ends a gap in the revisions, and is no client's.
+    for (at, change) in replay.machine.values().scan(Revision::default()).filter(|(_, change)| !change.key().is_empty()) {
         let key = Bytes::copy_from_slice(change.key());
         let state = match &change {
             KeyChange::Put(kv) if kv.value == replay.placeholder => {
@@ -126,7 +132,9 @@ fn report_losses(replay: &mut Replay, head: &mut SnapshotHead) -> BTreeMap<Bytes
     replay.report.lost_keys = keys(KeyState::Lost).chain(never_written).map(|key| key_name(key)).collect();
     replay.report.uncertain_keys = keys(KeyState::Uncertain).map(|key| key_name(key)).collect();
     if !replay.report.lost_keys.is_empty() {
-        head.revision += if replay.has_diverged { 0 } else { REVISION_BUMP };
+        if !replay.has_diverged {
+            head.revision = revision_after_restore(head.revision, wall());
+        }
         head.compacted = head.revision;
     }
     last_lost

@@ -14,15 +14,13 @@ use etcd_storage::Machine;
 use etcd_wire::codec;
 use keyspace::{
     Command, Compare, CompareFieldAndValue, KeyChange, KeyRange, KeyValue, KeyspaceError, KeyspaceResponse, Query, RangeRequest,
-    SnapshotHead, ValueStore,
+    SnapshotHead, ValueStore, revision_after_restore,
 };
-use runtime::clock::random_u64;
+use runtime::clock::{random_u64, wall};
 use std::collections::{BTreeMap, btree_map};
 use std::path::Path;
 use storage::{Identity, LogSurvey};
 
-/// Added to the revision after a loss, so that no revision that a client has seen gets another meaning.
-pub(super) const REVISION_BUMP: i64 = 1_000_000_000;
 /// TTL of a lease whose own TTL is lost.
 const LOST_LEASE_TTL_SECONDS: i64 = 3600;
 /// Size of the buffered changes that triggers a flush.
@@ -140,7 +138,10 @@ impl Replay {
 
     fn diverge(&mut self) -> Result<()> {
         if !std::mem::replace(&mut self.has_diverged, true) {
-            self.machine.bump_revision(REVISION_BUMP).map_err(|_| "the revision is too high to be increased")?;
+            // No revision that a client has seen may get another meaning.
+            let revision = self.machine.revision();
+            let amount = revision_after_restore(revision, wall()) - revision;
+            self.machine.bump_revision(amount).map_err(|_| "the revision is too high to be increased")?;
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use etcd_member::ChecksumScope;
 use etcd_member::StartupState;
 use etcd_migrate::export::ExportError;
 use etcd_wire::error::KnownError;
+use etcd_wire::grpc::SERIALIZABLE_SNAPSHOT;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::maintenance_server::Maintenance;
 use etcd_wire::version::{SERVER, recorded_storage_version, storage_version};
@@ -137,11 +138,9 @@ impl Maintenance for MaintenanceService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit_finite_stream(request.metadata(), VoterRequirement::AnyMember)?;
         ctx.require(PermissionQuery::Root).await?;
-        // Include all acknowledged writes. Without a quorum, fall back to local state, which is what etcd always uses.
-        if ctx.status.status().leader.is_some()
-            && let Err(error) = ctx.wait_read_index().await
-        {
-            warn!("read index failed; the client's snapshot may be stale: {}", error.message());
+        // etcd always sends its local state, which is arbitrarily old if the member is partitioned.
+        if !request.metadata().contains_key(SERIALIZABLE_SNAPSHOT) {
+            ctx.wait_read_index().await.map_err(|error| unconfirmed_snapshot_status(&error))?;
         }
         ctx.handle.flush().await;
         let snapshot = ctx.snapshotting.export().await.map_err(|error| export_error_status(&error))?;
@@ -186,6 +185,15 @@ fn snapshot_chunks(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb
         let remaining_bytes = reader.as_ref().map_or(0, BoltSnapshotReader::remaining_bytes);
         Ok(Some((pb::SnapshotResponse { remaining_bytes, blob, version, ..pb::SnapshotResponse::default() }, reader)))
     })
+}
+
+/// The code is one that clients do not retry, so that the operator sees the advice.
+fn unconfirmed_snapshot_status(cause: &Status) -> Status {
+    Status::failed_precondition(format!(
+        "no quorum confirmed that this member has all acknowledged writes ({}). Take the snapshot from another member. If the \
+         quorum is lost, save this member's data with `quorate snapshot save --consistency s`",
+        cause.message()
+    ))
 }
 
 fn export_error_status(error: &ExportError) -> Status {

@@ -21,7 +21,7 @@ use crate::listen::services::response_stream::ResponseStream;
 use crate::listen::services::watch::ConnectionTokenGrace;
 use crate::listen::services::{Services, missing_message};
 use bytes::{Bytes, BytesMut};
-use etcd_wire::grpc::PREFIX_BYTES;
+use etcd_wire::grpc::{PREFIX_BYTES, SERIALIZABLE_SNAPSHOT};
 use framing::{ENCODING, MessageReader, decompress, is_gzip, parse_prefix, truncated};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
@@ -239,7 +239,8 @@ impl GrpcCall<'_> {
     fn request<T>(&self, head: Head, message: T) -> Request<T> {
         let mut metadata = HeaderMap::new();
         for (name, value) in head.fields() {
-            let is_used = [API_VERSION, HAS_LEADER].iter().chain(&TOKEN_KEYS).any(|key| name.as_str() == *key);
+            let is_used =
+                [API_VERSION, HAS_LEADER, SERIALIZABLE_SNAPSHOT].iter().chain(&TOKEN_KEYS).any(|key| name.as_str() == *key);
             if is_used && !metadata.contains_key(name) {
                 metadata.insert(name, value.clone());
             }
