@@ -89,6 +89,8 @@ pub struct Checker<R: Rules> {
     pub histories: EntriesByEpoch,
     /// All committed entries, starting at ordinal 1.
     pub committed: Vec<EntryRecord>,
+    /// The highest ordinal that a leader has written as its commit index before reporting it. A restart may reveal it.
+    pub(crate) committed_ahead: u64,
     /// The leader of each epoch (Raft: term), with its incarnation.
     pub leaders: SmallMap<u64, (NodeId, u64)>,
     /// The latest epoch that had a leader.
@@ -230,6 +232,7 @@ impl<R: Rules> Checker<R> {
             members: (0..members).map(|member| MemberRecord::new(id(member), members_max)).collect(),
             histories: EntriesByEpoch::default(),
             committed: Vec::new(),
+            committed_ahead: 0,
             leaders: SmallMap::new(),
             last_led_epoch: 0,
             leader_changes: 0,

@@ -1,6 +1,7 @@
 //! Invariants 6 to 9 and 21: committed entries are synced on a quorum, identical on all members, and applied once.
 
 use crate::checker::{Checker, MemberRecord};
+use crate::history::EntryRecord;
 use crate::invariant::Invariant;
 use crate::rules::Rules;
 use consensus::{NodeId, Position};
@@ -40,9 +41,39 @@ impl<R: Rules> Checker<R> {
         }
     }
 
-    /// Records newly committed entries and checks that a quorum has synced them.
+    /// Checks a commit index that a leader has written, but not reported yet. No client can observe those entries.
+    pub(crate) fn check_commit_ahead(&mut self, member: usize) {
+        let record = &self.members[member];
+        let commit = record.hard_state.committed;
+        if record.is_leader()
+            && commit > self.committed_ahead.max(self.committed.len() as u64)
+            && let Some(&logged) = record.log.get(commit as usize - 1).filter(|logged| logged.position.epoch == record.term)
+        {
+            self.check_synced_on_quorum(member, commit, logged);
+            self.committed_ahead = commit;
+        }
+    }
+
+    /// Records newly committed entries, and checks the decision unless a leader has made it earlier.
     fn advance_commit(&mut self, member: usize, commit: u64) {
         let logged = self.members[member].log[commit as usize - 1];
+        let decides = self.members[member].is_leader() || commit > self.committed_ahead;
+        if decides {
+            self.check_synced_on_quorum(member, commit, logged);
+        }
+
+        for ordinal in self.committed.len() as u64 + 1..=commit {
+            let logged = self.members[member].log[ordinal as usize - 1];
+            self.committed.push(logged);
+            self.record_operation(logged.op, ordinal);
+            R::on_committed(self, ordinal, logged);
+        }
+        if decides {
+            R::check_commit_decision(self, member, logged);
+        }
+    }
+
+    fn check_synced_on_quorum(&mut self, member: usize, commit: u64, logged: EntryRecord) {
         let has_entry = |record: &&MemberRecord<R>| record.may_have_acknowledged(commit, logged);
         let synced_on: Vec<NodeId> = self.members.iter().filter(has_entry).map(|record| record.id).collect();
         if !R::is_quorum_for(self, member, |id| synced_on.contains(&id)) {
@@ -50,13 +81,6 @@ impl<R: Rules> Checker<R> {
                 format!("member {} committed {} without a quorum: synced only on {synced_on:?}", member + 1, logged.position);
             self.violate(Invariant::SyncBeforeAck, detail);
         }
-        for ordinal in self.committed.len() as u64 + 1..=commit {
-            let logged = self.members[member].log[ordinal as usize - 1];
-            self.committed.push(logged);
-            self.record_operation(logged.op, ordinal);
-            R::on_committed(self, ordinal, logged);
-        }
-        R::check_commit_decision(self, member, logged);
     }
 
     fn record_operation(&mut self, op: u64, ordinal: u64) {

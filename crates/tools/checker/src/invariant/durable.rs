@@ -156,7 +156,8 @@ impl<R: Rules> Checker<R> {
             || record.pending.iter().filter_map(|pending| pending.hard_state).any(same);
         // The commit index is only a hint, and a snapshot may raise it.
         let preserved = preserved && recovered.current >= synced.current;
-        let preserved = preserved && (synced.committed..=self.committed.len() as u64).contains(&recovered.committed);
+        let preserved = preserved
+            && (synced.committed..=self.committed_ahead.max(self.committed.len() as u64)).contains(&recovered.committed);
         if !preserved || !was_written {
             let detail = format!("member {} had synced {synced:?} but recovered {recovered:?}", member + 1);
             self.violate(Invariant::MonotonicState, detail);

@@ -81,6 +81,7 @@ impl Checker<RaftRules> {
             self.on_heartbeat_ack(member, from, context);
         }
         self.check_commit(member, raft.committed());
+        self.check_commit_ahead(member);
         self.update_lost_entries(member);
         if !self.protocol.change_positions.is_empty() && !matches!(input_record, InputSummary::Received { .. }) {
             self.check_configuration(member, raft);
