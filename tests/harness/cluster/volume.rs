@@ -14,8 +14,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
-
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileSystem {
     /// Loses nothing in a power cut.
@@ -98,15 +96,13 @@ impl Volume {
         self.cache.iter_mut().for_each(Process::interrupt);
     }
 
-    /// Mounts the disk again. A member tells a power cut from a crash by the boot id, which changes in the test's namespace.
+    /// Mounts the disk again.
     pub fn reboot(&mut self) {
         let Some(mut cache) = self.cache.take() else { return };
         self.shell(r#"umount --no-mtab "$0"; umount --no-mtab --lazy device"#);
         wait("the write cache to exit", || cache.has_exited());
         assert_eq!(cache.stderr(), "", "the write cache failed");
 
-        self.shell(&format!("umount --no-mtab --lazy {BOOT_ID} || true; cat /proc/sys/kernel/random/uuid >boot"));
-        self.shell(&format!("mount --no-mtab --bind boot {BOOT_ID}"));
         self.mount();
     }
 
@@ -135,6 +131,6 @@ impl Volume {
 
 impl Drop for Volume {
     fn drop(&mut self) {
-        self.shell(&format!(r#"umount --no-mtab --lazy "$0" device {BOOT_ID} || true"#));
+        self.shell(r#"umount --no-mtab --lazy "$0" device || true"#);
     }
 }

@@ -172,11 +172,6 @@ pub trait FileSystem: Send + Sync + 'static {
     fn inode(&self, dir: &str) -> io::Result<String> {
         Ok(self.describe(dir))
     }
-
-    /// Returns a nonzero id that changes whenever unsynced writes may have been lost, or `None` if that cannot be detected.
-    fn boot_id(&self) -> Option<u64> {
-        None
-    }
 }
 
 /// An open file. Dropping it closes the file without syncing.

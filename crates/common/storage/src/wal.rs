@@ -133,7 +133,6 @@ pub struct Log {
     lost: Option<Position>,
     /// `None` until the first sync if there was no valid summary: the caller may yet find that the log has lost its end.
     summary: Option<SummaryFile>,
-    boot_id: Option<u64>,
     /// The lock on a separate WAL directory.
     _lock: Option<Lock>,
 }
@@ -183,7 +182,6 @@ impl Log {
             failed: false,
             lost: None,
             summary: None,
-            boot_id: disk.boot_id(),
             _lock: None,
         };
         log.begin_segment(true)?;
@@ -215,7 +213,6 @@ impl Log {
             failed: false,
             lost: recovered.lost,
             summary: None,
-            boot_id: disk.boot_id(),
             _lock: None,
         };
         log.clear_reached_bound()?;
@@ -473,8 +470,8 @@ impl Log {
     }
 
     fn summarize(&self, is_closed: bool) -> Summary {
-        let Log { next_record: next, lost, hard_state, boot_id, .. } = *self;
-        Summary { segment: self.last_segment().number, next, last: self.last(), lost, hard_state, boot_id, is_closed }
+        let Log { next_record: next, lost, hard_state, .. } = *self;
+        Summary { segment: self.last_segment().number, next, last: self.last(), lost, hard_state, is_closed }
     }
 
     /// Writes a sync mark to the next sector, recording that all preceding records are durable. It prevents corruption of the

@@ -3,7 +3,8 @@
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL, State};
 use consensus::{Append, Entry, EntryKind, HardState, NodeId, Persist, Position, Rng, Ticket};
-use storage::{FileSystem, LOG_SUMMARY, Log, LogRepair};
+use std::fs;
+use storage::{Disk, FileSystem, LOG_SUMMARY, Log, LogRepair, RecoveryError};
 
 fn append(log: &mut Log, after: Position, epoch: u64, committed: u64) {
     let position = Position::new(epoch, after.index + 1);
@@ -197,4 +198,27 @@ fn flipped_bit_in_the_last_record_is_no_torn_write() {
             }
         }
     }
+}
+
+#[test]
+fn volume_that_loses_unsynced_writes_without_a_reboot_hides_no_corrupt_record() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Disk::real(dir.path());
+    let mut log = Log::create(&disk, SMALL, IDENTITY, Position::ZERO, HardState::default()).unwrap();
+    append(&mut log, Position::ZERO, 1, 0);
+    let summary = fs::read(dir.path().join(LOG_SUMMARY)).unwrap();
+    append(&mut log, Position::new(1, 1), 1, 0);
+    drop(log);
+
+    // The last summary and the sync mark were not synced.
+    fs::write(dir.path().join(LOG_SUMMARY), summary).unwrap();
+    let files = fs::read_dir(dir.path().join("log")).unwrap().map(|entry| entry.unwrap().path());
+    let segment = files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max().unwrap();
+    let mut bytes = fs::read(&segment).unwrap();
+    let data = bytes.windows(5).rposition(|window| window == b"<1.2>").unwrap();
+    bytes[(data + 5).next_multiple_of(512)..].fill(0);
+    bytes[data] ^= 1;
+    fs::write(&segment, bytes).unwrap();
+
+    assert!(matches!(Log::open(&disk, SMALL, IDENTITY), Err(RecoveryError::Corrupt { .. })));
 }

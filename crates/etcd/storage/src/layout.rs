@@ -29,6 +29,9 @@ pub const MEMBER: &str = "member";
 /// The file that exists if the previous start had `--force-new-cluster`.
 pub const RECOVERY_FLAG: &str = "force-new-cluster";
 
+/// The file that exists if the member's committed log has conflicted with its leader's. It contains the evidence.
+pub const DIVERGED_MARKER: &str = "diverged";
+
 /// Path components in formats 1 and 2, and in format 3.
 const RENAMED: [(&str, &str); 3] = [("log", "wal"), (data::DIR, "snap"), ("keyspace.data", "db")];
 
@@ -250,9 +253,5 @@ impl FileSystem for EtcdNames {
 
     fn inode(&self, directory: &str) -> io::Result<String> {
         self.root.inode(&etcd_name(directory))
-    }
-
-    fn boot_id(&self) -> Option<u64> {
-        self.root.boot_id()
     }
 }

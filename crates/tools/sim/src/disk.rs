@@ -70,8 +70,6 @@ struct DiskState {
     /// Number of operations until the power fails.
     countdown: Option<u64>,
     power_is_cut: bool,
-    /// Incremented by each power failure.
-    boot_id: u64,
     disk_fault: Option<DiskFault>,
     /// The injected fault that has fired.
     failed_on: Option<DiskFault>,
@@ -137,7 +135,6 @@ impl SimDisk {
             locks: SmallSet::new(),
             countdown: None,
             power_is_cut: false,
-            boot_id: 1,
             disk_fault: None,
             failed_on: None,
             dir_syncs: 0,
@@ -157,7 +154,6 @@ impl SimDisk {
         to.durable_names = to.names.clone();
         to.dirs = from.durable_dirs.clone();
         to.durable_dirs = from.durable_dirs.clone();
-        to.boot_id = from.boot_id + 1;
         drop(to);
         copy
     }
@@ -215,7 +211,6 @@ impl SimDisk {
         if !power_loss {
             return CrashLosses::default();
         }
-        state.boot_id += 1;
         let mut losses = CrashLosses::default();
         let loss = UnsyncedLoss::random(&mut state.rng);
         for file in state.files.iter_mut().filter(|file| file.is_dirty()) {
@@ -360,10 +355,6 @@ impl DiskState {
 }
 
 impl FileSystem for SimDisk {
-    fn boot_id(&self) -> Option<u64> {
-        Some(self.state().boot_id)
-    }
-
     fn open(&self, path: &str) -> io::Result<storage::File> {
         let state = self.begin()?;
         let inode = *state.names.get(path).ok_or(io::ErrorKind::NotFound)?;

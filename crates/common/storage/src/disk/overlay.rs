@@ -196,10 +196,6 @@ impl FileSystem for Overlay {
     fn inode(&self, dir: &str) -> io::Result<String> {
         self.real.inode(dir)
     }
-
-    fn boot_id(&self) -> Option<u64> {
-        self.real.boot_id().filter(|_| !self.persists)
-    }
 }
 
 /// A file of an [`Overlay`].

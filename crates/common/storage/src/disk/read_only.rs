@@ -48,10 +48,6 @@ impl FileSystem for ReadOnlyDir {
         Disk::real(&self.0).describe(path)
     }
 
-    fn boot_id(&self) -> Option<u64> {
-        Disk::real(&self.0).boot_id()
-    }
-
     fn create(&self, _: &str) -> io::Result<File> {
         rejected()
     }

@@ -157,13 +157,6 @@ impl FileSystem for RealFiles {
         let metadata = fs::metadata(self.path(dir))?;
         Ok(format!("{}:{}", metadata.dev(), metadata.ino()))
     }
-
-    fn boot_id(&self) -> Option<u64> {
-        let boot = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
-        // A snapshot of the volume lacks the unsynced writes too, and is another device.
-        let device = fs::metadata(self.path("")).ok()?.dev();
-        Some(u64::from(crc32c::crc32c(&boot)) << 32 | u64::from(crc32c::crc32c(&device.to_le_bytes())))
-    }
 }
 
 fn fsync_dir(path: &Path) -> io::Result<()> {

@@ -293,10 +293,6 @@ impl FileSystem for Protected<Disk> {
     fn inode(&self, dir: &str) -> io::Result<String> {
         self.inner.inode(dir)
     }
-
-    fn boot_id(&self) -> Option<u64> {
-        self.inner.boot_id()
-    }
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the wrapped file")]

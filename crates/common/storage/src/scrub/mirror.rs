@@ -213,10 +213,6 @@ impl FileSystem for Mirror {
         self.disk.open_other(dir)
     }
 
-    fn boot_id(&self) -> Option<u64> {
-        self.disk.boot_id()
-    }
-
     fn inode(&self, dir: &str) -> io::Result<String> {
         self.disk.inode(dir)
     }

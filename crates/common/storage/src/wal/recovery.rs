@@ -108,7 +108,7 @@ pub(super) fn recover(disk: &Disk, identity: Identity, summary: Option<Summary>)
     if let Some(summary) = summary {
         scanner.verify_reaches(summary)?;
     }
-    if !summary.is_some_and(|summary| summary.is_latest(disk)) {
+    if !summary.is_some_and(|summary| summary.is_closed) {
         scanner.verify_torn()?;
     }
     let lost = live.iter().filter_map(|segment_file| segment_file.header()?.lost).max();

@@ -95,7 +95,7 @@ impl Remains {
             scan.read_segment(disk, identity, number, covered).map_err(disk_error(disk, DiskOperation::Read, &path))?;
         }
         let has_header = scan.items.iter().any(|item| item.kind == ItemKind::Header);
-        let summary = stored.valid().filter(|summary| !scan.proves_outdated(summary, disk));
+        let summary = stored.valid().filter(|summary| !scan.proves_outdated(summary));
         if let Some(summary) = summary {
             scan.add_summary(summary);
         }
@@ -117,7 +117,7 @@ impl Remains {
         };
         let (readable_end, offset, end) = remains.replay(scan.items, scan.durable_before);
         let is_end_known = end.next >= scan.durable_before
-            && (summary.is_some_and(|summary| summary.is_latest(disk))
+            && (summary.is_some_and(|summary| summary.is_closed)
                 || readable_end == end && !scan.has_unreadable_end && ends_in_torn_write(disk, identity, end, offset)?);
         if is_end_lost || !is_end_known || remains.last.is_some_and(|last| last < covered) {
             remains.on_gap(readable_end.segment, end.segment);
@@ -210,13 +210,13 @@ impl Scan {
     }
 
     /// Whether the log was written without an update of `summary`, as earlier releases do.
-    fn proves_outdated(&self, summary: &Summary, disk: &Disk) -> bool {
+    fn proves_outdated(&self, summary: &Summary) -> bool {
         let vote = |hard_state: HardState| (hard_state.epoch, hard_state.vote);
         let is_unsummarized = |item: &Item| {
             let has_new_vote = item.hard_state.is_some_and(|hard_state| vote(hard_state) != vote(summary.hard_state));
             summary.is_closed || has_new_vote && item.place.next < self.durable_before
         };
-        summary.is_latest(disk) && self.durable_before > summary.next
+        summary.is_closed && self.durable_before > summary.next
             || self
                 .items
                 .iter()

@@ -4,12 +4,13 @@
 //! a repair needs to know about them (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", §3.3).
 //!
 //! ```text
-//!   magic, identity, segment, next, last, lost, epoch, current, committed, vote, boot id, flags, CRC-32C     little-endian
+//!   magic, identity, segment, next, last, lost, epoch, current, committed, vote, ignored, flags, CRC-32C     little-endian
 //!   flags:   1 vote is set   2 the log was closed
 //! ```
 //!
 //! The summary is overwritten after each sync of the WAL, before anything is acknowledged. It is synced only if the term, the vote
-//! or the segment has changed. These three are therefore always current, but a power failure can leave an earlier end.
+//! or the segment has changed. These three are therefore always current, but the end can be an earlier one unless the log was
+//! closed. A volume can lose its unsynced writes without any sign, such as a reboot.
 
 use crate::disk::{Disk, File, disk_error, is_unreadable, remove_if_exists};
 use crate::error::{DiskError, DiskOperation};
@@ -37,8 +38,7 @@ pub(super) struct Summary {
     /// See [`super::Log::lost`].
     pub(super) lost: Option<Position>,
     pub(super) hard_state: HardState,
-    /// See [`crate::FileSystem::boot_id`].
-    pub(super) boot_id: Option<u64>,
+    /// Whether no later summary can have been lost.
     pub(super) is_closed: bool,
 }
 
@@ -68,17 +68,12 @@ impl StoredSummary {
 }
 
 impl Summary {
-    /// Whether no later summary can have been lost in a power failure.
-    pub(super) fn is_latest(&self, disk: &Disk) -> bool {
-        self.is_closed || self.boot_id.is_some() && self.boot_id == disk.boot_id()
-    }
-
     fn needs_sync_after(&self, previous: &Summary) -> bool {
         let durable = |of: &Summary| (of.hard_state.epoch, of.hard_state.vote, of.segment, of.lost, of.is_closed);
         durable(self) != durable(previous)
     }
 
-    fn encode(&self, identity: Identity) -> Vec<u8> {
+    fn encode(&self, identity: Identity, ignored: u64) -> Vec<u8> {
         let HardState { epoch, current, vote, committed } = self.hard_state;
         let lost = self.lost.unwrap_or(Position::ZERO);
         let flags = if vote.is_some() { VOTED } else { 0 } | if self.is_closed { CLOSED } else { 0 };
@@ -86,7 +81,7 @@ impl Summary {
         bytes.put_slice(&MAGIC);
         bytes.put_slice(&identity.0);
         let end = [self.segment, self.next, self.last.epoch, self.last.index, lost.epoch, lost.index];
-        let state = [epoch, current, committed, vote.map_or(0, |vote| vote.0), self.boot_id.unwrap_or(0), flags];
+        let state = [epoch, current, committed, vote.map_or(0, |vote| vote.0), ignored, flags];
         for number in end.into_iter().chain(state) {
             bytes.put_u64_le(number);
         }
@@ -99,18 +94,17 @@ impl Summary {
         let mut number = || rest.get_u64_le();
         let (segment, next) = (number(), number());
         let (last, lost) = (Position::new(number(), number()), Position::new(number(), number()));
-        let (epoch, current, committed, vote, boot_id, flags) = (number(), number(), number(), number(), number(), number());
+        let (epoch, current, committed, vote, ignored, flags) = (number(), number(), number(), number(), number(), number());
         let summary = Summary {
             segment,
             next,
             last,
             lost: (lost != Position::ZERO).then_some(lost),
             hard_state: HardState { epoch, current, vote: (flags & VOTED != 0).then_some(NodeId(vote)), committed },
-            boot_id: (boot_id != 0).then_some(boot_id),
             is_closed: flags & CLOSED != 0,
         };
         // Re-encoding verifies the magic, the identity and the checksum.
-        (summary.encode(identity) == bytes).then_some(summary)
+        (summary.encode(identity, ignored) == bytes).then_some(summary)
     }
 }
 
@@ -144,7 +138,7 @@ impl SummaryFile {
     }
 
     pub(super) fn write(&mut self, disk: &Disk, summary: Summary) -> Result<(), DiskError> {
-        self.file.write_at(0, &summary.encode(self.identity)).map_err(disk_error(disk, DiskOperation::Write, LOG_SUMMARY))?;
+        self.file.write_at(0, &summary.encode(self.identity, 0)).map_err(disk_error(disk, DiskOperation::Write, LOG_SUMMARY))?;
         let previous = std::mem::replace(&mut self.written, summary);
         if summary.needs_sync_after(&previous) { self.sync(disk) } else { Ok(()) }
     }

@@ -73,7 +73,7 @@ impl LogSurvey {
         // Without a summary, corruption of the last records and their sync mark looks like a torn write.
         let is_end_ambiguous = scan.has_invalid_end && stored.valid().is_none();
         let (mut survey, end, offset) = scan.replay(disk);
-        let is_end_known = survey.is_end_lost || stored.valid().is_some_and(|summary| summary.is_latest(disk));
+        let is_end_known = survey.is_end_lost || stored.valid().is_some_and(|summary| summary.is_closed);
         if !is_end_known && !ends_in_torn_write(disk, identity, end, offset)? {
             survey.is_end_lost = true;
             survey.report(disk, &segment::path(end.segment), format!("the record at byte {offset} is corrupt"));
