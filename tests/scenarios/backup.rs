@@ -4,11 +4,13 @@
 //! | module | subject |
 //! |---|---|
 //! | `timelines` | recoveries, replacements and copies of the cluster |
+//! | `lost_disks` | members that start without the data that the archive has |
 //! | `points` | repeated restores, and what a restore prints |
 //! | `maintenance` | damage, purges and the operator's checks |
 //! | `faults` | every fault of the harness |
 
 mod faults;
+mod lost_disks;
 mod maintenance;
 mod points;
 mod timelines;

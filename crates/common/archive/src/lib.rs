@@ -6,6 +6,7 @@
 //! | `upload` | [`Backup`]: a member's threads |
 //! | `contents` | [`Contents`]: reads the manifest and the listing; [`edit_manifest`] |
 //! | `replay`, `prefetch` | [`restore`] and [`verify`] |
+//! | `owner` | [`find_owner`], before a member starts without data |
 //! | `prune` | [`prune()`] |
 //! | `format` | the objects' bytes |
 //! | `store` | [`Location`]: the directory or the bucket |
@@ -14,6 +15,7 @@
 
 mod contents;
 mod format;
+mod owner;
 mod prefetch;
 mod prune;
 mod replay;
@@ -25,6 +27,7 @@ mod upload;
 
 pub use archivist::{Catalog, LogLookup, Manifest, Moment, Origin, Product, Range, StateHash};
 pub use contents::{Contents, edit_manifest, offer, read_manifest};
+pub use owner::{Owner, find_owner};
 pub use prune::{probe, prune, read_retention};
 pub use replay::{Loader, Machine, Restored, Target, VerifiedRange, restore, verify};
 pub use settings::{BackupSettings, format_duration, parse_duration};

@@ -12,6 +12,8 @@ mod member;
 mod report;
 mod runner;
 
+pub(crate) use member::hash_address;
+
 use crate::{BackupSettings, Result};
 use archivist::{Failure, LogLookup, Now, Product, Progress, StateHash, Status};
 use bytes::Bytes;

@@ -238,6 +238,11 @@ impl Manifest {
         self.newest_base().filter(|base| base.name.generation() >= generation).map(|base| base.name.moment)
     }
 
+    /// The history and the address hashes of the cluster that has last held the lease.
+    pub fn owner(&self) -> (History, BTreeSet<u64>) {
+        (self.lease.history.parse(), self.lease.site.clone())
+    }
+
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -288,7 +293,7 @@ impl Manifest {
     }
 
     /// The last position of the newest timeline. Entries without data may lie between its head and a base snapshot.
-    pub(crate) fn end(&self) -> Position {
+    pub fn end(&self) -> Position {
         // Not every ZooKeeper server applies the zxid that starts an epoch.
         let base = self.newest_base().map(|base| base.name.position).filter(|position| position.index != 0);
         self.head().map(|head| head.last).max(base).unwrap_or(Position::ZERO)

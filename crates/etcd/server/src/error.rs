@@ -85,6 +85,18 @@ pub enum StartError {
         /// The empty data directory.
         dir: String,
     },
+    /// The member would bootstrap an empty cluster in place of one that has data.
+    #[error(
+        "{dir} is empty, but the backup archive {archive} has data of this member's cluster. If other members have their data, \
+         start them, and replace this member with `quorate member remove` and `quorate member add`. Otherwise run `quorate backup \
+         restore`. To bootstrap an EMPTY cluster instead, use another --backup-url, or start once with --found-anew"
+    )]
+    Archived {
+        /// The empty data directory.
+        dir: String,
+        /// The archive's location.
+        archive: String,
+    },
     /// Re-bootstrapping is unsafe: a surviving member would mistake the new history for a continuation of the old one.
     #[error(
         "--found-anew: {member} is running with data from this cluster and has no record of this member's previous data \
@@ -118,6 +130,7 @@ impl StartError {
             | StartError::Version(_)
             | StartError::DataDir(_)
             | StartError::AlreadyBootstrapped { .. }
+            | StartError::Archived { .. }
             | StartError::UnsafeRebootstrap { .. }
             | StartError::Recover(FatalError::Log(_) | FatalError::Superseded(_)) => true,
             // DNS records and the keys of the discovery service may appear later.
@@ -180,6 +193,9 @@ pub enum FatalError {
     /// The cluster has continued without this member's data.
     #[error("{0}")]
     Superseded(String),
+    /// This member's committed log conflicts with the leader's. Start it again: it then reports that, and serves no clients.
+    #[error("{0}")]
+    Diverged(String),
     /// A thread panicked. The panic message is on stderr.
     #[error("a thread of this member panicked")]
     Panicked,

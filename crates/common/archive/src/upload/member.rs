@@ -42,7 +42,7 @@ impl Member for LocalMember {
     fn site(&self) -> Option<BTreeSet<u64>> {
         let addresses = if self.backup.is_stopping() { None } else { self.source.addresses() };
         let mut site = self.site.borrow_mut();
-        *site = addresses.map(|addresses| addresses.iter().map(|address| hash(address)).collect()).or(site.take());
+        *site = addresses.map(|addresses| addresses.iter().map(|address| hash_address(address)).collect()).or(site.take());
         site.clone()
     }
 
@@ -65,6 +65,10 @@ pub(super) fn directory_id(file: &Path) -> Option<u64> {
     let dir = fs::metadata(file.parent()?).ok()?;
     let created_ns = dir.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default().as_nanos();
     Some(hash(&format!("{boot_id} {} {} {created_ns}", dir.dev(), dir.ino())))
+}
+
+pub(crate) fn hash_address(address: &str) -> u64 {
+    hash(address)
 }
 
 fn hash(text: &str) -> u64 {

@@ -64,6 +64,11 @@ impl Site {
         Site { me, peer_urls, namespace }
     }
 
+    /// The addresses of a member that knows no membership yet.
+    pub(crate) fn own_addresses(&self) -> Vec<String> {
+        self.addresses(&[Member { id: self.me.0, ..Member::default() }])
+    }
+
     fn addresses(&self, members: &[Member]) -> Vec<String> {
         let suffix = self.namespace.as_ref().map(|namespace| format!(" {namespace}")).unwrap_or_default();
         let urls = members.iter().flat_map(|member| match &self.peer_urls {

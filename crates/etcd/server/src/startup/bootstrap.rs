@@ -4,6 +4,7 @@
 //! id, until a quorum has responded. A restarted peer gives a definitive response only after it has caught up with a leader.
 //! Known gap: a peer on its own first start also reports that it does not know the id.
 
+use crate::cluster::backup::Site;
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
 use crate::peer::http::HttpClient;
@@ -61,6 +62,8 @@ pub(crate) async fn bootstrap_member(
             return Err(already_bootstrapped(config, me, peer));
         }
     }
+
+    ensure_not_archived(config, identity).await?;
 
     info!(%identity, members = bootstrap.entries.len(), "bootstrapping a cluster");
     let created = blank.create_keyspace(identity, bootstrap.hard_state, bootstrap.entries, config.cache_sizes());
@@ -159,6 +162,21 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
         // A starting peer will soon know whether it has data, so retry sooner.
         tokio::time::sleep(if is_undecided { RETRY_DELAY / 10 } else { RETRY_DELAY }).await;
     }
+}
+
+/// Fails if the continuous backup shows that this member has run before, even if all of its peers are down or empty.
+async fn ensure_not_archived(config: &Config, me: Identity) -> Result<(), StartError> {
+    let Some(backup) = config.backup.as_ref().filter(|_| !config.rebootstrap) else { return Ok(()) };
+    let Some(owner) = archive::find_owner(&backup.location, archive::Product::Etcd).await else { return Ok(()) };
+
+    // An initial member that starts late finds an archive too, but one that does not know its directory. A sole one cannot be late.
+    let is_sole = config.initial_cluster.len() == 1;
+    let is_known = owner.history.cluster == Some(me.cluster()) && (is_sole || owner.history.dir_ids.get(me.member()).is_some());
+    // A restored cluster may have another id.
+    if is_known || is_sole && owner.has_address(&Site::new(config, me.member()).own_addresses()) {
+        return Err(StartError::Archived { dir: config.data_dir.display().to_string(), archive: backup.location.to_string() });
+    }
+    Ok(())
 }
 
 /// A member that lost its disk must not vote under its old id (DESIGN: identity).

@@ -1,7 +1,9 @@
 //! The server's side of the continuous backup: its transaction log, and snapshots of its tree.
 
+use crate::assemble::repair_policy;
 use crate::config::{BACKUP_STATE_FILE, Config};
 use crate::engine::{Event, Tree};
+use crate::error::StartError;
 use crate::replica_state::ReplicaThreadState;
 use crate::status::SharedStatus;
 use archive::{Backup, BackupGuard, BaseSnapshot, LogLookup, MemberDirs, Product, Result, Source, StateHash};
@@ -15,9 +17,10 @@ use std::time::Duration;
 use storage::Disk;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::spawn_local;
+use tracing::warn;
 use znodes::{ClientWriteRequest, Query, QueryOp, WriteOp};
 use zookeeper_member::Outcome;
-use zookeeper_storage::{LogReader, read_identity};
+use zookeeper_storage::{LogReader, Recovered, read_identity};
 use zookeeper_wire::config::{Ensemble, Server};
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -73,6 +76,26 @@ pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogRead
         empty_write: Arc::new(Semaphore::new(1)),
     };
     backup.start(source, MemberDirs { state_file: config.data_dir.join(BACKUP_STATE_FILE), data })
+}
+
+/// Keeps a server without transactions from starting an empty history, if its archive has one of its ensemble. The server then waits
+/// for a leader that has data, as after the corruption of its own.
+pub(super) async fn guard_empty_start(config: &Config, recovered: &mut Recovered) -> std::result::Result<(), StartError> {
+    let is_empty = recovered.last == Position::ZERO && recovered.repair_bound.is_none();
+    let Some(backup) = config.backup.as_ref().filter(|_| is_empty) else { return Ok(()) };
+    let Some(owner) = archive::find_owner(&backup.location, Product::ZooKeeper).await else { return Ok(()) };
+    if !owner.has_address(&Site::new(config).map_err(StartError::Thread)?.addresses(&config.ensemble)) {
+        return Ok(());
+    }
+
+    let problem = format!("this server has no data, but the backup archive {} has data of its ensemble", backup.location);
+    let advice = "run `quorate backup restore`, or set another quorate.backup.url to start EMPTY";
+    if !repair_policy(config).has_peers {
+        return Err(StartError::Data(format!("{problem}; {advice}")));
+    }
+    warn!("{problem}, so it votes only for a server that has data. If none is left, {advice}");
+    recovered.repair_bound = Some(owner.end);
+    Ok(())
 }
 
 impl BackupSource {

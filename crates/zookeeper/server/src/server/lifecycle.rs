@@ -145,7 +145,7 @@ async fn start_and_serve(
     let store = log_if_slow(activity, || {
         open_and_repair(data, log, storage_options(&config), repair_policy(&config), || factory.initial_snapshot())
     });
-    let store = store?;
+    let mut store = store?;
     for warning in &store.warnings {
         warn!("{warning}");
     }
@@ -181,6 +181,8 @@ async fn start_and_serve(
     } else if config.reconfig.is_none() && was_standalone {
         memberships.require_former_standalone(config.me())?;
     }
+
+    backup::guard_empty_start(&config, &mut store.recovered).await?;
 
     mirror.load();
     let replayed = store.recovered.last;
