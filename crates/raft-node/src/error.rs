@@ -99,6 +99,13 @@ pub enum NodeError {
          return, add a member with a new id and an empty directory; only if you have stopped its successor permanently, delete {0}"
     )]
     Superseded(PathBuf),
+    /// The leader has committed other entries than this member, because some member's directory was rolled back. Only this member may
+    /// have the writes that the cluster has lost. The path is that of the marker file that rejects further starts.
+    #[error(
+        "this member's committed log conflicts with the leader's, so the cluster has lost writes; its data is unchanged; to keep the \
+         cluster's history, {REPLACE}; to keep this member's, stop all members, delete {0}, and recover this member"
+    )]
+    Diverged(PathBuf),
     /// A recovery would split a working cluster, or this member cannot continue it. Nothing was changed.
     #[error("cannot recover: {0}")]
     CannotRecover(String),

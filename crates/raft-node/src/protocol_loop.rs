@@ -1,6 +1,6 @@
 //! The I/O of the protocol's [event loop](replica::event_loop). It never waits for a disk or for the state machine.
 
-use crate::disk::{CapturedSnapshot, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotFile};
+use crate::disk::{CapturedSnapshot, Directory, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotFile};
 use crate::machine::Command;
 use crate::peer::{Frame, PeerEvent, Transport};
 use crate::recorder::Recorder;
@@ -292,6 +292,10 @@ impl ProtocolIo for ProtocolLoop {
         self.transport.shared.term.store(raft.term(), Ordering::Relaxed);
         self.transport.shared.log.publish(raft);
         self.peers_file.store(raft.peer_memory());
+        if raft.has_diverged() {
+            let options = &self.transport.shared.options;
+            self.transport.shared.fail(Directory::diverged(&options.dir, options.id));
+        }
 
         let token = fencing_token(raft.role(), raft.term(), raft.term_at(raft.applied()), self.is_stopping);
         self.publish(Leadership { leader: raft.leader().map(|leader| leader.0), token });

@@ -2,7 +2,7 @@
 
 use crate::calls::Calls;
 use crate::codec::Codec;
-use crate::disk::{DATA_LOST, Directory, DiskQueues, Metadata, REMOVED, SERIALIZER_EXIT_TIMEOUT};
+use crate::disk::{DATA_LOST, DIVERGED, Directory, DiskQueues, Metadata, REMOVED, SERIALIZER_EXIT_TIMEOUT};
 use crate::machine::Machine;
 use crate::peer::{self, Transport};
 use crate::protocol_loop::{LocalEvent, ProtocolLoop};
@@ -201,6 +201,9 @@ impl<S: StateMachine> Supervisor<S> {
         self.shared.links.clear();
         if matches!(self.shared.failure(), Some(NodeError::DataLost(_))) {
             self.directory.mark(DATA_LOST, self.shared.options.id, self.shared.metadata().dir_id());
+        }
+        if matches!(self.shared.failure(), Some(NodeError::Diverged(_))) {
+            storage::without_reserve(|| self.directory.mark(DIVERGED, self.shared.options.id, None));
         }
 
         if let Some(replica) = self.replica {

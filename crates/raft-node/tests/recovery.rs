@@ -125,3 +125,41 @@ async fn interrupted_recovery_is_repeated() {
     cluster.write(1, 1).await;
     cluster.verify().await;
 }
+
+#[tokio::test]
+async fn member_whose_writes_a_rollback_has_lost_stops_and_keeps_them() {
+    let mut cluster = Cluster::running(3, |_| {}).await;
+    cluster.verify().await;
+    for id in [1, 2, 3] {
+        cluster.stop(id).await;
+    }
+    cluster.copy_dir(2, 6);
+
+    cluster.start(1).await;
+    cluster.start(2).await;
+    cluster.write(1, 30).await;
+    let (_, token) = cluster.leader().await;
+    cluster.stop(1).await;
+    cluster.stop(2).await;
+
+    // Neither 2 nor 3 can know of those writes.
+    fs::remove_dir_all(cluster.dir(2)).unwrap();
+    cluster.copy_dir(6, 2);
+    cluster.start(2).await;
+    cluster.start(3).await;
+    while cluster.leader().await.1 <= token {
+        cluster.nodes[&2].transfer_leadership(5 - cluster.leader().await.0).await.unwrap();
+    }
+    cluster.nodes[&2].write("other history").await.unwrap();
+
+    let returned = cluster.try_start(1, |_| {}).await.unwrap();
+    let Err(NodeError::Diverged(marker)) = soon(returned.stopped()).await else { panic!("the member has not diverged") };
+    cluster.stop(2).await;
+    cluster.stop(3).await;
+    assert!(matches!(cluster.try_start(1, |_| {}).await, Err(NodeError::Diverged(_))));
+
+    fs::remove_file(marker).unwrap();
+    recover(&cluster.options[&1]).await.unwrap();
+    cluster.start(1).await;
+    cluster.verify().await;
+}

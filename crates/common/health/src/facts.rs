@@ -109,6 +109,8 @@ pub struct MemberFacts {
     pub backup: Option<BackupFacts>,
     /// Whether ZooKeeper serves in read-only mode.
     pub is_read_only: bool,
+    /// Whether the member has stopped serving, because its committed history conflicts with the leader's.
+    pub has_diverged: bool,
     /// Whether the digest of ZooKeeper's tree differs from the leader's.
     pub has_digest_mismatch: bool,
     /// Number of ZooKeeper subtrees whose quota rejects writes.

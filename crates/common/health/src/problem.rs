@@ -60,6 +60,7 @@ macro_rules! kinds {
 }
 
 kinds! {
+    HistoryDiverged "history_diverged",
     CertificateExpired "certificate_expired",
     PeerRejected "peer_rejected",
     PortUnbound "port_unbound",

@@ -24,6 +24,8 @@ pub enum StartupState {
     Serving,
     /// The member has [withdrawn](replica::Availability), or its disk is full. This hides the actual phase.
     Suspended(Impairment),
+    /// The member's committed log conflicts with its leader's. This hides the actual phase, and only an operator ends it.
+    Diverged,
 }
 
 impl StartupState {
@@ -35,6 +37,7 @@ impl StartupState {
             StartupState::Joining => "joining",
             StartupState::Serving => "serving",
             StartupState::Suspended(_) => "suspended",
+            StartupState::Diverged => "diverged",
         }
     }
 
@@ -47,6 +50,7 @@ impl StartupState {
                 Some("this member is starting: it has not caught up with a leader yet, which needs a running quorum")
             }
             StartupState::Suspended(impairment) => Some(impairment.reason()),
+            StartupState::Diverged => Some("this member's history differs from the cluster's; run `quorate status`"),
             StartupState::Serving => None,
         }
     }

@@ -199,8 +199,9 @@ pub fn remove_other_members(
     persist(Persist { ticket: Ticket(0), promise: Some(HardState { committed: last, ..hard_state }), append: None })?;
     store.recovered = store.log.metadata();
 
-    // The operator has chosen this data after all. If the marker stays, the next start names it.
+    // The operator has chosen this data after all. If a marker stays, the next start names it.
     let _ = disk.remove(SUPERSEDED_MARKER);
+    let _ = disk.remove(etcd_storage::layout::DIVERGED_MARKER);
 
     // A repair must not wait for the removed members.
     let mut removed = MembershipFile::read(disk).unwrap_or_default().removed;

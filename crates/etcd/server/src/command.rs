@@ -113,6 +113,10 @@ fn serve(config: Config, on_failure: impl FnOnce(&StartOrFatalError) -> ExitCode
             tracing::info!("restarting: {reason}");
             cli::processes::restart()
         }
+        Err(StartOrFatalError::Stop(FatalError::Diverged(evidence))) => {
+            tracing::error!("restarting without serving clients: {evidence}");
+            cli::processes::restart()
+        }
         Err(failure) => on_failure(&failure),
     }
 }

@@ -236,9 +236,9 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
         (RAFT, &Method::POST) => with_identity(ctx, false, post(request, ctx).await),
         (SNAPSHOT, &Method::POST) => with_identity(ctx, false, snapshot_post(request, ctx).await),
         (SNAPSHOT_REQUEST | MEMBERS | VERSION | HASH_KV | DOWNGRADE_ENABLED, _)
-            if ctx.status.startup() == StartupState::Repairing =>
+            if matches!(ctx.status.startup(), StartupState::Repairing | StartupState::Diverged) =>
         {
-            let mut response = text(StatusCode::SERVICE_UNAVAILABLE, "its data file is corrupt\n".to_owned());
+            let mut response = text(StatusCode::SERVICE_UNAVAILABLE, "its data is corrupt or has diverged\n".to_owned());
             response.headers_mut().insert(HAS_DATA, HeaderValue::from_static("true"));
             with_identity(ctx, false, response)
         }

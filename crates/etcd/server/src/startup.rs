@@ -4,6 +4,7 @@ pub(crate) mod assemble;
 pub(crate) mod bootstrap;
 pub(crate) mod data_dir;
 pub(crate) mod discovery;
+pub(crate) mod diverged;
 pub(crate) mod join;
 pub(crate) mod recovery_flags;
 pub(crate) mod rke2;

@@ -7,6 +7,7 @@ mod client_port;
 mod cluster;
 mod data_repair;
 mod discovery;
+mod diverged;
 #[path = "../examples/embedded.rs"]
 mod embedded;
 #[cfg(target_os = "linux")]

@@ -15,6 +15,7 @@ const METADATA_TEMP: &str = "raft-node.tmp";
 /// Exists until the WAL is created, which distinguishes an interrupted first start from lost metadata.
 const METADATA_INITIAL: &str = "raft-node.new";
 pub(crate) const DATA_LOST: &str = "data-lost";
+pub(crate) const DIVERGED: &str = "diverged";
 pub(crate) const REMOVED: &str = "removed";
 pub(crate) const SUPERSEDED: &str = "superseded";
 const MARKER_TEMP: &str = "marker.tmp";
@@ -36,6 +37,10 @@ impl Directory {
 
     pub(crate) fn data_lost(path: &Path, id: u64) -> NodeError {
         NodeError::DataLost(path.join(marker_name(DATA_LOST, id)))
+    }
+
+    pub(crate) fn diverged(path: &Path, id: u64) -> NodeError {
+        NodeError::Diverged(path.join(marker_name(DIVERGED, id)))
     }
 
     pub(crate) fn superseded(path: &Path, id: u64) -> NodeError {
@@ -60,6 +65,9 @@ impl Directory {
         }
         if exists(&marker_name(SUPERSEDED, id)) {
             return Err(Directory::superseded(path, id));
+        }
+        if exists(&marker_name(DIVERGED, id)) {
+            return Err(Directory::diverged(path, id));
         }
 
         let metadata = exists(METADATA).then(|| directory.read_metadata()).transpose()?;

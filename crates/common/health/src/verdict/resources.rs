@@ -213,9 +213,11 @@ fn space_problem(name: &str, product: Product, facts: &MemberFacts, has_quorate_
     ))
 }
 
-fn integrity_problems(name: &str, facts: &MemberFacts) -> [Finding; 4] {
+fn integrity_problems(name: &str, facts: &MemberFacts) -> [Finding; 5] {
     let repairs = plural(facts.recent_repairs, "storage repair");
+    let diverged = format!("{name} has stopped serving, because it has committed writes that the leader lacks");
     [
+        facts.has_diverged.then_some((Kind::HistoryDiverged, Critical, diverged)),
         facts.has_digest_mismatch.then(|| (Kind::Corruption, Critical, format!("digest mismatch: the data of {name} differs"))),
         facts.is_repairing.then(|| (Kind::StorageRepairing, Warning, format!("{name} is repairing its corrupt storage"))),
         facts.is_scrub_failing.then(|| (Kind::ScrubFailing, Warning, format!("the scrub cannot verify the files of {name}"))),

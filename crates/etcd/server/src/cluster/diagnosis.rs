@@ -156,6 +156,7 @@ impl Diagnosis {
             has_stalled_writes: status.write_timed_out_at.is_some(),
             certificates: known.certificates.clone(),
             reload_failures: self.transport.shared.metrics.certificates.reload_failures(),
+            has_diverged: self.status.startup() == StartupState::Diverged,
             is_at_connection_limit: recorders.clients.is_at_limit(),
             stalled_watchers: recorders.clients.stalled_watchers(),
             is_repairing: storage.repairing || !has_data,

@@ -145,7 +145,17 @@ impl MembershipChangeHandle {
     }
 
     async fn try_remove(&self, id: u64, origin: Option<&Arc<Origin>>) -> Result<MembersResult, MembershipRejection> {
-        let change = self.check(&self.members().await?).remove(id)?;
+        let members = self.members().await?;
+        let change = self.check(&members).remove(id)?;
+
+        // The last voter must lead: only a leader syncs the commit of the removal before the removed member learns of it and exits.
+        let voters: Vec<NodeId> = members.iter().filter(|member| !member.is_learner).map(|member| NodeId(member.id)).collect();
+        if let [one, other] = voters[..]
+            && self.shared_status.term_and_role().leader == Some(NodeId(id))
+        {
+            let survivor = if one.0 == id { other } else { one };
+            self.handle.transfer(Some(survivor)).await.map_err(MembershipRejection::NoResponse)?;
+        }
         self.change(change, origin).await
     }
 

@@ -68,6 +68,8 @@ pub(crate) struct ProtocolLoop {
     forwarded_calls: ForwardedCalls,
     /// The last index and the commit index in the timeline.
     timeline_indexes: [u64; 2],
+    /// The conflict with the leader's history, which ends this loop.
+    divergence: Option<String>,
 }
 
 impl ProtocolLoop {
@@ -84,10 +86,11 @@ impl ProtocolLoop {
             leader: None,
             forwarded_calls: ForwardedCalls::default(),
             timeline_indexes: [0; 2],
+            divergence: None,
         }
     }
 
-    /// Runs until the disk fails.
+    /// Runs until the disk fails, or the member diverges.
     pub(crate) async fn run(mut self, mut inputs: ProtocolInputs) -> FatalError {
         let (mut timer, mut jump_detector) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
         let mut batch = InputBatch::default();
@@ -102,6 +105,9 @@ impl ProtocolLoop {
             if let Err(error) = event_loop::run_iteration(&mut self, now, &mut batch) {
                 error!(%error, "stopping");
                 return error;
+            }
+            if let Some(evidence) = self.divergence.take() {
+                return FatalError::Diverged(evidence);
             }
             self.snapshot_permit = None;
             self.forwarded_calls.clear();
@@ -178,6 +184,9 @@ impl ProtocolLoop {
 
     fn record_decision(&mut self, decision: &raft::Decision) {
         self.outputs.journal.record_decision(decision);
+        if matches!(decision, Decision::ContradictsCommitted { .. }) {
+            self.divergence = Some(decision.to_string());
+        }
         if let Decision::Stood { why: CampaignReason::Silence { leader, .. }, .. } = *decision {
             self.contacts.on_leader_silent(self.protocol.now(), leader);
         }

@@ -20,7 +20,7 @@ use crate::shared::status::SharedStatus;
 use crate::startup::bootstrap::bootstrap_member;
 use crate::startup::join::join;
 use crate::startup::superseded;
-use crate::startup::{assemble, data_dir, recovery_flags, versions};
+use crate::startup::{assemble, data_dir, diverged, recovery_flags, versions};
 use consensus::{DirId, StateMachine};
 use etcd_member::StorageCondition;
 use etcd_storage::{DirIdsFile, MembershipFile, OpenOutcome, OpenedMemberDir, PendingRestore};
@@ -63,6 +63,7 @@ pub(super) async fn initialize(
         OpenOutcome::Blank(blank) => (bootstrap_member(blank, config, &client, listeners.start_gate()).await?, None),
     };
     recovery_flags::record(config, &disk)?;
+    let has_diverged = diverged::check_marker(&disk)?;
 
     // An empty keyspace does not know the current peers yet.
     let member_list = MembershipFile::read(&disk).filter(|_| store.machine.members().len() == 0);
@@ -109,7 +110,7 @@ pub(super) async fn initialize(
     });
 
     // As in etcd, skip the check on a newly bootstrapped member, which has no data yet.
-    if config.initial_corrupt_check && machine.revision() > 1 {
+    if config.initial_corrupt_check && !has_diverged && machine.revision() > 1 {
         let members: Vec<_> = machine.members().cloned().collect();
         let checked = corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
         // A read error also causes a hash mismatch. The replica reports it before serving, which starts a repair.
@@ -140,6 +141,11 @@ pub(super) async fn initialize(
     }
 
     let status = SharedStatus::new(replica.status(), replica.machine().revision());
+    if has_diverged {
+        protocol.consensus_mut().resume_diverged();
+        status.set_diverged();
+    }
+
     let parts = UnconnectedMemberParts { disk, protocol, replica, cluster, clock, status, shared, audit: audit.clone() };
     connect(config, parts, listeners)
 }

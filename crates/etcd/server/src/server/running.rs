@@ -21,7 +21,7 @@ use crate::shared::status::SharedStatus;
 use crate::shared::watch::WatchHandle;
 use crate::startup::bootstrap::duplicate_cluster;
 use crate::startup::rke2::{Rke2Dir, write_tombstone};
-use crate::startup::superseded;
+use crate::startup::{diverged, superseded};
 use consensus::NodeId;
 use etcd_member::StartupState;
 use etcd_member::iteration::shutdown_plan;
@@ -176,6 +176,10 @@ impl RunningMemberParts {
             && let Err(error) = etcd_storage::discard_data_file(&root)
         {
             stopped = Err(error.into());
+        }
+
+        if let Err(FatalError::Diverged(evidence)) = stopped {
+            stopped = Err(diverged::mark(&root, evidence));
         }
 
         // RKE2 may stop a removed member before it exits by itself.

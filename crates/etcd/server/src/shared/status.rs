@@ -80,6 +80,7 @@ struct StatusState {
     /// The phase that a suspension hides.
     phase: StartupState,
     impairment: Option<Impairment>,
+    has_diverged: bool,
     /// Whether the log keeps fewer entries for slow followers, to save disk space.
     trims_log: bool,
     has_forgotten: bool,
@@ -100,6 +101,7 @@ impl SharedStatus {
             voters: SmallSet::new(),
             phase: StartupState::Replaying,
             impairment: None,
+            has_diverged: false,
             trims_log: false,
             has_forgotten: false,
         };
@@ -149,6 +151,12 @@ impl SharedStatus {
         self.publish_startup(&inner);
     }
 
+    pub(crate) fn set_diverged(&self) {
+        let mut inner = self.inner();
+        inner.has_diverged = true;
+        self.publish_startup(&inner);
+    }
+
     pub(crate) fn phase(&self) -> StartupState {
         self.inner().phase
     }
@@ -174,6 +182,7 @@ impl SharedStatus {
     fn publish_startup(&self, inner: &StatusState) {
         let state = match (inner.phase, *self.withdrawal.borrow()) {
             (StartupState::Repairing, _) => StartupState::Repairing,
+            _ if inner.has_diverged => StartupState::Diverged,
             _ if inner.impairment == Some(Impairment::DiskFull) => StartupState::Suspended(Impairment::DiskFull),
             (StartupState::Serving, Some(impairment)) => StartupState::Suspended(impairment),
             (phase, _) => phase,

@@ -24,11 +24,19 @@ pub(super) async fn admit(services: &Services, path: &str, budgets: &Budgets) ->
         if ctx.config.anonymous_cluster_info || has_auth_state(services).await {
             return Ok(());
         }
-    } else if is_watch || !matches!(ctx.status.startup(), StartupState::Suspended(_)) {
-        // Many clients do not reopen a watch after an error.
+    } else if waits_for_startup(ctx.status.startup(), is_watch) {
         let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.status.serving()).await;
     }
     ctx.status.startup().not_ready_reason().map_or(Ok(()), |reason| Err(retry_elsewhere(format!("quorate: {reason}"))))
+}
+
+fn waits_for_startup(state: StartupState, is_watch: bool) -> bool {
+    match state {
+        StartupState::Diverged => false,
+        // Many clients do not reopen a watch after an error.
+        StartupState::Suspended(_) => is_watch,
+        _ => true,
+    }
 }
 
 /// Whether the keyspace shows if the cluster requires authentication. In an empty or partly replayed one, it appears disabled.
