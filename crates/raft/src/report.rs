@@ -19,8 +19,8 @@ const WANTS_REPLY: u64 = 1;
 const KNOWS_OF_LOSS: u64 = 2;
 const ABSTAINS: u64 = 4;
 
-/// Maximum valid term in a report, so that the next term cannot overflow.
-const TERM_MAX: u64 = 1 << 61;
+/// Maximum valid term in a report, so that the next term cannot overflow. A bogus message can push a cluster just above 2^61.
+const TERM_MAX: u64 = 3 << 60;
 
 /// A member's report to one peer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
