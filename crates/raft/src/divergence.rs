@@ -24,26 +24,13 @@
 //! | Heartbeat | Its commit index is at most an index that this member has acknowledged |
 //! | Read index | It names an entry of the leader's term (thesis §6.4), so it is ignored if the log has an older entry there |
 //!
-//! A snapshot beyond the commit index shows no conflict. Its sender therefore [first sends](reveal_compacted_terms) the position at
-//! which the term began, if it has compacted that entry since it started.
-//!
-//! A reverted voter can also elect a second leader in one term (violates §5.2). The two histories then have equal positions, so only
-//! a member that has known both leaders since it started can tell them apart.
+//! Members that exchange reports also compare their [terms](crate::terms).
 
 use crate::append::validate_entries;
-use crate::context::Context;
 use crate::log::Log;
-use crate::{Body, Decision, Progress, Raft};
-use alloc::vec::Vec;
+use crate::{Decision, Raft};
 use consensus::{Entry, NodeId, Position};
 use core::iter;
-
-/// The leader whose entries of `term` are in this member's log.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TermAuthor {
-    term: u64,
-    leader: NodeId,
-}
 
 impl Raft {
     /// Whether this member has found that its committed log conflicts with its leader's, because a disk in the cluster has lost
@@ -60,16 +47,17 @@ impl Raft {
 
     /// Whether an append agrees with the committed log. If not, this has handled it.
     pub(crate) fn admits_append(&mut self, leader: NodeId, previous: Position, entries: &[Entry], commit: u64) -> bool {
-        let committed = self.log.committed();
+        if !self.admits_reported_terms(leader) {
+            return false;
+        }
+
         let mut positions = iter::once(previous).chain(entries.iter().map(|entry| entry.position));
-        let is_rival = self.is_rival_leader(leader);
-        let conflict = positions.find(|&position| conflicts(&self.log, position) || is_rival && position.epoch == self.term());
+        let conflict = positions.find(|&position| conflicts(&self.log, position));
 
         // An invalid append is no evidence, and is reported as usual.
         let Some(entry) = conflict.filter(|_| validate_entries(previous, entries, self.term()).is_ok()) else { return true };
 
-        let differs_at = if conflicts(&self.log, entry) { entry.index.min(committed) } else { entry.index };
-        if differs_at <= commit {
+        if entry.index.min(self.log.committed()) <= commit {
             self.diverge(leader, entry);
         } else if entry == previous {
             // The leader then probes backwards, to the first conflict.
@@ -84,61 +72,32 @@ impl Raft {
     /// whose history may be the one that continues.
     pub(crate) fn admits_snapshot(&mut self, from: NodeId, term: u64, position: Position) -> bool {
         let is_current = term == self.term();
-        let has_conflict = conflicts(&self.log, position) || is_current && self.is_rival_leader(from) && position.epoch == term;
+        if is_current && !self.admits_reported_terms(from) {
+            return false;
+        }
+
+        let has_conflict = conflicts(&self.log, position);
         if has_conflict && is_current {
             self.diverge(from, position);
         }
         !has_conflict
     }
 
-    /// Whether the entries up to a read index from `leader` are, or will be, that leader's. If not, the request is retried.
-    pub(crate) fn admits_read_index(&self, leader: NodeId, index: u64) -> bool {
+    /// Whether the entries up to a read index are, or will be, the leader's. If not, the request is retried.
+    pub(crate) fn admits_read_index(&self, index: u64) -> bool {
         let last = self.log.last();
-        let has_older_entry = index <= last.index && last.epoch < self.term();
         // Members that do not lead respond to a poll with index 0.
-        index == 0 || !has_older_entry && !self.is_rival_leader(leader)
+        index == 0 || index > last.index || last.epoch == self.term()
     }
 
-    /// Remembers the leader of the current term, once the log has one of its entries.
-    pub(crate) fn record_term_author(&mut self) {
-        let term = self.term();
-        if self.log.last().epoch == term && self.term_author.is_none_or(|author| author.term != term) {
-            self.term_author = self.leader().map(|leader| TermAuthor { term, leader });
-        }
-    }
-
-    /// Whether the log has entries of the current term from another leader than `leader`.
-    fn is_rival_leader(&self, leader: NodeId) -> bool {
-        self.term_author.is_some_and(|author| author.term == self.term() && author.leader != leader)
-    }
-
-    fn diverge(&mut self, from: NodeId, entry: Position) {
+    pub(crate) fn diverge(&mut self, from: NodeId, entry: Position) {
         self.ctx.explain(Decision::ContradictsCommitted { from, entry, committed: self.log.committed() });
         self.resume_diverged();
     }
 }
 
-/// Sends the start of the compacted terms in which a follower's log may have left the leader's, before a snapshot replaces that log.
-/// These are ordinary probes, so a follower without a conflict only responds to them. Returns true if the snapshot must wait.
-pub(crate) fn reveal_compacted_terms(ctx: &mut Context, log: &Log, to: NodeId, progress: &mut Progress) -> bool {
-    let mut starts: Vec<Position> =
-        [progress.next() - 1, progress.next()].into_iter().filter_map(|index| log.compacted_term_start(index)).collect();
-    starts.dedup();
-
-    // All histories begin with the same entry.
-    starts.retain(|start| start.index > progress.matched().max(1));
-    if starts.is_empty() || !progress.try_postpone_snapshot() {
-        return false;
-    }
-
-    for previous in starts {
-        ctx.send(to, Body::Append { previous, entries: Vec::new(), commit: previous.index });
-    }
-    true
-}
-
 /// Whether no log can contain both `position` and the committed entries of `log` (Log Matching, §5.3).
-fn conflicts(log: &Log, position: Position) -> bool {
+pub(crate) fn conflicts(log: &Log, position: Position) -> bool {
     let committed = log.committed_position();
     if position.index > committed.index {
         return position.epoch < committed.epoch;

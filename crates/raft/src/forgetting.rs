@@ -28,6 +28,7 @@
 
 use crate::change::has_unapplied_change;
 use crate::report::Report;
+use crate::terms::CommittedTerms;
 use crate::vote::VoteRequest;
 use crate::{Body, Decision, Raft};
 use alloc::vec::Vec;
@@ -45,27 +46,30 @@ pub struct PeerMemory {
     pub records: PeerRecords,
     /// Whether this member has forgotten, and has not caught up yet. The driver must store `true` before it executes the outputs.
     pub has_forgotten: bool,
+    pub(crate) terms: CommittedTerms,
 }
 
 impl PeerMemory {
     /// Returns `None` if `text` is invalid.
     pub fn parse(text: &str) -> Option<PeerMemory> {
-        let records = text.strip_prefix(FORGOTTEN);
-        Some(PeerMemory { records: PeerRecords::parse(records.unwrap_or(text))?, has_forgotten: records.is_some() })
+        let has_forgotten = text.starts_with(FORGOTTEN);
+        let mut fields = text.trim_start_matches(FORGOTTEN).split(' ');
+        let records = PeerRecords::parse(fields.next()?)?;
+        Some(PeerMemory { records, has_forgotten, terms: CommittedTerms::parse(fields.next().unwrap_or_default())? })
     }
 }
 
 impl fmt::Display for PeerMemory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.has_forgotten { FORGOTTEN } else { "" }, self.records)
+        write!(f, "{}{} {}", if self.has_forgotten { FORGOTTEN } else { "" }, self.records, self.terms)
     }
 }
 
 /// The exchange of reports.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reports {
-    is_enabled: bool,
-    memory: PeerMemory,
+    pub(crate) is_enabled: bool,
+    pub(crate) memory: PeerMemory,
     peers: SmallMap<NodeId, ReportingPeer>,
     /// This member's own record, as it last sent it to all peers.
     announced: Position,
@@ -92,7 +96,7 @@ impl Reports {
         self.is_enabled && declared.unwrap_or_else(|| self.memory.records.get(peer).is_some())
     }
 
-    fn latest(&self, peer: NodeId) -> Option<&Report> {
+    pub(crate) fn latest(&self, peer: NodeId) -> Option<&Report> {
         self.peers.get(&peer)?.latest.as_ref()
     }
 
@@ -121,7 +125,8 @@ impl Reports {
 impl Raft {
     /// Enables the detection of members whose disks were put back to copies. Call it after [`Raft::new`] and
     /// [`Raft::recover_lost_entries`], with the stored [`Raft::peer_memory`], or with the default if there is none.
-    pub fn remember_peers(&mut self, memory: PeerMemory) {
+    pub fn remember_peers(&mut self, mut memory: PeerMemory) {
+        memory.terms.retain_in(&self.log);
         if memory.has_forgotten {
             self.abstain();
         }
@@ -204,6 +209,7 @@ impl Raft {
             abstains: self.abstains(),
             voters: is_settled.then_some(voters),
             records,
+            terms: self.reports.memory.terms.clone(),
         }
     }
 

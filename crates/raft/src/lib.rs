@@ -117,7 +117,7 @@
 //! | `snapshot`, `retention` | snapshots for lagging followers; retaining the log for them |
 //! | `recovery` | what a member that has lost data must not do |
 //! | `lost_entries`, `abstain`, `repair` | rejoining after the loss of entries, of votes too, or of the state machine |
-//! | `divergence` | stopping if the leader has committed a different history |
+//! | `divergence`, `terms` | stopping if the leader has committed a different history |
 //! | `forgetting`, `report` | detecting a member whose disk was put back to a copy |
 //! | `pause`, `slow_disk` | handling of process pauses and slow disks |
 //! | `log` | the log's terms, its most recent entries and its commit index |
@@ -172,6 +172,7 @@ mod slow_disk;
 mod snapshot;
 mod status;
 mod step;
+mod terms;
 mod transfer;
 mod vote;
 
@@ -188,7 +189,6 @@ use apply::Applier;
 use commit_sharing::CommitSharing;
 use consensus::{Configuration, Consensus, Input, Instant, MonitoredLeader, Output, Position, Rng, Snapshot};
 use context::Context;
-use divergence::TermAuthor;
 use forgetting::Reports;
 use forward::Forwarder;
 use lease::VoteLease;
@@ -217,7 +217,8 @@ pub struct Raft {
     applier: Applier,
     snapshots: Snapshots,
     recovery: Recovery,
-    term_author: Option<TermAuthor>,
+    /// A random id of this process, which is never 0.
+    process: u32,
 
     // Election state that outlasts a role.
     lease: VoteLease,
@@ -263,7 +264,7 @@ impl Raft {
             applier: Applier::new(applied.index),
             snapshots: Snapshots::new(Snapshot { position: applied, configuration }),
             recovery: Recovery::new(&ctx),
-            term_author: None,
+            process: Rng::new(!seed).draw() as u32 | 1,
             lease: VoteLease::new(&ctx),
             rivals: Rivals::new(),
             commit_sharing: CommitSharing::new(now),

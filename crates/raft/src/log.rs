@@ -73,11 +73,6 @@ impl Log {
         self.history.find_conflict_by_term(index, term)
     }
 
-    /// See [`TermHistory::compacted_term_start`].
-    pub(crate) fn compacted_term_start(&self, index: u64) -> Option<Position> {
-        self.history.compacted_term_start(index)
-    }
-
     /// Whether `(after, upto]` may contain an unapplied membership change.
     pub(crate) fn may_have_change_in(&self, after: u64, upto: u64) -> bool {
         self.changes.may_have_change_in(after, upto)

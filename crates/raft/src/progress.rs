@@ -45,7 +45,6 @@ pub struct Progress {
     lag_at_compaction: Option<u64>,
     /// The follower rejected a probe at `matched`. A second rejection confirms that it lost entries.
     loss_suspected: bool,
-    has_postponed_snapshot: bool,
 }
 
 /// The way in which a leader replicates to a follower.
@@ -104,7 +103,6 @@ impl Progress {
             inflight: Inflight::default(),
             lag_at_compaction: None,
             loss_suspected: false,
-            has_postponed_snapshot: false,
         }
     }
 
@@ -354,15 +352,6 @@ impl Progress {
         if let ReplicationMode::Snapshot { index } = mode {
             self.become_snapshot(index);
         }
-    }
-
-    /// Waits for the follower's next response, so that a snapshot does not overtake a probe. Succeeds only once.
-    pub(crate) fn try_postpone_snapshot(&mut self) -> bool {
-        let is_first = !core::mem::replace(&mut self.has_postponed_snapshot, true);
-        if is_first {
-            self.reset_mode(ReplicationMode::Probe { waiting: true }, self.next);
-        }
-        is_first
     }
 
     /// Records that a snapshot at `index` is being sent.

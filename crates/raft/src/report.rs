@@ -4,10 +4,11 @@
 //! ignore. The context is one line of text, with hexadecimal numbers. Later releases may append fields.
 //!
 //! ```text
-//!   term │ last term │ last index │ commit index │ flags │ voters, or ? │ records
-//!   5 5 1a3 1a2 0 1,2,3 1=5.1a2,2=5.19f
+//!   term │ last term │ last index │ commit index │ flags │ voters, or ? │ records │ committed terms, if any
+//!   5 5 1a3 1a2 0 1,2,3 1=5.1a2,2=5.19f 5.40.9e3779b9
 //! ```
 
+use crate::terms::CommittedTerms;
 use crate::{Body, Message};
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -37,6 +38,7 @@ pub(crate) struct Report {
     pub(crate) voters: Option<BTreeSet<NodeId>>,
     /// Includes the sender's own record.
     pub(crate) records: PeerRecords,
+    pub(crate) terms: CommittedTerms,
 }
 
 impl Report {
@@ -48,7 +50,8 @@ impl Report {
             Some(voters) => voters.iter().map(NodeId::to_string).collect::<Vec<_>>().join(","),
             None => String::from("?"),
         };
-        Body::HeartbeatAck { context: format!("{term:x} {epoch:x} {index:x} {committed:x} {flags:x} {voters} {records}").into() }
+        let text = format!("{term:x} {epoch:x} {index:x} {committed:x} {flags:x} {voters} {records}");
+        Body::HeartbeatAck { context: if self.terms.is_empty() { text } else { format!("{text} {}", self.terms) }.into() }
     }
 
     /// Returns `None` if `context` is invalid.
@@ -65,9 +68,10 @@ impl Report {
             ids => Some(ids.split_terminator(',').map(|id| hex(id).map(NodeId)).collect::<Option<_>>()?),
         };
         let records = PeerRecords::parse(fields.next()?)?;
+        let terms = fields.next().and_then(CommittedTerms::parse).unwrap_or_default();
 
         let [wants_reply, knows_of_loss, abstains] = [WANTS_REPLY, KNOWS_OF_LOSS, ABSTAINS].map(|flag| flags & flag != 0);
-        let report = Report { term, last, committed, wants_reply, knows_of_loss, abstains, voters, records };
+        let report = Report { term, last, committed, wants_reply, knows_of_loss, abstains, voters, records, terms };
         (report.highest_term() <= TERM_MAX).then_some(report)
     }
 
@@ -91,7 +95,7 @@ mod tests {
 
     #[test]
     fn reports_round_trip_and_may_gain_fields() {
-        for text in ["5 5 1a3 1a2 3 1,2,3 1=5.1a2,2=5.19f", "0 0 0 0 0  ", "1 1 1 1 1 ? "] {
+        for text in ["5 5 1a3 1a2 3 1,2,3 1=5.1a2,2=5.19f 4.1.0,5.40.9e", "0 0 0 0 0  ", "1 1 1 1 1 ? "] {
             let report = Report::decode(text.as_bytes()).unwrap();
             assert_eq!(report.encode(), Body::HeartbeatAck { context: text.into() });
             assert_eq!(Report::decode(format!("{text} new").as_bytes()), Some(report));

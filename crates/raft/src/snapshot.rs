@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::log::Log;
 use crate::progress::RequestKind;
 use crate::replicate::Peers;
-use crate::{Body, Decision, Message, Progress, divergence};
+use crate::{Body, Decision, Message, Progress};
 use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, NodeId, Output, Snapshot};
 
@@ -44,7 +44,7 @@ impl Snapshots {
 
         // Skip an unresponsive follower, or the snapshot would be resent repeatedly.
         let is_silent = progress.last_contact().is_none_or(|contact| ctx.now().since(contact) > ctx.config().election_timeout);
-        if peers.is_sending_snapshot(to) || is_silent || divergence::reveal_compacted_terms(ctx, log, to, progress) {
+        if peers.is_sending_snapshot(to) || is_silent {
             return;
         }
 

@@ -232,7 +232,7 @@ impl Raft {
             // From any voter.
             Body::PreVote { granted } => self.on_vote_response(from, VoteKind::Pre, granted),
             Body::Vote { granted } => self.on_vote_response(from, VoteKind::Real, granted),
-            Body::ReadIndexReady { index, .. } if !self.admits_read_index(from, index) => {}
+            Body::ReadIndexReady { index, .. } if !self.admits_read_index(index) => {}
             Body::ReadIndexReady { context, index } => {
                 if let Some(abstention) = self.recovery.abstention_mut() {
                     abstention.on_read_index(self.ctx.term(), &context, index);
@@ -389,7 +389,7 @@ impl Raft {
 
     /// Starts the work that the step has made possible, whichever input it had.
     fn advance(&mut self) {
-        self.record_term_author();
+        self.record_terms();
         if self.role.is_leader() {
             self.commit_sharing.on_leader_seen(self.ctx.now());
         }

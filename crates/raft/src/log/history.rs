@@ -6,9 +6,6 @@
 use alloc::vec::Vec;
 use consensus::Position;
 
-/// Maximum number of compacted terms that are remembered.
-const COMPACTED_TERMS_MAX: usize = 256;
-
 /// The terms of all entries after `base`.
 ///
 /// Invariants: runs ascend in index and in term; the first begins at `base.index + 1`; none is empty; no term is below the base's.
@@ -18,8 +15,6 @@ pub(super) struct TermHistory {
     /// (first index of the run, its term).
     runs: Vec<(u64, u64)>,
     last: u64,
-    /// The first known entry of each of the latest terms up to `base`. Not persisted.
-    compacted: Vec<Position>,
 }
 
 impl TermHistory {
@@ -31,7 +26,7 @@ impl TermHistory {
             assert!(first == base.index + 1 && final_run <= last, "term runs are outside the log");
         }
         assert!(runs.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "term runs are not ascending: {runs:?}");
-        TermHistory { base, runs, last, compacted: Vec::new() }
+        TermHistory { base, runs, last }
     }
 
     /// The position just before the first entry.
@@ -84,11 +79,6 @@ impl TermHistory {
         }
     }
 
-    /// The first known entry of the term that the compacted entry at `index` had.
-    pub(super) fn compacted_term_start(&self, index: u64) -> Option<Position> {
-        self.compacted.iter().copied().rfind(|start| start.index <= index && index <= self.base.index)
-    }
-
     pub(super) fn push(&mut self, position: Position) {
         let last = self.last();
         assert!(position.index == last.index + 1, "{position} does not follow {last}");
@@ -112,14 +102,6 @@ impl TermHistory {
     pub(super) fn compact(&mut self, index: u64) {
         let Some(base) = self.position(index) else { return };
         self.base = base;
-
-        for &(first, term) in self.runs.iter().take_while(|&&(first, _)| first <= index) {
-            if self.compacted.last().is_none_or(|start| start.epoch < term) {
-                self.compacted.push(Position::new(term, first));
-            }
-        }
-        self.compacted.drain(..self.compacted.len().saturating_sub(COMPACTED_TERMS_MAX));
-
         let compacted_runs = self.runs.partition_point(|&(first, _)| first <= index + 1);
         // Keep the run that contains the first remaining entry, and move its start there.
         let keep = compacted_runs.saturating_sub(1);
@@ -227,7 +209,7 @@ mod tests {
                 }
                 // The state round-trips through the constructor.
                 let rebuilt = TermHistory::new(history.base, history.runs.clone(), history.last);
-                prop_assert_eq!(rebuilt, TermHistory { compacted: Vec::new(), ..history.clone() });
+                prop_assert_eq!(&rebuilt, &history);
             }
         }
     }
