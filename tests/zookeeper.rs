@@ -11,6 +11,7 @@ pub mod diagnosis;
 pub mod dump;
 pub mod elections;
 pub mod failover;
+pub mod forgotten;
 pub mod identity;
 pub mod membership;
 pub mod metrics;

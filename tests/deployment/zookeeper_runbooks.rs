@@ -113,12 +113,6 @@ fn disaster_recovery_runbook_works_on_a_hardened_ensemble() {
 
     operator.shell.kill("z3");
     operator.shell.run("mv z3 z3.failed && mkdir z3 && echo 3 > z3/myid");
-    let runbook = page("zookeeper/disaster-recovery.md");
-    let setting = runbook.split('`').find(|code| code.starts_with("db.autocreate=")).expect("page keeps the server from voting");
-    operator.shell.run(&format!("echo {setting} >> z3.cfg"));
-    let report = operator.shell.try_run("quorate check z3.cfg").expect("check the configuration");
-    assert!(report.contains("the server waits for a leader"), "{report}");
-    // The page's wait is for a leader that has not noticed the failure. Here the kill has closed the connections.
     operator.check(&[1, 2], "the loss of a server");
     operator.start(&[3]);
     operator.shell.run(&as_user("operator", "quorate zk status --servers $servers"));

@@ -116,7 +116,7 @@ fn line(server: &Server, field: &str, value: &str) -> Value {
 }
 
 /// Waits until the exit code of `--check` and the verdict meet a condition.
-fn wait_for_verdict(servers: &str, mut condition: impl FnMut(i32, &Value) -> bool) {
+pub fn wait_for_verdict(servers: &str, mut condition: impl FnMut(i32, &Value) -> bool) {
     wait("the expected verdict", || {
         let output =
             Command::new(quorate_binary()).args(["zk", "status", "--check", "--json", "--servers", servers]).output().unwrap();
@@ -126,7 +126,7 @@ fn wait_for_verdict(servers: &str, mut condition: impl FnMut(i32, &Value) -> boo
     });
 }
 
-fn has_problem(verdict: &Value, kind: &str) -> bool {
+pub fn has_problem(verdict: &Value, kind: &str) -> bool {
     verdict["problems"].as_array().is_some_and(|problems| problems.iter().any(|problem| problem["kind"] == kind))
 }
 

@@ -9,6 +9,7 @@ pub mod copy;
 pub mod differential;
 pub mod durability;
 pub mod elections;
+pub mod forgotten;
 pub mod kerberos;
 pub mod membership;
 pub mod metrics;

@@ -50,14 +50,16 @@ impl Follower<'_> {
             return Err(LeaveReason::Nonsense { what: "observer master is behind this server in the current epoch" });
         }
 
-        // The truncation point can be verified only in memory, and applied entries cannot be undone. Uncommitted entries may have
-        // been applied through a snapshot from a leader that was never established, a snapshot taken by Java, or read-only mode.
-        if to < self.applier.applied_or_applying() || to < self.log.committed() || !self.log.history().contains(to) {
-            return self.request_snapshot(to);
-        }
         // Check before truncating, because the entries may be committed. If the leader's last transaction is from a later epoch
         // than the local log, it may follow a valid TRUNC, so only NEWLEADER can check it.
         if self.leader_last_at_election().is_some_and(|voted| to < voted && voted.epoch <= last.epoch) {
+            return self.request_snapshot(to);
+        }
+        self.check_truncation(to)?;
+
+        // The truncation point can be verified only in memory, and applied entries cannot be undone. Uncommitted entries may have
+        // been applied through a snapshot from a leader that was never established, a snapshot taken by Java, or read-only mode.
+        if to < self.applier.applied_or_applying() || to < self.log.committed() || !self.log.history().contains(to) {
             return self.request_snapshot(to);
         }
 
@@ -257,6 +259,7 @@ impl Follower<'_> {
             return Ok(());
         };
 
+        self.check_snapshot(position)?;
         let committed =
             self.following.pending.iter().take_while(|entry| entry.position <= self.following.leader_committed).count();
         let entries: Vec<Entry> = self.following.pending.drain(..committed).collect();

@@ -26,6 +26,18 @@ pub enum Decision {
         /// The election's round.
         round: i64,
     },
+    /// This server has less data than it once had, so its vote does not count for now.
+    Forgot {
+        /// A committed position that it had synced. Zero if only its data directory is known to be another one.
+        recorded: Position,
+        /// Its last transaction now.
+        last: Position,
+    },
+    /// This server votes again without having caught up: no voter has a later history, or an operator has accepted the loss.
+    VotesAgain {
+        /// Its last transaction.
+        last: Position,
+    },
     /// This server detected a process pause from an overdue timer, and granted its peers another half timeout.
     #[doc(alias = "Paused")]
     WasAway {
@@ -184,6 +196,16 @@ impl fmt::Display for Decision {
             }
             Decision::LooksUntrusted { round } => {
                 write!(f, "started election round {round} without voting: the empty database is untrusted")
+            }
+            Decision::Forgot { recorded, last } => write!(
+                f,
+                "the data directory was emptied or put back to a copy: it ends at {}, but had reached {}. Not voting until a \
+                 leader has sent the data, or all other voters have responded",
+                ZxidDisplay(*last),
+                ZxidDisplay(*recorded)
+            ),
+            Decision::VotesAgain { last } => {
+                write!(f, "voting again at {}: no voter has later data, or the loss was accepted", ZxidDisplay(*last))
             }
             Decision::WasAway { lasted } => {
                 write!(f, "paused for at least {}: waiting for the next heartbeat", DurationDisplay(*lasted))

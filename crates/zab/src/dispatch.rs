@@ -141,6 +141,7 @@ impl Zab {
             return self.out.explain(Decision::Nonsense { from, what: "election round is out of range" });
         }
 
+        self.on_report(from, notification);
         let is_looking = matches!(self.role, RoleState::Looking(_));
         if self.ensemble.learn_membership(&self.log, &mut self.out, from, is_looking) {
             return self.become_looking(self.now);
@@ -165,6 +166,7 @@ impl Zab {
             return;
         }
 
+        self.assess_loss();
         self.polls.on_notification(from, notification);
         self.elect(|election| election.resume_campaign());
         if notification.is_poll() {
@@ -301,6 +303,7 @@ impl Zab {
     fn on_election_link(&mut self, peer: NodeId) {
         self.polls.set_refused(peer, false);
         self.polls.on_link_changed(peer, false);
+        self.on_reporter_changed(peer);
         if self.ensemble.lists.is_voter(peer) && matches!(self.role, RoleState::Looking(_)) {
             self.send_vote(peer);
         }
@@ -309,6 +312,7 @@ impl Zab {
     /// Handles a closed link or a failed connection attempt. After a refusal, no process listens at the peer's election port.
     fn on_election_link_lost(&mut self, peer: NodeId, loss: LinkLoss) {
         self.polls.on_link_changed(peer, true);
+        self.on_reporter_changed(peer);
 
         if self.ensemble.lists.is_voter(peer) {
             if loss == LinkLoss::Refused {
@@ -392,6 +396,8 @@ impl Zab {
         // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
         self.try_lead(|leader| leader.check_looking_voters());
         self.try_lead(|leader| leader.advance_waiting_learners());
+        self.assess_loss();
+        self.announce_position();
         for _ in 0..TIMER_PASSES_MAX {
             if self.deadline() > self.now {
                 break;

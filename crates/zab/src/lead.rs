@@ -312,6 +312,15 @@ impl Leader<'_> {
 
         learner.stage = stage;
         learner.may_be_java = self.polls.may_be_java(from);
+        // Beyond three voters, a member of the quorum may have forgotten its promise, and helped an earlier leader to commit; see `forgotten`.
+        if self.leading.phase == Some(EpochPhase::NewLeader)
+            && voter
+            && self.ensemble.voter_count() > 3
+            && let Some(theirs) = current.zip(last).filter(|&theirs| is_ahead(theirs, mine))
+            && !self.ensemble.votes_only_after(self.log, from, theirs.1)
+        {
+            return Err(StepDownReason::FollowerAhead { follower: from, theirs, mine });
+        }
         // A quorum has already fixed the epoch's initial history, so a late learner's history is not compared with it.
         if self.leading.phase != Some(EpochPhase::AckEpoch) {
             self.host().begin_sync(from);

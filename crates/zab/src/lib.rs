@@ -123,6 +123,7 @@
 //! | `lists::split`, `separation` | server lists that keep no quorum of the previous voters: growth, shrink or split |
 //! | `ensemble::memberships` | quorums and leadership transfer during dynamic reconfiguration |
 //! | `repair` | voting and recovery after the loss of the history |
+//! | `forgotten`, `divergence` | voting after a wiped or reverted disk; a leader that lacks a committed transaction |
 //! | `transfer` | leadership transfer on request |
 //! | `decision`, `reason` | decision events and their reasons |
 //! | `invariant` | single-server invariants |
@@ -143,11 +144,13 @@ mod confirm;
 mod decision;
 mod disk;
 mod dispatch;
+mod divergence;
 mod election;
 mod empty_epoch;
 mod ensemble;
 mod fallback;
 mod follow;
+mod forgotten;
 mod former_names;
 mod forward;
 mod heartbeat;
@@ -184,6 +187,7 @@ mod vote;
 pub use config::{Config, Recovered};
 pub use decision::Decision;
 pub use ensemble::memberships::{Membership, ReconfigInfo, ReconfigSetup};
+pub use forgotten::PeerReport;
 #[expect(deprecated)]
 pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason, Leaving, Reconfiguration, Step, Sync};
 pub use lists::KeptVoters;
@@ -201,6 +205,7 @@ use core::time::Duration;
 use election::{Ballot, Looking, Reachability};
 use ensemble::Ensemble;
 use ensemble::memberships::Memberships;
+use forgotten::LossDetector;
 use links::LearnerLinks;
 use log::Log;
 use observe::MasterSelector;
@@ -242,6 +247,8 @@ pub struct Zab {
     links: LearnerLinks,
     handover: Handover,
     unleased: UnleasedServers,
+    /// `None` unless the driver stores peer records.
+    loss_detector: Option<LossDetector>,
     out: Outputs,
 }
 
@@ -304,6 +311,7 @@ impl Zab {
             links: LearnerLinks::default(),
             handover: Handover::default(),
             unleased: UnleasedServers::default(),
+            loss_detector: None,
         }
     }
 
@@ -418,6 +426,7 @@ impl Consensus for Zab {
             self.resumed_at = self.now;
         }
 
+        self.assess_loss();
         self.check_timers();
         self.dispatch(input);
         self.finish_step();
@@ -469,7 +478,8 @@ impl Consensus for Zab {
             RoleState::Following(following) => following.deadline(config, log, now),
         };
 
-        role.min(self.links.deadline(config)).min(self.polls.deadline(&self.role, config, self.has_detector))
+        let polls = self.polls.deadline(&self.role, config, self.has_detector);
+        role.min(self.links.deadline(config)).min(polls).min(self.announcement_deadline())
     }
 
     fn next(&self) -> Option<Position> {

@@ -22,6 +22,11 @@ pub(crate) struct Log {
     trusted: bool,
     /// An upper bound of the lost history; see `repair`.
     repair_bound: Option<Position>,
+    /// The currentEpoch and last transaction that a candidate needs because this server has `forgotten`.
+    pub(crate) forgotten: Option<(u64, Position)>,
+    /// The position in this server's own record, and whether a leader has contradicted it; see `divergence`.
+    pub(crate) served: Position,
+    pub(crate) has_diverged: bool,
     /// The newest durable snapshot.
     snapshot: Position,
     /// Position of the snapshot being installed.
@@ -48,6 +53,9 @@ impl Log {
             committed: snapshot,
             trusted,
             repair_bound,
+            forgotten: None,
+            served: Position::ZERO,
+            has_diverged: false,
             snapshot,
             installing: None,
             recovered: last,
@@ -75,7 +83,7 @@ impl Log {
     }
 
     pub(crate) fn is_trusted(&self) -> bool {
-        self.trusted
+        self.trusted && self.forgotten.is_none()
     }
 
     pub(crate) fn repair_bound(&self) -> Option<Position> {
@@ -113,6 +121,7 @@ impl Log {
 
     pub(crate) fn end_repair(&mut self) {
         self.trusted |= self.repair_bound.take().is_some();
+        self.forgotten = None;
     }
 
     pub(crate) fn append(&mut self, entry: Entry) {
@@ -154,7 +163,7 @@ impl Log {
         self.snapshot = position;
         // Decreases only if the old snapshot was ahead of the leader's; the excess was never committed.
         self.committed = self.committed.min(position);
-        self.trusted = !self.is_repairing();
+        self.trusted = self.repair_bound.is_none();
         true
     }
 

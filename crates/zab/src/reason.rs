@@ -82,6 +82,11 @@ pub enum LeaveReason {
         /// Age of the oldest pending write.
         lasted: Duration,
     },
+    /// The leader's history lacks a transaction that the server has committed.
+    Diverged {
+        /// That transaction.
+        committed: Position,
+    },
     /// The leader violated the protocol.
     #[doc(alias = "ProtocolViolation")]
     Nonsense {
@@ -280,6 +285,9 @@ impl fmt::Display for LeaveReason {
             LeaveReason::Separated => f.write_str("the ensemble has separated from the omitted servers"),
             LeaveReason::OldEpoch { theirs, accepted } => {
                 write!(f, "leader's epoch {theirs} is below the accepted epoch {accepted}")
+            }
+            LeaveReason::Diverged { committed } => {
+                write!(f, "the leader's history lacks the committed transaction {}", ZxidDisplay(*committed))
             }
             LeaveReason::Nonsense { what } => f.write_str(what),
         }

@@ -20,8 +20,9 @@ use crate::{Packet, Vote};
 use consensus::Position;
 
 impl Log {
+    /// Whether this server lacks part of its history, because of damage or because it has `forgotten`.
     pub(crate) fn is_repairing(&self) -> bool {
-        self.repair_bound().is_some()
+        self.repair_bound().is_some() || self.forgotten.is_some()
     }
 
     /// Whether the candidate's history is at least as recent as this server's.
@@ -34,6 +35,11 @@ impl Log {
 
     /// The currentEpoch and last transaction that a candidate needs for this server's support.
     fn required_history(&self) -> (u64, Position) {
+        self.known_history().max(self.forgotten.unwrap_or_default())
+    }
+
+    /// The currentEpoch and last transaction according to this server's own disk.
+    pub(crate) fn known_history(&self) -> (u64, Position) {
         (self.current(), self.repair_bound().unwrap_or(self.last()))
     }
 

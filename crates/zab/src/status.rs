@@ -81,7 +81,7 @@ impl Zab {
     }
 
     /// False if the database is empty and may have lost data ([`Recovered::trusted`](crate::Recovered)), until this server has
-    /// synchronized with a leader.
+    /// synchronized with a leader. Also false while it [has forgotten](Zab::has_forgotten).
     pub fn is_trusted(&self) -> bool {
         self.log.is_trusted()
     }
@@ -199,7 +199,13 @@ impl Zab {
 
     /// Whether this server was created by [`Zab::repairing`], and does not have a leader's history yet.
     pub fn is_repairing(&self) -> bool {
-        self.log.is_repairing()
+        self.log.repair_bound().is_some()
+    }
+
+    /// Whether a leader's history lacks a transaction that this server has committed. It then neither votes nor follows. Detected
+    /// only with [`enable_peer_records`](Zab::enable_peer_records).
+    pub fn has_diverged(&self) -> bool {
+        self.log.has_diverged
     }
 
     /// Whether the driver must stop reading from its peers until a write has completed, to bound memory use.

@@ -6,6 +6,7 @@ mod detection;
 mod election;
 mod empty_epoch;
 mod fallback;
+mod forgotten;
 mod former_names;
 mod fuzz;
 mod leader;

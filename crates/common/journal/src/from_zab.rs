@@ -11,6 +11,8 @@ impl From<&Decision> for Event {
                 Event::Looking { round, candidate: (vote.leader >= 0).then(|| vote.leader.to_string()) }
             }
             Decision::LooksUntrusted { round } => Event::Looking { round, candidate: None },
+            Decision::Forgot { .. } => Event::CampaignSkipped { reason: Reason::DataLost },
+            Decision::VotesAgain { last } => Event::VotingResumed { committed: last.zxid() },
             Decision::WasAway { lasted } => Event::Paused { elapsed_ms: millis(lasted) },
             Decision::JoinedRound { round, from, .. } => Event::RoundJoined { peer: decimal(from), round },
             Decision::Prefers { vote, .. } => Event::VoteChanged { candidate: vote.leader.to_string() },
@@ -59,6 +61,7 @@ impl From<LeaveReason> for Reason {
             LeaveReason::OldEpoch { .. } => Reason::StaleTerm,
             LeaveReason::HandsOver { .. } | LeaveReason::ROLE_CHANGED | LeaveReason::Separated => Reason::Reconfigured,
             LeaveReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
+            LeaveReason::Diverged { .. } => Reason::DataLost,
             LeaveReason::Nonsense { .. } => Reason::ProtocolViolation,
         }
     }

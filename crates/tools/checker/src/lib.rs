@@ -57,6 +57,6 @@ pub use invariant::{Invariant, Violation};
 pub use liveness::{Standing, must_recover};
 pub use member_change::MemberChange;
 pub use on_raft::{RaftCheckerState, RaftMemberCheckerState, RaftRules};
-pub use on_zab::{ZabCheckerState, ZabMemberCheckerState, ZabRules};
+pub use on_zab::{ZabCheckerState, ZabMemberCheckerState, ZabRules, may_lack_history};
 pub use rare_state::{Coverage, MemberStates, RareState, StateSet};
 pub use rules::Rules;

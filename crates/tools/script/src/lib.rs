@@ -67,6 +67,7 @@
 //! | `wipe 1 [tolerated=on]` | erases the disk, so that 1 restarts with no state; with `tolerated=on`, only if its peers can tell |
 //! | `save 1` / `revert 1 [tolerated=on]` | copies the disk; stops 1 and puts the copy back. Members notice with `records=on` |
 //! | `allow-fork` | stops comparing the members' histories, to show what follows a loss that no member can notice |
+//! | `accept-loss 1` | Zab: the operator ends the wait of a server that has forgotten or diverged |
 //! | `corrupt 1 [bound=off]` | Zab: the stopped server loses its history but not its epochs; with `bound=off`, also its last zxid |
 //! | `restart 1 [timer=…] [key=value…]` | restarts 1 from its disk, optionally with new settings. Zab: `servers="1 2"` changes its server list, `tail=off` loads no entries into memory, and `saved=off` no saved memberships |
 //! | `pause 1` / `resume 1` | pauses or resumes the process; messages to a paused member are queued |

@@ -223,7 +223,7 @@ pub(crate) fn on_copy<P: SystemUnderTest>(world: &mut World<P>, incarnation: u64
 // ---- lifecycle ----
 
 fn start_copy<P: SystemUnderTest>(world: &mut World<P>) {
-    if !world.faults.is_active() {
+    if !world.faults.is_active() || !P::supports_fault(&world.plan.config, Fault::Copy) {
         return;
     }
     let original = world.copies.rng.below(world.members.len() as u64) as usize;

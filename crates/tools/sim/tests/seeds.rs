@@ -79,6 +79,15 @@ fn reverted_members_decide_no_election() {
 }
 
 #[test]
+fn wiped_and_reverted_servers_decide_no_election() {
+    let faults = vec![Fault::Revert, Fault::Revert, Fault::Wipe, Fault::Kill, Fault::Partition];
+    let options = SimOptions { protocol: SimTarget::Zab, faults, scenario: Some(Scenario::Chaos), ..short(1) };
+    let summary = search(1..=12, &options, 2, |_| true);
+    assert_eq!(summary.violations, []);
+    assert!(summary.faults.of(Fault::Revert) > 0 && summary.faults.of(Fault::Wipe) > 0, "{summary}");
+}
+
+#[test]
 fn clusters_of_any_size_survive() {
     for members in [1, 2, 3, 4, 7] {
         let summary = search(1..=3, &SimOptions { members, ..short(1) }, 2, |_| true);
@@ -263,7 +272,7 @@ fn seeds_cover_every_fault() {
     // TCP does not drop, duplicate or reorder data. ZooKeeper clusters are not recreated.
     let zab_excluded = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile, Fault::ClusterRecreated];
     // Only etcd's transport has streams.
-    let zab_excluded = [&zab_excluded[..], &[Fault::DeadStream, Fault::Revert]].concat();
+    let zab_excluded = [&zab_excluded[..], &[Fault::DeadStream]].concat();
     for (protocol, excluded) in [(SimTarget::Raft, &[Fault::CorruptDataFile][..]), (SimTarget::Zab, &zab_excluded[..])] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
         println!("{summary}");

@@ -26,6 +26,8 @@ pub(crate) enum MessageFromProtocol {
     },
     /// A leadership transfer has begun, and waits for [`MessageFromReplica::ClientsDrained`].
     DrainClients,
+    /// An operator has accepted a loss of data, so the data counts as restored.
+    LossAccepted,
     /// A restore is about to replace all data. The replica must stop serving.
     Restoring,
     /// The uploaded snapshot is installed in a new replica. The admin request waits for `reply`.

@@ -2,11 +2,14 @@
 //! [replica](crate::replica_loop), and runs on a dedicated thread if the server has more than one.
 
 mod contacts;
+mod peer_records;
 mod peers;
 mod ports;
 mod priority;
 mod restore;
 mod servers;
+
+pub(crate) use peer_records::StoredRecords;
 
 use crate::admin_log::Actor;
 use crate::config::Config;
@@ -54,6 +57,7 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) protocol: ProtocolRunner,
     pub(crate) memberships: Memberships,
     pub(crate) identities: PeerIdentities,
+    pub(crate) records: Option<StoredRecords>,
     pub(crate) latest_snapshot: Option<PublishedSnapshot>,
     pub(crate) election_ports: Vec<std::net::TcpListener>,
     pub(crate) quorum_ports: Vec<std::net::TcpListener>,
@@ -74,6 +78,8 @@ struct ProtocolLoop {
     protocol: replica::ProtocolLoop<Protocol>,
     memberships: Memberships,
     identities: Rc<RefCell<PeerIdentities>>,
+    /// `None` on a standalone server.
+    records: Option<StoredRecords>,
     election: Rc<ElectionTransport>,
     quorum: Rc<QuorumTransport>,
     ports: OwnPorts,
@@ -159,6 +165,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         protocol: replica::ProtocolLoop::new(parts.protocol, clock.now()),
         memberships,
         identities,
+        records: parts.records,
         election,
         quorum,
         ports,
@@ -184,6 +191,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         marked_commit: Position::ZERO,
     };
 
+    event_loop.enable_records();
     let error = match opened {
         Ok(()) => event_loop.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
         Err(error) => FatalError::Setting(format!("failed to register the peer ports with the runtime: {error}")),
@@ -231,6 +239,7 @@ impl ProtocolLoop {
 
         self.quorum.flush();
         self.quorum.serve_observers(self.protocol.consensus().is_observer_master());
+        self.store_records();
         self.mark_commit();
         self.publish();
 
@@ -427,6 +436,7 @@ impl ProtocolIo for ProtocolLoop {
     }
 
     fn poll_priority(&mut self) {
+        self.poll_accepted_loss();
         self.poll_leader_priority();
     }
 

@@ -238,6 +238,10 @@ impl ReplicaLoop {
                 self.execute_effects()?;
                 self.clients.update_connections(Connections::drain_for_transfer);
             }
+            MessageFromProtocol::LossAccepted => {
+                self.is_restored = true;
+                self.core.replica.borrow_mut().machine_mut().set_restored(true);
+            }
             MessageFromProtocol::Restoring => {
                 self.core.replica.borrow_mut().stop(&mut self.effects);
                 self.execute_effects()?;

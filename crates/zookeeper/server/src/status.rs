@@ -89,6 +89,8 @@ pub(crate) struct ProtocolStatus {
     /// Whether more than one membership counts toward quorums.
     pub(crate) is_membership_changing: bool,
     pub(crate) has_vote: bool,
+    pub(crate) has_forgotten: bool,
+    pub(crate) has_diverged: bool,
     pub(crate) voters: BTreeSet<NodeId>,
     /// A leader's learners, or the observers that a follower serves.
     pub(crate) learners: Vec<(NodeId, LearnerStatus)>,
@@ -107,6 +109,7 @@ impl ProtocolStatus {
         self.serves_read_only = protocol.serves_read_only();
         self.is_membership_changing = protocol.memberships().count() > 1 || !protocol.previous_configurations().is_empty();
         self.has_vote = configuration.weight(protocol.id()) > 0;
+        (self.has_forgotten, self.has_diverged) = (protocol.has_forgotten(), protocol.has_diverged());
         if self.voters != configuration.voters {
             self.voters = configuration.voters.clone();
         }

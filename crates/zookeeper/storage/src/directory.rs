@@ -15,8 +15,8 @@ pub(crate) const JOURNAL: &str = "quorate.journal";
 /// Created by the operator to trust an empty directory once.
 pub(crate) const INITIALIZE: &str = "initialize";
 
-/// Created by the operator to start once with the remaining data, although synced data is missing.
-pub(crate) const ACCEPT_LOSS: &str = "quorate.accept-loss";
+/// Created by the operator to go on once with the remaining data, although synced data is missing.
+pub const ACCEPT_LOSS: &str = "quorate.accept-loss";
 
 /// Stores the epoch that a standalone server uses exclusively.
 pub(crate) const STANDALONE_EPOCH: &str = "quorate.alone";

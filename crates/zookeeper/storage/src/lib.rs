@@ -4,7 +4,7 @@
 //!   dataDir/
 //!     myid                          the server id
 //!     initialize                    created by the operator to allow an empty start (needed only if autocreate is off)
-//!     quorate.accept-loss           created by the operator to start once although synced data is missing
+//!     quorate.accept-loss           created by the operator to go on although synced data is missing
 //!     quorate.lock                  held by the process that has the directory open
 //!     quorate.journal, ….old        recent events
 //!     quorate.set-aside.<hex zxid>/ local data that a leader's history replaced
@@ -18,6 +18,7 @@
 //!       quorate.servers, ….copy     the current and previous memberships
 //!       quorate.identity            the ensemble that the data belongs to
 //!       quorate.origin              reveals that the data was copied or restored
+//!       quorate.peers               what each server is known to have stored
 //!   dataLogDir/version-2/           (defaults to dataDir/version-2)
 //!       log.<hex zxid>              transactions starting at that zxid
 //!       quorate.synced              the summary: evidence of what was durable
@@ -58,7 +59,7 @@ mod summary;
 mod survey;
 
 pub use damage::read_damage;
-pub use directory::SALVAGED;
+pub use directory::{ACCEPT_LOSS, SALVAGED};
 pub use error::{LogError, OpenError, Warning};
 pub use identity::{read_identity, write_identity};
 pub use install::{MergeError, merge};

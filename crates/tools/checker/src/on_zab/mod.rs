@@ -13,6 +13,7 @@ use crate::rare_state::StateSet;
 use crate::rules::{CoreOutput, Rules};
 use consensus::{HardState, Input, Instant, Position};
 use input_record::InputSummary;
+pub use observe::may_lack_history;
 pub use record::{ZabCheckerState, ZabMemberCheckerState};
 use zab::Message;
 

@@ -6,7 +6,14 @@ use crate::on_zab::ZabRules;
 use crate::on_zab::input_record::InputSummary;
 use crate::on_zab::record::{ReceivedFromLeader, SentToLearner};
 use consensus::{Consensus, FetchRecipient, NodeId, Output, Position, Role};
-use zab::{Decision, Message, Packet, StepDownReason};
+use zab::{Decision, Message, Packet, State, StepDownReason};
+
+/// Whether a server that has lost its disk may still lack its history. With peer records, it learns of the loss from the first
+/// notification, so it must know before it follows or leads.
+pub fn may_lack_history(zab: &zab::Zab) -> bool {
+    let has_no_vote = matches!(zab.state(), State::Looking | State::Observing);
+    !zab.is_trusted() || zab.peer_records().is_some() && has_no_vote && !zab.serving()
+}
 
 impl Checker<ZabRules> {
     pub(super) fn on_step(
@@ -53,7 +60,7 @@ impl Checker<ZabRules> {
         if let Some(&lost) = self.protocol.lost.get(&member) {
             self.check_repair(member, lost, zab);
         } else if self.members[member].corrupt {
-            self.check_abstention(member, !zab.is_trusted());
+            self.check_abstention(member, may_lack_history(zab));
         }
     }
 

@@ -40,13 +40,15 @@ impl Explored for Zab {
         let mut rng = Rng::new(rng.clone().draw());
         if !setup.changes_members && observers == 0 && !setup.commands[0].contains("originals") && rng.one_in(2, 3) {
             add_removal(&mut setup, count, &mut rng);
+        } else if setup.maybe_set(&mut rng, 2, "records=on") {
+            setup.commands.extend([format!("save {}", 1 + rng.below(count)), "propose 1 x".into(), "run 1s".into()]);
         }
         setup
     }
 
     fn scripted_setup(commands: Vec<String>) -> Option<Setup> {
         let timeout_ms = if commands[0].contains("tick=400ms") { TIMEOUT_MS } else { DEFAULT_TIMEOUT_MS };
-        let supported = ["tick=400ms", "reconfig=", "observers=", "masters=", "history=", "tail="];
+        let supported = ["tick=400ms", "reconfig=", "observers=", "masters=", "history=", "tail=", "records="];
 
         // A fault before the fence can make such a script lose writes; see `add_removal`.
         if commands.iter().any(|command| command.contains(" servers=")) {

@@ -7,19 +7,27 @@ pub(crate) mod memberships;
 mod settings;
 
 use crate::args::{self, Args, BadArgument};
-use crate::disk::DiskImage;
+use crate::disk::{Disk, DiskImage};
 use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
 use checker::{Checker, SharedChecker, ZabCheckerState, ZabRules, member_index};
-use consensus::{Configuration, Entry, HardState, LinkKind, NodeId, Position};
+use consensus::{Configuration, DirId, Entry, HardState, Instant, LinkKind, NodeId, PeerRecords, Position};
 use core::time::Duration;
 use settings::Settings;
 use std::error::Error;
-use zab::{Membership, Message, Packet, ReconfigInfo, Recovered};
+use zab::{Membership, Message, Packet, PeerReport, ReconfigInfo, Recovered};
 
 /// Selects ZooKeeper's Fast Leader Election and Zab as the protocol of a script.
 #[derive(Clone)]
 pub struct Zab;
+
+/// What a server stores besides its epochs and its history.
+#[derive(Clone, Default)]
+pub struct StoredFiles {
+    memberships: Vec<Membership>,
+    records: Option<(DirId, PeerRecords)>,
+    has_forgotten: bool,
+}
 
 impl Protocol for Zab {
     type Message = Message;
@@ -29,8 +37,8 @@ impl Protocol for Zab {
     type Imitation = java::Java;
     type Settings = Settings;
     type Names = ();
-    type Attachment = (ReconfigInfo, Option<(NodeId, Vec<Configuration>)>);
-    type ExtraState = Vec<Membership>;
+    type Attachment = (ReconfigInfo, Option<(NodeId, Vec<Configuration>)>, Option<PeerReport>);
+    type ExtraState = StoredFiles;
 
     const EPOCH: &'static str = "epoch";
     const CANDIDATE: &'static str = "is looking";
@@ -85,7 +93,7 @@ impl Protocol for Zab {
         settings.sync_timeout()
     }
 
-    fn start(settings: &Settings, state: RecoveredState<'_, Vec<Membership>>) -> zab::Zab {
+    fn start(settings: &Settings, state: RecoveredState<'_, StoredFiles>) -> zab::Zab {
         let log = state.disk;
         let recovered = Recovered {
             promise: log.hard_state,
@@ -95,7 +103,7 @@ impl Protocol for Zab {
             before: if settings.loads_tail { log.base } else { log.last() },
             trusted: true,
         };
-        let mut config = settings.config_for(state.id, &state.members.new, state.extra_state);
+        let mut config = settings.config_for(state.id, &state.members.new, &state.extra_state.memberships);
         config.early_finalize &= !state.is_original;
         if let Some(setup) = &mut config.reconfiguration {
             memberships::add_logged(setup, &log.entries);
@@ -105,23 +113,34 @@ impl Protocol for Zab {
             Some(bound) => zab::Zab::repairing(config, log.hard_state, bound, state.seed, state.now),
             None => zab::Zab::new(config, recovered, state.seed, state.now),
         };
-        let core = core.with_observing(settings.observer_config);
+        let mut core = core.with_observing(settings.observer_config);
+        if settings.has_records && !state.is_original {
+            let unique = checker::mix(state.seed, state.now.since(Instant::ZERO).as_micros() as u64);
+            let new = (DirId::new(unique | 1).expect("the id is odd"), PeerRecords::default());
+            let (dir_id, records) = state.extra_state.records.clone().unwrap_or(new);
+            core.enable_peer_records(dir_id, records);
+        }
         if state.has_replica && !state.is_original { core.with_empty_write("empty".into()) } else { core }
     }
 
     fn attachment(core: &zab::Zab, message: &Message) -> Self::Attachment {
         let lists = matches!(message, Message::Notification(_)).then(|| (core.id(), memberships::lists(core)));
-        (core.reconfig_info(message), lists)
+        (core.reconfig_info(message), lists, core.report().filter(|_| message.link() == LinkKind::Election))
     }
 
-    fn receive_attachment(core: &mut zab::Zab, (reconfig_info, lists): Self::Attachment) {
+    fn receive_attachment(core: &mut zab::Zab, (reconfig_info, lists, report): Self::Attachment) {
         core.receive_reconfig_info(reconfig_info);
+        core.receive_report(report);
         if let Some((sender, lists)) = lists {
             core.record_peer_configurations(sender, &lists);
         }
     }
 
-    fn save_extra_state(core: &zab::Zab, memberships: &mut Vec<Membership>, checker: Option<&SharedChecker<ZabRules>>) {
+    fn save_extra_state(core: &zab::Zab, files: &mut StoredFiles, checker: Option<&SharedChecker<ZabRules>>) {
+        let StoredFiles { memberships, records, has_forgotten } = files;
+        *has_forgotten = core.has_forgotten();
+        *records = core.report().map(|report| (report.dir_id, report.records));
+
         if core.config().reconfiguration.is_none() {
             return memberships::save_lists(core, memberships, checker);
         }
@@ -134,7 +153,29 @@ impl Protocol for Zab {
         }
     }
 
-    fn saved_memberships(memberships: &Vec<Membership>) -> Option<Vec<(Position, Configuration)>> {
+    /// The memberships are stored with the configuration.
+    fn wipe_extra_state(files: &mut StoredFiles) {
+        files.records = None;
+    }
+
+    fn has_forgotten(files: &StoredFiles) -> bool {
+        files.has_forgotten
+    }
+
+    /// The server is one of several voters of a fixed membership, and all other servers have the evidence and their own data.
+    fn tolerates_loss(world: &World<Zab>, id: NodeId, kept: &Disk) -> bool {
+        let position = kept.synced.last().max(Position::new(kept.synced.hard_state.current, 0));
+        let is_evident = world.members.values().all(|member| {
+            let records = member.extra_state.records.as_ref();
+            let has_evidence = records.is_some_and(|(_, records)| records.has_forgotten(id, None, position));
+            has_evidence && !member.has_forgotten() && member.disk.synced.repair_bound.is_none()
+        });
+
+        let voters = &world.configuration.voters;
+        is_evident && kept.synced.repair_bound.is_none() && !world.settings.reconfig && voters.contains(&id) && voters.len() > 1
+    }
+
+    fn saved_memberships(StoredFiles { memberships, .. }: &StoredFiles) -> Option<Vec<(Position, Configuration)>> {
         (!memberships.is_empty()).then(|| memberships.iter().map(|it| (it.version, it.configuration.clone())).collect())
     }
 
@@ -162,7 +203,7 @@ impl Protocol for Zab {
         !settings.observer_config.masters
     }
 
-    fn describe_membership(memberships: &Vec<Membership>) -> Option<String> {
+    fn describe_membership(StoredFiles { memberships, .. }: &StoredFiles) -> Option<String> {
         let versions: Vec<String> = memberships.iter().map(|membership| format!("version {}", membership.version)).collect();
         (!versions.is_empty()).then(|| versions.join(", pending "))
     }
@@ -191,6 +232,11 @@ impl Protocol for Zab {
     fn command(world: &mut World<Zab>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>> {
         if name == "corrupt" {
             return corrupt::run(world, args).map(|()| true);
+        }
+        if name == "accept-loss" {
+            let id = args.node()?;
+            world.member_mut(id)?.process.iter_mut().for_each(|core| core.accept_loss());
+            return world.step(id, consensus::Input::Timeout).map(|()| true);
         }
         if name == "java" {
             return java::java(world, args).map(|()| true);

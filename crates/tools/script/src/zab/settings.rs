@@ -25,6 +25,8 @@ pub struct Settings {
     pub(super) loads_tail: bool,
     /// Whether a server has saved its memberships. A real one can crash before it saves the initial version.
     has_saved_memberships: bool,
+    /// Whether the servers keep records of each other, as real ones do.
+    pub(super) has_records: bool,
 }
 
 impl Default for Settings {
@@ -39,6 +41,7 @@ impl Default for Settings {
             reconfig: false,
             loads_tail: true,
             has_saved_memberships: true,
+            has_records: false,
         }
     }
 }
@@ -57,6 +60,7 @@ impl Settings {
             "reconfig" => self.reconfig = args::switch(value)?,
             "tail" => self.loads_tail = args::switch(value)?,
             "saved" => self.has_saved_memberships = args::switch(value)?,
+            "records" => self.has_records = args::switch(value)?,
             "observers" => self.observers = args::number(value)?,
             "servers" => self.servers = Some(Configuration::of(value.split(' ').map(args::node).collect::<Result<Vec<_>, _>>()?)),
             "masters" => self.observer_config.masters = args::switch(value)?,

@@ -12,8 +12,7 @@ pub(crate) struct EnsembleSettings {
     pub(super) zab: zab::Config,
     pub(super) observer_config: zab::ObserverConfig,
     pub(super) storage: Options,
-    /// Whether disks may be wiped. This sets `zookeeper.db.autocreate=false`, so a server with an empty directory does not vote
-    /// until it has synchronized with a leader. A real operator must set that too, and wait before restarting the server.
+    /// Whether disks may be wiped. Some of these runs set `zookeeper.db.autocreate=false`, as an ensemble with Java servers needs.
     pub(super) may_wipe_disks: bool,
     /// Whether membership changes use `reconfig` instead of rolling restarts.
     pub(super) reconfigures: bool,
@@ -26,7 +25,7 @@ pub(crate) struct EnsembleSettings {
 /// Faults that do not apply to Zab. TCP never drops, duplicates or reorders data; it only loses entire connections.
 const IMPOSSIBLE_FAULTS: [Fault; 5] = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::CorruptDataFile, Fault::DeadStream];
 
-/// Disabled in runs with disk wipes. A wiped server may rejoin only once every possible leader has noticed that it is down, which
+/// Disabled with `db.autocreate=false`. A wiped server may then rejoin only once every possible leader has noticed that it is down, which
 /// requires reliable clocks. So does the wait for a Java server.
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
@@ -49,11 +48,11 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
         zab = zab::Config { early_finalize, ..zab::Config::new(NodeId(1), Configuration::default()) };
     }
     // A wiped server knows only the initial membership.
-    let may_wipe_disks = rng.one_in(1, 3) && options.member_changes != Some(true);
+    let wants_reverts = options.faults.contains(&Fault::Revert);
+    let may_wipe_disks = (rng.one_in(1, 3) || wants_reverts) && options.member_changes != Some(true);
     let drawn = Rng::new(options.seed ^ 0x2ec0_4f16).one_in(1, 3);
     let reconfigures = !may_wipe_disks && options.member_changes.unwrap_or(drawn);
-    let storage = Options {
-        autocreate: !may_wipe_disks,
+    let mut storage = Options {
         preallocate_bytes: [4 << 10, 64 << 10][rng.below(2) as usize],
         zero_fill_bytes: [512, 4 << 10][rng.below(2) as usize],
         batch_bytes: [1 << 10, 64 << 10][rng.below(2) as usize],
@@ -82,25 +81,37 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
     if calm_period.is_some() {
         zab.epoch_entries_max = zab::Config::new(NodeId(1), Configuration::default()).epoch_entries_max;
     }
+    // A Java server keeps no records.
+    storage.autocreate =
+        !may_wipe_disks || java_server.is_none() && (Rng::new(options.seed ^ 0x7769_7065).one_in(2, 3) || wants_reverts);
     EnsembleSettings { zab, observer_config, storage, may_wipe_disks, reconfigures, java_server, calm_period }
+}
+
+impl EnsembleSettings {
+    /// Whether only its peers' records keep a server that has lost its disk from voting.
+    pub(super) fn relies_on_records(&self) -> bool {
+        self.may_wipe_disks && self.storage.autocreate
+    }
 }
 
 pub(super) fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
     match fault {
-        Fault::Revert => false,
+        Fault::Revert => config.relies_on_records(),
         Fault::Wipe => config.may_wipe_disks,
+        // A copy would respond to a wiped server in place of its original.
+        Fault::Copy => !config.relies_on_records(),
         // A repair relies on the promises of the other servers.
         Fault::CorruptLog => !config.may_wipe_disks,
         // A membership change needs every server in order to complete.
         Fault::ServerListChange => !config.may_wipe_disks,
-        fault if CLOCK_FAULTS.contains(&fault) => !config.may_wipe_disks && config.java_server.is_none(),
+        fault if CLOCK_FAULTS.contains(&fault) => config.storage.autocreate && config.java_server.is_none(),
         fault => !IMPOSSIBLE_FAULTS.contains(&fault),
     }
 }
 
-/// Minimum downtime of a wiped server: twice the time that a leader can last without a quorum.
+/// Minimum downtime of a wiped server. Without records, it is twice the time that a leader can last without a quorum.
 pub(super) fn wipe_downtime(config: &EnsembleSettings) -> Duration {
-    config.zab.tick * (config.zab.sync_limit + 1) * 2
+    if config.relies_on_records() { Duration::ZERO } else { config.zab.tick * (config.zab.sync_limit + 1) * 2 }
 }
 
 /// Maximum time for all servers to learn that the leader is gone. A follower times out after `syncLimit` ticks, and a LOOKING

@@ -10,12 +10,13 @@
 
 use super::java_server::JavaServerRecord;
 use crate::on_zab::client_ports::ClientPortEvent;
+use crate::on_zab::peer_records::{DiskCopy, StoredRecords};
 use crate::on_zab::rollout::MembershipRollout;
 use crate::system_under_test;
 use bytes::Bytes;
 use consensus::{Configuration, Instant, LinkKind, Position};
 use std::collections::VecDeque;
-use zab::{Message, ReconfigInfo};
+use zab::{Message, PeerReport, ReconfigInfo};
 
 /// All connections of a run, and the current one for each pair of servers.
 pub(crate) struct ServerConnections {
@@ -30,6 +31,9 @@ pub(crate) struct ServerConnections {
     /// By (member, peer): the number of the latest dial to a leader, and whether it is in progress. Results of older dials are
     /// ignored.
     dials: Vec<(u64, bool)>,
+    /// By member.
+    pub(super) records: Vec<Option<StoredRecords>>,
+    pub(super) disk_copies: Vec<Option<DiskCopy>>,
 }
 
 /// Send queue of an election connection. As in ZooKeeper, it holds only the newest vote.
@@ -82,8 +86,8 @@ pub(super) enum EndState {
 pub(super) enum Payload {
     /// The sender's id: the first message on an election connection.
     Hello,
-    /// A message with its reconfiguration metadata.
-    Message(Message, ReconfigInfo),
+    /// A message with its reconfiguration metadata and its sender's report.
+    Message(Message, ReconfigInfo, Option<Box<PeerReport>>),
     /// A snapshot with the message that announces it.
     Snapshot { message: Message, position: Position, bytes: Bytes },
 }
@@ -165,6 +169,8 @@ impl ServerConnections {
             slots: vec![None; members * members * 2],
             outboxes: vec![NotificationSlot::default(); members * members],
             dials: vec![(0, false); members * members],
+            records: vec![None; members],
+            disk_copies: (0..members).map(|_| None).collect(),
         }
     }
 
@@ -214,7 +220,7 @@ impl ServerConnections {
         for ElectionOrQuorumConnection { ends: [one, other], .. } in &self.connections {
             for (from, to) in [(one, other), (other, one)] {
                 in_flight.extend(to.inbox.iter().filter_map(|(arrival, payload)| match payload {
-                    Payload::Message(message, _) | Payload::Snapshot { message, .. } => {
+                    Payload::Message(message, ..) | Payload::Snapshot { message, .. } => {
                         Some((*arrival, from.member, to.member, message))
                     }
                     Payload::Hello => None,

@@ -12,7 +12,7 @@ use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id};
 use consensus::{Input, Instant, LinkKind, LinkLoss, Rng};
 use std::time::Duration;
-use zab::Message;
+use zab::{Message, ReconfigInfo};
 
 /// Maximum number of connection retries, and the interval between them.
 const ATTEMPTS_MAX: u32 = 15;
@@ -45,7 +45,7 @@ pub(super) fn send_message<S: Stack>(world: &mut World<Zab<S>>, from: usize, to:
     match (message.link(), slot) {
         (LinkKind::Election, Some((conn, end))) if !is_poll => {
             world.links.outbox(from, to).last_sent = Some((message.clone(), reconfig_info.clone()));
-            transmit(world, conn, end, Payload::Message(message, reconfig_info), Duration::ZERO);
+            transmit_message(world, conn, end, message, reconfig_info);
         }
         (LinkKind::Election, None) => {
             let outbox = world.links.outbox(from, to);
@@ -55,7 +55,7 @@ pub(super) fn send_message<S: Stack>(world: &mut World<Zab<S>>, from: usize, to:
                 world.links.dial(&world.members, &mut world.network, &mut world.time, from, to, LinkKind::Election);
             }
         }
-        (_, Some((conn, end))) => transmit(world, conn, end, Payload::Message(message, reconfig_info), Duration::ZERO),
+        (_, Some((conn, end))) => transmit_message(world, conn, end, message, reconfig_info),
         (_, None) => {}
     }
 }
@@ -166,7 +166,7 @@ fn flush<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, conn: 
         outbox.last_sent = Some(waiting);
     }
     for (message, reconfig_info) in [outbox.last_sent.clone(), outbox.waiting_poll.take()].into_iter().flatten() {
-        transmit(world, conn, end, Payload::Message(message, reconfig_info), Duration::ZERO);
+        transmit_message(world, conn, end, message, reconfig_info);
     }
 }
 
@@ -227,6 +227,14 @@ pub(super) fn on_closed<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer
 }
 
 // ---- delivering ----
+
+/// A notification gets the sender's present report, even if it has been queued.
+fn transmit_message<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, message: Message, info: ReconfigInfo) {
+    let sender =
+        world.members[world.links.end(conn, end).member].process.as_ref().filter(|_| message.link() == LinkKind::Election);
+    let report = sender.and_then(|process| process.protocol.consensus().core().report());
+    transmit(world, conn, end, Payload::Message(message, info, report.map(Box::new)), Duration::ZERO);
+}
 
 /// Sends data from one end of a connection to the other.
 pub(super) fn transmit<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, payload: Payload, extra: Duration) {
@@ -295,7 +303,7 @@ fn deliver<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member:
     }
     match payload {
         Payload::Hello => {}
-        Payload::Message(message, reconfig_info) => {
+        Payload::Message(message, reconfig_info, report) => {
             world.trace.record(world.time.now(), (peer << 8 | member << 16 | 2 << 24) as u64, || {
                 format!("m{} receives from m{}: {}", member + 1, peer + 1, describe_message(&message))
             });
@@ -309,6 +317,7 @@ fn deliver<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member:
                     core.set_peer_is_java(id(peer), is_java);
                 }
                 core.receive_reconfig_info(reconfig_info);
+                core.receive_report(report.map(|report| *report));
             }
             world.step(member, Input::Receive { from: id(peer), message });
         }

@@ -13,6 +13,7 @@ mod describe;
 mod impatient_clients;
 mod java_server;
 mod links;
+mod peer_records;
 mod prepared_requests;
 mod reconfigure;
 mod replica_loop;
@@ -207,6 +208,10 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         Some(config::wipe_downtime(config))
     }
 
+    fn can_lose(world: &World<Self>, member: usize) -> bool {
+        peer_records::tolerates_loss(world, member, Position::ZERO)
+    }
+
     fn drift(_config: &EnsembleSettings) -> u64 {
         50
     }
@@ -296,6 +301,10 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         Some(machine)
     }
 
+    fn revert_disk(world: &mut World<Zab<S>>) {
+        peer_records::copy_or_revert(world);
+    }
+
     fn damage_storage(world: &mut World<Zab<S>>) {
         damage::damage_file(world);
     }
@@ -311,7 +320,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn new_core(
         world: &mut World<Zab<S>>,
         member: usize,
-        _recovered: &RecoveredState,
+        state: &RecoveredState,
         store: &mut ZabStore,
         _configuration: &Configuration,
         now: Instant,
@@ -335,12 +344,13 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             None => zab::Zab::new(config, recovered, seed, now),
         };
         let core = core.with_observing(world.plan.config.observer_config).with_empty_write(empty_write());
-        let core = core.with_read_only_after(world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick));
+        let mut core = core.with_read_only_after(world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick));
         if world.plan.config.java_server == Some(member) {
             world.checker.borrow_mut().set_java_server(member);
             world.plan.hosts.remove_detector(member);
             return core;
         }
+        peer_records::enable(world, member, state, &mut core);
         if S::HAS_CLIENT_PORTS {
             core.with_client_drain().with_sessions(true, checked_tree::settings().session_timeout_max)
         } else {
@@ -368,7 +378,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn abstains(core: &zab::Zab) -> bool {
-        !core.is_trusted()
+        checker::may_lack_history(core)
     }
 
     fn install(
@@ -504,6 +514,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn after_protocol(world: &mut World<Zab<S>>, member: usize) {
         world.links.rollout.save_memberships(&world.members, &world.checker, member);
         rollout::save_earlier_memberships(world, member);
+        peer_records::save(world, member);
         S::after_protocol(world, member);
     }
 

@@ -5,7 +5,7 @@ use crate::clients::Clients;
 use crate::config::Config;
 use crate::replica_state::ReplicaThreadState;
 use consensus::{NodeId, Role};
-use health::{Certificate, DiskSpace, LinkFacts, MemberFacts, ReloadFailure};
+use health::{Certificate, DiskSpace, Forgotten, LinkFacts, MemberFacts, ReloadFailure};
 use replica::SpaceLevel;
 use std::time::{Duration, Instant};
 use tls::ExpiryMonitor;
@@ -32,6 +32,7 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
     let (status, storage, recorders) = (core.status(), core.shared.integrity().status(), &core.shared.recorders);
     let (hard_quotas_reached, soft_quotas_exceeded) = count_quotas(core);
     let withdrawal = *clients.withdrawal.borrow();
+    let protocol = core.protocol();
 
     MemberFacts {
         leader: core.serving().then(|| status.leader.map(|leader| leader.0.to_string()).unwrap_or_default()),
@@ -56,10 +57,12 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         is_at_connection_limit: recorders.clients.is_at_limit(),
         stalled_watchers: recorders.clients.stalled_watchers(),
         is_repairing: storage.repairing,
+        forgotten: protocol.has_forgotten.then(|| Forgotten { accept_command: accept_command(core.config()) }),
         recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
         is_scrub_failing: storage.scrub.error.is_some(),
         backup: storage.backup,
         is_read_only: clients.is_read_only(),
+        has_diverged: protocol.has_diverged,
         has_digest_mismatch: core.tree().digest_mismatches().0 > 0,
         hard_quotas_reached,
         soft_quotas_exceeded,
@@ -67,6 +70,13 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         largest_prefix: clients.usage.huge_prefix(&core.tree(), core.clock().now()),
         ..MemberFacts::default()
     }
+}
+
+/// The shell command with which an operator accepts a loss of data.
+fn accept_command(config: &Config) -> String {
+    let marker = config.data_dir.join(zookeeper_storage::ACCEPT_LOSS);
+    let marker = std::path::absolute(&marker).unwrap_or(marker);
+    format!("touch '{}'", marker.display().to_string().replace('\'', r"'\''"))
 }
 
 pub(super) async fn read_files(config: &Config) -> (Option<DiskSpace>, Vec<Certificate>) {

@@ -16,6 +16,7 @@ mod dial;
 mod dial_back;
 mod keep_alive;
 mod listen;
+mod peer_report;
 mod priority;
 mod reports;
 #[cfg(test)]
@@ -48,7 +49,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tracing::debug;
-use zab::Notification;
+use zab::{Notification, PeerReport};
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 
 /// Maximum number of concurrent peers that are not in the configuration.
@@ -70,6 +71,8 @@ pub(crate) struct ElectionTransport {
     configuration: RefCell<Bytes>,
     /// Also sent with each notification.
     priority: Cell<PriorityAnnouncement>,
+    /// Added when a notification is sent, because a peer that has restarted needs the present state.
+    report: RefCell<Option<PeerReport>>,
     connect_timeout: Duration,
     handshake_timeout: Duration,
     tls: Option<PeerTls>,
@@ -158,6 +161,7 @@ impl ElectionTransport {
             address: RefCell::new(config.own_server().and_then(|server| endpoints(server).into_iter().next())),
             configuration: RefCell::new(memberships.encode()),
             priority: Cell::new(PriorityAnnouncement::not_ready(config.leader_priority)),
+            report: RefCell::default(),
             connect_timeout: config.election_connect_timeout,
             handshake_timeout: config.sync_timeout(),
             tls: config.peer_tls.clone(),
@@ -204,6 +208,10 @@ impl ElectionTransport {
 
     pub(crate) fn set_priority(&self, announcement: PriorityAnnouncement) {
         self.priority.set(announcement);
+    }
+
+    pub(crate) fn set_report(&self, report: PeerReport) {
+        self.report.replace(Some(report));
     }
 
     /// Advertises the address that a reconfig has given this server.
@@ -445,7 +453,8 @@ impl ElectionTransport {
         }
         let outgoing = peer.pending.take().or_else(|| peer.pending_poll.take())?;
 
-        let claim = self.identities.borrow().claim(sid).encode();
+        let mut claim = self.identities.borrow().claim(sid).encode();
+        claim.extend(self.report.borrow().iter().map(|report| format!(" {}", peer_report::encode(report))));
         let text = priority::prepend(outgoing.priority, &claim, &outgoing.configuration);
         Some(zookeeper_wire::election::encode(&outgoing.notification, &text))
     }

@@ -68,7 +68,9 @@ impl PeerIdentities {
 
     /// Reads the stored identity, and durably replaces the parts that are not `retained`.
     pub(crate) fn load(&mut self, retained: Retained) -> Result<(), storage::DiskError> {
-        let stored = read_identity(&self.disk)?.and_then(|text| Claim::decode(&text)).filter(|_| retained != Retained::Nothing);
+        // A server that has never served keeps its id, or its peers would take a restart for the loss of its disk.
+        let applies = |stored: &Claim| retained != Retained::Nothing || !stored.sender.history.is_founded();
+        let stored = read_identity(&self.disk)?.and_then(|text| Claim::decode(&text)).filter(applies);
         self.own.dir_id = stored.as_ref().and_then(|stored| stored.dir_id).or_else(|| DirId::new(random_u64()));
         match stored.filter(|_| retained == Retained::Everything) {
             Some(stored) => self.own.sender.history.founders = stored.sender.history.founders,
@@ -81,6 +83,11 @@ impl PeerIdentities {
     pub(crate) fn found_on_standalone_history(&mut self, last: consensus::Position) -> Result<(), storage::DiskError> {
         self.own.sender.history.founders = Founding::of_standalone(last);
         self.store()
+    }
+
+    /// `None` until the identity is loaded.
+    pub(crate) fn dir_id(&self) -> Option<DirId> {
+        self.own.dir_id
     }
 
     pub(crate) fn update_memberships(&mut self, memberships: &Memberships) {

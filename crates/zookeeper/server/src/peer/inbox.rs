@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use zab::Message;
+use zab::{Message, PeerReport};
 use zookeeper_wire::config::Ensemble;
 use zookeeper_wire::quorum::PacketExtras;
 
@@ -70,6 +70,8 @@ pub(crate) enum PeerEvent {
         peer: NodeId,
         announcement: Option<PriorityAnnouncement>,
     },
+    /// The report that belongs to the next notification, or `None` if its sender makes none.
+    Report(Option<PeerReport>),
     /// An outcome of the failure detector's probe.
     HostProbed(HostProbe, ProbeOutcome),
     /// An unconfigured server has voted, and expects this server's vote in reply.

@@ -94,6 +94,7 @@ impl ProtocolLoop {
                 }
             }
             PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
+            PeerEvent::Report(report) => self.on_report(report),
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
             PeerEvent::UnconfiguredVote { sid, permit } => {
                 drop(permit);

@@ -141,6 +141,7 @@ impl ProtocolLoop {
 
         let (protocol, replica) = assemble::member(&config, &self.memberships, recovered, tree, self.clock);
         self.protocol.restart(protocol);
+        self.enable_records();
 
         self.deferred_fetches.clear();
         for (peer, link) in self.connections.keys().copied().collect::<Vec<_>>() {

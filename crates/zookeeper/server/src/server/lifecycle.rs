@@ -22,7 +22,7 @@ use crate::journal::DecisionLog;
 use crate::membership::Memberships;
 use crate::net::address::listen;
 use crate::peer::identity::{PeerIdentities, Retained};
-use crate::protocol_loop::{self, ProtocolLoopParts};
+use crate::protocol_loop::{self, ProtocolLoopParts, StoredRecords};
 use crate::reconfig::skip_read_only_files;
 use crate::replica_loop::ReplicaLoop;
 use crate::replica_state::ReplicaThreadState;
@@ -54,7 +54,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 use zookeeper_member::replica_loop::shutdown_plan;
 use zookeeper_member::{AuditResult, Connections};
-use zookeeper_storage::{OpenedStoreParts, journal_add, open_and_repair};
+use zookeeper_storage::{OpenedStoreParts, Warning, journal_add, open_and_repair};
 
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -169,6 +169,10 @@ async fn start_and_serve(
         identities.found_on_standalone_history(store.recovered.last)?;
     }
 
+    let accepts_loss = store.warnings.iter().any(|warning| matches!(warning, Warning::LossAccepted));
+    let open_records = |dir_id| StoredRecords::open(data_disk.clone(), dir_id, retained == Retained::Everything, accepts_loss);
+    let (records, records_thread) = identities.dir_id().map(open_records).transpose().map_err(StartError::Thread)?.unzip();
+
     let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
     if epoch_floor.is_some() {
         memberships.separate_from_original()?;
@@ -192,11 +196,20 @@ async fn start_and_serve(
         protocol,
         clients,
         client_addresses,
-        threads,
+        mut threads,
         journal,
         log_commands,
         backup: _backup,
-    } = assemble(&config, (memberships, identities), factory, (store, space.clone(), epoch_floor), ports, ready, reports)?;
+    } = assemble(
+        &config,
+        (memberships, identities, records),
+        factory,
+        (store, space.clone(), epoch_floor),
+        ports,
+        ready,
+        reports,
+    )?;
+    threads.extend(records_thread);
     let _scrub = scrub::start(&core, mirror, log_commands, journal.clone()).map_err(StartError::Thread)?;
 
     if let Some(audit) = audit {
@@ -287,7 +300,7 @@ struct RunningServerParts<T> {
 /// Wires the components together and opens the ports.
 fn assemble(
     config: &Rc<Config>,
-    (memberships, identities): (Memberships, PeerIdentities),
+    (memberships, identities, records): (Memberships, PeerIdentities, Option<StoredRecords>),
     factory: TreeFactory,
     (store, space, epoch_floor): (OpenedStoreParts, SpaceMonitor, Option<u64>),
     ports: Ports,
@@ -367,6 +380,7 @@ fn assemble(
         protocol,
         memberships,
         identities,
+        records,
         latest_snapshot: newest,
         election_ports,
         quorum_ports,

@@ -1,7 +1,7 @@
 //! Sends and receives notifications over an established connection.
 
 use super::reports::ReportChannel;
-use super::{ElectionTransport, claims, node, priority};
+use super::{ElectionTransport, claims, node, peer_report, priority};
 use crate::membership::Memberships;
 use crate::net::socket::ClientOrPeerSocket;
 use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
@@ -117,6 +117,8 @@ async fn read(
         }
 
         election.inbox.put(PeerEvent::Priority { peer: node(sid), announcement });
+        let report = configuration.as_deref().and_then(priority::comment).and_then(peer_report::decode);
+        election.inbox.put(PeerEvent::Report(report));
         let messages = vec![Message::Notification(notification)];
         election.inbox.put(PeerEvent::Received {
             peer: node(sid),

@@ -72,7 +72,7 @@ impl Fixture {
                 .expect("timed out waiting for an event")
                 .expect("transport is running");
             // A priority accompanies every notification.
-            if !matches!(event, PeerEvent::Priority { .. }) {
+            if !matches!(event, PeerEvent::Priority { .. } | PeerEvent::Report(_)) {
                 return event;
             }
         }

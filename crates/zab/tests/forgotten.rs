@@ -1,0 +1,74 @@
+//! The rules for lost data that need a peer's packets in an exact order.
+
+use crate::support::single::TestServer;
+use crate::support::{Durable, at, entry, id};
+use consensus::{Configuration, DirId, Input, NodeId, PeerRecords, Position};
+use zab::{Config, Message, Packet, State, Vote};
+
+const LEADER: u64 = 3;
+
+/// A follower whose log ends at (4, 3), and that has served (4, 2). It has accepted epoch 7.
+fn follower(setup: fn(&mut Config)) -> TestServer {
+    let mut config = Config::new(id(1), Configuration::of([1, 2, 3].map(NodeId)));
+    setup(&mut config);
+    let durable = Durable::with(4, vec![entry(4, 1, "a"), entry(4, 2, "b"), entry(4, 3, "c")]);
+    let mut server = TestServer::with_config(config, &durable, 9);
+    server.zab.enable_peer_records(DirId::new(1).unwrap(), PeerRecords::parse("1=4.2").unwrap());
+
+    let (vote, round) = (Vote { epoch: 7, zxid: 0, leader: LEADER as i64 }, server.zab.round());
+    server.notify(2, State::Following, vote, round);
+    server.notify(LEADER, State::Leading, vote, round);
+    server.connect(LEADER);
+    server.receive(LEADER, Packet::LeaderInfo { epoch: 7 });
+    server.sync();
+    server
+}
+
+/// Whether the follower diverges at a TRUNC, and the end of its log afterwards.
+pub(crate) fn truncate(to: Position, setup: fn(&mut Config)) -> (bool, Position) {
+    let mut server = follower(setup);
+    server.receive(LEADER, Packet::Truncate { to });
+    (server.zab.has_diverged(), server.zab.last())
+}
+
+#[test]
+fn only_an_uncommitted_transaction_is_truncated() {
+    assert_eq!(truncate(at(4, 2), |_| {}), (false, at(4, 2)));
+    assert_eq!(truncate(at(4, 1), |_| {}), (true, at(4, 3)));
+}
+
+#[test]
+fn snapshot_must_reach_the_committed_transaction() {
+    let diverges = |position: Position, next: Position| {
+        let mut server = follower(|_| {});
+        server.step(Input::SnapshotArrived { from: id(LEADER), message: Message::Packet(Packet::Snapshot { position }) });
+        server.receive(LEADER, Packet::Proposal { entry: entry(next.epoch, next.index, "x") });
+        server.receive(LEADER, Packet::Commit { position: next });
+        server.receive(LEADER, Packet::NewLeader { epoch: 7 });
+        server.zab.has_diverged()
+    };
+
+    assert!(diverges(at(4, 1), at(7, 1)));
+    assert!(!diverges(at(4, 1), at(4, 2)));
+    assert!(!diverges(at(4, 1 << 24), at(7, 1)), "a restore has a later zxid");
+}
+
+/// Server 2 or 3 may have forgotten its promise, and helped to commit what server 4 has.
+#[test]
+fn leader_of_five_yields_to_a_late_voter_with_a_later_history() {
+    let mut server = TestServer::new(1, 5, 0, &Durable::with(4, vec![entry(4, 1, "a")]), 9);
+    server.win_election();
+    for peer in [2, 3, 4] {
+        server.connect(peer);
+        server.receive(peer, Packet::LearnerInfo { accepted: 4, observer: false, config_version: 0 });
+    }
+    server.sync();
+
+    for peer in [2, 3] {
+        server.receive(peer, Packet::AckEpoch { current: Some(4), last: Some(at(4, 1)) });
+    }
+    assert_eq!((server.zab.state(), server.zab.current_epoch()), (State::Leading, 5));
+
+    server.receive(4, Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) });
+    assert_eq!(server.zab.state(), State::Looking);
+}

@@ -1,0 +1,101 @@
+//! The I/O of the rule for [a server that has forgotten](consensus::PeerRecords): `version-2/quorate.peers`, the reports to peers, and
+//! the operator's acceptance of a loss.
+
+use super::ProtocolLoop;
+use crate::admin_log::Actor;
+use crate::messages::MessageFromProtocol;
+use consensus::{DirId, Input, NodeId, PeerRecords};
+use runtime::clock::wall;
+use std::io::{self, ErrorKind};
+use std::thread::JoinHandle;
+use storage::{Disk, LazyFile};
+use zab::{PeerReport, State};
+use zookeeper_storage::ACCEPT_LOSS;
+
+const RECORDS_FILE: &str = "version-2/quorate.peers";
+
+/// The records of a member of an ensemble, as they were last stored.
+pub(crate) struct StoredRecords {
+    disk: Disk,
+    file: LazyFile,
+    dir_id: DirId,
+    records: PeerRecords,
+    /// Whether the start found the operator's marker.
+    accepts_loss: bool,
+}
+
+impl StoredRecords {
+    /// Reads the records if they are `retained`, and otherwise removes them. Also returns the thread that writes them.
+    pub(crate) fn open(disk: Disk, dir_id: DirId, retained: bool, accepts_loss: bool) -> io::Result<(Self, JoinHandle<()>)> {
+        if !retained
+            && let Err(error) = disk.remove(RECORDS_FILE)
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(error);
+        }
+
+        let records = LazyFile::read(&disk, RECORDS_FILE).and_then(|text| PeerRecords::parse(&text)).unwrap_or_default();
+        let (file, thread) = LazyFile::start(disk.clone(), RECORDS_FILE, ())?;
+        Ok((StoredRecords { disk, file, dir_id, records, accepts_loss }, thread))
+    }
+}
+
+impl ProtocolLoop {
+    /// Passes the records to a protocol that has taken no step yet.
+    pub(super) fn enable_records(&mut self) {
+        let (Some(stored), zab) = (&mut self.records, self.protocol.consensus_mut()) else { return };
+        zab.enable_peer_records(stored.dir_id, stored.records.clone());
+        if std::mem::take(&mut stored.accepts_loss) {
+            zab.accept_loss();
+        }
+        self.store_records();
+    }
+
+    /// Stores changed records, and updates the report that goes with the notifications.
+    pub(super) fn store_records(&mut self) {
+        let Some((stored, report)) = self.records.as_mut().zip(self.protocol.consensus().report()) else { return };
+        if stored.records != report.records {
+            stored.records.clone_from(&report.records);
+            stored.file.set(report.records.to_string());
+        }
+        self.election.set_report(report);
+    }
+
+    /// Consumes the operator's marker, if this server waits for one.
+    pub(super) fn poll_accepted_loss(&mut self) {
+        let zab = self.protocol.consensus();
+        let is_waiting = zab.state() == State::Looking && (zab.has_forgotten() || zab.has_diverged());
+        let Some(stored) = self.records.as_ref().filter(|_| is_waiting) else { return };
+        if stored.disk.remove(ACCEPT_LOSS).is_err() {
+            return;
+        }
+
+        // If a crash undoes the removal, the next start accepts the same loss.
+        let _ = stored.disk.sync_dir("");
+        Actor::default().log(&format!("accept the loss of data, as {ACCEPT_LOSS} requests"), "started");
+        if self.protocol.consensus().has_forgotten() {
+            self.continue_as_restored();
+        }
+        self.protocol.consensus_mut().accept_loss();
+        self.handle(Input::Timeout);
+    }
+
+    pub(super) fn on_report(&mut self, report: Option<PeerReport>) {
+        if report.as_ref().is_some_and(|report| report.is_loss_accepted) && self.protocol.consensus().state() == State::Looking {
+            self.continue_as_restored();
+        }
+        self.protocol.consensus_mut().receive_report(report);
+    }
+
+    /// Clients may have seen the lost transactions. So if this server wins the election, it skips their epochs and expires all
+    /// sessions (DESIGN: restore).
+    fn continue_as_restored(&mut self) {
+        let peers = &self.status.peer_infos;
+        let is_outdated = |&id: &NodeId| peers.is_quorate(id).is_some() && !peers.accepts_clock_epochs(id);
+        if !self.status.peers(self.config.me()).iter().any(is_outdated) {
+            let zab = self.protocol.consensus_mut();
+            zab.set_epoch_floor(znodes::epoch_floor(zab.accepted_epoch(), wall()));
+        }
+        self.replica_outbox.push(MessageFromProtocol::LossAccepted);
+    }
+}
