@@ -48,9 +48,11 @@ impl Follower<'_> {
             witness.on_heartbeat();
         }
 
+        // The leader may rely on an acknowledgement that this member has forgotten, and the log may have older entries instead.
+        let may_conflict = self.recovery.abstains() && self.log.term_at(commit) != Some(self.ctx.term());
         if commit > self.log.last().index {
             self.ctx.explain(Decision::Nonsense { from: leader, what: "commit index is beyond the end of the local log" });
-        } else if !self.snapshots.is_installing() {
+        } else if !self.snapshots.is_installing() && !may_conflict {
             self.log.commit_to(commit);
         }
 

@@ -83,6 +83,8 @@ impl Rules for RaftRules {
         // After a revert, the invariants on votes and commits show whether the member has respected what it forgot.
         if std::mem::take(&mut record.corrupt) {
             record.protocol.lost = None;
+            let terms = checker.protocol.votes.keys().filter(|&&(_, voter)| voter == member).map(|&(term, _)| term);
+            record.protocol.forgotten_votes = terms.filter(|&term| term > state.hard_state.epoch).collect();
         }
         // A write can carry a commit index that covers its own entries. If they are lost in a torn write, the index is clamped.
         let commit = state.hard_state.committed.min(state.last.index);

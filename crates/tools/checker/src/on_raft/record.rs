@@ -98,6 +98,8 @@ pub struct RaftMemberCheckerState {
     pub(super) acknowledged_lease: Option<GrantedLease>,
     /// Whether the member abstains. The vote that it then stores is never sent.
     pub(super) abstains: bool,
+    /// The terms in which it voted before its disk was reverted. It may vote there again once those campaigns have ended.
+    pub(super) forgotten_votes: Vec<u64>,
     /// The highest term of a received TimeoutNow.
     pub transfer_term: u64,
     /// Per candidate: (term, last log position) of its latest vote request and of its latest pre-vote request.
@@ -222,6 +224,7 @@ impl RaftMemberCheckerState {
             granted_lease: None,
             acknowledged_lease: None,
             abstains: false,
+            forgotten_votes: Vec::new(),
             transfer_term: 0,
             vote_requests: vec![[(0, Position::ZERO); 2]; members],
             replaced_vote_request: (0, Position::ZERO),

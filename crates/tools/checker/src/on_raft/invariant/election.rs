@@ -28,6 +28,11 @@ impl Checker<RaftRules> {
         if self.members[member].protocol.abstains && self.member_of(candidate) == Some(member) {
             return;
         }
+        let forgotten = &mut self.members[member].protocol.forgotten_votes;
+        if let Some(at) = forgotten.iter().position(|&forgotten| forgotten == term) {
+            forgotten.swap_remove(at);
+            self.protocol.votes.remove(&(term, member));
+        }
         self.members[member].protocol.unsynced_votes.push(term);
         let (earlier, _) = *self.protocol.votes.entry((term, member)).or_insert((candidate, false));
         if earlier != candidate {
