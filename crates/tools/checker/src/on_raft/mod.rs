@@ -20,6 +20,11 @@ pub use record::{RaftCheckerState, RaftMemberCheckerState};
 #[derive(Clone, Copy, Debug)]
 pub struct RaftRules;
 
+/// Whether a step sends a report, as it does instead of handling a request from a peer whose own report has not arrived yet.
+fn sends_report(outputs: &[CoreOutput<RaftRules>]) -> bool {
+    outputs.iter().any(|output| matches!(output, consensus::Output::Send { message, .. } if message.is_report()))
+}
+
 impl Rules for RaftRules {
     type Core = raft::Raft;
     type InputSummary = InputSummary;

@@ -98,7 +98,7 @@ impl Checker<RaftRules> {
             if term > self.members[member].term);
         if outputs.iter().any(is_vote_request) {
             self.violate(Invariant::LearnersRespondToVotes, format!("non-voter {} is campaigning", member + 1));
-        } else if vote_requested && !outputs.iter().any(is_vote_decision) {
+        } else if vote_requested && !outputs.iter().any(is_vote_decision) && !crate::on_raft::sends_report(outputs) {
             self.violate(Invariant::LearnersRespondToVotes, format!("non-voter {} ignored a vote request", member + 1));
         }
     }

@@ -29,7 +29,8 @@ impl Checker<RaftRules> {
         let accepted = outputs.iter().any(|output| matches!(output, Output::InstallSnapshot { .. }));
         let already_installing = self.members[member].protocol.before_snapshot.is_some();
         let is_leader = matches!(raft.role(), Role::Leader);
-        if !accepted && !already_installing && !is_leader && raft.committed().index < position.index {
+        let awaits_report = crate::on_raft::sends_report(outputs);
+        if !accepted && !awaits_report && !already_installing && !is_leader && raft.committed().index < position.index {
             let detail =
                 format!("member {} with commit position {} discarded the snapshot at {position}", member + 1, raft.committed());
             self.violate(Invariant::SnapshotIntegrity, detail);
