@@ -36,7 +36,7 @@ pub(crate) fn run(data: &[u8]) {
             keyspace.skip(position);
             continue;
         };
-        if !matches!(command, Command::Unsupported(_)) {
+        if !matches!(command.inner(), Command::Unsupported(_)) {
             let round_tripped = decode_data(kind, &encode(decoded.id.unwrap_or(7), &command)).expect("decode re-encoded entry");
             assert_eq!(round_tripped.command.as_ref(), Some(&command));
         }

@@ -1,7 +1,8 @@
 //! In a mixed cluster, Go etcd and Quorate members must agree on users, roles and authorization decisions.
 
 use crate::support::compare::{CommandOutput, etcdctl};
-use crate::support::{Cluster, Kind, Member, peer, quorate_binary, wait};
+use crate::support::{Cluster, Kind, Member, peer, quorate_binary, signal, wait};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
@@ -100,6 +101,88 @@ fn mixed_cluster_agrees_on_users_and_permissions() {
     }
     assert_eq!(ours("auth disable"), "Authentication Disabled\n");
     fixture.run(&fixture.cluster.members[2], "get secret");
+}
+
+/// Older Go members apply these requests without the permissions, and newer ones reject them.
+#[test]
+fn unauthorized_request_to_a_go_member_has_the_same_effect_on_all_members() {
+    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
+    let cluster = Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Quorate], &["--bcrypt-cost=4"], &[]);
+    let mut fixture = Fixture { cluster, etcdctl };
+    for line in [
+        "user add root:root",
+        "user grant-role root root",
+        "user add bob:bob",
+        "role add writer",
+        "role grant-permission writer write a",
+        "user grant-role bob writer",
+        "auth enable",
+    ] {
+        fixture.run(&fixture.cluster.members[0], line);
+    }
+
+    let post = |member: &Member, user: &str, path: &str, body: &str| {
+        let token = format!("Authorization: {}", token(member, user));
+        let url = format!("{}/v3/{path}", member.client);
+        let output = Command::new("curl").args(["-s", "-m", "20", "-H", &token, "-d", body, &url]).output().expect("run curl");
+        let response = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(response.contains("header") || response.contains("etcdserver"), "{body}: {output:?}");
+        response
+    };
+    let alarm = |member: &Member, action: &str| {
+        post(member, "root", "maintenance/alarm", &format!(r#"{{"action":"{action}","memberID":"7","alarm":"NOSPACE"}}"#))
+    };
+    let assert_agreement = |fixture: &Fixture| {
+        let revision = |member: &Member| {
+            let response: Value = serde_json::from_str(&fixture.run(member, "--user=root:root get a -w json")).unwrap();
+            response["header"]["revision"].clone()
+        };
+        let states: Vec<_> = fixture.cluster.members.iter().map(|member| (revision(member), fixture.hash_kv(member))).collect();
+        assert!(states.iter().all(|state| *state == states[0]), "{states:?}");
+    };
+    let with_prev_kv = r#"{"success":[{"request_put":{"key":"YQ==","prev_kv":true}}]}"#;
+    let nested = r#"{"success":[{"request_txn":{"success":[{"request_put":{"key":"Yg=="}}]}}]}"#;
+    let delete = r#"{"key":"Yg=="}"#;
+
+    // The second Quorate member learns everything from the log of the last leader.
+    fixture.cluster.members[2].kill();
+    for leader in [0, 1] {
+        let [go, ours, _] = &fixture.cluster.members[..] else { panic!("expected three members") };
+        let mut status = Value::Null;
+        wait("a status", || {
+            let output = fixture.try_run(&fixture.cluster.members[leader], "--user=root:root endpoint status -w json");
+            serde_json::from_str(&output.stdout).map(|parsed| status = parsed).is_ok()
+        });
+        let transfer = format!("--user=root:root move-leader {:x}", status[0]["Status"]["header"]["member_id"].as_u64().unwrap());
+        wait("the leadership transfer", || [go, ours].iter().any(|member| fixture.try_run(member, &transfer).code == Some(0)));
+
+        for txn in [with_prev_kv, nested] {
+            post(go, "bob", "kv/txn", txn);
+            assert!(post(ours, "bob", "kv/txn", txn).contains("permission denied"));
+        }
+        alarm(ours, "ACTIVATE");
+        post(go, "root", "kv/txn", nested);
+        assert!(post(ours, "bob", "kv/deleterange", delete).contains("permission denied"));
+        post(go, "bob", "kv/deleterange", delete);
+        alarm(go, "DEACTIVATE");
+    }
+    fixture.cluster.members[2].spawn();
+    fixture.cluster.wait_healthy();
+    assert_agreement(&fixture);
+
+    // A Go member that starts during an alarm checks permissions. The others replay their logs.
+    fixture.run(&fixture.cluster.members[0], "--user=root:root put b x");
+    alarm(&fixture.cluster.members[0], "ACTIVATE");
+    // After a kill, it could replay the alarm.
+    signal(fixture.cluster.members[0].pid(), Signal::TERM);
+    wait("the Go member to stop", || fixture.cluster.members[0].has_exited());
+    fixture.cluster.kill_all();
+    fixture.cluster.members.iter_mut().for_each(Member::spawn);
+    for member in &fixture.cluster.members {
+        wait("a read", || fixture.try_run(member, "--user=root:root get a").code == Some(0));
+    }
+    assert!(post(&fixture.cluster.members[0], "bob", "kv/deleterange", delete).contains("permission denied"));
+    assert_agreement(&fixture);
 }
 
 fn runtime() -> tokio::runtime::Runtime {

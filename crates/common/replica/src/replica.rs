@@ -185,6 +185,11 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         &mut self.machine
     }
 
+    /// Returns the codec, to configure it. The decoding of entries must not change.
+    pub fn codec_mut(&mut self) -> &mut K {
+        &mut self.codec
+    }
+
     /// The bytes of local writes that [`OverloadPolicy::Shed`](crate::OverloadPolicy::Shed) still admits. The last write may exceed
     /// them. `None` if it admits none.
     pub fn write_capacity(&self) -> Option<usize> {

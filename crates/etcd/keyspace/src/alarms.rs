@@ -21,18 +21,32 @@ pub(crate) enum AlarmRestriction {
     Capped,
     /// Rejects all key operations, lease grants and revocations.
     Corrupt,
+    /// Like `Capped`, but no permissions are checked: see [`AlarmRules::suspends_auth`].
+    CappedWithoutAuth,
+    /// The same for `Corrupt`.
+    CorruptWithoutAuth,
 }
 
-/// The etcd release whose rules decide which commands an alarm rejects.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum AlarmRules {
-    /// The restriction depends on the order of alarm changes, and NOSPACE ignores nested puts.
-    Until35,
-    /// The most severe active alarm applies, and NOSPACE rejects puts at any depth (etcd 3.6.14).
-    Since36,
+/// The effects of an alarm that depend on the etcd release.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct AlarmRules {
+    /// Otherwise the restriction depends on the order of alarm changes.
+    pub(crate) most_severe_applies: bool,
+    pub(crate) rejects_nested_puts: bool,
+    /// Whether a Go member that sees an alarm raised checks no permissions until the alarm is cleared or the member restarts.
+    pub(crate) suspends_auth: bool,
 }
 
 impl AlarmRestriction {
+    /// The same restriction, with permission checks.
+    pub(crate) fn with_auth(self) -> AlarmRestriction {
+        match self {
+            AlarmRestriction::CappedWithoutAuth => AlarmRestriction::Capped,
+            AlarmRestriction::CorruptWithoutAuth => AlarmRestriction::Corrupt,
+            restriction => restriction,
+        }
+    }
+
     /// The restriction that a Go member derives at startup, when the activation order is no longer known (etcd's restoreAlarms).
     pub(crate) fn at_startup(active: &SmallSet<Alarm>) -> AlarmRestriction {
         let is_active = |kind| active.iter().any(|active| active.alarm == kind);
@@ -61,14 +75,24 @@ impl Alarms {
 
     /// Updates the restriction after a change of the alarms or the rules.
     pub(crate) fn adopt(&mut self, rules: AlarmRules) {
-        if rules == AlarmRules::Since36 {
+        if rules.most_severe_applies {
             self.restriction = AlarmRestriction::at_startup(&self.active);
         }
     }
 
+    pub(crate) fn is_auth_suspended(&self) -> bool {
+        self.restriction != self.restriction.with_auth()
+    }
+
+    /// Called when a member starts, or the membership changes. A Go member checks permissions again once it has restarted, and
+    /// the last one may have been replaced.
+    pub(crate) fn resume_auth(&mut self) {
+        self.restriction = self.restriction.with_auth();
+    }
+
     /// Activates, deactivates or lists alarms. As in etcd 3.5, the first alarm of a kind replaces the current restriction,
     /// and clearing the last one of a kind lifts it, even if an alarm of the other kind is active.
-    pub(crate) fn apply(&mut self, request: AlarmRequest) -> Vec<Alarm> {
+    pub(crate) fn apply(&mut self, request: AlarmRequest, rules: AlarmRules) -> Vec<Alarm> {
         let AlarmRequest { action, member, alarm } = request;
         let requested = Alarm { alarm, member };
         match action {
@@ -78,11 +102,11 @@ impl Alarms {
             AlarmAction::Activate => {
                 let restriction = match alarm {
                     AlarmKind::None => return Vec::new(),
-                    AlarmKind::NoSpace => AlarmRestriction::Capped,
-                    AlarmKind::Corrupt => AlarmRestriction::Corrupt,
+                    AlarmKind::NoSpace => AlarmRestriction::CappedWithoutAuth,
+                    AlarmKind::Corrupt => AlarmRestriction::CorruptWithoutAuth,
                 };
                 if !self.is_active(alarm) {
-                    self.restriction = restriction;
+                    self.restriction = if rules.suspends_auth { restriction } else { restriction.with_auth() };
                 }
                 self.active.insert(requested);
                 vec![requested]
@@ -101,17 +125,16 @@ impl Alarms {
 
     /// Returns the error if the restriction forbids `command`.
     pub(crate) fn rejection(&self, command: &Command, rules: impl FnOnce() -> AlarmRules) -> Option<KeyspaceError> {
-        match (self.restriction, command) {
-            (AlarmRestriction::Unrestricted, _) => None,
+        match (self.restriction.with_auth(), command) {
             (AlarmRestriction::Capped, Command::Put(_) | Command::LeaseGrant(_)) => Some(KeyspaceError::NoSpace),
             (AlarmRestriction::Capped, Command::Txn(txn)) => {
-                let has_put = match rules() {
-                    AlarmRules::Until35 => txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_))),
-                    AlarmRules::Since36 => txn.first_put_key().is_some(),
+                let has_put = if rules().rejects_nested_puts {
+                    txn.first_put_key().is_some()
+                } else {
+                    txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_)))
                 };
                 has_put.then_some(KeyspaceError::NoSpace)
             }
-            (AlarmRestriction::Capped, _) => None,
             (
                 AlarmRestriction::Corrupt,
                 Command::Put(_)
@@ -122,7 +145,7 @@ impl Alarms {
                 | Command::LeaseGrant(_)
                 | Command::LeaseRevoke { .. },
             ) => Some(KeyspaceError::Corrupt),
-            (AlarmRestriction::Corrupt, _) => None,
+            _ => None,
         }
     }
 
@@ -143,17 +166,17 @@ mod tests {
     #[test]
     fn nospace_rejects_puts_but_allows_deletes() {
         let mut alarms = Alarms::default();
-        let rules = || AlarmRules::Until35;
+        let rules = AlarmRules::default;
         let put = Command::Put(PutRequest::default());
         assert_eq!(alarms.rejection(&put, rules), None);
-        alarms.apply(alarm(AlarmAction::Activate, 1, AlarmKind::NoSpace));
-        alarms.apply(alarm(AlarmAction::Activate, 2, AlarmKind::NoSpace));
+        alarms.apply(alarm(AlarmAction::Activate, 1, AlarmKind::NoSpace), rules());
+        alarms.apply(alarm(AlarmAction::Activate, 2, AlarmKind::NoSpace), rules());
         assert_eq!(alarms.rejection(&put, rules), Some(KeyspaceError::NoSpace));
         assert_eq!(alarms.rejection(&Command::DeleteRange(DeleteRangeRequest::default()), rules), None);
-        assert_eq!(alarms.apply(alarm(AlarmAction::Get, 0, AlarmKind::None)).len(), 2);
-        alarms.apply(alarm(AlarmAction::Deactivate, 1, AlarmKind::NoSpace));
+        assert_eq!(alarms.apply(alarm(AlarmAction::Get, 0, AlarmKind::None), rules()).len(), 2);
+        alarms.apply(alarm(AlarmAction::Deactivate, 1, AlarmKind::NoSpace), rules());
         assert_eq!(alarms.rejection(&put, rules), Some(KeyspaceError::NoSpace));
-        alarms.apply(alarm(AlarmAction::Deactivate, 2, AlarmKind::NoSpace));
+        alarms.apply(alarm(AlarmAction::Deactivate, 2, AlarmKind::NoSpace), rules());
         assert_eq!(alarms.rejection(&put, rules), None);
     }
 }

@@ -11,7 +11,7 @@
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
-    Caller, Command, DeleteRangeRequest, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint,
+    Caller, Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint,
     LeaseGrantRequest, Revision, ValueStore,
 };
 use consensus::{Instant, Position};
@@ -53,11 +53,15 @@ impl<V: ValueStore> Keyspace<V> {
     pub(crate) fn begin_command(&mut self, position: Position, command: Command) -> Option<KeyspaceResult> {
         self.assert_can_apply(position);
         self.inline_read_keys_left = self.inline_read_keys_max;
+        let (release, command) = match command {
+            Command::AsRelease(release, command) => (Some(release), *command),
+            command => (None, command),
+        };
         let (caller, command) = match command {
             Command::AsUser(caller, command) => (Some(caller), *command),
             command => (None, command),
         };
-        match self.execute(position, caller.as_ref(), command) {
+        match self.execute(position, release, caller.as_ref(), command) {
             Ok(RemainingWork::Done(response)) => {
                 self.applied = position;
                 Some(Ok(response))
@@ -110,12 +114,20 @@ impl<V: ValueStore> Keyspace<V> {
         Some(Ok(response))
     }
 
-    fn execute(&mut self, position: Position, caller: Option<&Caller>, command: Command) -> Result<RemainingWork, KeyspaceError> {
+    fn execute(
+        &mut self,
+        position: Position,
+        release: Option<GoRelease>,
+        caller: Option<&Caller>,
+        command: Command,
+    ) -> Result<RemainingWork, KeyspaceError> {
         if let Command::LeaseRevoke { id } = command {
             self.expiry.on_revoke_applied(id, position.index);
         }
-        let rejection =
-            self.alarms.rejection(&command, || self.alarm_rules()).map_or_else(|| self.authorize(caller, &command), Err);
+        let rejection = self
+            .alarms
+            .rejection(&command, || self.alarm_rules(release))
+            .map_or_else(|| self.authorize(release, caller, &command), Err);
         if let Err(rejection) = rejection {
             if let Command::LeaseRevoke { id } = command {
                 self.expiry.on_revoke_rejected(id);
@@ -151,16 +163,23 @@ impl<V: ValueStore> Keyspace<V> {
                 KeyspaceResponse::LeaseCheckpoint { revision: self.revision }
             }
             Command::Alarm(request) => {
-                let alarms = self.alarms.apply(request);
-                self.alarms.adopt(self.alarm_rules());
+                let rules = self.alarm_rules(release);
+                let alarms = self.alarms.apply(request, rules);
+                self.alarms.adopt(rules);
                 KeyspaceResponse::Alarm(alarms)
             }
             Command::Member(change) => {
                 self.members.change(change, self.learner_limit())?;
+                self.alarms.resume_auth();
                 KeyspaceResponse::Members(self.members.list())
             }
             Command::MemberAttributes { id, name, client_urls } => {
                 self.members.set_attributes(id, name, client_urls);
+                // Go etcd 3.5 announces its start with a v2 request, which names no release. So this names one only if a Quorate
+                // member starts beside Go members.
+                if !self.alarm_rules(release).suspends_auth {
+                    self.alarms.resume_auth();
+                }
                 KeyspaceResponse::Done
             }
             Command::ClusterVersion(version) => {
@@ -178,10 +197,12 @@ impl<V: ValueStore> Keyspace<V> {
                 KeyspaceResponse::Done
             }
             Command::Auth(request) => {
-                let response = self.auth.apply(position, request)?;
+                let response = self.auth.apply(position, release, request)?;
                 KeyspaceResponse::Auth { revision: self.revision, response }
             }
-            Command::AsUser(..) => return Err(KeyspaceError::Unsupported("a command with two callers".into())),
+            Command::AsUser(..) | Command::AsRelease(..) => {
+                return Err(KeyspaceError::Unsupported("a command with two callers or releases".into()));
+            }
             Command::Unsupported(name) => return Err(KeyspaceError::Unsupported(name)),
         };
         Ok(RemainingWork::Done(response))

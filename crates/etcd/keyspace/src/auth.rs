@@ -32,6 +32,8 @@ pub use request::{AuthRequest, Caller, PasswordHash, PermissionQuery};
 pub use response::{AuthResponse, StoredPasswordHash};
 pub use role::{Permission, PermissionKind, Role};
 
+use crate::GoRelease;
+use crate::release::Fix;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -105,7 +107,12 @@ pub(crate) struct AuthStoreAndEvents {
 
 impl AuthStoreAndEvents {
     /// Applies an already authorized request from the entry at `position`.
-    pub(crate) fn apply(&mut self, position: Position, request: AuthRequest) -> Result<AuthResponse, AuthError> {
+    pub(crate) fn apply(
+        &mut self,
+        position: Position,
+        release: Option<GoRelease>,
+        request: AuthRequest,
+    ) -> Result<AuthResponse, AuthError> {
         if let AuthRequest::Authenticate { user, token } = request {
             // Handled before `Arc::make_mut`, to avoid copying a store that does not change.
             self.store.check_login(&user)?;
@@ -154,7 +161,7 @@ impl AuthStoreAndEvents {
                 Ok(AuthResponse::Permissions(role.permissions().to_vec()))
             }
             AuthRequest::RoleList => Ok(AuthResponse::Names(store.roles.keys().cloned().collect())),
-            AuthRequest::RoleGrantPermission { name, permission } => store.grant_permission(&name, permission),
+            AuthRequest::RoleGrantPermission { name, permission } => store.grant_permission(&name, permission, release),
             AuthRequest::RoleRevokePermission { name, key, range_end } => store.revoke_permission(&name, &key, &range_end),
         }
     }
@@ -289,9 +296,14 @@ impl AuthStore {
         self.commit_change()
     }
 
-    fn grant_permission(&mut self, name: &[u8], permission: Option<Permission>) -> Result<AuthResponse, AuthError> {
+    fn grant_permission(
+        &mut self,
+        name: &[u8],
+        permission: Option<Permission>,
+        release: Option<GoRelease>,
+    ) -> Result<AuthResponse, AuthError> {
         let permission = permission.ok_or(AuthError::PermissionNotGiven)?;
-        if !permission.is_valid() {
+        if !permission.is_valid() && !Fix::ValidPermissions.is_missing_in(release) {
             return Err(AuthError::InvalidManagement);
         }
         let Permission { kind, key, range_end } = permission;

@@ -1,8 +1,9 @@
-//! The cluster version and the downgrade state. Where etcd's releases apply an entry differently, the cluster version selects the
-//! rule, because it is the same on all members at every log position.
+//! The cluster version and the downgrade state. Where etcd's minor releases apply an entry differently and the entry
+//! [names none](crate::release), the cluster version selects the rule, because it is the same on all members at every log position.
 
 use crate::alarms::AlarmRules;
-use crate::{DowngradeState, Keyspace, ValueStore};
+use crate::release::Fix;
+use crate::{DowngradeState, GoRelease, Keyspace, ValueStore};
 use alloc::string::String;
 
 impl<V: ValueStore> Keyspace<V> {
@@ -16,7 +17,7 @@ impl<V: ValueStore> Keyspace<V> {
             self.downgrade = DowngradeState::default();
         }
         self.cluster_version = Some(version);
-        self.alarms.adopt(self.alarm_rules());
+        self.alarms.adopt(self.alarm_rules(None));
     }
 
     pub(crate) fn set_downgrade(&mut self, downgrade: DowngradeState) {
@@ -27,13 +28,23 @@ impl<V: ValueStore> Keyspace<V> {
         }
     }
 
-    pub(crate) fn alarm_rules(&self) -> AlarmRules {
-        if self.is_cluster_at_least([3, 6]) { AlarmRules::Since36 } else { AlarmRules::Until35 }
+    pub(crate) fn alarm_rules(&self, release: Option<GoRelease>) -> AlarmRules {
+        let is_since_3_6 = self.is_at_least(release, 6);
+        AlarmRules {
+            most_severe_applies: is_since_3_6,
+            rejects_nested_puts: if release.is_some() { !Fix::NestedPutsNeedSpace.is_missing_in(release) } else { is_since_3_6 },
+            suspends_auth: self.auth.store.is_enabled() && Fix::PermissionsDuringAlarms.is_missing_in(release),
+        }
     }
 
-    pub(crate) fn is_cluster_at_least(&self, release: [u64; 2]) -> bool {
+    /// Whether the rules of etcd 3.`minor` or later apply to an entry that names `release`.
+    pub(crate) fn is_at_least(&self, release: Option<GoRelease>, minor: u8) -> bool {
+        if let Some(release) = release {
+            return release.minor >= minor;
+        }
+
         let numbers =
             self.cluster_version.iter().flat_map(|version| version.split('.')).map_while(|part| part.parse::<u64>().ok());
-        numbers.ge(release)
+        numbers.ge([3, minor.into()])
     }
 }

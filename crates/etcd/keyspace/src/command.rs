@@ -1,6 +1,6 @@
 //! The commands in the log.
 
-use crate::{AuthRequest, Caller, CompactRequest, DeleteRangeRequest, Member, PutRequest, RangeRequest, TxnRequest};
+use crate::{AuthRequest, Caller, CompactRequest, DeleteRangeRequest, GoRelease, Member, PutRequest, RangeRequest, TxnRequest};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -57,17 +57,29 @@ pub enum Command {
     Auth(AuthRequest),
     /// A command on behalf of a user. Permissions are checked when it is applied. Never nested.
     AsUser(Caller, Box<Command>),
+    /// A command of a mixed cluster, to be applied as its Go members apply it. Always the outermost wrapper.
+    AsRelease(GoRelease, Box<Command>),
     /// Describes a Go member's request that changes none of this state, such as a v2 API write. It fails with
     /// [`crate::KeyspaceError::Unsupported`] and has no effect.
     Unsupported(String),
 }
 
 impl Command {
-    /// The command without its [`Command::AsUser`] wrapper.
+    /// The command without its [`Command::AsRelease`] and [`Command::AsUser`] wrappers.
     pub fn inner(&self) -> &Command {
         match self {
+            Command::AsRelease(_, command) => command.inner(),
             Command::AsUser(_, command) => command,
             command => command,
+        }
+    }
+
+    /// The user on whose behalf the command runs.
+    pub fn caller(&self) -> Option<&Caller> {
+        match self {
+            Command::AsRelease(_, command) => command.caller(),
+            Command::AsUser(caller, _) => Some(caller),
+            _ => None,
         }
     }
 }

@@ -14,7 +14,7 @@
 //!   WatchDispatcher ── pulls new events for watchers after each loop iteration
 //! ```
 //!
-//! Given the same log, the behavior matches etcd 3.5.16, down to the order of sub-revisions and checks: Quorate and Go members
+//! Given the same log, the behavior matches [Go etcd](GoRelease), down to the order of sub-revisions and checks: Quorate and Go members
 //! must hold identical state (see [`Query::HashKv`]). Where etcd would crash, this implementation continues, as documented in
 //! each case.
 //!
@@ -48,6 +48,7 @@ mod members;
 mod new_cluster;
 mod range;
 mod read_view;
+mod release;
 mod request;
 mod response;
 mod restore;
@@ -88,6 +89,7 @@ pub use leases::StoredLeaseTtl as LeaseTerms;
 pub use members::{Member, has_configurable_learner_limit};
 pub use range::KeyRange;
 pub use read_view::{RangeCursor, ReadView, SpaceCursor};
+pub use release::GoRelease;
 pub use request::{
     CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Op, PutRequest, RangeRequest, SortOrder,
     SortTarget, TxnRequest,
@@ -323,7 +325,7 @@ impl<V: ValueStore> Keyspace<V> {
 
     /// Whether an alarm rejects exactly the commands that add data.
     pub fn is_capped(&self) -> bool {
-        self.alarms.restriction() == alarms::AlarmRestriction::Capped
+        self.alarms.restriction().with_auth() == alarms::AlarmRestriction::Capped
     }
 
     /// The current revision.

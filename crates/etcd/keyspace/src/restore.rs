@@ -146,6 +146,8 @@ impl SnapshotHead {
             0 => AlarmRestriction::Unrestricted,
             1 => AlarmRestriction::Capped,
             2 => AlarmRestriction::Corrupt,
+            3 => AlarmRestriction::CappedWithoutAuth,
+            4 => AlarmRestriction::CorruptWithoutAuth,
             _ => return Err(expected(header.offset, "a valid alarm restriction")),
         };
         let downgrade = DowngradeState { enabled: header.flag()?, version: header.string()? };

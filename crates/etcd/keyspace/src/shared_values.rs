@@ -16,7 +16,7 @@ impl Command {
             _ if retained_bytes <= 2 * SHARED_BYTES_MIN => {}
             Command::Put(put) => unshare(put, retained_bytes),
             Command::Txn(txn) => unshare_all(txn, retained_bytes),
-            Command::AsUser(_, command) => command.unshare_minor_values(retained_bytes),
+            Command::AsUser(_, command) | Command::AsRelease(_, command) => command.unshare_minor_values(retained_bytes),
             _ => {}
         }
     }

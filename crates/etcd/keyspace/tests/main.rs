@@ -15,6 +15,7 @@ mod members;
 mod model;
 mod random;
 mod ranges;
+mod releases;
 mod rows;
 mod snapshots;
 mod txns;

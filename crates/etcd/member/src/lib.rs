@@ -56,7 +56,7 @@ pub use link::{LinkState, SinglePeerLinkTracker};
 pub use membership::MembershipCheck;
 pub use options::Options;
 pub use overload::{DequeuedWrite, WriteQueue, overload_retry_delay};
-pub use peers::PeerKinds;
+pub use peers::{ClusterKind, PeerKind, PeerKinds};
 pub use promotion::{AutoPromotion, LearnerProgress, PendingPromotion, PromotionAction};
 pub use publisher::Publisher;
 pub use read_index::{ReadIndexRequest, SharedReadIndex};

@@ -1,19 +1,38 @@
-//! Tracks which peers have announced that they run Quorate. Only those understand log entries that etcd does not have.
+//! Tracks which peers have announced that they run Quorate, and the releases of the others. Only Quorate members understand log
+//! entries that etcd does not have.
 
-use consensus::{NodeId, SmallSet};
+use consensus::{NodeId, SmallMap, SmallSet};
+use keyspace::GoRelease;
 
-/// The members, and which of them are known to run Quorate.
+/// The members, and what each is known to run.
 #[derive(Debug)]
 pub struct PeerKinds {
     members: SmallSet<NodeId>,
-    /// Peers that have identified as Quorate, possibly before they appeared in the local membership.
-    quorate_peers: SmallSet<NodeId>,
+    /// Peers that have connected, possibly before they appeared in the local membership.
+    kinds: SmallMap<NodeId, PeerKind>,
+}
+
+/// The implementation that a peer runs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PeerKind {
+    Quorate,
+    /// Go etcd, with its release if that is supported.
+    Go(Option<GoRelease>),
+}
+
+/// The implementations that the other members run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ClusterKind {
+    OnlyQuorate,
+    Mixed,
+    /// No Go member has connected, but neither has every member.
+    Unknown,
 }
 
 impl PeerKinds {
     /// Creates a tracker in which no member is known to run Quorate yet.
     pub fn new(members: impl IntoIterator<Item = NodeId>) -> PeerKinds {
-        PeerKinds { members: members.into_iter().collect(), quorate_peers: SmallSet::new() }
+        PeerKinds { members: members.into_iter().collect(), kinds: SmallMap::new() }
     }
 
     /// Replaces the set of other members.
@@ -21,17 +40,36 @@ impl PeerKinds {
         self.members = members.into_iter().collect();
     }
 
-    /// Whether all other members run Quorate.
-    pub fn all_run_quorate(&self) -> bool {
-        self.members.iter().all(|member| self.quorate_peers.contains(member))
+    /// Records a connection to `peer`.
+    pub fn on_connected(&mut self, peer: NodeId, kind: PeerKind) {
+        self.kinds.insert(peer, kind);
     }
 
-    /// Records a connection to `peer`. Only Quorate members report a nonzero incarnation.
-    pub fn on_connected(&mut self, peer: NodeId, incarnation: u64) {
-        if incarnation == 0 {
-            self.quorate_peers.remove(&peer);
+    pub fn cluster_kind(&self) -> ClusterKind {
+        if self.of_members().all(|kind| kind == Some(PeerKind::Quorate)) {
+            ClusterKind::OnlyQuorate
+        } else if self.of_members().any(|kind| matches!(kind, Some(PeerKind::Go(_)))) {
+            ClusterKind::Mixed
         } else {
-            self.quorate_peers.insert(peer);
+            ClusterKind::Unknown
+        }
+    }
+
+    /// The oldest release among the Go members.
+    pub fn go_release(&self) -> Option<GoRelease> {
+        self.of_members().filter_map(|kind| kind?.go_release()).min()
+    }
+
+    fn of_members(&self) -> impl Iterator<Item = Option<PeerKind>> {
+        self.members.iter().map(|member| self.kinds.get(member).copied())
+    }
+}
+
+impl PeerKind {
+    pub fn go_release(self) -> Option<GoRelease> {
+        match self {
+            PeerKind::Quorate => None,
+            PeerKind::Go(release) => release,
         }
     }
 }
@@ -43,18 +81,29 @@ mod tests {
     #[test]
     fn peer_counts_as_quorate_only_after_identifying_itself() {
         let mut kinds = PeerKinds::new([NodeId(2), NodeId(3)]);
-        kinds.on_connected(NodeId(2), 7);
-        assert!(!kinds.all_run_quorate(), "3 has not connected yet");
-        kinds.on_connected(NodeId(3), 0);
-        assert!(!kinds.all_run_quorate());
-        kinds.on_connected(NodeId(2), 8);
-        assert!(!kinds.all_run_quorate());
-        kinds.on_connected(NodeId(3), 9);
-        assert!(kinds.all_run_quorate(), "3 was replaced");
+        kinds.on_connected(NodeId(2), PeerKind::Quorate);
+        assert_eq!(kinds.cluster_kind(), ClusterKind::Unknown, "3 has not connected yet");
+        kinds.on_connected(NodeId(3), PeerKind::Go(None));
+        assert_eq!(kinds.cluster_kind(), ClusterKind::Mixed);
+        kinds.on_connected(NodeId(3), PeerKind::Quorate);
+        assert_eq!(kinds.cluster_kind(), ClusterKind::OnlyQuorate, "3 was replaced");
         kinds.set_members([NodeId(2), NodeId(4)]);
-        assert!(!kinds.all_run_quorate(), "4 is new");
-        kinds.on_connected(NodeId(4), 1);
-        assert!(kinds.all_run_quorate());
-        assert!(PeerKinds::new([]).all_run_quorate());
+        assert_eq!(kinds.cluster_kind(), ClusterKind::Unknown, "4 is new");
+        kinds.on_connected(NodeId(4), PeerKind::Quorate);
+        assert_eq!(kinds.cluster_kind(), ClusterKind::OnlyQuorate);
+        assert_eq!(PeerKinds::new([]).cluster_kind(), ClusterKind::OnlyQuorate);
+    }
+
+    #[test]
+    fn release_counts_until_its_member_is_replaced_or_removed() {
+        let [old, new] = [16, 33].map(|patch| Some(GoRelease { minor: 5, patch }));
+        let mut kinds = PeerKinds::new([NodeId(2), NodeId(3)]);
+        kinds.on_connected(NodeId(2), PeerKind::Go(new));
+        kinds.on_connected(NodeId(3), PeerKind::Go(old));
+        assert_eq!(kinds.go_release(), old);
+        kinds.on_connected(NodeId(3), PeerKind::Quorate);
+        assert_eq!(kinds.go_release(), new);
+        kinds.set_members([NodeId(3)]);
+        assert_eq!(kinds.go_release(), None);
     }
 }

@@ -29,7 +29,7 @@ use etcd_storage::{DIR_IDS_FILE, DataFileCacheSizes, MARKER, OpenOutcome, Pendin
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, Version, check_supported, storage_version};
-use keyspace::Command;
+use keyspace::{AlarmAction, AuthStore, Command, GoRelease};
 use std::fs::TryLockError;
 use std::io;
 use std::path::Path;
@@ -73,8 +73,14 @@ pub enum V2Keys {
     Discard,
 }
 
-/// Imports the data of the Go member in the data directory.
-pub fn import_data_dir(data_dir: &Path, wal_dir: Option<&Path>, v2_keys: V2Keys) -> Result<(), ImportError> {
+/// Imports the data of the Go member in the data directory. `go_release` is that of its peers, and [stamps](codec::stamp) the
+/// entries that it has not applied.
+pub fn import_data_dir(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+    v2_keys: V2Keys,
+    go_release: Option<GoRelease>,
+) -> Result<(), ImportError> {
     if wal_dir.is_some() || !data_dir.join(MEMBER).join("wal").is_dir() {
         return Err(ImportError::SeparateWalDir(data_dir.to_owned()));
     }
@@ -85,7 +91,7 @@ pub fn import_data_dir(data_dir: &Path, wal_dir: Option<&Path>, v2_keys: V2Keys)
     let staging = Staging::import(data_dir);
     staging.clear()?;
     info!("importing Go etcd data from {}", data_dir.display());
-    let result = build_member(data_dir, v2_keys);
+    let result = build_member(data_dir, v2_keys, go_release);
     if result.is_err() {
         staging.clear()?;
     }
@@ -148,7 +154,11 @@ fn lock(data_dir: &Path) -> Result<FileLock, ImportError> {
 }
 
 /// Durably builds the new member in the staging directory. Returns its identity, last applied entry and last log entry.
-fn build_member(data_dir: &Path, v2_keys: V2Keys) -> Result<(Identity, Position, Position), ImportError> {
+fn build_member(
+    data_dir: &Path,
+    v2_keys: V2Keys,
+    go_release: Option<GoRelease>,
+) -> Result<(Identity, Position, Position), ImportError> {
     let incompatible = |detail: String| ImportError::Incompatible { dir: data_dir.to_owned(), detail };
     let member_dir = data_dir.join(MEMBER);
     let mut db = GoFile::open(&member_dir.join("snap/db"))?;
@@ -179,7 +189,7 @@ fn build_member(data_dir: &Path, v2_keys: V2Keys) -> Result<(Identity, Position,
     let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default())?;
     let OpenOutcome::Blank(blank) = opened else { panic!("a new directory must be blank") };
     let identity = Identity::of(log.cluster, log.member);
-    let first = index.saturating_sub(CATCH_UP_ENTRIES).max(replay_base(&log)?.index);
+    let first = catch_up_base(&log, contents)?;
     let base = log.position(first).expect("the log has all entries after its base");
     // The real commit index is written later, once the entries it covers are in the WAL.
     let hard_state = HardState { committed: first, ..log.hard_state };
@@ -204,13 +214,16 @@ fn build_member(data_dir: &Path, v2_keys: V2Keys) -> Result<(Identity, Position,
         Ok(())
     };
     if first < log.last() {
-        log.entries(first + 1..=log.last(), |entry| {
+        log.entries(first + 1..=log.last(), |mut entry| {
             if entry.position.index > index {
                 // An unapplied entry must be decodable, because a member cannot skip an entry that its peers apply.
                 let decoded = codec::decode(&entry)
                     .map_err(|error| incompatible(format!("cannot decode WAL entry {}: {error}", entry.position)))?;
-                if let Some(Command::ClusterVersion(version)) = &decoded.command {
+                if let Some(Command::ClusterVersion(version)) = decoded.command.as_ref().map(Command::inner) {
                     check_data_version(data_dir, version)?;
+                }
+                if let Some(release) = go_release.filter(|_| entry.kind == EntryKind::Command) {
+                    entry.data = codec::stamp(entry.data, release);
                 }
             }
             bytes += entry.data.len();
@@ -226,6 +239,24 @@ fn build_member(data_dir: &Path, v2_keys: V2Keys) -> Result<(Identity, Position,
     let last = target.last();
     target.close()?;
     Ok((identity, applied, last))
+}
+
+/// Returns the index after which applied entries are kept for lagging or new members.
+///
+/// With users or alarms, the effect of an entry depends on the patch release that applied it, which Go etcd does not record. Such
+/// entries are not kept, so a member that lacks them gets a snapshot.
+fn catch_up_base(log: &GoLogSummary, contents: &BackendStateWithoutKeys) -> Result<u64, ImportError> {
+    let applied = contents.applied.index;
+    let first = applied.saturating_sub(CATCH_UP_ENTRIES).max(replay_base(log)?.index);
+    let mut depends_on_release = contents.auth != AuthStore::default() || !contents.alarms.is_empty();
+    if first < applied && !depends_on_release {
+        log.entries(first + 1..=applied, |entry| {
+            let command = codec::decode(&entry).ok().and_then(|decoded| decoded.command);
+            depends_on_release |= matches!(command.as_ref().map(Command::inner), Some(Command::Alarm(request)) if request.action != AlarmAction::Get);
+            Ok::<_, ImportError>(())
+        })?;
+    }
+    Ok(if depends_on_release { applied.max(first) } else { first })
 }
 
 /// Returns the position after which the log records every change. In a restored cluster, keys predate the first command: the log

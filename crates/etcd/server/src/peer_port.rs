@@ -18,7 +18,7 @@ use crate::net::address::Listener;
 use crate::net::connection_slots::PeerSlots;
 use crate::peer::chunks::Chunks;
 use crate::peer::facts::FACTS;
-use crate::peer::identity::{advertised_urls, incarnation};
+use crate::peer::identity::{advertised_urls, go_release, incarnation};
 use crate::peer::known_members::PeerIdentityError;
 use crate::peer::stream::StreamBody;
 use crate::peer::watchdog::{WatchdogStream, WriteTimedOutFlag};
@@ -298,16 +298,16 @@ async fn post(request: Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
     if let Err(rejection) = ctx.transport.shared.identity.check(request.headers()) {
         return reject(rejection);
     }
-    let incarnation = incarnation(request.headers());
-    match body::read_all(request.into_body(), &ctx.body_budget).await {
+    let (head, body) = request.into_parts();
+    match body::read_all(body, &ctx.body_budget).await {
         None => reject(Rejection::Unreadable),
-        Some(body) => deliver_posted(&body, incarnation, ctx).await.map_or_else(reject, |()| accepted()),
+        Some(body) => deliver_posted(&body, &head.headers, ctx).await.map_or_else(reject, |()| accepted()),
     }
 }
 
-async fn deliver_posted(body: &[u8], incarnation: u64, ctx: &PeerPortState) -> Result<(), Rejection> {
+async fn deliver_posted(body: &[u8], headers: &HeaderMap, ctx: &PeerPortState) -> Result<(), Rejection> {
     // The connection's peer id matters only for a message type that omits its sender, and streams handle that type.
-    let envelope = match message::decode(NodeId(0), body).map_err(|_| Rejection::Undecodable)? {
+    let mut envelope = match message::decode(NodeId(0), body).map_err(|_| Rejection::Undecodable)? {
         ReceivedMessage::LinkHeartbeat | ReceivedMessage::Ignored { .. } => return Ok(()),
         ReceivedMessage::Message(envelope) => envelope,
     };
@@ -321,7 +321,8 @@ async fn deliver_posted(body: &[u8], incarnation: u64, ctx: &PeerPortState) -> R
         debug!(peer = %peer.id, reason = %entry.reason, "rejected a log entry that this member cannot apply");
         return Err(Rejection::Undecodable);
     }
-    peer.link.deliver_posted(envelope, incarnation).await;
+    validate::stamp(&mut envelope.message, go_release(headers));
+    peer.link.deliver_posted(envelope, incarnation(headers)).await;
     Ok(())
 }
 

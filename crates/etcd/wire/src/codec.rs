@@ -7,12 +7,16 @@
 //! | normal | v2 Request | member attributes or the cluster version, as written by 3.5; or a v2 client's write |
 //! | configuration | raftpb.ConfChange | a membership change ([`crate::conf_change`]) |
 //!
-//! A request *is* the command, so a follower forwards exactly the bytes that the leader appends.
+//! A request *is* the command, so a follower forwards exactly the bytes that the leader appends. In a mixed cluster, the leader
+//! adds a [`stamp`].
 
 mod auth;
 mod deep;
 mod put;
+mod release;
 mod skip;
+
+pub use release::stamp;
 
 use crate::conf_change::ConfChange;
 use crate::json::Attributes;
@@ -46,6 +50,7 @@ pub fn kind(command: &Command) -> EntryKind {
 /// Panics on [`Command::Unsupported`], which is never proposed.
 pub fn encode(id: u64, command: &Command) -> Bytes {
     let (caller, command) = match command {
+        Command::AsRelease(release, command) => return release::with_stamp(&encode(id, command), *release),
         Command::AsUser(caller, command) => (Some(caller), &**command),
         command => (None, command),
     };
@@ -101,7 +106,7 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
         Command::ClusterVersion(version) => {
             request.cluster_version_set = Some(membershippb::ClusterVersionSetRequest { ver: version.clone() });
         }
-        Command::Put(_) | Command::Member(_) | Command::SkipRevisions { .. } | Command::AsUser(..) => {
+        Command::Put(_) | Command::Member(_) | Command::SkipRevisions { .. } | Command::AsUser(..) | Command::AsRelease(..) => {
             unreachable!("{command:?} is handled by encode()")
         }
         Command::Unsupported(name) => panic!("unsupported command {name} must not be proposed"),
@@ -121,7 +126,11 @@ pub fn decode(entry: &Entry) -> Result<DecodedEntry, Malformed> {
 pub fn decode_data(kind: EntryKind, data: &Bytes) -> Result<DecodedEntry, Malformed> {
     match kind {
         EntryKind::Command if data.is_empty() => Ok(DecodedEntry::default()),
-        EntryKind::Command => decode_request(data),
+        EntryKind::Command => {
+            let Some((release, request)) = release::split(data) else { return decode_request(data) };
+            let DecodedEntry { id, command } = decode_request(&request)?;
+            Ok(DecodedEntry { id, command: command.map(|command| Command::AsRelease(release, Box::new(command))) })
+        }
         EntryKind::Configuration => {
             let (id, change) = ConfChange::decode(data)?;
             Ok(DecodedEntry { id: nonzero_id(id), command: change.map(Command::Member) })

@@ -1,6 +1,7 @@
 //! The etcd version that is reported to clients and peers.
 
 use core::fmt;
+use keyspace::GoRelease;
 
 /// The etcd version that Quorate reports. Clients and peers gate features on it.
 pub const SERVER: &str = "3.6.14";
@@ -90,6 +91,12 @@ impl Version {
     /// Whether this etcd applies `cluster_member_attr_set` and `cluster_version_set`. Older ones panic on them.
     pub fn has_v3_cluster_entries(self) -> bool {
         self.release() >= (3, 5)
+    }
+
+    /// The release of a Go member that reports this version, if it can share a cluster with Quorate.
+    pub fn go_release(self) -> Option<GoRelease> {
+        let release = GoRelease { minor: self.minor.try_into().ok()?, patch: self.patch.try_into().unwrap_or(u8::MAX) };
+        (self.major == 3 && self >= Version::V3_5).then_some(release)
     }
 
     /// Formats the version as `major.minor`.

@@ -10,16 +10,16 @@
 //! | users and roles | `root`, except that users may read their own record and roles |
 //! | auth status | none |
 //!
-//! Go members skip some of these checks. Before 3.5.28 and 3.5.30, they ignore nested transactions, and leases and `prev_kv`
-//! within transactions. Before 3.7, only the member that received the request checks the reads of a write transaction. A Go
-//! member checks nothing while an alarm raised since its startup is active (server/etcdserver/apply.go, Alarm). To prevent
-//! divergence, the receiving server checks [`PermissionQuery::Write`] before proposing such a command.
+//! Older Go members skip some of these checks, and so does every member of their cluster ([`crate::release`]). Before 3.7, only
+//! the Go member that received a write transaction checks its reads. So the receiving server checks [`PermissionQuery::Write`]
+//! before it proposes such a command, which always makes every check.
 
 use super::reversed_range::{PermissionTree, TieBreak};
 use super::spans::{SpanEnd, cover};
 use super::{AuthError, AuthRequest, AuthStore, Caller, PermissionQuery, ROOT, User};
 use crate::leases::Leases;
-use crate::{Command, DeleteRangeRequest, Keyspace, KeyspaceError, Op, PutRequest, Query, TxnRequest, ValueStore};
+use crate::release::Fix;
+use crate::{Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, Op, PutRequest, Query, TxnRequest, ValueStore};
 use bytes::Bytes;
 
 /// The kind of access to a key or a range.
@@ -36,16 +36,23 @@ struct Authorizer<'a> {
     leases: &'a Leases,
     caller: &'a Caller,
     tie_break: TieBreak,
+    /// The release whose checks apply, or `None` for all checks.
+    release: Option<GoRelease>,
 }
 
 impl<V: ValueStore> Keyspace<V> {
     /// Checks that the caller may run the command.
-    pub(crate) fn authorize(&self, caller: Option<&Caller>, command: &Command) -> Result<(), KeyspaceError> {
-        if !self.auth.store.is_enabled() {
+    pub(crate) fn authorize(
+        &self,
+        release: Option<GoRelease>,
+        caller: Option<&Caller>,
+        command: &Command,
+    ) -> Result<(), KeyspaceError> {
+        if !self.auth.store.is_enabled() || self.alarms.is_auth_suspended() {
             return Ok(());
         }
         let anonymous = Caller::default();
-        self.authorizer(caller.unwrap_or(&anonymous)).command(command).map_err(KeyspaceError::from)
+        self.authorizer(release, caller.unwrap_or(&anonymous)).command(command).map_err(KeyspaceError::from)
     }
 
     /// Checks that the user may run the query. `revision` is the token's auth revision, or `None` if the user was looked up by
@@ -59,12 +66,12 @@ impl<V: ValueStore> Keyspace<V> {
         // An empty key means the smallest possible key.
         let key = if key.is_empty() { &Bytes::from_static(b"\0") } else { key };
         let caller = Caller { user: user.clone(), revision: revision.unwrap_or(self.auth.store.revision) };
-        self.authorizer(&caller).range(Access::Read, key, range_end)
+        self.authorizer(None, &caller).range(Access::Read, key, range_end)
     }
 
-    fn authorizer<'a>(&'a self, caller: &'a Caller) -> Authorizer<'a> {
-        let tie_break = if self.is_cluster_at_least([3, 7]) { TieBreak::EndKey } else { TieBreak::Insertion };
-        Authorizer { store: &self.auth.store, leases: &self.leases, caller, tie_break }
+    fn authorizer<'a>(&'a self, release: Option<GoRelease>, caller: &'a Caller) -> Authorizer<'a> {
+        let tie_break = if self.is_at_least(release, 7) { TieBreak::EndKey } else { TieBreak::Insertion };
+        Authorizer { store: &self.auth.store, leases: &self.leases, caller, tie_break, release }
     }
 }
 
@@ -82,7 +89,7 @@ impl AuthStore {
         }
         let caller = Caller { user: user.clone(), revision: revision.unwrap_or(self.revision) };
         // A query changes nothing, so members need not agree on the tie-break.
-        let authorizer = Authorizer { store: self, leases, caller: &caller, tie_break: TieBreak::Insertion };
+        let authorizer = Authorizer { store: self, leases, caller: &caller, tie_break: TieBreak::Insertion, release: None };
         match query {
             Query::Range(range) => authorizer.range(Access::Read, &range.key, &range.range_end)?,
             Query::Txn(txn) => authorizer.txn(txn)?,
@@ -177,8 +184,12 @@ impl Authorizer<'_> {
         }
         txn.success.iter().chain(&txn.failure).try_for_each(|op| match op {
             Op::Range(range) => self.range(Access::Read, &range.key, &range.range_end),
+            Op::Put(put) if Fix::TxnPutPermissions.is_missing_in(self.release) => {
+                self.range(Access::Write, &put.key, &Bytes::new())
+            }
             Op::Put(put) => self.put(put),
             Op::DeleteRange(delete) => self.delete(delete),
+            Op::Txn(_) if Fix::NestedPermissions.is_missing_in(self.release) => Ok(()),
             Op::Txn(txn) => self.txn(txn),
             Op::Empty => Ok(()),
         })
@@ -190,7 +201,8 @@ impl Authorizer<'_> {
     }
 
     fn lease(&self, access: Access, id: i64) -> Result<(), AuthError> {
-        if id == 0 || self.require_root().is_ok() || self.covers_all_keys(access) {
+        let is_exempt = || self.require_root().is_ok() && !Fix::RootOwnsLeases.is_missing_in(self.release);
+        if id == 0 || is_exempt() || self.covers_all_keys(access) {
             return Ok(());
         }
         self.leases.keys_of(id).try_for_each(|key| self.range(access, key, &Bytes::new()))
@@ -246,7 +258,7 @@ impl Authorizer<'_> {
 }
 
 impl Command {
-    /// Whether members may disagree on a user's permission for this command once it is in the log, even without an alarm.
+    /// Whether this command may escape a permission check once it is in the log of a mixed cluster, even without an alarm.
     pub fn authorization_may_diverge(&self) -> bool {
         let Command::Txn(txn) = self else { return false };
         txn.success.iter().chain(&txn.failure).any(|op| match op {

@@ -91,7 +91,7 @@ fn write_db(data_dir: &Path, buckets: Vec<EncodedBucket>) {
 fn import_from_etcd_3_6_preserves_state() {
     let root = tempfile::tempdir().expect("create temp dir");
     write_data_dir(root.path(), false);
-    let (identity, applied, last) = build_member(root.path(), V2Keys::Reject).expect("import member");
+    let (identity, applied, last) = build_member(root.path(), V2Keys::Reject, None).expect("import member");
     assert_eq!((identity, applied, last), (Identity::of(CLUSTER, MEMBER), Position::new(2, 5), Position::new(2, 5)));
 
     let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
@@ -115,12 +115,32 @@ fn import_from_etcd_3_6_preserves_state() {
 fn import_of_restored_member_compacts_bootstrap_entries() {
     let root = tempfile::tempdir().expect("create temp dir");
     write_data_dir(root.path(), true);
-    build_member(root.path(), V2Keys::Reject).expect("import member");
+    build_member(root.path(), V2Keys::Reject, None).expect("import member");
     let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
     let opened = open_keyspace(staged, LogOptions::default(), DataFileCacheSizes::default());
     let Ok(OpenOutcome::Member(store)) = opened else { panic!("expected member data") };
     // A follower that lacks entry 1 gets a snapshot, which contains the keys.
     assert_eq!(store.log.base(), Position::new(1, 1));
+}
+
+#[test]
+fn import_with_users_keeps_no_applied_entries_and_stamps_the_others() {
+    let root = tempfile::tempdir().unwrap();
+    write_data_dir(root.path(), false);
+    let mut buckets = buckets();
+    for row in buckets.iter_mut().flat_map(|bucket| &mut bucket.rows) {
+        match &row.0[..] {
+            b"authRevision" | b"consistent_index" => row.1 = 3u64.to_be_bytes().into(),
+            _ => {}
+        }
+    }
+    write_db(root.path(), buckets);
+
+    let release = GoRelease { minor: 6, patch: 8 };
+    import_data_dir(root.path(), None, V2Keys::Reject, Some(release)).unwrap();
+    let (store, _) = crate::offline::open(root.path(), None, crate::offline::Access::Modify).unwrap();
+    assert_eq!(store.log.base(), Position::new(2, 3));
+    assert_eq!(store.log.reader().read(4, 4, BATCH_BYTES).unwrap()[0].data, codec::stamp(ENTRIES[3].2.into(), release));
 }
 
 /// `--force-new-cluster`, and a restore by etcdctl 3.4, can leave former members in the database. etcd 3.5 ignores them.
@@ -138,7 +158,7 @@ fn import_omits_members_that_only_the_database_has() {
     }
     write_db(root.path(), buckets);
 
-    import_data_dir(root.path(), None, V2Keys::Reject).unwrap();
+    import_data_dir(root.path(), None, V2Keys::Reject, None).unwrap();
     let (store, _) = crate::offline::open(root.path(), None, crate::offline::Access::Modify).unwrap();
     assert_eq!(store.machine.members().map(|member| member.id).collect::<Vec<_>>(), [MEMBER.0]);
 }
@@ -151,7 +171,7 @@ fn import_and_preflight_reject_etcd_3_8() {
         let mut buckets = buckets();
         buckets.iter_mut().flat_map(|bucket| &mut bucket.rows).find(|row| row.0 == key.as_bytes()).unwrap().1 = b"3.8.0".to_vec();
         write_db(root.path(), buckets);
-        let error = import_data_dir(root.path(), None, V2Keys::Reject).unwrap_err().to_string();
+        let error = import_data_dir(root.path(), None, V2Keys::Reject, None).unwrap_err().to_string();
         assert!(error.contains("version 3.8.0"), "{error}");
         assert_eq!(preflight(root.path()).unwrap_err().to_string(), error);
         assert_eq!(Disk::real(root.path()).list("").unwrap(), ["member"]);
@@ -177,7 +197,7 @@ fn etcd_3_7_member_round_trips_during_downgrade_without_v2_store() {
     let original = GoFile::open(&db).unwrap().contents;
     assert!(original.has_authoritative_members() && original.downgrade.target() == Some("3.6.0"), "{original:?}");
 
-    import_data_dir(dir, None, V2Keys::Reject).unwrap();
+    import_data_dir(dir, None, V2Keys::Reject, None).unwrap();
     let hash = crate::offline::open(dir, None, crate::offline::Access::Modify)
         .unwrap()
         .0

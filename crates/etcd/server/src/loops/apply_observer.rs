@@ -178,7 +178,7 @@ impl LoggedCommand {
         let event = AuditEvent {
             origin,
             // The member's own commands run as root, but root did not request them.
-            user: if let (Command::AsUser(caller, _), Some(_)) = (&self.command, origin) { Some(&caller.user) } else { None },
+            user: origin.and(self.command.caller()).map(|caller| &caller.user),
             outcome,
             error: error.as_ref().map(Status::message),
             index: Some(self.index),

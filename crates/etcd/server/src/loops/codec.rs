@@ -7,7 +7,7 @@ use consensus::{Entry, EntryKind, NodeId};
 use etcd_storage::Machine;
 use etcd_wire::codec;
 use etcd_wire::request_id::RequestIdGenerator;
-use keyspace::{AuthRequest, Command};
+use keyspace::{AuthRequest, Command, GoRelease};
 use replica::{DecodedEntry, RequestId, Undecodable};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,12 +18,14 @@ pub(crate) struct EtcdCodec {
     ids: RequestIdGenerator,
     /// Whether a peer needs [`codec::encode_legacy`].
     has_legacy_peer: Arc<AtomicBool>,
+    /// The release of the Go members, with which this member [stamps](codec::stamp) the entries that it appends as leader.
+    pub(super) go_release: Option<GoRelease>,
 }
 
 impl EtcdCodec {
     /// `since_epoch` is the member's start time relative to the Unix epoch.
     pub(crate) fn new(me: NodeId, since_epoch: Duration, has_legacy_peer: Arc<AtomicBool>) -> EtcdCodec {
-        EtcdCodec { ids: RequestIdGenerator::new(me, since_epoch), has_legacy_peer }
+        EtcdCodec { ids: RequestIdGenerator::new(me, since_epoch), has_legacy_peer, go_release: None }
     }
 }
 
@@ -71,9 +73,12 @@ impl replica::Codec for EtcdCodec {
         }
     }
 
-    /// Requests and commands share one encoding, so a forwarded request is appended unchanged.
+    /// Requests and commands share one encoding, so a forwarded request is not encoded again.
     fn encode(&self, _: RequestId, _: &Command, request: Bytes) -> Bytes {
-        request
+        match self.go_release {
+            Some(release) => codec::stamp(request, release),
+            None => request,
+        }
     }
 
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {

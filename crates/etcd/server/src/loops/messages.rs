@@ -3,6 +3,7 @@
 use crate::disk::DataEvent;
 use crate::peer::member_list::StoredMemberList;
 use consensus::NodeId;
+use etcd_member::PeerKind;
 use replica::{ProtocolCommand, ProtocolReport};
 use storage::DurablePosition;
 
@@ -25,5 +26,5 @@ pub(crate) enum MessageFromProtocol {
     /// See [`DataEvent`].
     Data(DataEvent),
     /// A peer connected. See [`etcd_member::PeerKinds::on_connected`].
-    Connected { peer: NodeId, incarnation: u64 },
+    Connected { peer: NodeId, kind: PeerKind },
 }

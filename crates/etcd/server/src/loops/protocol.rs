@@ -15,6 +15,7 @@ use crate::peer::{Transport, snapshot};
 use crate::shared::status::SharedStatus;
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Role, SmallSet, Snapshot};
 use etcd_member::LearnerProgress;
+use etcd_member::PeerKind;
 use journal::{Event, millis};
 use logfile::Stage;
 use raft::{CampaignReason, Decision};
@@ -293,7 +294,8 @@ impl ProtocolIo for ProtocolLoop {
 
                 info!("peer-id" = %peer, "peer became active");
                 self.outputs.metrics.peer_connected(me, peer);
-                self.send_to_replica(MessageFromProtocol::Connected { peer, incarnation });
+                let kind = if incarnation == 0 { PeerKind::Go(extensions.go_release) } else { PeerKind::Quorate };
+                self.send_to_replica(MessageFromProtocol::Connected { peer, kind });
                 self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             PeerEvent::Disconnected { peer, how } => {

@@ -23,7 +23,7 @@ use crate::shared::workers::Workers;
 use consensus::{Instant, NodeId, Position, Role, Snapshot, StateMachine, WallTime};
 use etcd_member::iteration::{self, InputSource, ReplicaIo, SharedState};
 use etcd_member::{
-    DequeuedWrite, Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup, WriteQueue,
+    ClusterKind, DequeuedWrite, Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup, WriteQueue,
 };
 use etcd_storage::{DataValues, Machine, MembershipFile};
 use keyspace::{AuthRequest, Command, KeyspaceResponse, MembersResult, PermissionQuery, Query, ValueStore};
@@ -127,11 +127,12 @@ impl ReplicaLoop {
         let members = configuration.voters.into_iter().chain(configuration.learners);
         let peer_kinds = PeerKinds::new(members.filter(|&member| member != outputs.me));
 
-        let observer = CommandObserver::new(outputs.me, outputs.metrics.clone(), audit.clone(), replica.status().committed.index);
+        let pending = PendingRequests::new(outputs.metrics.clone());
+        let replayed_index = replica.status().committed.index;
+        let observer = CommandObserver::new(outputs.me, outputs.metrics.clone(), audit.clone(), replayed_index);
         replica.set_apply_observer(Box::new(observer));
-        replica.machine_mut().set_lease_checkpoints(outputs.lease_checkpoints.unwrap_or(peer_kinds.all_run_quorate()));
 
-        let replica_loop = ReplicaLoop {
+        let mut replica_loop = ReplicaLoop {
             replica,
             housekeeping,
             startup,
@@ -141,7 +142,7 @@ impl ReplicaLoop {
             clock,
             peer_kinds,
             streams,
-            pending: PendingRequests::new(outputs.metrics.clone()),
+            pending,
             writes: WriteQueue::new(outputs.request_timeout),
             outputs,
             audit,
@@ -152,14 +153,17 @@ impl ReplicaLoop {
             effects: Vec::new(),
         };
 
+        replica_loop.on_peer_kinds_changed();
         // Publish before serving clients, so that a joining member is not mistaken for a voter.
         replica_loop.publish_status();
         replica_loop
     }
 
-    fn update_lease_checkpoints(&mut self) {
-        let is_enabled = self.outputs.lease_checkpoints.unwrap_or(self.peer_kinds.all_run_quorate());
-        self.replica.machine_mut().set_lease_checkpoints(is_enabled);
+    fn on_peer_kinds_changed(&mut self) {
+        let kind = self.peer_kinds.cluster_kind();
+        let has_checkpoints = self.outputs.lease_checkpoints.unwrap_or(kind == ClusterKind::OnlyQuorate);
+        self.replica.machine_mut().set_lease_checkpoints(has_checkpoints);
+        self.replica.codec_mut().go_release = self.peer_kinds.go_release();
     }
 
     /// Runs until the data file fails or a log entry cannot be decoded.
@@ -300,9 +304,9 @@ impl ReplicaLoop {
                 self.handle(Event::Report(report));
             }
             MessageFromProtocol::Data(event) => self.on_data(event)?,
-            MessageFromProtocol::Connected { peer, incarnation } => {
-                self.peer_kinds.on_connected(peer, incarnation);
-                self.update_lease_checkpoints();
+            MessageFromProtocol::Connected { peer, kind } => {
+                self.peer_kinds.on_connected(peer, kind);
+                self.on_peer_kinds_changed();
             }
         }
         Ok(())
@@ -513,7 +517,7 @@ impl ReplicaLoop {
         });
 
         self.peer_kinds.set_members(others);
-        self.update_lease_checkpoints();
+        self.on_peer_kinds_changed();
     }
 
     fn publish_usage(&self) {

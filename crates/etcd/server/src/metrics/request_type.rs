@@ -74,7 +74,11 @@ impl RequestType {
             Command::Auth(AuthRequest::RoleList) => RequestType::AuthRoleList,
             Command::Auth(AuthRequest::RoleGrantPermission { .. }) => RequestType::AuthRoleGrantPermission,
             Command::Auth(AuthRequest::RoleRevokePermission { .. }) => RequestType::AuthRoleRevokePermission,
-            Command::Member(_) | Command::SkipRevisions { .. } | Command::AsUser(..) | Command::Unsupported(_) => return None,
+            Command::Member(_)
+            | Command::SkipRevisions { .. }
+            | Command::AsUser(..)
+            | Command::AsRelease(..)
+            | Command::Unsupported(_) => return None,
         })
     }
 }

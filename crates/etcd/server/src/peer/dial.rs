@@ -2,6 +2,7 @@
 
 use super::blocks::Blocks;
 use super::framing::Decoder;
+use super::identity::go_release;
 use super::known_members::{DUPLICATE_STATUS, PeerIdentityError};
 use super::link::{OpenStream, StreamEnd};
 use super::rejected::RejectionKind;
@@ -17,6 +18,7 @@ use etcd_wire::peer::{Envelope, ReceivedMessage};
 use etcd_wire::url::{Url, authority};
 use etcd_wire::version::Version;
 use hyper::{HeaderMap, Response, StatusCode};
+use keyspace::GoRelease;
 use raft::Body;
 use std::io::ErrorKind;
 use std::pin::pin;
@@ -213,6 +215,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
     info!(remote_peer_id = %peer.id, stream = ?kind, "established TCP streaming connection with remote peer");
 
     let received = shared.metrics.peer_received(peer.id);
+    let release = go_release(response.headers());
     let mut body = response.into_body();
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
     let mut rejected = RejectedMessageLog::default();
@@ -245,7 +248,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
             stream.on_received();
         }
 
-        match deliver(shared, &stream, &mut decoder, data, &mut body.blocks, &mut rejected).await {
+        match deliver(shared, &stream, release, &mut decoder, data, &mut body.blocks, &mut rejected).await {
             Ok(true) => {}
             Ok(false) => break StreamEnd::Abandoned,
             Err(error) => {
@@ -289,6 +292,7 @@ impl RejectedMessageLog {
 async fn deliver(
     shared: &TransportState,
     stream: &OpenStream,
+    release: Option<GoRelease>,
     decoder: &mut Decoder,
     mut input: Bytes,
     blocks: &mut Blocks,
@@ -312,6 +316,7 @@ async fn deliver(
                 }
 
                 blocks.limit_sharing(&mut envelope.message);
+                validate::stamp(&mut envelope.message, release);
                 if !stream.deliver(envelope).await {
                     return Ok(false);
                 }

@@ -5,9 +5,10 @@ use etcd_wire::peer::http::{
     CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Rejection, SERVER_FROM, SERVER_VERSION, check, parse_id,
 };
 use etcd_wire::url::{Address, Url};
-use etcd_wire::version::{MIN_CLUSTER, SERVER};
+use etcd_wire::version::{MIN_CLUSTER, SERVER, Version};
 use hyper::header::{HOST, HeaderMap, HeaderValue};
 use identity::{Claim, History, PodName};
+use keyspace::GoRelease;
 use runtime::own_pod::OwnPod;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
@@ -178,12 +179,19 @@ pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
     headers.get(INCARNATION).and_then(|value| u64::from_str_radix(value.to_str().ok()?, 16).ok()).unwrap_or(0)
 }
 
-/// The additions to etcd's Raft messages that a peer accepts.
+/// Returns the sender's release, if it runs a supported Go etcd.
+pub(crate) fn go_release(headers: &HeaderMap) -> Option<GoRelease> {
+    let version = headers.get(SERVER_VERSION).filter(|_| incarnation(headers) == 0)?;
+    Version::parse(version.to_str().ok()?)?.go_release()
+}
+
+/// The additions to etcd's Raft messages that a peer accepts, and the stamp that its entries need.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RaftExtensions {
     pub(crate) bound_proposals: bool,
     pub(crate) bound_reads: bool,
     pub(crate) reports: bool,
+    pub(crate) go_release: Option<GoRelease>,
 }
 
 impl RaftExtensions {
@@ -192,6 +200,7 @@ impl RaftExtensions {
             bound_proposals: headers.contains_key(BOUND_PROPOSALS),
             bound_reads: headers.contains_key(BOUND_READS),
             reports: headers.contains_key(REPORTS),
+            go_release: go_release(headers),
         }
     }
 }

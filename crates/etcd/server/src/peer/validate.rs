@@ -1,7 +1,9 @@
-//! Rejects peer messages with entries that this member could not apply.
+//! Rejects peer messages with entries that this member could not apply, and stamps the entries from Go members.
 
-use consensus::Entry;
+use bytes::Bytes;
+use consensus::{Entry, EntryKind};
 use etcd_wire::codec;
+use keyspace::GoRelease;
 use raft::{Body, Message};
 use replica::Undecodable;
 
@@ -20,6 +22,21 @@ pub(crate) fn check(message: &Message) -> Result<(), InapplicableEntry> {
     entries.iter().try_for_each(|entry| {
         decode_entry(entry).map(drop).map_err(|reason| InapplicableEntry { index: entry.position.index, commit: *commit, reason })
     })
+}
+
+/// [Stamps](codec::stamp) the entries and proposals in a message, if its sender runs this release of Go etcd.
+pub(crate) fn stamp(message: &mut Message, sender: Option<GoRelease>) {
+    let Some(release) = sender else { return };
+    let stamp = |kind, data: &mut Bytes| {
+        if kind == EntryKind::Command {
+            *data = codec::stamp(std::mem::take(data), release);
+        }
+    };
+    match &mut message.body {
+        Body::Append { entries, .. } => entries.iter_mut().for_each(|entry| stamp(entry.kind, &mut entry.data)),
+        Body::Propose { proposals } => proposals.iter_mut().for_each(|(kind, data)| stamp(*kind, data)),
+        _ => {}
+    }
 }
 
 /// Decodes an entry. Fails if this member cannot apply it.

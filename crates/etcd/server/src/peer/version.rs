@@ -4,9 +4,9 @@ use super::http::HttpClient;
 use etcd_wire::json::{self, Versions};
 use etcd_wire::peer::http::VERSION;
 use etcd_wire::url::Url;
-use etcd_wire::version::{UnsupportedVersion, check_supported};
+use etcd_wire::version::{UnsupportedVersion, Version, check_supported};
 use futures_util::future::join_all;
-use keyspace::Member;
+use keyspace::{GoRelease, Member};
 use std::time::Duration;
 
 /// Timeout for a request to `/version` that delays a start or a client, and whose response is optional.
@@ -14,14 +14,19 @@ pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a request that decides a version. It matches Go etcd's.
 pub(crate) const NEGOTIATION_TIMEOUT: Duration = Duration::from_secs(7);
 
-/// Fails if any peer reports a server or cluster version that is too new.
-pub(crate) async fn check_peers(client: &HttpClient, urls: impl IntoIterator<Item = &Url>) -> Result<(), UnsupportedVersion> {
+/// Fails if any peer reports a server or cluster version that is too new. Returns the oldest release among the Go members.
+pub(crate) async fn check_peers(
+    client: &HttpClient,
+    urls: impl IntoIterator<Item = &Url>,
+) -> Result<Option<GoRelease>, UnsupportedVersion> {
     let check = async |url| {
-        let Some(Versions { server, cluster, .. }) = request(client, url, SHORT_TIMEOUT).await else { return Ok(()) };
+        let Some(Versions { server, cluster, quorate, .. }) = request(client, url, SHORT_TIMEOUT).await else { return Ok(None) };
         check_supported(format_args!("the cluster at {url}"), &cluster)?;
-        check_supported(format_args!("the member at {url}"), &server)
+        check_supported(format_args!("the member at {url}"), &server)?;
+        Ok(Version::parse(&server).filter(|_| quorate.is_none()).and_then(Version::go_release))
     };
-    join_all(urls.into_iter().map(check)).await.into_iter().collect()
+    let releases: Result<Vec<_>, _> = join_all(urls.into_iter().map(check)).await.into_iter().collect();
+    Ok(releases?.into_iter().flatten().min())
 }
 
 /// The versions that a member reports; `None` if it does not respond within the [scaled](HttpClient::scaled) timeout.

@@ -49,6 +49,7 @@ pub(crate) fn requested(command: &Command) -> Vec<Change> {
         | Command::MemberAttributes { .. }
         | Command::SkipRevisions { .. }
         | Command::AsUser(..)
+        | Command::AsRelease(..)
         | Command::Unsupported(_) => return Vec::new(),
     };
     vec![change]

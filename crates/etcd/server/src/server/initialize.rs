@@ -42,9 +42,9 @@ pub(super) async fn initialize(
     let listeners = Listeners::bind(config, &panic_watch).await?;
 
     let client = HttpClient::new(listeners.connector(), config.dial_timeout());
-    versions::check_first_start(config, &client).await?;
+    let go_release = versions::check_first_start(config, &client).await?;
 
-    let (opened, disk, mirrors, space) = data_dir::open(config)?;
+    let (opened, disk, mirrors, space) = data_dir::open(config, go_release)?;
     if let Some(output) = &config.audit_log {
         let failed = |source| StartError::AuditLog { output: output.to_string(), source };
         *audit = Some(AuditLog::open(output, &config.name).map_err(failed)?);

@@ -10,6 +10,7 @@ use etcd_storage::{
     ConfiguredWalDir, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata, restrict_permissions,
     with_wal_repair,
 };
+use keyspace::GoRelease;
 use runtime::busy::log_if_slow;
 use runtime::clock::{random_u64, wall};
 use runtime::space::SpaceMonitor;
@@ -20,8 +21,11 @@ use tracing::{info, warn};
 /// The small files that the scrub rewrites from memory.
 const METADATA: &[&str] = &["quorate", "quorate.copy", "births", "births.copy", "membership", "quorate-log", "quorate-log.copy"];
 
-/// Locks and reads the data directory, in the current format.
-pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>, SpaceMonitor), StartError> {
+/// Locks and reads the data directory, in the current format. An import needs the release of the Go members.
+pub(crate) fn open(
+    config: &Config,
+    go_release: Option<GoRelease>,
+) -> Result<(OpenOutcome, Disk, Vec<Mirror>, SpaceMonitor), StartError> {
     // The path must be absolute: it is recorded in the WAL directory, and may be read from any working directory.
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     import::resume(&data_dir)?;
@@ -32,7 +36,7 @@ pub(crate) fn open(config: &Config) -> Result<(OpenOutcome, Disk, Vec<Mirror>, S
         Contents::GoEtcd => log_if_slow(format!("importing the etcd data in {}", data_dir.display()), || {
             let _progress = cli::progress::Progress::start("importing the etcd data");
             let v2_keys = if config.discard_v2_keys { V2Keys::Discard } else { V2Keys::Reject };
-            import::import_data_dir(&config.data_dir, config.wal_dir.as_deref(), v2_keys)
+            import::import_data_dir(&config.data_dir, config.wal_dir.as_deref(), v2_keys, go_release)
         })?,
         Contents::Legacy | Contents::Migrating => {
             recovery_flags::record_legacy(config, &Disk::private(&data_dir))?;

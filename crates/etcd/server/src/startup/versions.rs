@@ -7,6 +7,7 @@ use crate::peer::version::check_peers;
 use etcd_migrate::data_dir::inspect_data_dir;
 use etcd_migrate::import;
 use etcd_storage::layout::Contents;
+use keyspace::GoRelease;
 use tls::{Connector, Settings};
 
 /// Runs the version check of a first start without starting. Blocks, and must not be called from a runtime.
@@ -17,14 +18,14 @@ pub fn check_versions(config: &Config) -> Result<(), StartError> {
     let checked = runtime.block_on(check_first_start(config, &HttpClient::new(connector, config.dial_timeout())));
     // Do not wait for name lookups.
     runtime.shutdown_background();
-    checked
+    checked.map(drop)
 }
 
 /// Checks the versions of any Go etcd data and of the reachable `--initial-cluster` peers, before a bootstrap, join or import
-/// writes anything.
-pub(crate) async fn check_first_start(config: &Config, client: &HttpClient) -> Result<(), StartError> {
+/// writes anything. Returns the release of those that run Go etcd.
+pub(crate) async fn check_first_start(config: &Config, client: &HttpClient) -> Result<Option<GoRelease>, StartError> {
     match inspect_data_dir(&config.data_dir)? {
-        Contents::Current | Contents::Legacy | Contents::Migrating => return Ok(()),
+        Contents::Current | Contents::Legacy | Contents::Migrating => return Ok(None),
         Contents::Empty => {}
         Contents::GoEtcd => import::preflight(&config.data_dir)?,
     }

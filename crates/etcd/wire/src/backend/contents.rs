@@ -49,7 +49,8 @@ pub struct BackendStateWithoutKeys {
     /// The state of a cluster downgrade.
     pub downgrade: DowngradeState,
     conf_state: Option<ConfState>,
-    alarms: SmallSet<Alarm>,
+    /// The active alarms.
+    pub alarms: SmallSet<Alarm>,
 }
 
 impl BackendStateWithoutKeys {

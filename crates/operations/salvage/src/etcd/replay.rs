@@ -159,8 +159,8 @@ impl Replay {
 
     fn apply_command(&mut self, position: Position, command: &Command) -> Result<()> {
         // Authentication may have been set up entirely in the lost entries.
-        let uses_auth = matches!(command.inner(), Command::Auth(_))
-            || matches!(command, Command::AsUser(caller, _) if !caller.user.is_empty());
+        let uses_auth =
+            matches!(command.inner(), Command::Auth(_)) || command.caller().is_some_and(|caller| !caller.user.is_empty());
         self.report.auth_uncertain |= uses_auth && self.report.lost_writes.iter().any(|lost| matches!(lost.unit, Unit::Index));
         let writes = Writes::of(command);
         let is_decidable = if self.has_diverged {
