@@ -1,5 +1,6 @@
 //! A Lock or Campaign call ends at a partitioned member, and its retry waits at another one with the same lease. The first call's
-//! writes arrive after the partition. The retry must keep its place, and be the only winner.
+//! writes arrive after the partition. The retry must keep its place, and be the only winner. Without a retry, the
+//! first call's key must disappear.
 
 use crate::harness::executor::Executor;
 use crate::harness::workload::locks::Contest;
@@ -8,6 +9,7 @@ use crate::support::wait;
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use rustix::process::Signal;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tonic::Status;
@@ -39,6 +41,46 @@ fn late_write_spares_the_retry() {
 #[test]
 fn late_deletion_spares_the_retry() {
     retry_elsewhere(&[], HEALTHY, FirstCall::Waiting);
+}
+
+#[test]
+fn call_that_ends_without_a_quorum_is_withdrawn() {
+    Spec::new(Product::Etcd).run(|mut cluster| {
+        let clients = Clients::new(&cluster);
+        let others = cluster.all_but(&[CUT_OFF]);
+        let cancel = |calls: Vec<JoinHandle<_>>| {
+            calls.iter().for_each(JoinHandle::abort);
+            std::thread::sleep(CALL_DELAY);
+        };
+        let wait_for_withdrawal = |cluster: &Cluster, lease| {
+            let mut client = cluster.client(CUT_OFF, Duration::from_secs(10));
+            wait("a write", || client.put("barrier", Vec::new()));
+            wait("the withdrawal", || versions(cluster, CUT_OFF, lease) == [0, 0]);
+        };
+
+        // The writes of free locks are in the leader's log, and commit after their calls have ended.
+        transfer_leadership(&cluster, CUT_OFF);
+        cluster.signal(&others, Signal::STOP);
+        let calls = clients.call(CUT_OFF, RIVAL);
+        std::thread::sleep(CALL_DELAY);
+        cancel(calls);
+        cluster.signal(&others, Signal::CONT);
+        wait_for_withdrawal(&cluster, RIVAL);
+
+        // The deletions of waiting calls are lost with their leader.
+        transfer_leadership(&cluster, HEALTHY);
+        for call in clients.call(HEALTHY, HOLDER) {
+            clients.executor.handle().block_on(call).unwrap().unwrap();
+        }
+        let calls = clients.call(CUT_OFF, RETRIER);
+        wait_for_keys(&cluster, CUT_OFF, RETRIER);
+        cluster.signal(&others, Signal::STOP);
+        cancel(calls);
+        cluster.kill(&others);
+        cluster.spawn(&others);
+        wait_for_withdrawal(&cluster, RETRIER);
+        assert_eq!(versions(&cluster, CUT_OFF, HOLDER), [1, 1]);
+    });
 }
 
 mod originals {

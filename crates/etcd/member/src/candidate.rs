@@ -1,12 +1,12 @@
 //! The transactions on the key of a Lock or Campaign call.
 //!
-//! As in Go etcd, a call deletes its key only if it ends while it waits for an older key. A call that ends during a write deletes
-//! nothing: the write can land after a retry has adopted the key, and a retry at a Go member leaves no trace.
+//! A call that ends without the lock *withdraws*: it deletes its key. All calls with the same lease share one key, and the deletion
+//! can be arbitrarily late. So a call that finds an existing key *claims* it by writing it, and a deletion applies only while its
+//! call has the key's last write. A call succeeds only if it has the last write while the key is the oldest. A call withdraws only
+//! if its write created the key, or found an older one, so no call had succeeded before that write. So no deletion can follow a
+//! success, and a member that remembers one omits the claim.
 //!
-//! All calls with the same lease share one key, and the deletion can be late too. So a call that finds an existing key *claims* it
-//! by writing it, and a deletion applies only while its call has the key's last write. A call succeeds only if it has the last
-//! write while the key is the oldest. Calls that find the key in that position never wait. So no deletion can follow a success, and
-//! a member that remembers one omits the claim, which Go etcd does not write.
+//! A retry at a Go member writes no claim. Beside Go members, a call therefore withdraws only where and when Go etcd would.
 
 use alloc::vec::Vec;
 use alloc::{format, vec};
@@ -95,7 +95,17 @@ impl CandidateKey {
         TxnRequest { compare, success: vec![self.touch()], failure: Vec::new() }
     }
 
-    /// Deletes the key of a waiting call, unless another call has claimed it.
+    /// Interprets the result of a write whose call has ended: the claim of `claimed`, or else [`Self::enqueue`]. Returns the
+    /// candidate to withdraw.
+    pub fn on_abandoned(&self, claimed: Option<Candidate>, result: &TxnResult) -> Option<Candidate> {
+        match claimed {
+            None => result.succeeded.then(|| self.on_enqueued(result, 0)),
+            // An earlier call may hold the lock with the oldest key.
+            Some(candidate) => candidate.on_claimed(result).filter(|candidate| candidate.must_wait),
+        }
+    }
+
+    /// Deletes the key of a call that has ended, unless another call has claimed it.
     pub fn withdraw(&self, candidate: Candidate) -> TxnRequest {
         TxnRequest {
             compare: vec![self.equals(CompareFieldAndValue::Mod(candidate.modified))],
@@ -236,6 +246,34 @@ mod tests {
         lock.txn(second.claim(candidates[1]));
         let late = lock.txn(first.claim(candidates[0]));
         assert_eq!(first_kv(&late, 1).unwrap().value, "proclaimed");
+    }
+
+    #[test]
+    fn abandoned_write_is_withdrawn_if_it_created_the_key_or_must_wait() {
+        let (mut lock, holder, _) = Lock::contended();
+        let found = lock.enqueue(2);
+        let claimed = key(2, None).on_abandoned(Some(found), &lock.txn(key(2, None).claim(found)));
+        assert!(lock.deletes(2, claimed.unwrap()) && lock.deletes(1, holder));
+
+        let created = key(2, None).on_abandoned(None, &lock.txn(key(2, None).enqueue())).unwrap();
+        assert!(!created.must_wait && lock.deletes(2, created));
+    }
+
+    #[test]
+    fn abandoned_write_spares_a_call_that_holds_the_lock() {
+        let (mut lock, holder, _) = Lock::contended();
+        assert!(key(1, None).on_abandoned(None, &lock.txn(key(1, None).enqueue())).is_none());
+
+        // The claim was sent while the key had to wait.
+        let found = lock.enqueue(2);
+        assert!(found.must_wait && lock.deletes(1, holder));
+        assert!(key(2, None).on_abandoned(Some(found), &lock.txn(key(2, None).claim(found))).is_none());
+
+        let (mut lock, _, _) = Lock::contended();
+        lock.apply(Command::LeaseGrant(LeaseGrantRequest { id: 3, ttl: 60 }));
+        let created = key(3, None).on_abandoned(None, &lock.txn(key(3, None).enqueue())).unwrap();
+        lock.adopt(3);
+        assert!(!lock.deletes(3, created));
     }
 
     #[test]

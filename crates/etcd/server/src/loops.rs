@@ -8,5 +8,6 @@ pub(crate) mod protocol;
 mod read_batching;
 pub(crate) mod replica;
 mod step_budget;
+mod tracked_writes;
 pub(crate) mod types;
 pub(crate) mod watch_streams;

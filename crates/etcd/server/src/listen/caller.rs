@@ -16,7 +16,7 @@ use crate::auth::TokenLookup;
 use crate::budget::Reservation;
 use crate::net::acceptor::ClientCertificateUser;
 use crate::request_log::audit::Origin;
-use crate::shared::handle::{NoResponse, Operation, REQUEST_OVERHEAD_BYTES, machine_response};
+use crate::shared::handle::{NoResponse, Operation, REQUEST_OVERHEAD_BYTES, ResultSender, machine_response};
 use crate::shared::views::ViewSender;
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
@@ -74,6 +74,7 @@ pub(crate) struct CallerContext {
     credentials: Credentials,
     /// Present if the call is audited.
     origin: Option<Arc<Origin>>,
+    result_tx: Option<ResultSender>,
 }
 
 impl Deref for CallerContext {
@@ -95,7 +96,7 @@ impl CallerContext {
         let token = token(request.metadata()).and_then(|token| token.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
         let name = request.extensions().get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
-        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name }, origin: origin.cloned() }
+        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name }, origin: origin.cloned(), result_tx: None }
     }
 
     /// For cleaning up after the call. Acts as the same user, even if the token expires meanwhile.
@@ -105,6 +106,11 @@ impl CallerContext {
             _ => self.credentials.clone(),
         };
         CallerContext { credentials, ..self.clone() }
+    }
+
+    /// A context whose transactions also report their results to `result_tx`.
+    pub(super) fn tracked(&self, result_tx: ResultSender) -> CallerContext {
+        CallerContext { result_tx: Some(result_tx), ..self.clone() }
     }
 
     /// The call to which the audit log attributes the caller's writes.
@@ -166,7 +172,9 @@ impl CallerContext {
                 None => Box::pin(self.wait_to_write(bytes)).await,
             };
         let outcome = match admitted {
-            Ok((_write, slot)) => self.handle.send(operation, Some(slot), self.origin()).await.and_then(machine_response),
+            Ok((_write, slot)) => {
+                self.handle.send(operation, Some(slot), self.origin(), self.result_tx.clone()).await.and_then(machine_response)
+            }
             Err(reason) => Err(reason),
         };
 

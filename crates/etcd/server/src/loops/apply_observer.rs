@@ -1,5 +1,6 @@
 //! Measures, logs and audits the commands that the replica applies.
 
+use super::tracked_writes::TrackedWrites;
 use crate::metrics::{Metrics, RequestType};
 use crate::request_log::admin;
 use crate::request_log::audit::{AuditEvent, AuditLog, Origin, Outcome};
@@ -27,6 +28,9 @@ pub(super) struct CommandObserver {
     me: NodeId,
     metrics: Arc<Metrics>,
     audit: Option<Arc<AuditLog>>,
+    tracked: TrackedWrites,
+    /// The id of the current command.
+    id: Option<RequestId>,
     /// The commit index at startup. An earlier process has logged the commands up to there.
     replayed_index: u64,
     /// Empty unless the audit log is enabled.
@@ -56,11 +60,19 @@ struct LoggedCommand {
 }
 
 impl CommandObserver {
-    pub(super) fn new(me: NodeId, metrics: Arc<Metrics>, audit: Option<Arc<AuditLog>>, replayed_index: u64) -> CommandObserver {
+    pub(super) fn new(
+        me: NodeId,
+        metrics: Arc<Metrics>,
+        audit: Option<Arc<AuditLog>>,
+        tracked: TrackedWrites,
+        replayed_index: u64,
+    ) -> CommandObserver {
         CommandObserver {
             me,
             metrics,
             audit,
+            tracked,
+            id: None,
             replayed_index,
             proposers: BTreeMap::new(),
             timed: None,
@@ -88,6 +100,10 @@ impl CommandObserver {
 
 impl ApplyObserver<Machine> for CommandObserver {
     fn on_request(&mut self, token: Option<RequestToken>, id: RequestId) {
+        if let Some(token) = token {
+            self.tracked.set_id(token, id);
+        }
+
         let Some(audit) = &self.audit else { return };
         let proposer = match token {
             Some(token) => audit.batch().remove(&token).map_or(Proposer::Member, Proposer::Client),
@@ -103,6 +119,7 @@ impl ApplyObserver<Machine> for CommandObserver {
         if let Command::Unsupported(request) = command.inner() {
             self.warn_of_skipped(entry.position.index, request);
         }
+        self.id = id.filter(|_| matches!(command.inner(), Command::Txn(_)));
         self.timed = RequestType::of(command).map(|op| (op, Instant::now(), entry.data.clone()));
         let proposer = id.and_then(|id| self.proposers.remove(&id));
         let is_new = entry.position.index > self.replayed_index;
@@ -118,6 +135,10 @@ impl ApplyObserver<Machine> for CommandObserver {
     }
 
     fn on_end(&mut self, result: &KeyspaceResult) {
+        if let Some(id) = self.id.take() {
+            self.tracked.on_applied(id, result);
+        }
+
         let log = &self.metrics.request_log;
         if let Some((op, started, encoded)) = self.timed.take() {
             let took = started.elapsed();

@@ -1,5 +1,6 @@
 //! Client requests that are awaiting a response.
 
+use super::tracked_writes::TrackedWrites;
 use crate::metrics::Metrics;
 use crate::shared::handle::RequestOutcome;
 use crate::shared::views::{ReadView, ViewSender};
@@ -15,6 +16,7 @@ pub(crate) struct PendingRequests {
     /// Responses produced in this iteration and not yet sent.
     ready: Vec<(oneshot::Sender<RequestOutcome>, RequestOutcome)>,
     last_token: u64,
+    pub(super) tracked: TrackedWrites,
     metrics: Arc<Metrics>,
 }
 
@@ -39,7 +41,7 @@ pub(crate) enum RequestKindForMetrics {
 
 impl PendingRequests {
     pub(crate) fn new(metrics: Arc<Metrics>) -> PendingRequests {
-        PendingRequests { requests: HashMap::new(), ready: Vec::new(), last_token: 0, metrics }
+        PendingRequests { requests: HashMap::new(), ready: Vec::new(), last_token: 0, tracked: TrackedWrites::default(), metrics }
     }
 
     /// Registers a pending request and returns a unique token for it.
@@ -70,6 +72,9 @@ impl PendingRequests {
     /// Queues the response until [`PendingRequests::release`].
     pub(crate) fn reply(&mut self, token: RequestToken, outcome: RequestOutcome) {
         let Some(PendingRequest { response_tx: reply, kind, .. }) = self.requests.remove(&token) else { return };
+        if matches!(outcome, RequestOutcome::Rejected(Rejection::NeverSent | Rejection::TooManyRequests)) {
+            self.tracked.remove(token);
+        }
         match (&outcome, kind) {
             (RequestOutcome::Rejected(_), RequestKindForMetrics::Log) => self.metrics.proposal_failed(),
             (RequestOutcome::Rejected(rejection), RequestKindForMetrics::Quorum) => {

@@ -129,7 +129,8 @@ impl ReplicaLoop {
 
         let pending = PendingRequests::new(outputs.metrics.clone());
         let replayed_index = replica.status().committed.index;
-        let observer = CommandObserver::new(outputs.me, outputs.metrics.clone(), audit.clone(), replayed_index);
+        let observer =
+            CommandObserver::new(outputs.me, outputs.metrics.clone(), audit.clone(), pending.tracked.clone(), replayed_index);
         replica.set_apply_observer(Box::new(observer));
 
         let mut replica_loop = ReplicaLoop {
@@ -161,6 +162,7 @@ impl ReplicaLoop {
 
     fn on_peer_kinds_changed(&mut self) {
         let kind = self.peer_kinds.cluster_kind();
+        self.outputs.status.set_cluster_kind(kind);
         let has_checkpoints = self.outputs.lease_checkpoints.unwrap_or(kind == ClusterKind::OnlyQuorate);
         self.replica.machine_mut().set_lease_checkpoints(has_checkpoints);
         self.replica.codec_mut().go_release = self.peer_kinds.go_release();
@@ -385,10 +387,11 @@ impl ReplicaLoop {
     /// Proposes all writes as one batch and confirms all linearizable reads as another.
     fn on_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
-        for ReplicaRequest { operation, response_tx, slot, permit, origin, call } in requests.drain(..) {
+        for ReplicaRequest { operation, response_tx, slot, permit, origin, call, result_tx } in requests.drain(..) {
             drop((slot, permit));
             let register = |kind| {
                 let token = self.pending.add(response_tx, kind);
+                self.pending.tracked.insert(token, result_tx);
                 if let Some((audit, origin)) = self.audit.as_ref().zip(origin) {
                     audit.batch().insert(token, origin);
                 }

@@ -11,7 +11,7 @@ use consensus::{NodeId, StateMachine};
 use etcd_member::{ChecksumScope, ReadIndexRequest, SharedReadIndex};
 use futures_util::FutureExt;
 use futures_util::future::Shared;
-use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query};
+use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query, TxnResult};
 use replica::{CallGuard, CallHandle, FairShare, Rejection};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -25,6 +25,9 @@ pub(crate) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
 /// A response, with the log position at which it was produced.
 pub(crate) type RequestOutcome = replica::RequestResult<KeyspaceResult>;
 
+/// Receives the result of a transaction whenever this member applies it, even after its call has ended. Large reads are left out.
+pub(crate) type ResultSender = mpsc::UnboundedSender<TxnResult>;
+
 /// A request and its response channel.
 #[derive(Debug)]
 pub(crate) struct ReplicaRequest {
@@ -37,6 +40,7 @@ pub(crate) struct ReplicaRequest {
     /// The client of an audited write.
     pub(crate) origin: Option<Arc<Origin>>,
     pub(crate) call: CallHandle,
+    pub(crate) result_tx: Option<ResultSender>,
 }
 
 /// An operation for the replica.
@@ -113,7 +117,7 @@ impl ReplicaHandle {
         operation: Operation,
         origin: Option<&Arc<Origin>>,
     ) -> Result<KeyspaceResult, NoResponse> {
-        machine_response(self.send(operation, None, origin).await?)
+        machine_response(self.send(operation, None, origin, None).await?)
     }
 
     /// Waits for a read index, after which local reads are at least as recent as this call (Raft thesis §6.4). Calls made before
@@ -173,6 +177,7 @@ impl ReplicaHandle {
             permit: self.queued.charge(0),
             origin: None,
             call: CallHandle::default(),
+            result_tx: None,
         });
         response_rx
     }
@@ -223,7 +228,7 @@ impl ReplicaHandle {
 
     /// Sends a request and waits for the raw outcome.
     pub(crate) async fn outcome(&self, operation: Operation) -> Result<RequestOutcome, NoResponse> {
-        self.send(operation, None, None).await
+        self.send(operation, None, None, None).await
     }
 
     /// Like [`Self::outcome`]. The replica drops `slot` when it takes the request.
@@ -234,6 +239,7 @@ impl ReplicaHandle {
         operation: Operation,
         slot: Option<Reservation>,
         origin: Option<&Arc<Origin>>,
+        result_tx: Option<ResultSender>,
     ) -> Result<RequestOutcome, NoResponse> {
         let guard = CallGuard::begin();
         let call = guard.handle();
@@ -260,7 +266,7 @@ impl ReplicaHandle {
         }
 
         self.requests
-            .send(ReplicaRequest { operation, response_tx, slot, permit, origin: origin.cloned(), call })
+            .send(ReplicaRequest { operation, response_tx, slot, permit, origin: origin.cloned(), call, result_tx })
             .map_err(|_| NoResponse::Stopped)?;
         let outcome = response_rx.await.map_err(|_| NoResponse::Stopped)?;
 

@@ -2,7 +2,7 @@
 
 use arc_swap::ArcSwap;
 use consensus::{NodeId, Role, SmallMap, SmallSet};
-use etcd_member::{LearnerProgress, StartupState};
+use etcd_member::{ClusterKind, LearnerProgress, StartupState};
 use journal::StatusEvent;
 use replica::Impairment;
 use runtime::integrity::Integrity;
@@ -77,6 +77,7 @@ struct StatusState {
     last_indexes: SmallMap<NodeId, u64>,
     /// The voters of the applied membership.
     voters: SmallSet<NodeId>,
+    cluster_kind: ClusterKind,
     /// The phase that a suspension hides.
     phase: StartupState,
     impairment: Option<Impairment>,
@@ -99,6 +100,7 @@ impl SharedStatus {
             leader_history,
             last_indexes,
             voters: SmallSet::new(),
+            cluster_kind: ClusterKind::Unknown,
             phase: StartupState::Replaying,
             impairment: None,
             has_diverged: false,
@@ -206,6 +208,14 @@ impl SharedStatus {
     /// Whether this member's disk was put back to a copy, and it has not caught up yet.
     pub(crate) fn has_forgotten(&self) -> bool {
         self.inner().has_forgotten
+    }
+
+    pub(crate) fn cluster_kind(&self) -> ClusterKind {
+        self.inner().cluster_kind
+    }
+
+    pub(crate) fn set_cluster_kind(&self, kind: ClusterKind) {
+        self.inner().cluster_kind = kind;
     }
 
     pub(crate) fn set_voters(&self, voters: impl IntoIterator<Item = NodeId>) {

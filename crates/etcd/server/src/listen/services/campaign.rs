@@ -25,7 +25,7 @@ use etcd_member::{Candidate, CandidateKey, WatchStreamRequest};
 use etcd_wire::codec;
 use etcd_wire::error::KnownError;
 use etcd_wire::request_id::RequestIdGenerator;
-use guard::CandidateGuard;
+use guard::{CandidateGuard, WriteGuard};
 use keyspace::{
     Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyspaceResponse,
     LeaseGrantRequest, Op, PermissionQuery, Query, RangeRequest, RangeResult, SortOrder, SortTarget, StreamId, TxnRequest,
@@ -71,10 +71,10 @@ impl LockOrElectionHandle {
             let guard = CandidateGuard::new(&self.ctx, &key, candidate);
             let result = self.wait_for_turn(&key, candidate).await;
             // Go etcd deletes the key of a failed Lock, but that of a Campaign only after a cancellation, which includes a stop.
-            if result.as_ref().is_err_and(|status| !is_campaign || status.code() == Code::Unavailable) {
-                guard.withdraw().await;
-            } else {
-                guard.keep();
+            match &result {
+                Ok(_) => guard.keep(),
+                Err(status) if is_campaign && status.code() != Code::Unavailable => guard.withdraw_among_quorate(),
+                Err(_) => guard.withdraw().await,
             }
             revision = result?;
         }
@@ -87,17 +87,26 @@ impl LockOrElectionHandle {
     /// Creates or claims the key.
     async fn enqueue(&self, key: &CandidateKey) -> Result<Candidate, Status> {
         loop {
-            let result = wait_for_capacity(|| txn(&self.ctx, key.enqueue())).await?;
+            let result = self.write(key, None).await?;
             let candidate = key.on_enqueued(&result, self.ctx.granted_locks.get(&key.key));
             if !candidate.must_claim {
                 return Ok(candidate);
             }
 
-            let result = wait_for_capacity(|| txn(&self.ctx, key.claim(candidate))).await?;
+            let result = self.write(key, Some(candidate)).await?;
             if let Some(candidate) = candidate.on_claimed(&result) {
                 return Ok(candidate);
             }
         }
+    }
+
+    /// Claims the key of `claimed`, or else enqueues it. If the call ends meanwhile, the write is undone.
+    async fn write(&self, key: &CandidateKey, claimed: Option<Candidate>) -> Result<TxnResult, Status> {
+        let request = claimed.map_or_else(|| key.enqueue(), |candidate| key.claim(candidate));
+        let (guard, ctx) = WriteGuard::new(&self.ctx, key, claimed);
+        let result = wait_for_capacity(|| txn(&ctx, request.clone())).await?;
+        guard.keep();
+        Ok(result)
     }
 
     /// Returns a revision at which the key is the oldest and has this call's claim, or `None` if it was deleted.
