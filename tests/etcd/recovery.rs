@@ -1,6 +1,7 @@
 //! Recovery from quorum loss with one surviving member: `quorate recover` and `--force-new-cluster`.
 
-use crate::support::{Addresses, Cluster, Kind, Member, free_ports, quorate_binary, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, Member, free_ports, quorate_binary, signal, stderr_text, wait};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -104,16 +105,25 @@ fn single_survivor_recovers_from_quorum_loss() {
 }
 
 #[test]
-fn member_without_a_quorum_sends_a_snapshot_only_on_request() {
-    let mut cluster = Cluster::start_with(&[Kind::Quorate; 2], &["--election-timeout=500"], &[]);
-    cluster.members[1].kill();
-    let survivor = &cluster.members[0];
-    wait("the quorum loss", || survivor.status().is_some_and(|status| status.leader == 0));
+fn member_that_may_be_partitioned_sends_a_snapshot_only_on_request() {
+    let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--election-timeout=500"], &[]);
+    cluster.members[1..].iter().for_each(|member| signal(member.pid(), Signal::STOP));
+    wait("the quorum loss", || cluster.members[0].status().is_some_and(|status| status.leader == 0));
 
-    let file = survivor.data_dir().with_extension("db");
-    let rejected = quorate(&["snapshot", "save", file.to_str().expect("UTF-8 path"), "--endpoints", &survivor.client]);
-    assert!(stderr_text(&rejected).contains("--consistency s") && !file.exists(), "{}", stderr_text(&rejected));
-    client(survivor, &format!("snapshot save {} --consistency s", file.display()));
+    let file = cluster.members[0].data_dir().with_extension("db");
+    let endpoint = cluster.members[0].client.clone();
+    let save = |consistency| {
+        let output = quorate(&["snapshot", "save", file.to_str().expect("UTF-8 path"), "--endpoints", &endpoint, consistency]);
+        (output.status.success(), stderr_text(&output))
+    };
+    let (is_saved, message) = save("--consistency=l");
+    assert!(!is_saved && !file.exists() && message.contains("--consistency s"), "{message}");
+    let (is_saved, message) = save("--consistency=s");
+    assert!(is_saved && message.contains("may lack writes"), "{message}");
+
+    // Members that refuse connections have no quorum either.
+    cluster.members[1..].iter_mut().for_each(Member::kill);
+    wait("the survivor's snapshot", || save("--consistency=l").0);
 }
 
 /// The cluster was rebuilt under the same names. A host of the old cluster returns at another address, and dials its former peer.

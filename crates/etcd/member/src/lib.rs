@@ -50,7 +50,7 @@ mod watchers;
 
 pub use candidate::{Candidate, CandidateKey};
 pub use impairment::{ImpairmentDetector, Symptoms};
-pub use leaderless::{closes_require_leader_streams, leaderless_timeout};
+pub use leaderless::{closes_require_leader_streams, leaderless_timeout, others_may_have_quorum};
 pub use learner_limit::LearnerLimit;
 pub use link::{LinkState, SinglePeerLinkTracker};
 pub use membership::MembershipCheck;

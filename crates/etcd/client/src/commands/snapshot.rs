@@ -10,7 +10,7 @@ use cli::dev_endpoints::{Product, endpoints_file_path, read_dev};
 use cli::progress::{Progress, with_progress};
 use etcd_migrate::snapshot_status::snapshot_status;
 use etcd_wire::grpc::{SERIALIZABLE_SNAPSHOT, Streaming};
-use etcd_wire::pb::etcdserverpb::{SnapshotRequest, SnapshotResponse};
+use etcd_wire::pb::etcdserverpb::{SnapshotRequest, SnapshotResponse, StatusRequest};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -23,6 +23,8 @@ use tonic::metadata::MetadataValue;
 
 /// Timeout for the start of the transfer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(3600);
+/// Timeout for asking the member whether it has a leader.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) fn status(ctx: &Context, path: &Path) -> Result {
     ctx.printer.snapshot_status(&with_progress("verifying the snapshot", || snapshot_status(path)).map_err(Error::failed)?)
@@ -60,7 +62,20 @@ async fn transfer(mut client: Client, path: &Path, is_serializable: bool) -> Res
     client.policy.retry_unreachable = false;
     let chunks = client.read(async |rpc: Session| rpc.maintenance().snapshot(request(is_serializable)).await).await?;
     let saved = save_atomically(chunks, path).await;
+    if saved.is_ok() {
+        warn_without_leader(&client).await;
+    }
     saved.map_err(|error| Error::failed(format!("cannot save a snapshot to {}: {error}", path.display())))
+}
+
+/// Go members send their local state too.
+async fn warn_without_leader(client: &Client) {
+    let status = client.read(async |rpc: Session| rpc.maintenance().status(StatusRequest {}).await);
+    if let Ok(Ok(status)) = tokio::time::timeout(STATUS_TIMEOUT, status).await
+        && status.leader == 0
+    {
+        eprintln!("Warning: the member has no leader, so the snapshot may lack writes that other members have acknowledged.");
+    }
 }
 
 fn request(is_serializable: bool) -> Request<SnapshotRequest> {

@@ -10,7 +10,7 @@ use crate::shared::handle::{Operation, ReplicaHandle};
 use crate::shared::status::{SharedStatus, Status};
 use crate::shared::top::MemberUsage;
 use consensus::{NodeId, Role};
-use etcd_member::StartupState;
+use etcd_member::{StartupState, others_may_have_quorum};
 use futures_util::future::join_all;
 use health::{
     Alarm, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts, Member, MemberFacts, Product, TICK_INTERVAL,
@@ -97,6 +97,15 @@ impl Diagnosis {
         // The sender is in `self`, so the channel stays open.
         let _ = collected.changed().await;
         collected.borrow().1.clone()
+    }
+
+    /// Whether the other members may acknowledge writes without this one.
+    pub(crate) async fn others_may_have_quorum(&self) -> bool {
+        let Some(list) = self.handle.members().await else { return true };
+        let is_voter = |id: NodeId| list.members.iter().any(|member| member.id == id.0 && !member.is_learner);
+        let reports = self.transport.link_reports();
+        let links: Vec<_> = reports.iter().filter(|peer| is_voter(peer.id)).map(|peer| peer.link).collect();
+        others_may_have_quorum(&links, is_voter(self.transport.shared.identity.me))
     }
 
     /// Like [`Self::cluster_facts`], but a caller that polls gets the previous result without waiting.

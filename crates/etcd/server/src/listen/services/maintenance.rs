@@ -138,9 +138,8 @@ impl Maintenance for MaintenanceService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit_finite_stream(request.metadata(), VoterRequirement::AnyMember)?;
         ctx.require(PermissionQuery::Root).await?;
-        // etcd always sends its local state, which is arbitrarily old if the member is partitioned.
         if !request.metadata().contains_key(SERIALIZABLE_SNAPSHOT) {
-            ctx.wait_read_index().await.map_err(|error| unconfirmed_snapshot_status(&error))?;
+            confirm_snapshot(&self.0).await?;
         }
         ctx.handle.flush().await;
         let snapshot = ctx.snapshotting.export().await.map_err(|error| export_error_status(&error))?;
@@ -185,6 +184,17 @@ fn snapshot_chunks(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb
         let remaining_bytes = reader.as_ref().map_or(0, BoltSnapshotReader::remaining_bytes);
         Ok(Some((pb::SnapshotResponse { remaining_bytes, blob, version, ..pb::SnapshotResponse::default() }, reader)))
     })
+}
+
+/// Waits until this member has all acknowledged writes. etcd always sends its local state, which is arbitrarily old in a partition.
+///
+/// The survivor of a quorum loss sends what it has, because Kubespray's recovery takes its snapshot.
+async fn confirm_snapshot(ctx: &ClientServiceContext) -> Result<(), Status> {
+    if ctx.status.status().leader.is_none() && !ctx.diagnosis.others_may_have_quorum().await {
+        return Ok(());
+    }
+    let Err(error) = ctx.wait_read_index().await else { return Ok(()) };
+    if ctx.diagnosis.others_may_have_quorum().await { Err(unconfirmed_snapshot_status(&error)) } else { Ok(()) }
 }
 
 /// The code is one that clients do not retry, so that the operator sees the advice.
