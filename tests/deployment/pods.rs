@@ -191,6 +191,42 @@ fn pod_restores_the_given_point_and_timeline() {
 }
 
 #[test]
+fn leftover_restore_point_discards_no_later_write() {
+    network::run(&HOSTS[..1], || {
+        let mut set = StatefulSet::new(Product::Etcd, false);
+        let archive = set.path("archive");
+        let backup = |args: &[&str]| Command::new(quorate_binary()).arg("backup").args(args).arg(&archive).output().unwrap();
+        let wait_for_ranges = |count| {
+            wait("a base snapshot", || {
+                let listing = serde_json::from_slice::<serde_json::Value>(&backup(&["list", "--json"]).stdout);
+                listing.is_ok_and(|listing| listing["ranges"].as_array().is_some_and(|ranges| ranges.len() == count))
+            });
+        };
+        set.set_size(1);
+        set.backup = Some(archive.clone());
+        set.variables = vec![("ETCD_BACKUP_INTERVAL", "1s")];
+
+        for (ranges, key) in [(1, "original"), (2, "restored")] {
+            set.start(0);
+            set.wait_ready(1);
+            set.write(0, key);
+            wait_for_ranges(ranges);
+            set.write(0, &format!("after-{key}"));
+            // A stopping member uploads its last writes.
+            set.stop(0);
+            set.lose_volume(0);
+
+            set.restore = Some(archive.clone());
+            set.variables = vec![("ETCD_BACKUP_INTERVAL", "1s"), ("QUORATE_POD_RESTORE_TO_POINT", "3")];
+        }
+
+        set.start(0);
+        set.wait_ready(1);
+        set.assert_has(&["original", "after-original", "restored", "after-restored"]);
+    });
+}
+
+#[test]
 fn zookeeper_pod_rejects_a_membership_that_java_may_have_changed() {
     network::run(&HOSTS[..1], || {
         let mut set = StatefulSet::new(Product::ZooKeeper, false);

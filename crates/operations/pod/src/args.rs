@@ -122,6 +122,13 @@ pub struct MemberArgs {
 }
 
 impl MemberArgs {
+    /// The options that select the point to restore, as they were given. Archives store a hash of this text.
+    pub(crate) fn restore_selection(&self) -> String {
+        let number = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
+        let time = self.restore_to_time.as_deref().unwrap_or_default();
+        format!("{time},{},{}", number(self.restore_to_point), number(self.restore_timeline))
+    }
+
     pub(crate) fn restore_target(&self) -> Result<Target, String> {
         match &self.restore_to_time {
             Some(time) => backup::parse_time(time).map(Target::Time),

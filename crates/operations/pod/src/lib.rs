@@ -17,6 +17,7 @@ mod commands;
 mod poller;
 mod port;
 mod product;
+mod restore;
 mod run;
 mod sizes;
 mod volume;

@@ -2,7 +2,7 @@
 
 use crate::run::{restart_after, set_aside};
 use crate::volume::PodDir;
-use archive::Restored;
+use archive::{BackupSettings, Restored};
 use etcd_migrate::restore::{RestoreOptions, RestoreTarget};
 use etcd_server::ManagedSettings;
 use etcd_server::command::pod::{self as etcd, Rejoin};
@@ -27,6 +27,7 @@ pub(crate) trait Product {
     /// The election timeout or the tick, which the operator raises for distant peers.
     fn timer(&self) -> Duration;
     fn has_peer_tls(&self) -> bool;
+    fn backup(&self) -> Option<&BackupSettings>;
     fn has_data(&self) -> Result<bool, String>;
     /// Makes the stopped member the only one. Safe to repeat.
     fn recover(&self) -> Result<(), String>;
@@ -76,6 +77,10 @@ impl Product for Etcd {
 
     fn has_peer_tls(&self) -> bool {
         self.config.initial_advertise_peer_urls.iter().any(|url| url.is_secure())
+    }
+
+    fn backup(&self) -> Option<&BackupSettings> {
+        self.config.backup.as_ref()
     }
 
     fn has_data(&self) -> Result<bool, String> {
@@ -144,6 +149,10 @@ impl Product for ZooKeeper {
 
     fn has_peer_tls(&self) -> bool {
         self.config.peer_tls.is_some()
+    }
+
+    fn backup(&self) -> Option<&BackupSettings> {
+        self.config.backup.as_ref()
     }
 
     fn has_data(&self) -> Result<bool, String> {

@@ -4,8 +4,8 @@ use crate::agent::Agent;
 use crate::args::MemberArgs;
 use crate::poller::Poller;
 use crate::product::Product;
-use crate::volume::{self, PodDir};
-use crate::{port, sizes};
+use crate::volume::PodDir;
+use crate::{port, restore, sizes};
 use cli::signals::Signals;
 use reconciler::{Action, Pod, PodNames, Start, Volume};
 use runtime::clock::random_u64;
@@ -18,10 +18,6 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
-
-/// The archive's errors name the options of `quorate backup restore`.
-const RESTORE_HINT: &str = "A pod selects the point with --restore-to-time, --restore-to-point and --restore-timeline, and the \
-                            Helm chart with restore.toTime, restore.toPoint and restore.timeline";
 
 /// `load` gets the pods' names, this pod's ordinal and the desired size.
 pub(crate) fn run<P: Product + Send + 'static>(
@@ -157,34 +153,13 @@ fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: 
             info!("all pods have empty volumes: bootstrapping a new cluster");
             dir.set_lineage(*lineage)?;
             if let Some(url) = &args.restore_from {
-                restore(url, args, dir, product)
-                    .map_err(|error| format!("cannot restore the backup: {error}. {RESTORE_HINT}"))?;
+                restore::run(url, args, *lineage, dir, product)?;
                 // A restore installs signal handlers that exit at once, which would prevent a graceful shutdown.
                 return Ok(Next::Restart);
             }
         }
     }
     Ok(Next::Serve)
-}
-
-/// The data appears in one step, so an interrupted restore leaves an empty volume, and is repeated.
-fn restore<P: Product>(url: &str, args: &MemberArgs, dir: &PodDir, product: &P) -> Result<(), String> {
-    info!("restoring the backup");
-    let scratch = dir.create_scratch()?;
-    let (file, restored, data) = (scratch.join("snapshot"), scratch.join("data"), product.data());
-    let snapshot = backup::restore_file(url, P::ARCHIVE, args.restore_target()?, args.restore_timeline, &file)?;
-    product.restore(&snapshot, &restored)?;
-
-    storage::Disk::private(product.data_dir())
-        .create_dir("")
-        .map_err(|error| format!("cannot create the data directory: {error}"))?;
-    // A failed start leaves its journal.
-    if data.exists() {
-        volume::rename(&data, &scratch.join("incomplete"))?;
-    }
-    volume::rename(&restored.join(P::DATA), &data)?;
-    info!("restored {}", snapshot.describe(P::ARCHIVE));
-    dir.remove_scratch()
 }
 
 pub(crate) fn set_aside(dir: &PodDir, data: &Path) -> Result<(), String> {
