@@ -42,6 +42,7 @@ mod snapshot_search;
 mod space;
 mod startup;
 mod stream_silence;
+mod survivor;
 mod sweeper;
 #[cfg(test)]
 mod testing;
@@ -50,7 +51,7 @@ mod watchers;
 
 pub use candidate::{Candidate, CandidateKey};
 pub use impairment::{ImpairmentDetector, Symptoms};
-pub use leaderless::{closes_require_leader_streams, leaderless_timeout, others_may_have_quorum};
+pub use leaderless::{closes_require_leader_streams, leaderless_timeout};
 pub use learner_limit::LearnerLimit;
 pub use link::{LinkState, SinglePeerLinkTracker};
 pub use membership::MembershipCheck;
@@ -67,6 +68,7 @@ pub use snapshot_search::{SearchAction, SnapshotSearch};
 pub use space::{SpaceAction, SpaceView, StorageCondition, TransferBackoff};
 pub use startup::{Startup, StartupState};
 pub use stream_silence::{STREAM_IDLE_TIMEOUT, StreamSilence};
+pub use survivor::others_may_have_quorum;
 pub use sweeper::{ChecksumScope, HashJob};
 pub use token_grace::TokenGrace;
 pub use watchers::WatchStreamRequest;
