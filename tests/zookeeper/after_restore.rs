@@ -78,12 +78,14 @@ fn online_restore_continues_above_a_lost_ensemble() {
         let holder = Holder::acquire(&ensemble.servers[0]);
         let snapshot = ensemble.servers[0].snapshot();
         ensemble.servers[0].restore(&snapshot);
+        ensemble.wait_serving();
         let holder = holder.succeed(&ensemble.servers[servers - 1]);
 
         ensemble.kill_all();
         ensemble.servers.iter().for_each(wipe);
         ensemble.respawn_all();
         ensemble.servers[0].restore(&snapshot);
+        ensemble.wait_serving();
         holder.succeed(&ensemble.servers[servers - 1]);
     }
 }

@@ -1,5 +1,6 @@
 //! A server whose disk was wiped or put back to a copy does not decide an election, and locks no healthy server out.
 
+use super::after_restore::Holder;
 use super::diagnosis::{has_problem, wait_for_verdict};
 use super::membership::{assert_single_ensemble, rolling_restart, server_lines, start_subset, zk};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
@@ -19,6 +20,7 @@ fn wiped_or_reverted_server_waits_for_the_only_copy_of_a_write() {
         ensemble.servers[2].spawn();
         ensemble.wait_serving();
         assert_has_node(&ensemble, "/acknowledged", &ALL);
+        assert!(last_zxid(&ensemble.servers[2]) >> 32 < 1000, "the loss of a minority counted as a restore");
     }
 }
 
@@ -43,6 +45,55 @@ fn printed_command_accepts_the_loss_and_the_last_copy_is_kept() {
 }
 
 #[test]
+fn printed_command_ends_the_wait_without_autocreate() {
+    let mut ensemble = lose_one_of_two_copies(|server| {
+        wipe(server);
+        let config = fs::read_to_string(&server.config).expect("read zoo.cfg");
+        fs::write(&server.config, config + "db.autocreate=false\n").expect("write zoo.cfg");
+    });
+
+    run_printed_command(&ensemble, "member_forgot");
+    ensemble.servers[..2].iter().for_each(Server::wait_serving);
+    ensemble.servers[1].restart_as(Kind::Quorate);
+    assert_has_node(&ensemble, "/seen", &[1, 2]);
+}
+
+#[test]
+fn unused_marker_does_not_affect_a_later_start() {
+    let mut ensemble = Ensemble::start(&KINDS);
+    let markers: Vec<_> = ensemble.servers.iter().map(|server| server.dir.join("quorate.accept-loss")).collect();
+    markers.iter().for_each(|marker| fs::write(marker, "").expect("create the marker"));
+    wait("the markers to be removed", || !markers.iter().any(|marker| marker.exists()));
+
+    ensemble.kill_all();
+    ensemble.respawn_all();
+    assert!(last_zxid(&ensemble.servers[ensemble.leader()]) >> 32 < 1000, "the start counted as a restore");
+}
+
+#[test]
+fn survivor_of_a_quorum_that_has_forgotten_continues_as_restored() {
+    for lose_data in [wipe, revert] {
+        let mut ensemble = start_led_by_last(&KINDS);
+        save_copy(&mut ensemble.servers[1]);
+        let holder = Holder::acquire(&ensemble.servers[2]);
+        create_and_record(&ensemble, "/seen", 1, 2);
+        create_and_record(&ensemble, "/also", 1, 3);
+        ensemble.servers[0].terminate();
+        zk(&ensemble, 3, &["create", "/lost", "data"]).expect("create a node");
+
+        wipe(&mut ensemble.servers[2]);
+        lose_data(&mut ensemble.servers[1]);
+        ensemble.servers[..2].iter_mut().for_each(Server::spawn);
+        wait_for_verdict(&ensemble.hosts(), |code, verdict| code == 2 && has_problem(verdict, "member_forgot"));
+        ensemble.respawn_all();
+
+        assert!(last_zxid(&ensemble.servers[0]) >> 32 > 1000, "the lost epochs are unknown, so the new one comes from the clock");
+        wait("the lock to be free", || zk(&ensemble, 1, &["get", "/lock"]).is_err());
+        holder.succeed(&ensemble.servers[0]);
+    }
+}
+
+#[test]
 fn majority_bootstraps_and_a_late_founder_votes() {
     let mut ensemble = Ensemble::prepare(&KINDS, &Setup::default());
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
@@ -56,14 +107,16 @@ fn majority_bootstraps_and_a_late_founder_votes() {
 }
 
 #[test]
-fn restart_before_the_bootstrap_is_no_loss() {
-    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 5], &Setup::default());
-    ensemble.servers[..2].iter_mut().for_each(Server::spawn);
-    wait("the first contact", || recorded_zxid(&ensemble.servers[0], 2).is_some());
+fn restart_or_wipe_before_the_bootstrap_is_no_loss() {
+    for stop in [Server::kill, wipe] {
+        let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 5], &Setup::default());
+        ensemble.servers[..2].iter_mut().for_each(Server::spawn);
+        wait("the first contact", || recorded_zxid(&ensemble.servers[0], 2).is_some());
 
-    ensemble.servers[1].restart_as(Kind::Quorate);
-    ensemble.servers[2].spawn();
-    ensemble.servers[..3].iter().for_each(Server::wait_serving);
+        stop(&mut ensemble.servers[1]);
+        ensemble.servers[1..3].iter_mut().for_each(Server::spawn);
+        ensemble.servers[..3].iter().for_each(Server::wait_serving);
+    }
 }
 
 #[test]

@@ -16,6 +16,9 @@
 //! **Its promises.** It accepts every epoch that a peer reports, so it helps no leader of an earlier epoch, and counts for no second
 //! leader of the same one. With five voters, a leader that is still in discovery may hold a forgotten ACKEPOCH of which no peer
 //! knows. So `lead` compares the history of each voter that arrives before the epoch is established.
+//!
+//! **A quorum that has forgotten** may have committed transactions that no server has left. Each leader then needs the vote of one
+//! of its members, whose report [says so](PeerReport::may_lack_commits).
 
 use crate::role::RoleState;
 use crate::{Decision, EPOCH_JUMP_MAX, EPOCH_MAX, Notification, State, Zab};
@@ -35,8 +38,9 @@ pub struct PeerReport {
     pub current: u64,
     /// Its last transaction.
     pub last: Position,
-    /// Whether it votes only because an operator has accepted its loss. The next leader may then lack committed transactions.
-    pub is_loss_accepted: bool,
+    /// Whether the next leader may lack committed transactions, because a quorum has forgotten or an operator has accepted the
+    /// sender's loss. The driver must then continue as after a restore.
+    pub may_lack_commits: bool,
     /// Its records of all servers, including itself.
     pub records: PeerRecords,
 }
@@ -46,6 +50,8 @@ pub struct PeerReport {
 pub(crate) struct LossDetector {
     dir_id: DirId,
     records: PeerRecords,
+    /// Also has the records that a server without history does not keep.
+    witnessed: PeerRecords,
     /// The report of the message that is being delivered.
     incoming: Option<PeerReport>,
     responses: SmallMap<NodeId, Response>,
@@ -55,6 +61,8 @@ pub(crate) struct LossDetector {
     evidence: Option<PeerRecord>,
     /// Whether an operator has accepted a loss, since this server last served.
     is_loss_accepted: bool,
+    /// Whether this server is one of a quorum that has forgotten, until it serves.
+    has_quorum_forgotten: bool,
     /// The position that the peers were last sent, and the earliest time for the next one.
     announced: (Position, Instant),
     has_news: bool,
@@ -75,12 +83,14 @@ impl Zab {
     pub fn enable_peer_records(&mut self, dir_id: DirId, records: PeerRecords) {
         self.loss_detector = Some(LossDetector {
             dir_id,
+            witnessed: records.clone(),
             records,
             incoming: None,
             responses: SmallMap::new(),
             reporters: SmallSet::new(),
             evidence: None,
             is_loss_accepted: false,
+            has_quorum_forgotten: false,
             announced: (Position::ZERO, Instant::ZERO),
             has_news: false,
         });
@@ -99,7 +109,7 @@ impl Zab {
             accepted: self.log.accepted(),
             current: self.log.current(),
             last: self.log.last(),
-            is_loss_accepted: detector.is_loss_accepted && detector.evidence.is_some(),
+            may_lack_commits: detector.has_quorum_forgotten || detector.is_loss_accepted && detector.evidence.is_some(),
             records: detector.records.clone(),
         })
     }
@@ -147,7 +157,10 @@ impl Zab {
         // A server without history may have reached another ensemble, whose records it must not carry into its own.
         let is_relevant = |id| if self.log.is_fresh() { id == me } else { self.ensemble.lists.is_voter(id) };
         let blank = PeerRecord { dir_id: Some(detector.dir_id), position: Position::ZERO };
-        let is_valid = |id| report.records.get(id).is_some_and(|it| it != blank && is_plausible(it.position.epoch));
+        // A directory that was replaced before the first epoch had nothing to lose.
+        let is_evidence = |record: PeerRecord| record != blank && (record.position > Position::ZERO || report.accepted > 0);
+        let is_valid = |id| report.records.get(id).is_some_and(|it| is_evidence(it) && is_plausible(it.position.epoch));
+        detector.witnessed.merge(&report.records.clone().filtered(|id| self.ensemble.lists.is_voter(id) && is_valid(id)));
         detector.records.merge(&report.records.clone().filtered(|id| is_relevant(id) && is_valid(id)));
 
         if detector.records.get(from).is_none() && self.ensemble.lists.is_voter(from) {
@@ -196,6 +209,7 @@ impl Zab {
             self.log.accept_epoch(floor);
         }
 
+        detector.has_quorum_forgotten = self.ensemble.lists.is_local_quorum(|id| id == me || detector.may_have_forgotten(id));
         if self.log.forgotten.is_none() {
             self.out.explain(Decision::Forgot { recorded, last });
         }
@@ -204,7 +218,12 @@ impl Zab {
 
     /// The history that a candidate needs, if this server's own is not enough.
     fn history_to_await(&self) -> Option<(u64, Position)> {
-        let detector = self.loss_detector.as_ref().filter(|detector| !detector.is_loss_accepted)?;
+        let detector = self.loss_detector.as_ref()?;
+        if detector.is_loss_accepted {
+            // Without a database it can vote only as in a repair, so it stays in one that any candidate satisfies.
+            return self.log.lacks_database().then(|| self.log.known_history());
+        }
+
         let history = |id| detector.responses.get(&id).map_or(UNKNOWN_HISTORY, |response| response.history);
         // A voter that has split off has responded, and has no data to offer.
         let lists = &self.ensemble.lists;
@@ -238,6 +257,7 @@ impl Zab {
         let position = self.log.committed().min(self.log.disk.synced()).max(Position::new(self.log.current(), 0));
         detector.records.record(me, PeerRecord { dir_id: Some(detector.dir_id), position });
         detector.is_loss_accepted = false;
+        detector.has_quorum_forgotten = false;
 
         let (announced, next_at) = detector.announced;
         detector.has_news = position > announced && self.now < next_at;
@@ -256,6 +276,15 @@ impl Zab {
 
     pub(crate) fn announcement_deadline(&self) -> Instant {
         self.loss_detector.as_ref().filter(|detector| detector.has_news).map_or(Instant::NEVER, |detector| detector.announced.1)
+    }
+}
+
+impl LossDetector {
+    /// Whether `peer` has responded with less than its record. An empty one needs none: it may have joined after the survivors left.
+    fn may_have_forgotten(&self, peer: NodeId) -> bool {
+        let Some(&Response { history: (current, last), .. }) = self.responses.get(&peer) else { return false };
+        let position = last.max(Position::new(current, 0));
+        position == Position::ZERO || self.witnessed.has_forgotten(peer, None, position)
     }
 }
 

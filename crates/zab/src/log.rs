@@ -86,6 +86,11 @@ impl Log {
         self.trusted && self.forgotten.is_none()
     }
 
+    /// Whether this server started with an untrusted empty database, and has not received a leader's yet.
+    pub(crate) fn lacks_database(&self) -> bool {
+        !self.trusted && self.repair_bound.is_none()
+    }
+
     pub(crate) fn repair_bound(&self) -> Option<Position> {
         self.repair_bound
     }

@@ -44,6 +44,18 @@ fn wiped_zookeeper_majority_elects_only_a_server_with_data() {
     backup::latest(&cluster).unwrap();
 }
 
+#[test]
+fn wiped_zookeeper_ensemble_starts_empty_if_the_loss_is_accepted() {
+    let mut cluster = Cluster::start(with_directory(Product::ZooKeeper, 3));
+    backup::write(&cluster, 1);
+    wipe(&mut cluster, &[0, 1, 2]);
+
+    for member in 0..3 {
+        fs::write(cluster.members.dir(member).join("quorate.accept-loss"), "").unwrap();
+    }
+    cluster.start_all();
+}
+
 fn wipe(cluster: &mut Cluster, members: &[usize]) {
     cluster.kill(members);
     for &member in members {

@@ -8,6 +8,7 @@ mod ports;
 mod rewrite;
 mod scrub;
 mod standalone_peers;
+mod unused_marker;
 
 use crate::config::Config;
 use crate::error::{FatalError, StartError};

@@ -22,6 +22,8 @@ pub(crate) struct StoredRecords {
     records: PeerRecords,
     /// Whether the start found the operator's marker.
     accepts_loss: bool,
+    /// The flag in this server's latest report.
+    may_lack_commits: bool,
 }
 
 impl StoredRecords {
@@ -36,7 +38,7 @@ impl StoredRecords {
 
         let records = LazyFile::read(&disk, RECORDS_FILE).and_then(|text| PeerRecords::parse(&text)).unwrap_or_default();
         let (file, thread) = LazyFile::start(disk.clone(), RECORDS_FILE, ())?;
-        Ok((StoredRecords { disk, file, dir_id, records, accepts_loss }, thread))
+        Ok((StoredRecords { disk, file, dir_id, records, accepts_loss, may_lack_commits: false }, thread))
     }
 }
 
@@ -57,6 +59,12 @@ impl ProtocolLoop {
         if stored.records != report.records {
             stored.records.clone_from(&report.records);
             stored.file.set(report.records.to_string());
+        }
+
+        // This server may be the next leader itself.
+        let was_known = std::mem::replace(&mut stored.may_lack_commits, report.may_lack_commits);
+        if report.may_lack_commits && !was_known && self.protocol.consensus().state() == State::Looking {
+            self.continue_as_restored();
         }
         self.election.set_report(report);
     }
@@ -81,7 +89,7 @@ impl ProtocolLoop {
     }
 
     pub(super) fn on_report(&mut self, report: Option<PeerReport>) {
-        if report.as_ref().is_some_and(|report| report.is_loss_accepted) && self.protocol.consensus().state() == State::Looking {
+        if report.as_ref().is_some_and(|report| report.may_lack_commits) && self.protocol.consensus().state() == State::Looking {
             self.continue_as_restored();
         }
         self.protocol.consensus_mut().receive_report(report);

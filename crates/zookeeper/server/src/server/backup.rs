@@ -89,7 +89,7 @@ pub(super) async fn guard_empty_start(config: &Config, recovered: &mut Recovered
     }
 
     let problem = format!("this server has no data, but the backup archive {} has data of its ensemble", backup.location);
-    let advice = "run `quorate backup restore`, or set another quorate.backup.url to start EMPTY";
+    let advice = "run `quorate backup restore`, or create quorate.accept-loss in dataDir and restart to start EMPTY";
     if !repair_policy(config).has_peers {
         return Err(StartError::Data(format!("{problem}; {advice}")));
     }

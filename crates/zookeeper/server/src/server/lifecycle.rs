@@ -186,7 +186,9 @@ async fn start_and_serve(
         memberships.require_former_standalone(config.me())?;
     }
 
-    backup::guard_empty_start(&config, &mut store.recovered).await?;
+    if !accepts_loss {
+        backup::guard_empty_start(&config, &mut store.recovered).await?;
+    }
 
     mirror.load();
     let replayed = store.recovered.last;
@@ -226,6 +228,9 @@ async fn start_and_serve(
 
     let _ = started.send(client_addresses);
     spawn_local(core.panic_watch.task(managed::run(core.clone())));
+    if !config.is_standalone() {
+        spawn_local(core.panic_watch.task(super::unused_marker::discard(core.clone(), data_disk.clone())));
+    }
     spawn_local(core.shared.integrity().clone().monitor(data_disk.clone(), repairs, record.clone()));
 
     // Run until a task fails, or until the server is told to stop.

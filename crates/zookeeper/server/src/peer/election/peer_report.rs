@@ -1,7 +1,7 @@
 //! Carries a [`PeerReport`] as one word in a notification's [leading comment](super::priority):
 //!
 //! ```text
-//!   data=<directory id>/<acceptedEpoch>/<currentEpoch>/<last zxid>/<1 if a loss is accepted, else 0>/<records>      all in hex
+//!   data=<directory id>/<acceptedEpoch>/<currentEpoch>/<last zxid>/<1 if commits may be lost, else 0>/<records>      all in hex
 //! ```
 
 use consensus::{DirId, PeerRecords, Position};
@@ -10,8 +10,8 @@ use zab::PeerReport;
 const PREFIX: &str = "data=";
 
 pub(super) fn encode(report: &PeerReport) -> String {
-    let PeerReport { dir_id, accepted, current, last, is_loss_accepted, records } = report;
-    format!("{PREFIX}{dir_id}/{accepted:x}/{current:x}/{:x}/{}/{records}", last.zxid(), u8::from(*is_loss_accepted))
+    let PeerReport { dir_id, accepted, current, last, may_lack_commits, records } = report;
+    format!("{PREFIX}{dir_id}/{accepted:x}/{current:x}/{:x}/{}/{records}", last.zxid(), u8::from(*may_lack_commits))
 }
 
 /// Returns `None` if the comment has no valid report. Further fields are ignored.
@@ -25,7 +25,7 @@ pub(super) fn decode(comment: &[u8]) -> Option<PeerReport> {
         accepted: number()?,
         current: number()?,
         last: Position::from_zxid(number()?),
-        is_loss_accepted: number()? == 1,
+        may_lack_commits: number()? == 1,
         records: PeerRecords::parse(fields.next()?)?,
     })
 }
