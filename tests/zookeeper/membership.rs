@@ -302,6 +302,53 @@ fn member_that_has_run_standalone_does_not_overwrite_its_ensemble() {
 }
 
 #[test]
+fn ensemble_that_shrinks_to_a_standalone_server_and_grows_again_keeps_its_writes() {
+    let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate; 3]);
+    zk(&ensemble, 1, &["get", "/first"]).expect("server 1 has the last transaction");
+    ensemble.servers.iter_mut().rev().for_each(Server::terminate);
+    write_as_standalone(&mut ensemble);
+    grow_and_read_orders(&mut ensemble);
+}
+
+#[test]
+fn servers_with_an_older_copy_of_a_standalone_server_get_its_later_writes() {
+    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup::default());
+    start_with_membership(&mut ensemble, &[1], &[]);
+    ensemble.servers[0].wait_serving();
+    assert_single_ensemble(&ensemble, "/first", &[1]);
+    ensemble.servers[0].terminate();
+    for server in &ensemble.servers[1..] {
+        let copied = Command::new("cp").arg("-R").arg(ensemble.servers[0].dir.join("version-2")).arg(&server.dir).status();
+        assert!(copied.expect("run cp").success());
+    }
+
+    write_as_standalone(&mut ensemble);
+    grow_and_read_orders(&mut ensemble);
+}
+
+/// Starts the servers as members, one after the other, and reads `/orders` from the two that did not write it.
+fn grow_and_read_orders(ensemble: &mut Ensemble) {
+    start_with_membership(ensemble, &[1], &[1, 2, 3]);
+    for id in [2, 3] {
+        start_with_membership(ensemble, &[id], &[1, 2, 3]);
+        ensemble.servers[id - 1].wait_serving();
+        assert_eq!(zk(ensemble, id, &["get", "/orders"]).expect("node was kept").trim(), "worth keeping");
+    }
+}
+
+#[test]
+fn member_that_has_run_standalone_without_a_transaction_rejoins() {
+    let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate; 3]);
+    zk(&ensemble, 1, &["get", "/first"]).expect("server 1 has the last transaction");
+    restart_separately(&mut ensemble, &[1], &[]);
+    ensemble.servers[0].wait_serving();
+
+    restart_separately(&mut ensemble, &[1], &[1, 2, 3]);
+    ensemble.servers.iter().for_each(Server::wait_serving);
+    assert_single_ensemble(&ensemble, "/back", &[1, 2, 3]);
+}
+
+#[test]
 fn server_that_has_run_standalone_without_nodes_joins_an_ensemble() {
     let mut ensemble = start_subset(&[2, 3], &[Kind::Quorate; 3]);
     ensemble.servers[0].set_membership(&[]);

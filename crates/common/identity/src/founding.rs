@@ -13,25 +13,23 @@
 //! ```
 //!
 //! A server stores founders only together with its leader's data, so a server of another ensemble cannot plant its own.
+//!
+//! A former standalone server adds a [mark](crate::History::mark_standalone) to the founders. Until it has others, it accepts only
+//! an ensemble with that mark, because any other was founded without its data.
 
 use crate::Claim;
-use consensus::{Configuration, DirId, DirIds, NodeId, Position, SmallMap};
+use crate::history::STANDALONE;
+use consensus::{Configuration, DirId, DirIds, NodeId, SmallMap};
 
 /// Chooses or learns the founders while a server synchronizes with its leader or its learners.
 #[derive(Clone, Debug, Default)]
 pub struct Founding {
-    /// The directory ids of the voters that have connected to this server as learners.
+    /// The directory ids of the voters that have connected to this server as learners, and any standalone mark.
     voters: SmallMap<NodeId, DirId>,
     proposed: Option<DirIds>,
 }
 
 impl Founding {
-    /// The founders of an ensemble that grows from the standalone history that ends at `last`. Empty servers adopt them, whereas
-    /// an ensemble that was founded without that history has others. They name no server, so that copies of the history agree.
-    pub fn of_standalone(last: Position) -> DirIds {
-        DirId::new(last.zxid() | 1 << 63).map(|dir_id| DirIds::of(NodeId(0), dir_id)).unwrap_or_default()
-    }
-
     /// Discards the state of the previous leader, whether or not it was established.
     pub fn reset(&mut self) {
         *self = Founding::default();
@@ -40,7 +38,7 @@ impl Founding {
     /// Adopts the founders in the verified claim of the leader or observer master.
     pub fn on_leader(&mut self, leader: &Claim) {
         let history = &leader.sender.history;
-        self.proposed = history.is_founded().then(|| history.founders.clone());
+        self.proposed = (history.is_founded() && !history.has_only_mark()).then(|| history.founders.clone());
     }
 
     /// Records, on a leader, its own claim or the verified claim of a learner.
@@ -50,11 +48,14 @@ impl Founding {
             return;
         }
         // Founders that a voter has already stored take precedence over a new choice.
-        if sender.history.is_founded() {
+        if sender.history.is_founded() && !sender.history.has_only_mark() {
             self.proposed = Some(sender.history.founders.clone());
             return;
         }
 
+        if let Some(mark) = sender.history.founders.get(STANDALONE) {
+            self.voters.insert(STANDALONE, mark);
+        }
         if let Some(dir_id) = *dir_id {
             self.voters.insert(sender.member, dir_id);
         }

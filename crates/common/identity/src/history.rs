@@ -1,8 +1,11 @@
 //! Identifies the cluster that a member's data belongs to, and the bootstrap or recovery from which the data descends.
 
 use crate::Stranger;
-use consensus::DirIds;
+use consensus::{DirId, DirIds, NodeId};
 use serde::{Deserialize, Serialize};
+
+/// The key of the *standalone mark* among the founders. No server has this id.
+pub(crate) const STANDALONE: NodeId = NodeId(u64::MAX);
 
 /// What a member knows about the origin of its data. Any field may be unknown.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -33,13 +36,40 @@ impl History {
             _ => {}
         }
 
-        let has_common_founder = self.founders.iter().any(|(member, dir_id)| other.founders.get(member) == Some(dir_id));
+        // Unrelated standalone servers have the same mark, so it counts only for a server that has nothing else.
+        let counts = |member| member != STANDALONE || self.has_only_mark() || other.has_only_mark();
+        let is_common = |(member, dir_id)| counts(member) && other.founders.get(member) == Some(dir_id);
+        let has_common_founder = self.founders.iter().any(is_common);
         if self.is_founded() && other.is_founded() && !has_common_founder { Err(Stranger::OtherCluster) } else { Ok(()) }
     }
 
     /// Whether the founders are known.
     pub fn is_founded(&self) -> bool {
         self.founders.iter().next().is_some()
+    }
+
+    /// Records that the data includes what a standalone server wrote in `epoch`. Older copies of that data get the same mark.
+    pub fn mark_standalone(&mut self, epoch: u64) {
+        if let Some(mark) = DirId::new(epoch.saturating_add(1)) {
+            self.founders = self.founders.clone().with_dir_id(STANDALONE, mark);
+        }
+    }
+
+    /// Whether this is the data of a standalone server that is not part of an ensemble yet.
+    pub fn has_only_mark(&self) -> bool {
+        self.founders.iter().map(|(member, _)| member).eq([STANDALONE])
+    }
+
+    /// Leaves the former ensemble if its `leader` was elected without this standalone data. Both may have used the same zxids, and
+    /// either could overwrite the other. Returns whether the founders have changed.
+    pub fn separate_from(&mut self, leader: &History) -> bool {
+        let Some(mark) = self.founders.get(STANDALONE) else { return false };
+        let is_former_ensemble = !self.has_only_mark() && leader.is_founded() && self.compare(leader).is_ok();
+        let must_separate = is_former_ensemble && leader.founders.get(STANDALONE) != Some(mark);
+        if must_separate {
+            self.founders = DirIds::of(STANDALONE, mark);
+        }
+        must_separate
     }
 }
 

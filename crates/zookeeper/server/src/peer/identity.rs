@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::membership::{Memberships, stored_memberships, was_used_by_java};
-use consensus::{Configuration, DirId, NodeId, SmallMap, SmallSet};
+use consensus::{Configuration, DirId, DirIds, NodeId, SmallMap, SmallSet};
 use identity::{Claim, Founding, History, Identity, Stranger};
 use runtime::clock::random_u64;
 use runtime::own_pod::OwnPod;
@@ -21,6 +21,8 @@ pub(crate) struct PeerIdentities {
     /// Has no recipient.
     own: Claim,
     founding: Founding,
+    /// Whether this server has written as a standalone server, and has neither led nor served since.
+    is_returning: bool,
     /// The hosts in each server's addresses.
     hosts: SmallMap<NodeId, Vec<String>>,
     /// The peers whose latest notification had a claim. At their quorum address, a process without one is a stranger.
@@ -32,10 +34,18 @@ pub(crate) struct PeerIdentities {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Retained {
     Everything,
-    /// Java, a standalone server or an operator may have given the directory other data.
+    /// Java or an operator may have given the directory other data.
     DirId,
     /// The data is gone.
     Nothing,
+}
+
+/// What a standalone server has left in the data directory.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StandaloneData {
+    pub(crate) epoch: u64,
+    /// Whether there is a transaction in that epoch.
+    pub(crate) has_written: bool,
 }
 
 impl Retained {
@@ -60,6 +70,7 @@ impl PeerIdentities {
             disk,
             own,
             founding: Founding::default(),
+            is_returning: false,
             hosts: SmallMap::new(),
             claiming: SmallSet::new(),
             warned_at: None,
@@ -79,10 +90,31 @@ impl PeerIdentities {
         Ok(())
     }
 
-    /// Durably makes the history that ends at `last` the identity of the ensemble.
-    pub(crate) fn found_on_standalone_history(&mut self, last: consensus::Position) -> Result<(), storage::DiskError> {
-        self.own.sender.history.founders = Founding::of_standalone(last);
+    /// Durably marks the data as that of a standalone server, unless it has added nothing to the data of a known ensemble.
+    pub(crate) fn mark_standalone(&mut self, data: StandaloneData) -> Result<(), storage::DiskError> {
+        let history = &mut self.own.sender.history;
+        if history.is_founded() && !data.has_written {
+            return Ok(());
+        }
+
+        history.mark_standalone(data.epoch);
+        self.is_returning = true;
         self.store()
+    }
+
+    /// Handles the claim of a peer that reports itself as the leader. Must precede its verification.
+    pub(crate) fn on_elected_peer(&mut self, leader: &Claim) {
+        if !self.is_returning || !self.own.sender.history.separate_from(&leader.sender.history) {
+            return;
+        }
+
+        warn!(
+            "not rejoining the ensemble, which has elected a leader without what this server wrote as a standalone server. \
+             Empty the data directories of the side that you give up; see docs/zookeeper/membership.md"
+        );
+        if let Err(error) = self.store() {
+            warn!(%error, "failed to store the identity: after a restart, this server's data or the ensemble's replaces the other");
+        }
     }
 
     /// `None` until the identity is loaded.
@@ -165,6 +197,7 @@ impl PeerIdentities {
 
     /// Records the claim of a learner, or only this leader's own.
     pub(crate) fn on_learner(&mut self, claim: &[u8], configuration: &Configuration) {
+        self.is_returning = false;
         for voter in [&self.own].into_iter().chain(&Claim::decode(claim)) {
             self.founding.on_voter(voter, configuration);
         }
@@ -172,10 +205,13 @@ impl PeerIdentities {
 
     /// Stores the founders of the ensemble whose data this server now has.
     pub(crate) fn on_serving(&mut self) {
+        self.is_returning = false;
         let history = &mut self.own.sender.history;
-        let Some(founders) = self.founding.proposed().filter(|&founders| *founders != history.founders) else { return };
+        // Beside Java, no founders may be chosen. The mark alone would then reject those that a later leader chooses.
+        let founders = self.founding.proposed().cloned().or_else(|| history.has_only_mark().then(DirIds::default));
+        let Some(founders) = founders.filter(|founders| *founders != history.founders) else { return };
         info!(%founders, "recording the identity of the ensemble");
-        history.founders = founders.clone();
+        history.founders = founders;
         if let Err(error) = self.store() {
             warn!(%error, "failed to store the identity of the ensemble: after a restart, this server takes its next leader's");
         }

@@ -3,14 +3,20 @@
 
 use crate::error::StartError;
 use crate::membership;
+use crate::peer::identity::StandaloneData;
 use consensus::{Entry, Position};
 use storage::Disk;
 use znodes::Change;
 use zookeeper_storage::{Recovered, read_servers};
 use zookeeper_wire::txn;
 
-/// Whether a standalone server was the last to use the data directory, and has left more than sessions in it.
-pub(super) fn has_own_history(disk: &Disk, recovered: &Recovered) -> Result<bool, StartError> {
+/// Describes the data if a standalone server was the last to use the directory, and has left more than sessions in it.
+pub(super) fn inspect(disk: &Disk, recovered: &Recovered) -> Result<Option<StandaloneData>, StartError> {
+    let epoch = recovered.hard_state.current;
+    Ok(has_own_history(disk, recovered)?.then_some(StandaloneData { epoch, has_written: recovered.last.epoch == epoch }))
+}
+
+fn has_own_history(disk: &Disk, recovered: &Recovered) -> Result<bool, StartError> {
     if !membership::read(disk)?.all.is_empty() || recovered.repair_bound.is_some() {
         return Ok(false);
     }

@@ -19,7 +19,7 @@ use crate::error::{FatalError, StartError};
 use crate::four_letter_words::{self, report};
 use crate::health_facts;
 use crate::journal::DecisionLog;
-use crate::membership::Memberships;
+use crate::membership::{Memberships, was_used_by_java};
 use crate::net::address::listen;
 use crate::peer::identity::{PeerIdentities, Retained};
 use crate::protocol_loop::{self, ProtocolLoopParts, StoredRecords};
@@ -140,6 +140,7 @@ async fn start_and_serve(
     let repairs = repair::history(&data);
 
     let retained = Retained::inspect(&config);
+    let was_java_member = was_used_by_java(&config.data_dir, &config.data_log_dir);
     let is_restored = zookeeper_storage::is_restored(&config.data_dir);
     let activity = format!("reading the log in {}", config.data_log_dir.display());
     let store = log_if_slow(activity, || {
@@ -159,14 +160,17 @@ async fn start_and_serve(
         None
     };
 
-    let mut identities = PeerIdentities::new(&config, data_disk.clone());
-    if !config.is_standalone() {
-        identities.load(if has_history { retained } else { Retained::Nothing })?;
-    }
+    // Java leaves the stored membership as it is, even if it makes a standalone server a member.
+    let may_have_been_standalone = !config.is_standalone() && !was_java_member;
+    let standalone_data = if may_have_been_standalone { former_standalone::inspect(&data_disk, &store.recovered)? } else { None };
 
-    let was_standalone = !config.is_standalone() && former_standalone::has_own_history(&data_disk, &store.recovered)?;
-    if was_standalone {
-        identities.found_on_standalone_history(store.recovered.last)?;
+    let mut identities = PeerIdentities::new(&config, data_disk.clone());
+    if let Some(data) = standalone_data {
+        // A former member keeps its founders, so that it can return to peers that have waited for it.
+        identities.load(Retained::Everything)?;
+        identities.mark_standalone(data)?;
+    } else if !config.is_standalone() {
+        identities.load(if has_history { retained } else { Retained::Nothing })?;
     }
 
     let accepts_loss = store.warnings.iter().any(|warning| matches!(warning, Warning::LossAccepted));
@@ -182,7 +186,7 @@ async fn start_and_serve(
             warn!("server {} runs standalone: to keep its data, no leader is elected until it restarts as a member", id.0);
             memberships.require_former_standalone(id)?;
         }
-    } else if config.reconfig.is_none() && was_standalone {
+    } else if config.reconfig.is_none() && standalone_data.is_some() {
         memberships.require_former_standalone(config.me())?;
     }
 

@@ -15,6 +15,7 @@ use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
+use zab::State;
 use zookeeper_wire::election::{frame, notification};
 
 const TAG: &[u8] = b"who!";
@@ -36,13 +37,16 @@ pub(super) async fn verify(
     mut socket: &ClientOrPeerSocket,
     frame: &Bytes,
 ) -> io::Result<()> {
-    let text = if is_claim(frame) {
-        Bytes::new()
+    let (text, is_leading) = if is_claim(frame) {
+        (Bytes::new(), false)
     } else {
         let Ok(received) = notification(frame) else { return Ok(()) };
-        received.configuration.unwrap_or_default()
+        (received.configuration.unwrap_or_default(), received.notification.state == State::Leading)
     };
     let claim = frame.strip_prefix(TAG).or(priority::comment(&text)).and_then(Claim::decode);
+    if let Some(leader) = claim.as_ref().filter(|_| is_leading) {
+        election.identities.borrow_mut().on_elected_peer(leader);
+    }
     let verified = election.identities.borrow_mut().verify_voter(sid, claim.as_ref(), priority::split(&text).1);
 
     let Err(stranger) = verified else { return Ok(()) };
