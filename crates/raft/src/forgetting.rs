@@ -24,7 +24,8 @@
 //! # Responses
 //!
 //! The member's own membership may be outdated, so it awaits the voters of the report with the highest commit index. A later change
-//! is then in the log of one of them. A peer that sends no reports responds with its vote requests.
+//! is then in the log of one of them. A peer that sends no reports responds with its vote requests, or as a leader with its heartbeats.
+//! Their commit index covers what it has committed on this member's acknowledgement, and its term covers all earlier entries.
 
 use crate::change::has_unapplied_change;
 use crate::report::Report;
@@ -275,11 +276,15 @@ impl Raft {
     /// Whether to handle a message with a term, as far as reports are concerned.
     pub(crate) fn admits_sender(&mut self, from: NodeId, term: u64, body: &Body) -> bool {
         if let Some(request) = VoteRequest::parse(from, term, body) {
-            if self.abstains() && !self.reports.is_reporter(from) {
-                let report = Report { term, last: request.last, voters: Some([].into()), ..Report::default() };
-                self.reports.peer_mut(from).latest = Some(report);
-            }
+            self.record_response(from, term, request.last);
             return self.is_introduced(from);
+        }
+
+        if let Body::Heartbeat { commit, .. } = *body {
+            let known = self.reports.latest(from).filter(|known| known.term >= term).map_or(Position::ZERO, |known| known.last);
+            if term >= self.term() && known < Position::new(term, commit) {
+                self.record_response(from, term, Position::new(term, commit));
+            }
         }
 
         match body {
@@ -289,6 +294,13 @@ impl Raft {
                 true
             }
             _ => true,
+        }
+    }
+
+    /// Counts a message as the response of a peer that sends no reports.
+    fn record_response(&mut self, from: NodeId, term: u64, last: Position) {
+        if self.abstains() && !self.reports.is_reporter(from) {
+            self.reports.peer_mut(from).latest = Some(Report { term, last, voters: Some([].into()), ..Report::default() });
         }
     }
 

@@ -56,31 +56,45 @@ impl MixedCluster {
 /// A Go leader keeps the match index of the member, and sends an idle one no entries.
 #[test]
 fn reverted_member_catches_up_under_a_go_leader() {
-    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
-    let cluster = Cluster::start(&[Kind::Go, Kind::Go, Kind::Quorate]);
-    let mut mixed = MixedCluster { cluster, etcdctl, written: 0 };
-    let dir = mixed.cluster.members[2].data_dir();
+    let Some(mut mixed) = revert_last_member(&[Kind::Go, Kind::Go, Kind::Quorate]) else { return };
+    mixed.cluster.members[0].kill();
+    mixed.cluster.leader();
+    mixed.write_through_each();
+}
+
+/// That leader neither confirms a read index nor campaigns, so its heartbeats are its only response.
+#[test]
+fn reverted_member_recovers_beside_a_sole_go_leader() {
+    let Some(mut mixed) = revert_last_member(&[Kind::Go, Kind::Quorate]) else { return };
+    mixed.cluster.wait_healthy();
+    mixed.write_through_each();
+}
+
+/// Puts the last member back to a copy while the first one leads, and waits until it votes again.
+fn revert_last_member(kinds: &[Kind]) -> Option<MixedCluster> {
+    peer("etcd-3.5.16/etcd")?;
+    let etcdctl = peer("etcdctl-3.5.16/etcdctl")?;
+    let mut mixed = MixedCluster { cluster: Cluster::start(kinds), etcdctl, written: 0 };
+    let last = kinds.len() - 1;
+    let dir = mixed.cluster.members[last].data_dir();
     let copy = dir.with_extension("copy");
 
-    mixed.cluster.members[2].kill();
+    mixed.cluster.members[last].kill();
     assert!(std::process::Command::new("cp").arg("-a").args([&dir, &copy]).status().unwrap().success());
-    mixed.cluster.members[2].spawn();
+    mixed.cluster.members[last].spawn();
     mixed.cluster.wait_healthy();
     mixed.move_leader(0);
     mixed.write_through_each();
 
-    mixed.cluster.members[2].kill();
+    mixed.cluster.members[last].kill();
     std::fs::remove_dir_all(&dir).unwrap();
     std::fs::rename(&copy, &dir).unwrap();
-    mixed.cluster.members[2].spawn();
+    mixed.cluster.members[last].spawn();
     wait("the member to catch up and vote again", || {
         std::fs::read_to_string(dir.join("member/journal")).is_ok_and(|journal| journal.contains("voting_resumed"))
     });
     mixed.assert_agreement();
-
-    mixed.cluster.members[0].kill();
-    mixed.cluster.leader();
-    mixed.write_through_each();
+    Some(mixed)
 }
 
 #[test]

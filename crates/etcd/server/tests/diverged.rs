@@ -1,11 +1,9 @@
 //! A disk is reverted without any evidence, and the member that has the lost writes returns.
 
-use crate::membership::until;
 use crate::support::Cluster;
 use etcd_server::FatalError;
 use health::{ClusterFacts, Kind, Severity};
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 const OLD: usize = 0;
@@ -23,12 +21,6 @@ async fn start_pair(cluster: &mut Cluster, pair: [usize; 2]) -> u64 {
     cluster.client(pair[0]).status().await.unwrap().raft_term
 }
 
-fn knows_leader(dir: &Path, term: u64) -> bool {
-    let text = fs::read_to_string(dir.join("member/peers")).unwrap_or_default();
-    let last = text.lines().next().and_then(|line| line.rsplit([' ', ',']).next());
-    last.is_some_and(|last| last.starts_with(&format!("{term:x}.")) && !last.ends_with(".0"))
-}
-
 async fn kill(cluster: &mut Cluster, members: &[usize]) {
     for &index in members {
         cluster.kill(index).await;
@@ -43,17 +35,16 @@ async fn member_with_lost_writes_serves_nothing_until_it_is_recovered() {
     let copy = dir.with_extension("copy");
     assert!(Command::new("cp").arg("-a").args([&dir, &copy]).status().unwrap().success());
 
-    let old_term = start_pair(&mut cluster, [OLD, REVERTED]).await;
+    start_pair(&mut cluster, [OLD, REVERTED]).await;
+    let mut old_term = 0;
     for _ in 0..30 {
-        cluster.client(OLD).put("key", "old").await.unwrap();
+        old_term = cluster.client(OLD).put("key", "old").await.unwrap().header.unwrap().raft_term;
     }
-    until("the term's leader is not stored", async || knows_leader(&cluster.configs[OLD].data_dir, old_term)).await;
     kill(&mut cluster, &[OLD, REVERTED]).await;
 
-    // The other pair is likely to use the same term.
     fs::remove_dir_all(&dir).unwrap();
     fs::rename(&copy, &dir).unwrap();
-    while start_pair(&mut cluster, [LAGGING, REVERTED]).await < old_term {
+    while start_pair(&mut cluster, [LAGGING, REVERTED]).await <= old_term {
         kill(&mut cluster, &[LAGGING, REVERTED]).await;
     }
     cluster.client(LAGGING).put("key", "new").await.unwrap();
