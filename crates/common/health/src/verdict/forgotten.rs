@@ -19,7 +19,7 @@ impl Judgement<'_> {
         let is_down = |member: &Member| self.state(member) == MemberState::Down;
         let awaited: Vec<_> = cluster.members.iter().filter(|member| member.is_voter && is_down(member)).collect();
         let has_quorum = failures_to_lose(&cluster.members, |member| !is_down(member) && !has_forgotten(member)) > 0;
-        if self.leader.is_some() || has_quorum || awaited.is_empty() {
+        if has_quorum || awaited.is_empty() {
             return self.report(Kind::MemberForgot, Severity::Warning, &members, format!("{cause}, and must catch up to vote"));
         }
 

@@ -62,6 +62,11 @@ fn member_that_forgot_is_critical_only_if_it_blocks_the_election() {
     facts(&mut cluster, 2).forgotten = Some(crate::Forgotten { accept_command: "accept".to_owned() });
     assert_eq!(outcome(&cluster), (vec![Kind::MemberForgot], Some(0), 1));
 
+    // The leader stays in office on the heartbeat responses of m2, but commits nothing.
+    let mut with_leader = cluster.clone();
+    kill(&mut with_leader, 1);
+    assert_eq!(judge(&with_leader).exit_code(), 2);
+
     kill(&mut cluster, 0);
     assert_eq!(
         judge(&cluster).headline,
