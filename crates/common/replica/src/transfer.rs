@@ -29,11 +29,13 @@ impl LeaderTransfer {
         to: Option<NodeId>,
         effects: &mut Vec<Effect<T, E>>,
     ) {
-        if ctx.role != Role::Leader {
-            return effects.push(Effect::Respond { token, result: RequestResult::Rejected(Rejection::NotLeader) });
-        }
-        if to == Some(ctx.me) {
-            return effects.push(Effect::Respond { token, result: RequestResult::Transferred });
+        match (ctx.role == Role::Leader, to == Some(ctx.me)) {
+            (true, true) => return effects.push(Effect::Respond { token, result: RequestResult::Transferred }),
+            (false, false) => {
+                return effects.push(Effect::Respond { token, result: RequestResult::Rejected(Rejection::NotLeader) });
+            }
+            // A follower may request leadership for itself, if the protocol can forward that.
+            (true, false) | (false, true) => {}
         }
 
         // A new request supersedes the pending one, as in the protocol.

@@ -381,13 +381,15 @@ async fn an_overdue_promotion_is_reported_until_the_member_votes() {
 
 #[tokio::test]
 async fn last_voter_leads_before_it_is_left_alone() {
-    let cluster = Cluster::start(2, |config| config.strict_reconfig_check = false).await;
-    let leader = cluster.leader().await;
-    let client = cluster.client(leader);
-    let term = client.status().await.unwrap().raft_term;
+    for is_sent_to_leader in [true, false] {
+        let cluster = Cluster::start(2, |config| config.strict_reconfig_check = false).await;
+        let leader = cluster.leader().await;
+        let client = cluster.client(if is_sent_to_leader { leader } else { 1 - leader });
+        let term = client.status().await.unwrap().raft_term;
 
-    let request = MemberRemoveRequest { id: cluster.members[leader].as_ref().unwrap().id() };
-    let response = ClusterClient::new(client.channel).member_remove(request).await.unwrap().into_inner();
-    assert!(response.header.unwrap().raft_term > term);
-    cluster.client(1 - leader).put("key", "value").await.unwrap();
+        let request = MemberRemoveRequest { id: cluster.members[leader].as_ref().unwrap().id() };
+        let response = ClusterClient::new(client.channel).member_remove(request).await.unwrap().into_inner();
+        assert!(response.header.unwrap().raft_term > term);
+        cluster.client(1 - leader).put("key", "value").await.unwrap();
+    }
 }

@@ -154,7 +154,12 @@ impl MembershipChangeHandle {
             && self.shared_status.term_and_role().leader == Some(NodeId(id))
         {
             let survivor = if one.0 == id { other } else { one };
-            self.handle.transfer(Some(survivor)).await.map_err(MembershipRejection::NoResponse)?;
+            // A Go leader syncs no commit, and drops a change that arrives right after its election.
+            let is_go = self.transport.link_reports().iter().any(|link| link.id == survivor && link.is_go);
+            if !is_go {
+                // A failed transfer is no reason to keep the member.
+                let _ = self.handle.transfer(Some(survivor)).await;
+            }
         }
         self.change(change, origin).await
     }
