@@ -55,6 +55,11 @@ pub(crate) async fn publish(
             Ok(Ok(_)) => {
                 info!(name = config.name, "published local member to cluster through raft");
                 let _ = handle.outcome(Operation::Announced).await;
+
+                // Only this release can replay the skip, so a rollback after a crash must find it in the data file.
+                if restore.is_some() {
+                    handle.flush().await;
+                }
                 return;
             }
             Ok(Err(error)) => warn!(%error, "failed to publish member attributes"),
