@@ -29,6 +29,8 @@ pub struct ManagedSettings {
     pub management: runtime::management::Management,
     /// If set, the member enables authentication with this password for `root` before it reports that it serves.
     pub root_password: Option<String>,
+    /// The lineage of the pod's data, which the backup records.
+    pub lineage: identity::Lineage,
 }
 
 impl std::fmt::Debug for ManagedSettings {

@@ -115,7 +115,11 @@ impl Product for Etcd {
 
     fn serve(mut self, management: Management, dir: &PodDir) -> ExitCode {
         let data = self.data();
-        self.config.managed = Some(ManagedSettings { management, root_password: self.root_password });
+        let lineage = match dir.lineage() {
+            Ok(lineage) => lineage,
+            Err(error) => return crate::fail(&error),
+        };
+        self.config.managed = Some(ManagedSettings { management, root_password: self.root_password, lineage });
         etcd::serve(self.config, |reason| match reason {
             Rejoin::Removed => restart_after(set_aside(dir, &data)),
             Rejoin::NeverStarted => restart_after(dir.discard(&data)),

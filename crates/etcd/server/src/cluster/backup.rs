@@ -9,7 +9,7 @@ use archive::{BaseSnapshot, LogLookup, Product, Result, Source, StateHash};
 use consensus::{Entry, NodeId, Position};
 use etcd_member::StartupState;
 use etcd_storage::SnapshotStream;
-use identity::History;
+use identity::{History, Lineage};
 use keyspace::Member;
 use replica::{Rejection, SpaceLevel};
 use runtime::integrity::Integrity;
@@ -35,6 +35,8 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 type OpenSnapshot = Mutex<std::result::Result<(SnapshotStream, Instant), &'static str>>;
 
 pub(crate) struct BackupSource {
+    /// Known only under `quorate pod`.
+    pub lineage: Option<Lineage>,
     pub(crate) log: LogReader,
     /// The position before the WAL's first entry. It changes shortly after the WAL.
     pub(crate) log_base: Arc<Mutex<Position>>,
@@ -140,7 +142,8 @@ impl Source for BackupSource {
     }
 
     fn history(&self) -> History {
-        self.transport.upgrade().map(|transport| transport.own_identity().history).unwrap_or_default()
+        let history = self.transport.upgrade().map(|transport| transport.own_identity().history).unwrap_or_default();
+        History { lineage: self.lineage, ..history }
     }
 
     fn started_with_data(&self) -> bool {

@@ -215,6 +215,7 @@ impl Wiring<'_> {
         let _ = self.log.send(LogCommand::PublishBase(log_base.clone()));
 
         let source = BackupSource {
+            lineage: self.config.managed.as_ref().map(|managed| managed.lineage),
             log,
             log_base,
             snapshots: member.snapshots.clone(),
