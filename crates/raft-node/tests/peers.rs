@@ -123,7 +123,7 @@ async fn reverted_member_elects_no_leader_until_it_has_caught_up() {
     cluster.write(2, 1).await;
     let synced = cluster.nodes[&2].status().applied;
     let records = cluster.dir(3).join("peers");
-    let recorded = || consensus::PeerRecords::parse(fs::read_to_string(&records).ok()?.lines().next()?)?.get(NodeId(2));
+    let recorded = || consensus::PeerRecords::parse(fs::read_to_string(&records).ok()?.split(' ').next()?)?.get(NodeId(2));
     until(|| recorded().is_some_and(|record| record.position.index >= synced)).await;
     cluster.stop(3).await;
     cluster.leader().await;

@@ -48,7 +48,7 @@ pub fn restrict_permissions(dir: &Path) -> Result<(), LoosePermissions> {
 fn is_member_file(name: &str) -> bool {
     let name = name.split_once('.').map_or(name, |(name, _)| name);
     RESERVED_NAMES.contains(&name)
-        || [MARKER, LOCK, "wal", "snap", "membership", storage::LOG_SUMMARY, storage::repair::FILE].contains(&name)
+        || [MARKER, LOCK, "wal", "snap", "membership", "peers", storage::LOG_SUMMARY, storage::repair::FILE].contains(&name)
 }
 
 #[cfg(test)]

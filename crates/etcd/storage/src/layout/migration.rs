@@ -26,7 +26,7 @@ enum Step {
     RenameDataFile,
 }
 
-const STEPS: [Step; 16] = [
+const STEPS: [Step; 17] = [
     Step::RemovePlaceholder,
     Step::CreateMember,
     Step::Move(data::DIR),
@@ -37,6 +37,7 @@ const STEPS: [Step; 16] = [
     Step::Move("births.copy"),
     Step::Move(RECOVERY_FLAG),
     Step::Move("membership"),
+    Step::Move("peers"),
     Step::Move(storage::repair::FILE),
     Step::Move("journal.old"),
     Step::Move("journal"),
