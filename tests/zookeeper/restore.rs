@@ -219,7 +219,16 @@ fn concurrent_writers_see_increasing_zxids_and_keep_later_writes() {
         let restoring = scope.spawn(|| {
             let restored = [ensemble.leader(), 0].map(|server| {
                 wait("writes", || ensemble.servers[server].metric("zk_znode_count").is_some_and(|count| count.len() > 1));
-                ensemble.servers[server].restore(&snapshot)
+
+                // On a starved machine, the followers can give up on the leader while it installs the snapshot.
+                let reply = upload(ensemble.servers[server].admin, &snapshot).json();
+                match reply["error"].as_str() {
+                    None => reply["last_zxid"].as_i64().expect("last_zxid is an integer"),
+                    Some(error) => {
+                        assert!(error.starts_with("another server became the leader"), "{error}");
+                        ensemble.servers[server].restore(&snapshot)
+                    }
+                }
             });
             wait("writes after the restore", || tree(&ensemble.servers[0]).node_count() > 30);
             restored[1]
