@@ -123,6 +123,8 @@ impl Kind {
             // The entries of a member that has forgotten may have only one other copy.
             Kind::Corrupt if all().any(|it| it.standing.lost_rank == Some(Standing::FORGOTTEN)) => Vec::new(),
             Kind::Corrupt => in_state(ProcessState::Down).filter(|it| !it.is_original).flat_map(P::corruptions).collect(),
+            // After a removal, a member can be the only voter, and so have the only copy of a committed entry.
+            Kind::Revert if setup.changes_members => Vec::new(),
             Kind::Revert => {
                 let commands = [("save", ""), ("revert", "tolerated=on"), ("wipe", "tolerated=on")];
                 let members = all().filter(|_| setup.commands[0].contains("records=on"));

@@ -45,6 +45,7 @@ impl Explored for Raft {
                 setup.commands.extend([format!("change 1 \"learn {}\"", voters + 1), "run 200ms".into()]);
             }
             if has_records && rng.one_in(1, 2) {
+                setup.changes_members = false;
                 setup.commands.extend([format!("save {}", 1 + rng.below(voters)), "propose 1 x".into(), "run 2s".into()]);
             }
         }
