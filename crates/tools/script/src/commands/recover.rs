@@ -176,9 +176,12 @@ fn serving_members<P: Protocol>(
     }
 
     let standings = standings(world, set)?;
-    let newest = standings.iter().filter_map(|standing| standing.memberships.first()).max_by_key(|(position, _)| *position);
-    let mut members: Vec<NodeId> =
-        set.iter().copied().filter(|&id| newest.is_some_and(|(_, members)| members.contains(id))).collect();
+    let current = || standings.iter().filter_map(|standing| standing.memberships.first());
+    let Some(newest) = current().map(|(position, _)| *position).max() else { return Ok(None) };
+
+    // The server lists of a rolling restart all have one position. A server that one of them omits need not serve.
+    let is_member = |id| current().all(|(position, members)| *position < newest || members.contains(id));
+    let mut members: Vec<NodeId> = set.iter().copied().filter(|&id| is_member(id)).collect();
 
     // As in Java, a ZooKeeper server joins a leader only if it sees that leader's quorum, which may now include the others.
     if fault == OthersFault::Partial && P::ORDERS_WRITES {
