@@ -145,6 +145,9 @@ async fn compact(handle: &ReplicaHandle, revision: i64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared::handle::RequestOutcome;
+    use consensus::{Position, StateMachine};
+    use keyspace::{Keyspace, PutRequest};
 
     const MINUTE: Duration = Duration::from_secs(60);
 
@@ -195,6 +198,40 @@ mod tests {
     fn new_leader_uses_samples_taken_as_follower() {
         assert_eq!(compactions(Retention::Period(60 * MINUTE), 130, |minute| minute > 100), [(102, 37)]);
         assert_eq!(compactions(Retention::Revisions(10), 20, |minute| minute > 10), [(15, 6), (20, 11)]);
+    }
+
+    fn apply(keyspace: &mut Keyspace, command: Command) -> RequestOutcome {
+        let position = Position::new(1, keyspace.applied().index + 1);
+        RequestOutcome::Applied(position, keyspace.apply(position, command, &mut Vec::new()))
+    }
+
+    /// Runs one auto-compaction, and returns whether revision 2 is still readable.
+    async fn keeps_first_write(keyspace: &mut Keyspace, target: i64) -> bool {
+        let (requests_tx, mut requests) = tokio::sync::mpsc::unbounded_channel();
+        let compactor = async move { assert!(compact(&ReplicaHandle::new(requests_tx), target).await) };
+        let replica = async {
+            while let Some(request) = requests.recv().await {
+                let outcome = match request.operation {
+                    Operation::LocalRead(query) => RequestOutcome::Read(keyspace.applied(), keyspace.read(query)),
+                    Operation::Write(command) => apply(keyspace, command),
+                    other => panic!("unexpected operation: {other:?}"),
+                };
+                request.response_tx.send(outcome).unwrap();
+            }
+        };
+        tokio::join!(compactor, replica);
+        keyspace.read(Query::Range(RangeRequest { key: "key".into(), revision: 2, ..RangeRequest::default() })).is_ok()
+    }
+
+    #[tokio::test]
+    async fn skipped_revisions_do_not_count_toward_the_retention() {
+        let put = || Command::Put(PutRequest { key: "key".into(), ..PutRequest::default() });
+        let mut keyspace = Keyspace::new();
+        for command in [put(), put(), Command::SkipRevisions { to: 1000 }, put()] {
+            apply(&mut keyspace, command);
+        }
+        assert!(keeps_first_write(&mut keyspace, 999).await);
+        assert!(!keeps_first_write(&mut keyspace, 1000).await);
     }
 
     #[test]
