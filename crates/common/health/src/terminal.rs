@@ -42,6 +42,8 @@ fn cells(member: &MemberVerdict) -> [Option<String>; 8] {
     let state = match member.state {
         MemberState::Up => "up",
         MemberState::Repairing => "repairing",
+        MemberState::Forgot => "forgot",
+        MemberState::Diverged => "diverged",
         MemberState::Suspended => "suspended",
         MemberState::Stalled => "stalled",
         MemberState::Isolated => "isolated",

@@ -67,6 +67,10 @@ pub enum MemberState {
     Up,
     /// Votes, but may be unable to lead.
     Repairing,
+    /// Has lost synced data, and does not vote until it has caught up.
+    Forgot,
+    /// Takes no part, because it has committed writes that the leader lacks.
+    Diverged,
     /// Its disk does not complete a sync.
     Stalled,
     /// Serves no clients, because its disk is full or it is catching up.

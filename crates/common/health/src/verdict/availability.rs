@@ -2,7 +2,7 @@
 
 use super::quorum::failures_to_lose;
 use super::{Judgement, MemberState, group_by, links_to, reports};
-use crate::{ClusterFacts, Contact, Kind, Member, Product, Severity};
+use crate::{ClusterFacts, Contact, Kind, Member, MemberFacts, Product, Severity};
 
 /// Age of a pending sync from which its member no longer counts toward the quorum.
 pub(super) const STALLED_SYNC_US: u64 = 3_000_000;
@@ -35,6 +35,11 @@ fn is_running(cluster: &ClusterFacts, member: &Member) -> Option<bool> {
 
 fn has_tls_failure(cluster: &ClusterFacts, member: &Member) -> bool {
     links_to(cluster, member).any(|(_, link)| link.tls_failure.is_some())
+}
+
+/// The reports whose positions are comparable.
+fn same_history(cluster: &ClusterFacts) -> impl Iterator<Item = (&Member, &MemberFacts)> {
+    reports(cluster).filter(|(_, facts)| !facts.has_diverged)
 }
 
 impl Judgement<'_> {
@@ -124,7 +129,9 @@ impl Judgement<'_> {
             (Some(false), _) => MemberState::Down,
             (_, None) if self.leader.is_none() && has_tls_failure(self.cluster, member) => MemberState::Unknown,
             (_, Some(facts)) if facts.sync.is_some_and(|sync| sync.pending_us >= STALLED_SYNC_US) => MemberState::Stalled,
-            (_, Some(facts)) if facts.is_repairing || facts.forgotten.is_some() => MemberState::Repairing,
+            (_, Some(facts)) if facts.has_diverged => MemberState::Diverged,
+            (_, Some(facts)) if facts.is_repairing => MemberState::Repairing,
+            (_, Some(facts)) if facts.forgotten.is_some() => MemberState::Forgot,
             (_, Some(facts)) if facts.is_suspended => MemberState::Suspended,
             (_, Some(facts)) if facts.leader.is_none() && self.leader.is_some() => MemberState::Isolated,
             // A ZooKeeper observer may be connected to a follower instead.
@@ -138,8 +145,8 @@ impl Judgement<'_> {
     pub(super) fn tolerated_failures(&self) -> Option<usize> {
         let failures =
             |states: &[MemberState]| failures_to_lose(&self.cluster.members, |member| states.contains(&self.state(member)));
-        let has_quorum =
-            !self.cluster.is_partial && failures(&[MemberState::Up, MemberState::Repairing, MemberState::Suspended]) > 0;
+        let has_quorum = !self.cluster.is_partial
+            && failures(&[MemberState::Up, MemberState::Repairing, MemberState::Forgot, MemberState::Suspended]) > 0;
         (has_quorum && self.leader.is_some()).then(|| failures(&[MemberState::Up]).saturating_sub(1))
     }
 
@@ -150,20 +157,23 @@ impl Judgement<'_> {
 
     /// Lag is judged by time, because a busy cluster commits thousands of entries while the facts are collected.
     fn is_lagging(&self, member: &Member) -> bool {
-        match reports(self.cluster).filter_map(|(_, facts)| facts.committed_earlier).max() {
+        match same_history(self.cluster).filter_map(|(_, facts)| facts.committed_earlier).max() {
             _ if self.leader.is_none() => false,
             // The first zxid of an epoch is not a transaction.
             Some(zxid) if self.cluster.product == Product::ZooKeeper && zxid as u32 == 0 => false,
             Some(committed) if self.position(member).is_some_and(|position| position < committed) => true,
-            _ if reports(self.cluster).any(|(other, facts)| other.id != member.id && facts.committed_earlier.is_some()) => false,
+            _ if same_history(self.cluster).any(|(other, facts)| other.id != member.id && facts.committed_earlier.is_some()) => {
+                false
+            }
             _ => self.lag(member).is_some_and(|lag| lag > LAG_ENTRIES_MAX),
         }
     }
 
     pub(super) fn lag(&self, member: &Member) -> Option<u64> {
-        let (latest, position) = (reports(self.cluster).filter_map(|(_, facts)| facts.applied).max()?, self.position(member)?);
+        let (latest, position) =
+            (same_history(self.cluster).filter_map(|(_, facts)| facts.applied).max()?, self.position(member)?);
         let is_comparable = self.cluster.product == Product::Etcd || latest >> 32 == position >> 32;
-        is_comparable.then(|| latest.saturating_sub(position))
+        (is_comparable && self.state(member) != MemberState::Diverged).then(|| latest.saturating_sub(position))
     }
 
     pub(super) fn position(&self, member: &Member) -> Option<u64> {

@@ -41,6 +41,18 @@ fn outcome(cluster: &ClusterFacts) -> (Vec<Kind>, Option<usize>, u8) {
 }
 
 #[test]
+fn diverged_member_is_no_measure_of_lag() {
+    let mut cluster = cluster(3);
+    let diverged = facts(&mut cluster, 2);
+    (diverged.has_diverged, diverged.leader) = (true, None);
+    (diverged.applied, diverged.committed_earlier) = (Some(9_000), Some(9_000));
+    assert_eq!(outcome(&cluster), (vec![Kind::HistoryDiverged], Some(0), 2));
+
+    let members: Vec<_> = judge(&cluster).members.into_iter().map(|member| (member.state, member.lag)).collect();
+    assert_eq!(members, [(MemberState::Up, Some(0)), (MemberState::Up, Some(0)), (MemberState::Diverged, None)]);
+}
+
+#[test]
 fn tolerance_counts_only_voters_that_could_lead() {
     let mut cluster = cluster(6);
     cluster.members[5].is_voter = false;
@@ -61,6 +73,7 @@ fn member_that_forgot_is_critical_only_if_it_blocks_the_election() {
     let mut cluster = cluster(3);
     facts(&mut cluster, 2).forgotten = Some(crate::Forgotten { accept_command: "accept".to_owned() });
     assert_eq!(outcome(&cluster), (vec![Kind::MemberForgot], Some(0), 1));
+    assert_eq!(judge(&cluster).members[2].state, MemberState::Forgot);
 
     // The leader stays in office on the heartbeat responses of m2, but commits nothing.
     let mut with_leader = cluster.clone();

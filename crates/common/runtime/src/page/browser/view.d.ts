@@ -62,7 +62,7 @@ export interface Verdict {
 export interface MemberVerdict {
   id: string;
   name: string;
-  state: "up" | "repairing" | "stalled" | "suspended" | "isolated" | "down" | "unknown";
+  state: "up" | "repairing" | "forgot" | "diverged" | "stalled" | "suspended" | "isolated" | "down" | "unknown";
   is_leader: boolean;
   is_voter: boolean;
   severity: Severity;
