@@ -292,6 +292,11 @@ fn snapshot_restores_to_new_cluster() {
     let unstarted = quorate(&["to-etcd", new.members[2].data_dir().to_str().expect("UTF-8 path")]);
     assert!(stderr_text(&unstarted).contains("have yet to agree"), "{}", stderr_text(&unstarted));
 
+    // Releases that would ignore the skip refuse format 3.
+    let marker = new.members[2].data_dir().join("member/quorate");
+    let has_format = |format: u32| fs::read_to_string(&marker).is_ok_and(|text| text.contains(&format!("format {format}\n")));
+    assert!(has_format(3));
+
     // The last member starts after the others have served.
     new.members[..2].iter_mut().for_each(Member::spawn);
     new.members[..2].iter().for_each(Member::wait_healthy);
@@ -299,6 +304,7 @@ fn snapshot_restores_to_new_cluster() {
     new.members[2].spawn();
     new.wait_healthy();
     assert_eq!(assert_continues_above(&new, &expected), first);
+    wait("the directory to allow a rollback", || has_format(1));
     assert_eq!(hashes(&new, revision_of(&expected)), old_hashes);
     assert!(client(&new.members[2], &format!("lease timetolive {lease} --keys")).contains("leased"));
 

@@ -6,6 +6,8 @@ use crate::data;
 pub const MARKER: &str = "quorate";
 /// Identifies the member that owns a separate WAL directory.
 pub const LOG_MARKER: &str = "quorate-log";
+/// Exists until a [restore](crate::restored) is complete.
+pub(crate) const RESTORED: &str = "restored";
 /// Locked by the process that has the directory open.
 pub(crate) const LOCK: &str = "lock";
 /// Names that indicate a member's data or an interrupted restore.

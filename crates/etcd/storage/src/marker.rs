@@ -17,16 +17,19 @@
 //!   …
 //!   log apart 1f2e3d4c5b6a7988 /fast/m1           or: moving, moved; two ids while the id is being rotated
 //! ```
+//!
+//! While a [restore is pending](crate::restored), the format is 3, with the same lines. Earlier releases would ignore the revision skip
+//! and diverge, so they must refuse the directory.
 
 use crate::error::OpenError;
-use crate::file_names::MARKER;
+use crate::file_names::{MARKER, RESTORED};
 use std::fmt::Write;
 use std::io;
-use storage::{Disk, DiskError, DiskOperation, Identity, disk_error, replace_file};
+use storage::{Disk, DiskError, DiskOperation, Identity, disk_error, list_dir, replace_file};
 
 pub(crate) const TEMP_FILE: &str = "quorate.tmp";
 
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 const TITLE: &str = "quorate data folder, format ";
 /// Maximum file size: enough for the longest path, or for the data directory ids of a thousand members.
 pub(crate) const BYTES_MAX: usize = 64 << 10;
@@ -72,15 +75,20 @@ impl MarkerFile {
 
     /// Atomically and durably replaces the file.
     pub(crate) fn write(&self, disk: &Disk) -> Result<(), DiskError> {
-        // A restored `unborn` marker would discard the member's files, so it has no copy.
-        let replace = if self.initialized { replace_with_copy } else { replace_file };
-        replace(disk, TEMP_FILE, MARKER, self.encode().as_bytes())
+        self.write_as(disk, is_restore_pending(disk)?)
     }
 
-    fn encode(&self) -> String {
+    pub(crate) fn write_as(&self, disk: &Disk, is_restore_pending: bool) -> Result<(), DiskError> {
+        // A restored `unborn` marker would discard the member's files, so it has no copy.
+        let replace = if self.initialized { replace_with_copy } else { replace_file };
+        replace(disk, TEMP_FILE, MARKER, self.encode(is_restore_pending).as_bytes())
+    }
+
+    fn encode(&self, is_restore_pending: bool) -> String {
         let identity = u128::from_be_bytes(self.identity.0);
         let state = if self.initialized { "member" } else { "unborn" };
         let (format, log) = self.log.as_ref().map_or((1, String::new()), |log| (2, log.encode()));
+        let format = if is_restore_pending { 3 } else { format };
         with_checksum(format!("{TITLE}{format}\nidentity {identity:032x}\nstate {state}\n{log}"))
     }
 
@@ -96,7 +104,7 @@ impl MarkerFile {
         };
         let marker = MarkerFile { identity: Identity(identity.to_be_bytes()), initialized, log };
         // Re-encoding verifies both the format and the checksum.
-        (marker.encode() == text).then_some(marker)
+        (marker.encode(false) == text || marker.encode(true) == text).then_some(marker)
     }
 }
 
@@ -125,6 +133,10 @@ impl RecordedWalDir {
         let ids = fields.next()?.split(',').map(|id| u64::from_str_radix(id, 16).ok()).collect::<Option<_>>()?;
         Some(RecordedWalDir { stage, ids, dir: fields.next()?.to_owned() })
     }
+}
+
+pub(crate) fn is_restore_pending(disk: &Disk) -> Result<bool, DiskError> {
+    Ok(list_dir(disk, "")?.unwrap_or_default().iter().any(|name| name == RESTORED))
 }
 
 /// Like [`replace_file`], and first replaces the copy for [`crate::repair_metadata`].

@@ -100,8 +100,8 @@ fn corrupt_or_newer_marker_is_rejected() {
         assert!(matches!(error, OpenError::BadMarker { .. } | OpenError::Version { .. }), "{error}");
         disk.corrupt("quorate", |bytes| bytes[byte] ^= 1);
     }
-    disk.put("quorate", b"quorate data folder, format 3\nwho knows\n");
-    assert!(matches!(open_error(&disk), OpenError::Version { found: 3, supported: 2, .. }));
+    disk.put("quorate", b"quorate data folder, format 4\nwho knows\n");
+    assert!(matches!(open_error(&disk), OpenError::Version { found: 4, supported: 3, .. }));
 }
 
 #[test]

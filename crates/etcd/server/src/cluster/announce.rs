@@ -13,6 +13,7 @@ use keyspace::{Command, Member};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use storage::Disk;
 use tracing::{info, warn};
 
 /// Delay between attempts to publish.
@@ -24,6 +25,7 @@ pub(crate) async fn publish(
     handle: ReplicaHandle,
     shared: Arc<TransportState>,
     config: Arc<Config>,
+    root: Disk,
     restore: Option<PendingRestore>,
 ) {
     let client_urls: Vec<String> = config.advertise_client_urls.iter().map(Url::to_string).collect();
@@ -56,9 +58,9 @@ pub(crate) async fn publish(
                 info!(name = config.name, "published local member to cluster through raft");
                 let _ = handle.outcome(Operation::Announced).await;
 
-                // Only this release can replay the skip, so a rollback after a crash must find it in the data file.
-                if restore.is_some() {
-                    handle.flush().await;
+                // Earlier releases cannot replay the skip, so a rollback must find it in the data file.
+                if restore.is_none() || handle.outcome(Operation::Flush).await.is_ok() {
+                    restored::allow_rollback(root).await;
                 }
                 return;
             }

@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use keyspace::{Command, Member, revision_after_restore};
 use runtime::clock::wall;
 use std::time::Instant;
+use storage::Disk;
 use tracing::{info, warn};
 
 /// Returns whether this member may announce itself. If not, call it again. `members` is the result of a linearizable read, of
@@ -53,5 +54,12 @@ pub(super) async fn skip_revisions(
             );
             true
         }
+    }
+}
+
+/// Lets earlier releases open the data directory, if it was restored.
+pub(super) async fn allow_rollback(root: Disk) {
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || PendingRestore::clear(&root)).await {
+        warn!(%error, "cannot mark the restore as complete; restart this member before you roll it back to an earlier release");
     }
 }

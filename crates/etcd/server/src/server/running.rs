@@ -126,8 +126,15 @@ impl RunningMemberParts {
         spawn(panic_watch.task(corruption::monitor(handle.clone(), status.clone(), shared.clone(), schedule)));
 
         let config = Arc::new(config.with_bound_ports(&client_addresses));
-        let announcing =
-            spawn(panic_watch.task(announce(handle.clone(), shared.clone(), status.clone(), config.clone(), restore, ready)));
+        let announcing = spawn(panic_watch.task(announce(
+            handle.clone(),
+            shared.clone(),
+            status.clone(),
+            config.clone(),
+            root.clone(),
+            restore,
+            ready,
+        )));
 
         // Run until a task fails, or until the member is told to stop.
         let mut stopped = tokio::select! {
@@ -208,6 +215,7 @@ async fn announce(
     shared: Arc<TransportState>,
     status: SharedStatus,
     config: Arc<Config>,
+    root: Disk,
     restore: Option<PendingRestore>,
     ready: watch::Sender<bool>,
 ) {
@@ -215,7 +223,7 @@ async fn announce(
         return std::future::pending().await;
     }
 
-    publish(handle, shared, config.clone(), restore).await;
+    publish(handle, shared, config.clone(), root, restore).await;
     status.serving().await;
 
     for url in &config.listen_client_urls {
