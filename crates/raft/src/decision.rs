@@ -310,6 +310,11 @@ pub enum Ineligibility {
         /// The applied index.
         applied: u64,
     },
+    /// The log lacks an entry that a peer has reported as committed.
+    LacksCommitted {
+        /// That entry.
+        entry: Position,
+    },
 }
 
 /// The reason for rejecting a vote or pre-vote request.
@@ -356,6 +361,11 @@ pub enum VoteRejection {
     StandsItself,
     /// The voter's disk may have lost votes, and no leader has confirmed a commit index to it yet.
     Abstains,
+    /// The candidate's log lacks an entry that a peer has reported as committed.
+    LacksCommitted {
+        /// That entry.
+        entry: Position,
+    },
 }
 
 impl VoteRejection {
@@ -514,6 +524,7 @@ impl fmt::Display for Ineligibility {
         match self {
             Ineligibility::NotAVoter => f.write_str("not a voter"),
             Ineligibility::DiskStuck { lasted } => write!(f, "WAL write pending for {}", DisplayDuration(*lasted)),
+            Ineligibility::LacksCommitted { entry } => write!(f, "the log lacks entry {entry}, which a peer has committed"),
             Ineligibility::Installing => f.write_str("a snapshot is being installed"),
             Ineligibility::ChangeNotApplied { committed, applied } => {
                 write!(f, "a membership change may be pending between applied index {applied} and commit index {committed}")
@@ -532,6 +543,9 @@ impl fmt::Display for VoteRejection {
             }
             VoteRejection::LogBehind { theirs, mine } => {
                 write!(f, "the candidate's log ends at {theirs}, the local log at {mine}")
+            }
+            VoteRejection::LacksCommitted { entry } => {
+                write!(f, "the candidate's log lacks entry {entry}, which a peer has committed")
             }
             VoteRejection::AlreadyVoted { candidate } => write!(f, "already voted for {candidate}"),
             VoteRejection::LeaderKnown { leader } => write!(f, "{leader} is the leader of this term"),

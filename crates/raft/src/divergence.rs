@@ -24,7 +24,7 @@
 //! | Heartbeat | Its commit index is at most an index that this member has acknowledged |
 //! | Read index | It names an entry of the leader's term (thesis §6.4), so it is ignored if the log has an older entry there |
 //!
-//! Members that exchange reports also compare their [terms](crate::terms).
+//! Members that exchange reports also compare their [terms](crate::terms), which decides between two histories that could both lead.
 
 use crate::append::validate_entries;
 use crate::log::Log;

@@ -360,12 +360,19 @@ impl Raft {
         let votes = count(true);
         let against = count(false);
         let of = members.voters().len();
+        let required_commit = self.reports.required_commit(self.ctx.now());
 
         match (members.tally(&responses), kind) {
             (VoteResult::Open, _) => {
                 if matches!(&self.role, Role::Candidate(candidacy) if self.rivals.should_retry(&self.ctx, &self.log, candidacy)) {
                     self.campaign(CampaignReason::Undecided);
                 }
+            }
+
+            // Only voters that have forgotten the entry can elect this log: see `forgetting`.
+            (VoteResult::Won, _) if self.log.last() < required_commit => {
+                self.ctx.explain(Decision::DidNotStand(Ineligibility::LacksCommitted { entry: required_commit }));
+                self.become_follower(None);
             }
 
             // A snapshot may have advanced the commit index during the pre-vote.

@@ -21,6 +21,12 @@
 //! - A heartbeat's commit index is evidence too, because the leader limits it to what the member has acknowledged. A Go leader gives
 //!   no other.
 //!
+//! # The newest copy
+//!
+//! Records lag, so they miss copies that are close together. A peer that reports a commit still proves that no log without it may win
+//! (§5.4.3). Such a candidate gets no vote, and does not take office. That peer may be unable to win, or may fail. So the rule lapses
+//! after [`REPORTED_COMMIT_TIMEOUTS`], and the peer then [diverges](crate::divergence), which keeps its entries.
+//!
 //! # Responses
 //!
 //! The member's own membership may be outdated, so it awaits the voters of the report with the highest commit index. A later change
@@ -38,6 +44,9 @@ use core::fmt;
 
 /// Marks the text of a member that has forgotten.
 const FORGOTTEN: &str = "forgotten ";
+
+/// Maximum time, in election timeouts, for which elections wait for a log with a reported commit.
+const REPORTED_COMMIT_TIMEOUTS: u32 = 20;
 
 /// What a member stores in addition to its log, to detect a disk that was put back to a copy. It converts to and from one line of text.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -78,6 +87,10 @@ pub(crate) struct Reports {
     announce_at: Instant,
     /// The term that this member entered when all other voters had responded.
     resumed_in: Option<u64>,
+    /// The latest committed position that a peer has reported of its own log.
+    commit: Position,
+    /// The time from which a candidate may lack `commit`.
+    commit_expires_at: Instant,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -103,6 +116,11 @@ impl Reports {
 
     fn peer_mut(&mut self, peer: NodeId) -> &mut ReportingPeer {
         self.peers.get_or_default(peer)
+    }
+
+    /// The committed position that a candidate's log must reach.
+    pub(crate) fn required_commit(&self, now: Instant) -> Position {
+        if now < self.commit_expires_at { self.commit } else { Position::ZERO }
     }
 
     /// Whether a candidate in `term` counts the vote that `voter` has granted.
@@ -161,6 +179,11 @@ impl Raft {
             let wants_reply = self.reports.latest(to).is_none() || self.abstains();
             self.ctx.send_without_term(to, Report { wants_reply, ..self.own_report() }.encode());
         }
+    }
+
+    /// Reports to all peers without the usual delay.
+    pub(crate) fn expedite_reports(&mut self) {
+        self.reports.announce_at = self.ctx.now();
     }
 
     /// The time at which this member next reports to all peers.
@@ -239,18 +262,16 @@ impl Raft {
             return self.ctx.explain(Decision::Nonsense { from, what: "missing term" });
         };
 
-        if let Some(own) = report.records.get(self.id()).filter(|own| own.position > self.voter().voting_position()) {
-            self.on_forgotten(from, own.position.index);
+        // The positions of another history say nothing about this one.
+        let shares_history = self.find_conflict(&report).is_none();
+        if shares_history {
+            self.on_records(from, &report.records);
         }
-
-        let is_peer = |id| id != self.id() && self.configuration().contains(id);
-        let records = report.records.clone().filtered(is_peer);
-        self.reports.memory.records.merge(&records);
 
         // Two members that abstain would keep replying to each other. They report periodically instead.
         let is_first = self.reports.latest(from).is_none();
         let is_unaware = !report.knows_of_loss && self.reports.memory.records.has_forgotten(from, None, report.last);
-        let replies = (report.wants_reply || is_unaware) && (is_first || !self.abstains());
+        let replies = (report.wants_reply || is_unaware && shares_history) && (is_first || !self.abstains());
         *self.reports.peer_mut(from) = ReportingPeer { sends_reports: Some(true), has_reported: true, latest: Some(report) };
         if replies {
             self.send_report(from);
@@ -261,6 +282,19 @@ impl Raft {
             self.request_vote(from);
         }
         self.recount_votes();
+    }
+
+    fn on_records(&mut self, from: NodeId, records: &PeerRecords) {
+        if let Some(own) = records.get(self.id()).filter(|own| own.position > self.voter().voting_position()) {
+            self.on_forgotten(from, own.position.index);
+        }
+        if let Some(theirs) = records.get(from).filter(|theirs| theirs.position > self.reports.commit) {
+            self.reports.commit = theirs.position;
+            self.reports.commit_expires_at = self.ctx.now() + self.config().election_timeout * REPORTED_COMMIT_TIMEOUTS;
+        }
+
+        let records = records.clone().filtered(|id| id != self.id() && self.configuration().contains(id));
+        self.reports.memory.records.merge(&records);
     }
 
     /// Whether this member may follow `peer` or vote for it. If not, requests its report.
@@ -363,7 +397,10 @@ impl Raft {
 
         let mut longest = own.last;
         for &voter in voters.iter().filter(|&&voter| voter != self.id()) {
-            longest = longest.max(self.reports.latest(voter).filter(|report| report.voters.is_some())?.last);
+            let report = self.reports.latest(voter).filter(|report| report.voters.is_some())?;
+            if self.find_conflict(report).is_none() {
+                longest = longest.max(report.last);
+            }
         }
         Some((reports().map(Report::highest_term).max()?, longest))
     }

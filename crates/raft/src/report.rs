@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!   term │ last term │ last index │ commit index │ flags │ voters, or ? │ records │ committed terms, if any
-//!   5 5 1a3 1a2 0 1,2,3 1=5.1a2,2=5.19f 5.40.9e3779b9
+//!   5 5 1a3 1a2 0 1,2,3 1=5.1a2,2=5.19f 5.40.9e3779b9.4
 //! ```
 
 use crate::terms::CommittedTerms;
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn reports_round_trip_and_may_gain_fields() {
-        for text in ["5 5 1a3 1a2 3 1,2,3 1=5.1a2,2=5.19f 4.1.0,5.40.9e", "0 0 0 0 0  ", "1 1 1 1 1 ? "] {
+        for text in ["5 5 1a3 1a2 3 1,2,3 1=5.1a2,2=5.19f 4.1.0.0,5.40.9e.4", "0 0 0 0 0  ", "1 1 1 1 1 ? "] {
             let report = Report::decode(text.as_bytes()).unwrap();
             assert_eq!(report.encode(), Body::HeartbeatAck { context: text.into() });
             assert_eq!(Report::decode(format!("{text} new").as_bytes()), Some(report));

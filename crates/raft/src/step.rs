@@ -154,6 +154,10 @@ impl Raft {
             return;
         }
 
+        if !self.admits_history_of(from, &body) {
+            return self.ctx.explain(Decision::Nonsense { from, what: "its committed history conflicts with this member's" });
+        }
+
         match body {
             // These messages are exempt from the term rules.
             Body::Propose { proposals } => return forward::on_forwarded(&mut self.ctx, &self.role, from, term, proposals),
@@ -472,6 +476,7 @@ impl Raft {
     }
 
     pub(crate) fn voter(&self) -> Voter<'_> {
-        Voter { ctx: &self.ctx, log: &self.log, role: &self.role, recovery: &self.recovery }
+        let required_commit = self.reports.required_commit(self.ctx.now());
+        Voter { ctx: &self.ctx, log: &self.log, role: &self.role, recovery: &self.recovery, required_commit }
     }
 }

@@ -6,10 +6,17 @@
 //!   leads a term at most once, so its random id tells them apart.
 //!
 //! Every record is a fact about committed entries, so one that is late or lost causes no false alarm.
+//!
+//! # Which history continues
+//!
+//! The one that a quorum shares, even if the other has the longer log or the higher term. A member ignores the records and the
+//! requests of a peer with another history, so it never votes for it. It follows that peer, and diverges, only if its own history has
+//! no quorum. It still adopts that peer's term from a response, so that the next leader's messages are current there.
 
-use crate::Raft;
 use crate::divergence::conflicts;
 use crate::log::Log;
+use crate::report::Report;
+use crate::{Body, Raft};
 use alloc::vec::Vec;
 use consensus::{NodeId, Position};
 use core::fmt;
@@ -17,7 +24,7 @@ use core::fmt;
 /// Maximum number of terms that a member remembers.
 const TERMS_MAX: usize = 8;
 
-/// Ordered by term. The text is `TERM.INDEX.PROCESS,…`, with hexadecimal numbers.
+/// Ordered by term. The text is `TERM.INDEX.PROCESS.PREVIOUS,…`, with hexadecimal numbers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct CommittedTerms(Vec<CommittedTerm>);
 
@@ -27,18 +34,45 @@ struct CommittedTerm {
     start: Position,
     /// The process that led the term, or 0 if it is unknown.
     process: u32,
+    /// The term of the entry before `start`, or 0 if it is unknown.
+    previous: u64,
 }
 
 impl Raft {
-    /// Whether the terms that `leader` has reported agree with this member's history. If not, this member diverges.
+    /// Whether to handle a message, as far as its sender's history is concerned.
+    pub(crate) fn admits_history_of(&self, from: NodeId, body: &Body) -> bool {
+        match body {
+            Body::Appended { .. } | Body::Refused { previous: 1.., .. } | Body::HeartbeatAck { .. } => true,
+            Body::PreVote { .. } | Body::Vote { .. } => true,
+            _ if self.conflict_with(from).is_none() => true,
+            Body::Append { .. } | Body::Heartbeat { .. } => !self.shares_history_with_quorum(),
+            _ => false,
+        }
+    }
+
+    /// Whether the terms that `leader` has reported agree with this member's history. If not, this member diverges, unless its
+    /// history is the one that continues.
     pub(crate) fn admits_reported_terms(&mut self, leader: NodeId) -> bool {
-        let own = &self.peer_memory().terms;
-        let reported = self.reports.latest(leader).map(|report| &report.terms).filter(|&reported| reported != own);
-        let conflict = reported.and_then(|reported| reported.find_conflict(own, &self.log));
-        if let Some(entry) = conflict {
+        let Some(entry) = self.conflict_with(leader) else { return true };
+        if !self.shares_history_with_quorum() {
             self.diverge(leader, entry);
         }
-        conflict.is_none()
+        false
+    }
+
+    /// A position that the sender of `report` has committed, and that this member's history cannot have.
+    pub(crate) fn find_conflict(&self, report: &Report) -> Option<Position> {
+        let own = &self.peer_memory().terms;
+        if report.terms == *own { None } else { report.terms.find_conflict(own, &self.log) }
+    }
+
+    fn conflict_with(&self, peer: NodeId) -> Option<Position> {
+        self.find_conflict(self.reports.latest(peer)?)
+    }
+
+    fn shares_history_with_quorum(&self) -> bool {
+        let agrees = |voter| self.reports.latest(voter).is_some_and(|report| self.find_conflict(report).is_none());
+        self.ctx.members().is_quorum(|voter| voter == self.id() || agrees(voter))
     }
 
     /// Records the term of the commit index, and what the leader knows of the terms up to it.
@@ -52,9 +86,14 @@ impl Raft {
         let is_current = committed.epoch == self.term();
         if self.peer_memory().terms.0.last().map_or(0, |last| last.start.epoch) < committed.epoch {
             let before = self.log.find_conflict_by_term(committed.index, committed.epoch - 1);
-            let index = if before.epoch == committed.epoch { before.index } else { before.index + 1 };
+            let (index, previous) =
+                if before.epoch == committed.epoch { (before.index, 0) } else { (before.index + 1, before.epoch) };
             let process = if is_current && self.role.is_leader() { self.process } else { 0 };
-            self.reports.memory.terms.record(CommittedTerm { start: Position::new(committed.epoch, index), process });
+            self.reports.memory.terms.record(CommittedTerm { start: Position::new(committed.epoch, index), process, previous });
+            if process != 0 {
+                // Until the followers know the process, they cannot recognize another history of this term.
+                self.expedite_reports();
+            }
         }
 
         // An entry of the leader's term implies all of that leader's earlier entries (Log Matching, §5.3).
@@ -75,7 +114,8 @@ impl CommittedTerms {
         for term in text.split_terminator(',') {
             let mut numbers = term.split('.').map(|digits| u64::from_str_radix(digits, 16).ok());
             let start = Position::new(numbers.next()??, numbers.next()??);
-            terms.record(CommittedTerm { start, process: numbers.next()??.try_into().ok()? });
+            let process = numbers.next()??.try_into().ok()?;
+            terms.record(CommittedTerm { start, process, previous: numbers.next()?? });
         }
         Some(terms)
     }
@@ -94,7 +134,8 @@ impl CommittedTerms {
         match self.0.binary_search_by_key(&term.start.epoch, |known| known.start.epoch) {
             Ok(at) => {
                 let known = self.0[at];
-                self.0[at] = CommittedTerm { start: known.start.min(term.start), process: known.process.max(term.process) };
+                let earliest = if (term.start, known.previous) < (known.start, term.previous) { term } else { known };
+                self.0[at] = CommittedTerm { process: known.process.max(term.process), ..earliest };
             }
             Err(at) => self.0.insert(at, term),
         }
@@ -107,14 +148,20 @@ impl CommittedTerms {
             let known = own.0.iter().find(|known| known.start.epoch == term.start.epoch);
             known.is_some_and(|known| known.process != 0 && term.process != 0 && known.process != term.process)
         };
-        self.0.iter().find(|term| conflicts(log, term.start) || has_other_leader(term)).map(|term| term.start)
+        // A later term looks like a continuation of the log, unless the entry before it conflicts.
+        let has_other_predecessor = |term: &CommittedTerm| {
+            term.previous != 0 && conflicts(log, Position::new(term.previous, term.start.index.saturating_sub(1)))
+        };
+        let has_conflict =
+            |term: &&CommittedTerm| conflicts(log, term.start) || has_other_leader(term) || has_other_predecessor(term);
+        self.0.iter().find(has_conflict).map(|term| term.start)
     }
 }
 
 impl fmt::Display for CommittedTerms {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (offset, CommittedTerm { start, process }) in self.0.iter().enumerate() {
-            write!(f, "{}{:x}.{:x}.{process:x}", if offset == 0 { "" } else { "," }, start.epoch, start.index)?;
+        for (offset, CommittedTerm { start, process, previous }) in self.0.iter().enumerate() {
+            write!(f, "{}{:x}.{:x}.{process:x}.{previous:x}", if offset == 0 { "" } else { "," }, start.epoch, start.index)?;
         }
         Ok(())
     }
@@ -128,8 +175,8 @@ mod tests {
     #[test]
     fn stored_terms_that_the_log_cannot_have_are_dropped() {
         let log = Log::new(Position::new(3, 10), [(11, 3), (12, 6)].into(), 13, 10);
-        let mut terms = CommittedTerms::parse("1.1.a,3.9.0,4.5.b,5.c.c,6.c.d,7.e.e").unwrap();
+        let mut terms = CommittedTerms::parse("1.1.a.0,3.9.0.1,4.5.b.3,5.c.c.3,6.c.d.3,7.e.e.6").unwrap();
         terms.retain_in(&log);
-        assert_eq!(terms.to_string(), "1.1.a,3.9.0,6.c.d");
+        assert_eq!(terms.to_string(), "1.1.a.0,3.9.0.1,6.c.d.3");
     }
 }

@@ -25,6 +25,8 @@ pub(crate) struct Voter<'a> {
     pub(crate) log: &'a Log,
     pub(crate) role: &'a Role,
     pub(crate) recovery: &'a Recovery,
+    /// A committed position that a peer has reported: see [`crate::forgetting`].
+    pub(crate) required_commit: Position,
 }
 
 impl Voter<'_> {
@@ -47,6 +49,10 @@ impl Voter<'_> {
             return Some(VoteRejection::LogBehind { theirs: last, mine: self.voting_position() });
         }
 
+        if last < self.required_commit {
+            return Some(VoteRejection::LacksCommitted { entry: self.required_commit });
+        }
+
         // Concurrent pre-candidates that granted each other's requests would split the vote, so only the higher-ranked one
         // proceeds.
         let outranks = kind == VoteKind::Pre && rivals::outranks_pre_candidate(self.ctx, self.log, self.role, request);
@@ -56,6 +62,7 @@ impl Voter<'_> {
     /// The highest-ranked of the `deferred` requests that could win. Voters rank above other members.
     pub(crate) fn best_request(&self, deferred: &[VoteRequest]) -> Option<VoteRequest> {
         let viable = deferred.iter().filter(|request| request.term > self.ctx.term() && self.is_up_to_date(request.last));
+        let viable = viable.filter(|request| request.last >= self.required_commit);
         viable.max_by_key(|request| (self.ctx.members().is_voter(request.candidate), request.last, request.candidate)).copied()
     }
 

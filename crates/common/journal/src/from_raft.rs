@@ -101,6 +101,7 @@ impl From<Ineligibility> for Reason {
             Ineligibility::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
             Ineligibility::Installing => Reason::InstallingSnapshot,
             Ineligibility::ChangeNotApplied { .. } => Reason::MembershipChangePending,
+            Ineligibility::LacksCommitted { .. } => Reason::DataLost,
         }
     }
 }
@@ -111,7 +112,7 @@ impl From<VoteRejection> for Reason {
             VoteRejection::Lease { .. } => Reason::LeaseActive,
             VoteRejection::Leads => Reason::IsLeader,
             VoteRejection::PromisedBefore { .. } => Reason::RecentlyRestarted,
-            VoteRejection::LogBehind { .. } => Reason::PeerBehind,
+            VoteRejection::LogBehind { .. } | VoteRejection::LacksCommitted { .. } => Reason::PeerBehind,
             VoteRejection::AlreadyVoted { .. } => Reason::AlreadyVoted,
             VoteRejection::LeaderKnown { .. } => Reason::LeaderKnown,
             VoteRejection::LowerTerm { .. } => Reason::StaleTerm,

@@ -1,5 +1,6 @@
 //! A disk is reverted without any evidence, and the member that has the lost writes returns.
 
+use crate::reverted_disk::wait_for_record;
 use crate::support::Cluster;
 use etcd_server::FatalError;
 use health::{ClusterFacts, Kind, Severity};
@@ -10,15 +11,14 @@ const OLD: usize = 0;
 const REVERTED: usize = 1;
 const LAGGING: usize = 2;
 
-/// Starts two stopped members, and returns their term.
-async fn start_pair(cluster: &mut Cluster, pair: [usize; 2]) -> u64 {
+/// Starts two stopped members.
+async fn start_pair(cluster: &mut Cluster, pair: [usize; 2]) {
     for index in pair {
         cluster.run(index).await;
     }
     for index in pair {
         assert!(cluster.members[index].as_ref().unwrap().ready().await);
     }
-    cluster.client(pair[0]).status().await.unwrap().raft_term
 }
 
 async fn kill(cluster: &mut Cluster, members: &[usize]) {
@@ -36,17 +36,16 @@ async fn member_with_lost_writes_serves_nothing_until_it_is_recovered() {
     assert!(Command::new("cp").arg("-a").args([&dir, &copy]).status().unwrap().success());
 
     start_pair(&mut cluster, [OLD, REVERTED]).await;
-    let mut old_term = 0;
     for _ in 0..30 {
-        old_term = cluster.client(OLD).put("key", "old").await.unwrap().header.unwrap().raft_term;
+        cluster.client(OLD).put("key", "old").await.unwrap();
     }
+    wait_for_record(&cluster, REVERTED, OLD).await;
     kill(&mut cluster, &[OLD, REVERTED]).await;
 
     fs::remove_dir_all(&dir).unwrap();
     fs::rename(&copy, &dir).unwrap();
-    while start_pair(&mut cluster, [LAGGING, REVERTED]).await <= old_term {
-        kill(&mut cluster, &[LAGGING, REVERTED]).await;
-    }
+    // This election usually has the term of the forgotten one.
+    start_pair(&mut cluster, [LAGGING, REVERTED]).await;
     cluster.client(LAGGING).put("key", "new").await.unwrap();
 
     cluster.run(OLD).await;

@@ -30,6 +30,11 @@ fn revert_disk(cluster: &Cluster, index: usize) {
 /// Writes at `writer`, and waits until `witness` has recorded that it has synced the entry.
 async fn write_with_evidence(cluster: &Cluster, writer: usize, witness: usize) {
     cluster.client(writer).put("owner", "alice").await.unwrap();
+    wait_for_record(cluster, writer, witness).await;
+}
+
+/// Waits until `witness` has recorded that `writer` has synced what it has applied.
+pub(crate) async fn wait_for_record(cluster: &Cluster, writer: usize, witness: usize) {
     let index = cluster.client(writer).status().await.unwrap().raft_applied_index;
 
     let id = NodeId(cluster.members[writer].as_ref().unwrap().id());
