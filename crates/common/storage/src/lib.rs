@@ -4,6 +4,7 @@
 //! - [`Log`] is the WAL. One thread writes it, in the order that a [`LogSchedule`] decides; a [`LogReader`] reads it from any
 //!   thread.
 //! - [`repair`] records repairs and sets corrupt files aside. [`scrub`] finds them while a member runs.
+//! - [`origin`] distinguishes a data directory from its copies.
 //! - [`Reserve`] holds back space for the case that the disk fills up.
 //! - [`ZeroFill`] decides when a log is filled with zeros ahead of its records.
 //! - [`paced`] makes a long read yield the CPU.
@@ -21,6 +22,7 @@ mod error;
 mod escape;
 mod identity;
 mod lazy_file;
+pub mod origin;
 mod pacing;
 pub mod repair;
 pub mod scrub;
