@@ -52,6 +52,47 @@ fn member_dir_holds_all_data() {
     }
 }
 
+fn revision(member: &Member) -> i64 {
+    member.status().expect("member reports status").revision
+}
+
+#[test]
+fn sole_member_on_a_copy_reuses_no_revision() {
+    let mut cluster = Cluster::start(&[Kind::Quorate]);
+    let member = &mut cluster.members[0];
+    // After a crash, the write may be only in the WAL.
+    shell(member, "quorate put key saved");
+    member.kill();
+    shell(member, "cp -a m1 copy; tar -cf copy.tar m1");
+    member.spawn();
+    member.wait_healthy();
+
+    for runbook in ["rm -r m1; cp -a copy m1", "rm -r m1; tar -xf copy.tar", "rm m1/member/wal/*; cp -a copy/. m1"] {
+        shell(member, "quorate put key lost");
+        let seen = revision(member);
+        offline(member, runbook);
+
+        assert!(revision(member) > seen, "{runbook}");
+        assert_eq!(shell(member, "quorate get key --print-value-only"), "saved", "{runbook}");
+        assert_eq!(shell(member, "quorate get key --rev 2 --print-value-only"), "saved", "{runbook}");
+        let lost = stderr_text(&try_shell(member, &format!("quorate get key --rev {seen}")));
+        assert!(lost.contains("compacted"), "{runbook}: {lost}");
+    }
+
+    let before = revision(member);
+    offline(member, "mv m1 old; mkdir m1; mv old/member m1");
+    assert_eq!(revision(member), before, "a renamed directory is not a copy");
+}
+
+#[test]
+fn one_of_several_members_skips_nothing_on_a_copy() {
+    let mut cluster = Cluster::start(&[Kind::Quorate; 3]);
+    let member = &mut cluster.members[0];
+    offline(member, "mv m1 old; cp -a old m1");
+    assert!(member.log_contains(&["only a sole member can skip revisions"]));
+    assert_eq!(revision(member), 1);
+}
+
 #[test]
 fn a_partial_backup_does_not_start_as_an_empty_member() {
     let mut cluster = Cluster::start(&[Kind::Quorate]);

@@ -1,7 +1,7 @@
 //! Snapshot compatibility between Quorate and Go etcd, in both directions.
 
 use crate::support::compare::{CommandOutput, etcdctl};
-use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer, quorate_binary, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, Member, copy_dir, free_ports, peer, quorate_binary, stderr_text, wait};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -263,6 +263,30 @@ fn go_member_joins_after_revisions_were_skipped() {
     go.ctl(joined, "put key together");
     go.ctl(joined, &format!("compaction {} --physical", restored + 1));
     wait("matching KV hashes", || go.hash_kv(joined) == go.hash_kv(first));
+}
+
+#[test]
+fn go_member_joins_a_sole_member_that_runs_on_a_copy() {
+    let Some(go) = GoTools::find() else { return };
+    // A migrated cluster keeps a version that Go etcd 3.5 can join.
+    let mut cluster = Cluster::start(&[Kind::Go]);
+    populate(&go, &cluster.members[0]);
+    cluster.kill_all();
+    cluster.members[0].kind = Kind::Quorate;
+    cluster.respawn_all();
+    cluster.kill_all();
+
+    let data_dir = cluster.members[0].data_dir();
+    let copy = data_dir.with_file_name("copy");
+    copy_dir(&data_dir, &copy);
+    copy_dir(&copy, &data_dir);
+    cluster.respawn_all();
+    let skipped = go.revision(&cluster.members[0]);
+    assert!(skipped > 1 << 40);
+
+    let joiner = join(&go, &mut cluster, 0, Kind::Go);
+    let [first, joined] = [0, joiner].map(|index| &cluster.members[index]);
+    assert_eq!((go.revision(joined), go.hash_kv(joined)), (skipped, go.hash_kv(first)));
 }
 
 #[test]

@@ -113,8 +113,8 @@ fn etcd_printed_command_stays_on_its_timeline() {
         let plan = recover(&cluster, 0, "/app/ --latest");
         cluster.stop(&[0]);
 
-        // The copy is put back without a recovery, and so reuses the plan's revision for other keys.
-        execute(&shell, &format!("rm -r {data} && mv {copy} {data}")).unwrap();
+        // Like a volume snapshot, this copy is not detected, and so reuses the plan's revision for other keys.
+        execute(&shell, &format!("rm -r {data} {copy}/member/origin && mv {copy} {data}")).unwrap();
         cluster.start_all();
         let newest_timeline =
             || backup::query(&cluster, "list")["ranges"].as_array().unwrap().last().unwrap()["timeline"].clone();

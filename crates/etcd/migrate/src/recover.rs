@@ -9,7 +9,7 @@
 //! gets a new data directory ID ([`consensus::DirIds`]), so if the other members return, they detect the diverged history and stop.
 //!
 //! The data file then skips the revisions of the lost writes. No log reproduces that, so the log before it is discarded: later members
-//! and the backup archive start from a snapshot.
+//! and the backup archive start from a snapshot. A sole member on a copy of its directory takes only this step.
 
 mod quorum;
 mod summary;
@@ -79,7 +79,7 @@ pub fn recover_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<St
     if let Some(running) = quorum::running_quorum_offline(&summary).map_err(RecoverError::Probe)? {
         return Err(RecoverError::HasQuorum(running));
     }
-    remove_other_members(&summary, &mut store, &disk)?;
+    remove_other_members(&summary, &mut store, &disk, data_dir)?;
     store.log.close()?;
     Ok(summary)
 }
@@ -162,6 +162,7 @@ pub fn remove_other_members(
     summary: &StoppedMemberSummary,
     store: &mut OpenedMemberDir,
     disk: &Disk,
+    data_dir: &Path,
 ) -> Result<(), RecoverError> {
     store.ensure_wal_complete()?;
     let member_id = summary.identity.member();
@@ -172,11 +173,10 @@ pub fn remove_other_members(
     let (file, dir_ids) = DirIdsFile::open(disk, member_id, new_dir_id())?;
     file.save(&dir_ids.with_dir_id(member_id, new_dir_id()))?;
 
-    // The old peers may have used this term too, but in a separate history.
-    let epoch = store.recovered.hard_state.epoch + 1;
-    let hard_state = HardState { epoch, vote: Some(member_id), ..store.recovered.hard_state };
     // This comes first, so that a member whose recovery was interrupted has no quorum.
-    let after = skip_lost_revisions(store, hard_state)?;
+    let after = skip_lost_revisions(store)?;
+    // If this fails on a copy, its start only skips revisions again.
+    let _ = etcd_storage::mark_original(data_dir);
 
     let promote = summary.member.is_learner.then_some(MemberChange::Promote { id: member_id.0 });
     let changes = promote.into_iter().chain(summary.others.iter().map(|other| MemberChange::Remove { id: other.id }));
@@ -184,7 +184,7 @@ pub fn remove_other_members(
         .zip(changes)
         .map(|(index, change)| {
             let data = ConfChange { id: 0, change }.encode();
-            Entry { position: Position::new(epoch, index), kind: EntryKind::Configuration, data }
+            Entry { position: Position::new(after.epoch, index), kind: EntryKind::Configuration, data }
         })
         .collect();
     let last = entries.last().map_or(after.index, |last| last.position.index);
@@ -210,11 +210,35 @@ pub fn remove_other_members(
     Ok(MembershipFile { position: store.log.last(), members, removed }.update(disk)?)
 }
 
+/// Skips the revisions that the original of a copied directory may have used, if this is the cluster's only member. Returns whether
+/// it is. Safe to repeat after a crash.
+///
+/// The data directory ID stays. If the original has gained members since, a new one would make them stop as superseded.
+pub fn continue_on_copy(store: &mut OpenedMemberDir) -> Result<bool, RecoverError> {
+    // A member that awaits a repair has peers.
+    if store.awaited_snapshot.is_some() || store.recovered.lost.is_some() {
+        return Ok(false);
+    }
+    match summarize(store) {
+        Ok(summary) if summary.is_only_member() => {}
+        Ok(_) | Err(RecoverError::NotAMember(_)) => return Ok(false),
+        Err(error) => return Err(error),
+    }
+
+    skip_lost_revisions(store)?;
+    store.recovered = store.log.metadata();
+    Ok(true)
+}
+
 /// Moves the whole log into the data file, and skips revisions there. Returns the new start of the log.
-fn skip_lost_revisions(store: &mut OpenedMemberDir, hard_state: HardState) -> Result<Position, RecoverError> {
+fn skip_lost_revisions(store: &mut OpenedMemberDir) -> Result<Position, RecoverError> {
+    // The lost history may have used this term too.
+    let epoch = store.recovered.hard_state.epoch + 1;
+    let hard_state = HardState { epoch, vote: Some(store.identity.member()), ..store.recovered.hard_state };
+
     // The result needs a position of its own, or a backup archive that ends at the last entry would continue from there.
     let after = store.log.last();
-    let position = Position::new(hard_state.epoch, after.index + 1);
+    let position = Position::new(epoch, after.index + 1);
     let append = Append { after, entries: vec![Entry { position, kind: EntryKind::Command, data: Bytes::new() }] };
     store.log.write(&[Persist { ticket: Ticket(0), promise: Some(hard_state), append: Some(append) }])?;
     store.log.sync()?;
@@ -249,7 +273,7 @@ mod tests {
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let mut store = blank.create_keyspace(identity, before, bootstrapped.entries, DataFileCacheSizes::default()).unwrap();
         assert_eq!(summarize(&store).unwrap().others.len(), 2);
-        remove_other_members(&summarize(&store).unwrap(), &mut store, &disk).unwrap();
+        remove_other_members(&summarize(&store).unwrap(), &mut store, &disk, dir.path()).unwrap();
         assert!(summarize(&store).unwrap().is_only_member());
         let first_revision = store.machine.revision();
         assert!(first_revision > 1 && store.recovered.base.index > before.committed);
@@ -260,7 +284,7 @@ mod tests {
         store.recovered = store.log.metadata();
         let summary = summarize(&store).unwrap();
         assert!(summary.others.is_empty() && !summary.is_only_member(), "the removals are not committed yet");
-        remove_other_members(&summarize(&store).unwrap(), &mut store, &disk).unwrap();
+        remove_other_members(&summarize(&store).unwrap(), &mut store, &disk, dir.path()).unwrap();
         assert_eq!(store.recovered.hard_state.committed, store.recovered.last);
         assert!(store.machine.revision() > first_revision);
         assert!(summarize(&store).unwrap().is_only_member());

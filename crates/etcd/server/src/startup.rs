@@ -2,6 +2,7 @@
 
 pub(crate) mod assemble;
 pub(crate) mod bootstrap;
+pub(crate) mod copied;
 pub(crate) mod data_dir;
 pub(crate) mod discovery;
 pub(crate) mod diverged;

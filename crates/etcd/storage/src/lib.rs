@@ -7,6 +7,7 @@
 //!   wal-summary                   a second copy of the WAL's hard state and end
 //!   membership                    a second copy of the member list, for repairs
 //!   restored                      the revision of the restore that created the directory
+//!   origin                        shows whether the directory is a copy
 //!   lock                          held by the process that has the directory open
 //!   log/0000000000000001.log …    the WAL: hard state and entries
 //!   data/keyspace.data            the keyspace as of some entry: redb over checksummed pages
@@ -40,6 +41,7 @@ mod marker;
 mod membership;
 mod metadata_repair;
 mod open;
+mod origin;
 mod permissions;
 mod restored;
 mod survey;
@@ -59,6 +61,7 @@ pub use file_names::{LOG_MARKER, MARKER};
 pub use membership::MembershipFile;
 pub use metadata_repair::repair_metadata;
 pub use open::{OpenOutcome, OpenedMemberDir, open_and_repair, open_keyspace};
+pub use origin::{is_copy, mark_original};
 pub use permissions::{LoosePermissions, restrict_permissions};
 pub use restored::PendingRestore;
 pub use survey::SurveyedDirs;

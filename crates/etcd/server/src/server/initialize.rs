@@ -20,7 +20,7 @@ use crate::shared::status::SharedStatus;
 use crate::startup::bootstrap::bootstrap_member;
 use crate::startup::join::join;
 use crate::startup::superseded;
-use crate::startup::{assemble, data_dir, diverged, recovery_flags, versions};
+use crate::startup::{assemble, copied, data_dir, diverged, recovery_flags, versions};
 use consensus::{DirId, StateMachine};
 use etcd_member::StorageCondition;
 use etcd_storage::{DirIdsFile, MembershipFile, OpenOutcome, OpenedMemberDir, PendingRestore};
@@ -54,6 +54,7 @@ pub(super) async fn initialize(
         OpenOutcome::Member(mut store) => {
             recovery_flags::apply(config, &mut store, &disk, &client).await?;
             superseded::check_marker(config, &disk)?;
+            copied::skip_revisions(config, &mut store)?;
             (*store, None)
         }
         OpenOutcome::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
@@ -63,6 +64,7 @@ pub(super) async fn initialize(
         OpenOutcome::Blank(blank) => (bootstrap_member(blank, config, &client, listeners.start_gate()).await?, None),
     };
     recovery_flags::record(config, &disk)?;
+    copied::mark_original(config);
     let has_diverged = diverged::check_marker(&disk)?;
 
     // An empty keyspace does not know the current peers yet.

@@ -56,7 +56,7 @@ pub(crate) async fn apply(
     if let Some(running) = running_quorum(&summary, get).await {
         ignore(&format!("the cluster still has a quorum (running: {running})"));
     } else {
-        recover::remove_other_members(&summary, store, disk).map_err(start_error)?;
+        recover::remove_other_members(&summary, store, disk, &config.data_dir).map_err(start_error)?;
         warn!(
             removed = recover::describe(&summary.others),
             revision = store.machine.revision(),
@@ -67,7 +67,7 @@ pub(crate) async fn apply(
     Ok(())
 }
 
-fn start_error(error: RecoverError) -> StartError {
+pub(super) fn start_error(error: RecoverError) -> StartError {
     match error {
         RecoverError::Disk(error) => error.into(),
         RecoverError::Open(error) => error.into(),

@@ -8,7 +8,7 @@ use crate::error::OpenError;
 use crate::file_names::{LOCK, MARKER};
 use crate::lock::lock;
 use crate::marker::MarkerFile;
-use crate::{data, dir_ids};
+use crate::{data, dir_ids, origin};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
@@ -20,19 +20,20 @@ enum Step {
     /// Format 2 has a text file named `member`.
     RemovePlaceholder,
     CreateMember,
-    /// After a rollback, the earlier release has not updated the summary of the WAL.
-    RemoveSummary,
+    /// Removes a file that is outdated after a rollback.
+    Remove(&'static str),
     Move(&'static str),
     RenameDataFile,
 }
 
-const STEPS: [Step; 17] = [
+const STEPS: [Step; 18] = [
     Step::RemovePlaceholder,
     Step::CreateMember,
     Step::Move(data::DIR),
     Step::RenameDataFile,
     Step::Move("log"),
-    Step::RemoveSummary,
+    Step::Remove(LOG_SUMMARY),
+    Step::Remove(origin::FILE),
     Step::Move(dir_ids::FILE),
     Step::Move("births.copy"),
     Step::Move(RECOVERY_FLAG),
@@ -74,7 +75,7 @@ fn execute(step: Step, data_dir: &Path) -> io::Result<()> {
     let snap = member.join("snap");
     match step {
         Step::RemovePlaceholder if member.is_file() => fs::remove_file(&member)?,
-        Step::RemoveSummary if data_dir.join(LOG_SUMMARY).exists() => fs::remove_file(data_dir.join(LOG_SUMMARY))?,
+        Step::Remove(name) if data_dir.join(name).exists() => fs::remove_file(data_dir.join(name))?,
         Step::CreateMember => Disk::private(&member).create_dir("")?,
         Step::Move(name) if is_pending(data_dir, name) => move_into_member(data_dir, name)?,
         Step::RenameDataFile if snap.join("keyspace.data").exists() => fs::rename(snap.join("keyspace.data"), snap.join("db"))?,
