@@ -14,6 +14,8 @@
 //! (QuorumPeer.loadDataBase). A learner can receive transactions of the new epoch before NEWLEADER, so currentEpoch.tmp is made
 //! durable before the first one is logged. After a crash, both Java and Quorate complete the update. This is safe because a
 //! server that has a transaction also has all earlier ones, including the epoch's entire initial history.
+//!
+//! A [standalone](crate::standalone) server stores its epoch only with the first transaction in it.
 
 mod repair;
 
@@ -38,6 +40,7 @@ pub(crate) struct Epochs {
     pending: Option<u64>,
     /// The contents of currentEpoch during a repair. `current` then changes only in memory.
     marker: Option<RepairMarker>,
+    standalone: bool,
 }
 
 impl Epochs {
@@ -59,7 +62,8 @@ impl Epochs {
             current_epoch = last;
         }
         let accepted_epoch = accepted.unwrap_or(if standalone { current_epoch } else { last });
-        let mut epochs = Epochs { disk: disk.clone(), accepted: accepted_epoch, current: current_epoch, pending, marker };
+        let mut epochs =
+            Epochs { disk: disk.clone(), accepted: accepted_epoch, current: current_epoch, pending, marker, standalone };
         if last > current_epoch || epochs.accepted < current_epoch {
             return Err(OpenError::Epochs { last, current: current_epoch, accepted: epochs.accepted });
         }
@@ -97,6 +101,9 @@ impl Epochs {
 
     /// Records `epoch` in currentEpoch.tmp. Must be called before its entries are written.
     pub(crate) fn set_pending(&mut self, epoch: u64) -> Result<(), DiskError> {
+        if self.standalone && epoch > self.accepted {
+            self.set_accepted(epoch)?;
+        }
         if epoch > self.current && self.pending != Some(epoch) {
             self.replace(PENDING, epoch)?;
             self.pending = Some(epoch);
@@ -104,11 +111,21 @@ impl Epochs {
         Ok(())
     }
 
+    /// The part of `hard_state` to persist if `last` is the epoch of the last entry.
+    pub(crate) fn to_persist(&self, hard_state: HardState, last: u64) -> HardState {
+        if !self.standalone {
+            return hard_state;
+        }
+        // The next start chooses the same epoch again, unless a restore has skipped some.
+        let has_skipped = hard_state.epoch > self.accepted + 1;
+        let epoch = if has_skipped { hard_state.epoch } else { self.accepted };
+        HardState { epoch, current: hard_state.current.min(last), ..hard_state }
+    }
+
     /// Persists `hard_state`. The entries must already be durable; `last` is the epoch of the last one.
     pub(crate) fn persist(&mut self, hard_state: &HardState, last: u64) -> Result<(), DiskError> {
         if hard_state.epoch != self.accepted {
-            self.replace(ACCEPTED, hard_state.epoch)?;
-            self.accepted = hard_state.epoch;
+            self.set_accepted(hard_state.epoch)?;
         }
         // The file may be ahead of the hard state if storage advanced the epoch itself.
         if hard_state.current <= self.current {
@@ -116,6 +133,12 @@ impl Epochs {
         }
         // This removes currentEpoch.tmp, so currentEpoch must also cover the last entry.
         self.set_current(hard_state.current.max(last))
+    }
+
+    fn set_accepted(&mut self, epoch: u64) -> Result<(), DiskError> {
+        self.replace(ACCEPTED, epoch)?;
+        self.accepted = epoch;
+        Ok(())
     }
 
     fn replace(&mut self, name: &str, value: impl Display) -> Result<(), DiskError> {

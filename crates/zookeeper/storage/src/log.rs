@@ -201,9 +201,9 @@ impl Log {
         self.unless_failed(|log| {
             log.sync_entries()?;
             log.batch_bytes = log.options.batch_bytes;
-            let current = log.hard_state.current;
-            log.with_summary(|summary| summary.announce(current))?;
-            log.epochs.persist(&log.hard_state, log.last.epoch)?;
+            let hard_state = log.epochs.to_persist(log.hard_state, log.last.epoch);
+            log.with_summary(|summary| summary.announce(hard_state.current))?;
+            log.epochs.persist(&hard_state, log.last.epoch)?;
             log.finish_repair()?;
             log.record_head()
         })

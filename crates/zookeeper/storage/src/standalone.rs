@@ -9,6 +9,9 @@
 //!   left an ensemble in epoch 5        epoch 6 from the first standalone start, recorded in quorate.alone
 //!   in an ensemble                     quorate.alone does not exist
 //! ```
+//!
+//! The epoch files change only with the first transaction of that epoch. Back in its ensemble, a server would otherwise win an
+//! election with an empty epoch, without the transactions that its peers have committed meanwhile.
 
 use crate::directory::{STANDALONE_EPOCH, read_small, recreate_file};
 use crate::epochs::parse_number;

@@ -43,6 +43,27 @@ fn open_error(disk: &MemoryDisk, options: Options) -> OpenError {
 }
 
 #[test]
+fn standalone_server_stores_its_epoch_with_the_first_transaction() {
+    let disk = MemoryDisk::new();
+    write(&mut open(&disk.disk(), SMALL).unwrap(), &[(5, 1)]);
+    let run_standalone = |epoch, has_transaction| {
+        let mut store = open(&disk.disk(), Options { standalone: true, ..SMALL }).unwrap();
+        store.log.write(&[persist(1, Some(HardState { epoch, current: epoch, ..HardState::default() }), None)]).unwrap();
+        store.log.sync().unwrap();
+        if has_transaction {
+            write(&mut store, &[(epoch, 1)]);
+        }
+        drop(store);
+        let HardState { epoch, current, .. } = open(&disk.disk(), SMALL).unwrap().recovered.hard_state;
+        (epoch, current)
+    };
+
+    assert_eq!(run_standalone(6, false), (5, 5));
+    assert_eq!(run_standalone(6, true), (6, 6));
+    assert_eq!(run_standalone(1000, false), (1000, 6), "the epochs that a restore has skipped stay skipped");
+}
+
+#[test]
 fn new_server_layout_matches_java() {
     let disk = MemoryDisk::new();
     let store = open(&disk.disk(), SMALL).unwrap();

@@ -104,7 +104,8 @@ impl Epochs {
         pending: Option<u64>,
         marker: RepairMarker,
     ) -> Result<Epochs, DiskError> {
-        let mut epochs = Epochs { disk: disk.clone(), accepted, current: marker.current, pending, marker: None };
+        let mut epochs =
+            Epochs { disk: disk.clone(), accepted, current: marker.current, pending, marker: None, standalone: false };
         epochs.set_marker(marker)?;
         Ok(epochs)
     }
