@@ -56,6 +56,24 @@ fn run(command: &mut Command) {
 }
 
 #[test]
+fn server_restarts_before_it_has_learned_that_it_was_added() {
+    network::run(&HOSTS, || {
+        let mut ensemble = prepare();
+        let lines = [1, 2, 3].map(line);
+        ensemble.servers[..2].iter_mut().for_each(|server| start_from_template(server, &lines[..2]));
+        wait_for_members(&ensemble, &[1, 2]);
+        start_from_template(&mut ensemble.servers[2], &lines);
+        ensemble.servers[2].wait_serving();
+
+        ensemble.servers[2].kill();
+        zk(&ensemble.servers[0], &format!("reconfig --add {}", line(3)));
+        ensemble.kill_all();
+        ensemble.respawn_all();
+        wait_for_members(&ensemble, &[1, 2, 3]);
+    });
+}
+
+#[test]
 fn an_ensemble_grows_on_one_client_port_and_restarts_from_outdated_templates() {
     network::run(&HOSTS, || {
         let mut ensemble = prepare();

@@ -79,7 +79,9 @@ impl DynamicConfigFiles {
             self.pending = Some(pending.clone());
         }
 
-        if active.version > self.version {
+        // A server that waits to be added needs its own line to start again. Java drops the line.
+        let is_joining = self.version == 0 && !active.servers.contains_key(&self.me);
+        if active.version > self.version && !is_joining {
             let mut active = active.clone();
             if let Some(server) = active.servers.get_mut(&self.me) {
                 *server = server.for_listening(&self.local);
@@ -192,13 +194,27 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
+    fn joining_server_keeps_its_own_line() {
+        let dir = tempfile::tempdir().unwrap();
+        let (zoo_cfg, before) = (dir.path().join("zoo.cfg"), "server.1=a:1:2\nserver.2=b:1:2\n");
+        fs::write(&zoo_cfg, before).unwrap();
+        let local = Server::parse("b:1:2").unwrap();
+        let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(2), local, version: 0, pending: None };
+
+        files.store(&"server.1=a:1:2\nversion=100000000".parse().unwrap(), None).unwrap();
+        assert_eq!(fs::read_to_string(&zoo_cfg).unwrap(), before);
+        files.store(&format!("{before}version=100000003").parse().unwrap(), None).unwrap();
+        assert!(fs::read_to_string(&zoo_cfg).unwrap().ends_with(".dynamic.100000003\n"));
+    }
+
+    #[test]
     fn rewrite_points_to_active_membership_and_preserves_other_lines() {
         let dir = tempfile::tempdir().unwrap();
         let zoo_cfg = dir.path().join("zoo.cfg");
         let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  ;3\n  server.2 = b:1:2\ngroups.1=1:2\nsyncLimit=5";
         fs::write(&zoo_cfg, before).unwrap();
         let local = Server::parse("a:1:2;3").unwrap();
-        let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), local, version: 0, pending: None };
+        let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), local, version: 1 << 32, pending: None };
         let read = |name: &str| fs::read_to_string(dir.path().join(name));
         let ensemble =
             |version: u64| -> Ensemble { format!("server.10=c:1:2\nserver.2=b:1:2;4\nversion={version:x}").parse().unwrap() };
