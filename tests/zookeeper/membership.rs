@@ -1,6 +1,7 @@
 //! Static membership changes by editing zoo.cfg and restarting one server at a time. No step may split the ensemble or lose an
 //! acknowledged write.
 
+use super::diagnosis::{has_problem, wait_for_verdict};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
 use crate::support::{quorate_binary, stderr_text, wait};
 use std::fs;
@@ -118,7 +119,7 @@ fn shrink_that_stopped_the_removed_servers_too_early_has_a_way_out() {
 }
 
 #[test]
-fn split_completes_once_both_sides_have_their_lines() {
+fn sides_of_a_split_reject_each_other_until_one_is_emptied() {
     let mut ensemble = start_subset(&[1, 2, 3, 4, 5], &[Kind::Quorate; 5]);
     rolling_restart(&mut ensemble, &[4, 5], &[4, 5], &[1, 2, 3, 4, 5]);
     rolling_restart(&mut ensemble, &[1, 2, 3], &[1, 2, 3], &[1, 2, 3]);
@@ -128,6 +129,72 @@ fn split_completes_once_both_sides_have_their_lines() {
         side.iter().for_each(|id| ensemble.servers[id - 1].wait_serving());
         assert_single_ensemble(&ensemble, "/new", side);
         zk(&ensemble, side[0], &["get", "/first"]).expect("node survives the split");
+        assert_single_ensemble(&ensemble, &format!("/side{}", side[0]), side);
+    }
+
+    let all = [1, 2, 3, 4, 5];
+    restart_separately(&mut ensemble, &[4, 5], &all);
+    wait_for_rejection(&ensemble.servers[3]);
+    restart_separately(&mut ensemble, &[1, 2, 3], &all);
+    ensemble.servers[..3].iter().for_each(Server::wait_serving);
+    wait_for_critical(&ensemble.hosts(), "ensemble_split");
+    assert!(ensemble.servers[3..].iter().all(|server| server.mode().is_none() && server.has_logged("/side4")));
+
+    empty(&mut ensemble.servers[3..]);
+    start_with_membership(&mut ensemble, &[4, 5], &all);
+    ensemble.servers.iter().for_each(Server::wait_serving);
+    zk(&ensemble, 5, &["get", "/side1"]).expect("the other side keeps its writes");
+    wait_for_verdict(&ensemble.hosts(), |_, verdict| !has_problem(verdict, "ensemble_split"));
+}
+
+#[test]
+fn removed_servers_that_have_not_continued_return_with_their_data() {
+    let all = [1, 2, 3, 4];
+    let mut ensemble = start_subset(&all, &[Kind::Quorate; 4]);
+    rolling_restart(&mut ensemble, &[1, 2], &[1, 2], &all);
+    ensemble.servers[2..].iter_mut().for_each(Server::terminate);
+    wait("the change to complete", || ensemble.servers[0].log().contains("membership change complete"));
+    assert_single_ensemble(&ensemble, "/meanwhile", &[1, 2]);
+
+    restart_separately(&mut ensemble, &[1, 2], &all);
+    start_with_membership(&mut ensemble, &[3, 4], &all);
+    ensemble.servers.iter().for_each(Server::wait_serving);
+    zk(&ensemble, 4, &["get", "/meanwhile"]).expect("node survives the growth");
+    rolling_restart(&mut ensemble, &[3, 1], &all, &all);
+}
+
+#[test]
+fn verdict_names_the_server_that_has_run_with_only_its_own_line() {
+    // Server 1 returns with the correct lines, or the others delete its line.
+    for remaining in [&[1, 2, 3][..], &[2, 3]] {
+        let setup = Setup { settings: &["standaloneEnabled=false"], ..Setup::default() };
+        let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &setup);
+        assert_single_ensemble(&ensemble, "/first", &[1, 2, 3]);
+        restart_separately(&mut ensemble, &[1], &[1]);
+        wait("the fence", || ensemble.servers[1..].iter().all(|server| server.log().contains("writes now also need a quorum")));
+        ensemble.servers[0].terminate();
+        restart_separately(&mut ensemble, &[2, 3], &[1, 2, 3]);
+        wait_for_critical(&ensemble.servers[1].address(), "membership_blocked");
+
+        if remaining.contains(&1) {
+            start_with_membership(&mut ensemble, &[1], remaining);
+        } else {
+            restart_separately(&mut ensemble, remaining, remaining);
+        }
+        remaining.iter().for_each(|id| ensemble.servers[id - 1].wait_serving());
+        assert_single_ensemble(&ensemble, "/last", remaining);
+    }
+}
+
+fn wait_for_critical(servers: &str, kind: &str) {
+    wait_for_verdict(servers, |code, verdict| code == 2 && verdict["problems"][0]["kind"] == kind);
+}
+
+/// Stops the servers, and removes their data.
+fn empty(servers: &mut [Server]) {
+    for server in servers {
+        server.kill();
+        fs::remove_dir_all(server.dir.join("version-2")).expect("remove data");
     }
 }
 
@@ -140,6 +207,7 @@ fn removed_majority_that_returns_serves_only_with_its_own_lines() {
     start_with_membership(&mut ensemble, &[1], &[1]);
     ensemble.servers[0].wait_serving();
     assert!(ensemble.servers[0].log().contains("may have writes that the remaining servers lack"));
+    wait_for_verdict(&ensemble.servers[0].address(), |code, verdict| code == 1 && has_problem(verdict, "removal_unconfirmed"));
 
     for server in &mut ensemble.servers[1..] {
         server.spawn();
@@ -220,7 +288,7 @@ fn restart_separately(ensemble: &mut Ensemble, ids: &[usize], membership: &[usiz
     start_with_membership(ensemble, ids, membership);
 }
 
-fn start_with_membership(ensemble: &mut Ensemble, ids: &[usize], membership: &[usize]) {
+pub fn start_with_membership(ensemble: &mut Ensemble, ids: &[usize], membership: &[usize]) {
     let lines = server_lines(ensemble, membership);
     for id in ids {
         let server = &mut ensemble.servers[id - 1];
@@ -249,7 +317,7 @@ fn moved_server_rejoins_peers_with_stale_config() {
 }
 
 /// Starts server 1 without server lines, creates `/orders`, and stops it again.
-fn write_as_standalone(ensemble: &mut Ensemble) {
+pub fn write_as_standalone(ensemble: &mut Ensemble) {
     ensemble.servers[0].set_membership(&[]);
     ensemble.servers[0].spawn();
     ensemble.servers[0].wait_serving();
@@ -276,11 +344,9 @@ fn standalone_server_keeps_its_tree_if_the_new_servers_have_started_without_it()
         assert_single_ensemble(&ensemble, "/other", &[2, 3]);
         start_with_membership(&mut ensemble, &[1], &[1, 2, 3]);
         wait_for_rejection(&ensemble.servers[0]);
+        ensemble.servers.iter().for_each(|server| wait_for_critical(&server.address(), "ensemble_split"));
 
-        for server in &mut ensemble.servers[1..] {
-            server.kill();
-            fs::remove_dir_all(server.dir.join("version-2")).expect("remove data");
-        }
+        empty(&mut ensemble.servers[1..]);
         for id in [2, 3] {
             ensemble.servers[id - 1].spawn();
             ensemble.servers[id - 1].wait_serving();
@@ -298,6 +364,21 @@ fn member_that_has_run_standalone_does_not_overwrite_its_ensemble() {
 
     start_with_membership(&mut ensemble, &[1], &[1, 2, 3]);
     wait_for_rejection(&ensemble.servers[0]);
+    zk(&ensemble, 2, &["get", "/meanwhile"]).expect("the ensemble keeps its writes");
+}
+
+#[test]
+fn member_that_has_run_standalone_does_not_win_an_election_against_later_writes() {
+    let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate; 3]);
+    ensemble.servers[0].terminate();
+    write_as_standalone(&mut ensemble);
+    assert_single_ensemble(&ensemble, "/meanwhile", &[2, 3]);
+
+    ensemble.servers[1..].iter_mut().for_each(Server::terminate);
+    start_with_membership(&mut ensemble, &[1, 2], &[1, 2, 3]);
+    wait_for_critical(&ensemble.servers[0].address(), "ensemble_split");
+    ensemble.servers[2].spawn();
+    ensemble.servers[1..].iter().for_each(Server::wait_serving);
     zk(&ensemble, 2, &["get", "/meanwhile"]).expect("the ensemble keeps its writes");
 }
 
@@ -340,12 +421,17 @@ fn grow_and_read_orders(ensemble: &mut Ensemble) {
 fn member_that_has_run_standalone_without_a_transaction_rejoins() {
     let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate; 3]);
     zk(&ensemble, 1, &["get", "/first"]).expect("server 1 has the last transaction");
-    restart_separately(&mut ensemble, &[1], &[]);
-    ensemble.servers[0].wait_serving();
+    ensemble.servers[0].kill();
+    start_with_membership(&mut ensemble, &[1], &[]);
+    ensemble.servers.iter().for_each(Server::wait_serving);
+    assert_single_ensemble(&ensemble, "/meanwhile", &[2, 3]);
 
-    restart_separately(&mut ensemble, &[1], &[1, 2, 3]);
+    // Server 1 takes part in an election, which it must not win.
+    ensemble.servers.iter_mut().for_each(Server::kill);
+    start_with_membership(&mut ensemble, &[1, 2, 3], &[1, 2, 3]);
     ensemble.servers.iter().for_each(Server::wait_serving);
     assert_single_ensemble(&ensemble, "/back", &[1, 2, 3]);
+    zk(&ensemble, 1, &["get", "/meanwhile"]).expect("the ensemble keeps its writes");
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! Static membership changes in a mixed ensemble, by rolling restart with the leader last.
 
-use crate::support::zookeeper::{Kind, peers};
-use crate::zookeeper::membership::{assert_single_ensemble, rolling_restart, server_lines, start_subset};
+use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, peers};
+use crate::zookeeper::membership::{
+    assert_single_ensemble, rolling_restart, server_lines, start_subset, start_with_membership, write_as_standalone, zk,
+};
 
 #[test]
 fn mixed_ensemble_shrinks_although_the_removed_server_has_the_best_vote() {
@@ -10,6 +12,31 @@ fn mixed_ensemble_shrinks_although_the_removed_server_has_the_best_vote() {
     }
     let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate, Kind::Java393, Kind::Quorate]);
     rolling_restart(&mut ensemble, &[1, 2], &[1, 2], &[1, 2]);
+}
+
+#[test]
+fn standalone_server_that_has_grown_under_java_returns_as_a_member() {
+    if !peers() {
+        return;
+    }
+    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup::default());
+    write_as_standalone(&mut ensemble);
+    ensemble.servers[0].kind = Kind::Java393;
+    for id in [1, 2, 3] {
+        start_with_membership(&mut ensemble, &[id], &[1, 2, 3]);
+        ensemble.servers[1..id].iter().for_each(Server::wait_serving);
+    }
+
+    // The other two found the ensemble without server 1, whose directory still has a standalone server's empty membership.
+    ensemble.servers[0].terminate();
+    ensemble.servers[1..].iter().for_each(Server::wait_serving);
+    assert_single_ensemble(&ensemble, "/grown", &[2, 3]);
+
+    ensemble.servers[0].restart_as(Kind::Quorate);
+    ensemble.servers.iter().for_each(Server::wait_serving);
+    for node in ["/orders", "/grown"] {
+        zk(&ensemble, 1, &["get", node]).expect("node survives the changes");
+    }
 }
 
 #[test]

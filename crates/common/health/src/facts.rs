@@ -111,6 +111,12 @@ pub struct MemberFacts {
     pub is_read_only: bool,
     /// Whether the member has stopped serving, because its committed history conflicts with the leader's.
     pub has_diverged: bool,
+    /// The ids of the ZooKeeper servers that this member rejects, because a split or a standalone start has given them other data.
+    pub split_peers: Vec<String>,
+    /// The voters of each ZooKeeper membership of which decisions also need a majority, during a change of server lines.
+    pub other_memberships: Vec<Vec<String>>,
+    /// Whether the member has continued without a removed majority that did not respond.
+    pub has_unconfirmed_removal: bool,
     /// Whether the digest of ZooKeeper's tree differs from the leader's.
     pub has_digest_mismatch: bool,
     /// Number of ZooKeeper subtrees whose quota rejects writes.

@@ -61,6 +61,7 @@ macro_rules! kinds {
 
 kinds! {
     HistoryDiverged "history_diverged",
+    EnsembleSplit "ensemble_split",
     CertificateExpired "certificate_expired",
     PeerRejected "peer_rejected",
     PortUnbound "port_unbound",
@@ -69,6 +70,7 @@ kinds! {
     QuotaFull "quota_full",
     DiskStalled "disk_stalled",
     MemberForgot "member_forgot",
+    MembershipBlocked "membership_blocked",
     MemberDown "member_down",
     StorageRepairing "storage_repairing",
     SlowDisk "slow_disk",
@@ -81,6 +83,7 @@ kinds! {
     MemberIsolated "member_isolated",
     MemberLagging "member_lagging",
     WritesStalled "writes_stalled",
+    RemovalUnconfirmed "removal_unconfirmed",
     ConnectionLimit "connection_limit",
     TlsReloadFailed "tls_reload_failed",
     QuotaLow "quota_low",

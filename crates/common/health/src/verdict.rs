@@ -3,6 +3,7 @@
 mod availability;
 mod backup;
 mod forgotten;
+mod membership;
 mod network;
 mod quorum;
 mod resources;
@@ -87,6 +88,7 @@ pub fn judge(cluster: &ClusterFacts) -> Verdict {
     let mut judgement = Judgement { cluster, leader: availability::leader(cluster), problems: Vec::new() };
     judgement.check_availability();
     judgement.check_forgotten();
+    judgement.check_membership();
     judgement.check_network();
     judgement.check_resources();
     judgement.check_backup();

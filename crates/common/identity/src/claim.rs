@@ -9,7 +9,7 @@
 //! Numbers are hexadecimal. Only `member` is required, and unknown fields are ignored.
 
 use crate::pod_name::is_dns_name;
-use crate::{History, Identity, Lineage, PodName};
+use crate::{Branch, History, Identity, Lineage, PodName};
 use alloc::format;
 use alloc::string::{String, ToString};
 use consensus::{DirId, DirIds, NodeId};
@@ -23,6 +23,8 @@ pub struct Claim {
     pub sender: Identity,
     /// The id of a ZooKeeper server's data directory, for [`Founding`](crate::Founding).
     pub dir_id: Option<DirId>,
+    /// Known only for ZooKeeper.
+    pub branch: Option<Branch>,
     /// The member that the sender expects at the other end.
     pub recipient: Option<NodeId>,
     /// The host name under which the sender knows that member.
@@ -31,7 +33,7 @@ pub struct Claim {
 
 impl Claim {
     pub fn new(sender: Identity) -> Claim {
-        Claim { sender, dir_id: None, recipient: None, recipient_host: None }
+        Claim { sender, dir_id: None, branch: None, recipient: None, recipient_host: None }
     }
 
     /// Encodes the claim for ZooKeeper. Omits any field that would exceed the size limit.
@@ -44,6 +46,7 @@ impl Claim {
             ("lineage", history.lineage.map(encode_lineage)),
             ("pod", pod.as_ref().map(PodName::to_string)),
             ("host", self.recipient_host.clone().filter(|host| pod.is_some() && is_dns_name(host))),
+            ("branch", self.branch.as_ref().map(Branch::encode)),
         ];
 
         let mut text = format!("member={:x}", member.0);
@@ -69,6 +72,7 @@ impl Claim {
         Some(Claim {
             sender: Identity { member, history, pod: value("pod").and_then(PodName::parse) },
             dir_id: value("dir").and_then(|pair| DirIds::parse(pair)?.get(member)),
+            branch: value("branch").and_then(Branch::decode),
             recipient: value("to").and_then(hex).map(NodeId),
             recipient_host: value("host").map(String::from),
         })

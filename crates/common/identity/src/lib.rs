@@ -7,6 +7,7 @@
 //! | Question | Evidence |
 //! |---|---|
 //! | Does the peer's data come from the same bootstrap or recovery of the same cluster? | [`History`] |
+//! | Has the peer continued on another side of a split ZooKeeper ensemble? | [`Branch`] |
 //! | Has each end reached the member that it expects? | The member ids in the claim |
 //! | Is the peer that member, or a process on a copy of its data directory? | [`PodName`], and for etcd also [`Incumbent`] |
 //!
@@ -29,6 +30,7 @@
 extern crate alloc;
 
 mod bootstrap;
+mod branch;
 mod caller;
 mod claim;
 mod data_loss;
@@ -39,6 +41,7 @@ mod pod_name;
 mod verify;
 
 pub use bootstrap::FounderState;
+pub use branch::Branch;
 pub use caller::{CallerRejection, Incumbent};
 pub use claim::Claim;
 pub use data_loss::FirstStart;

@@ -19,6 +19,7 @@ fn claim(founders: &str) -> Claim {
     Claim {
         sender: Identity { member: NodeId(26), history, pod: Some(pod("zk-2.zk")) },
         dir_id: DirId::new(0x9c),
+        branch: None,
         recipient: Some(NodeId(16)),
         recipient_host: Some("zk-0.zk".into()),
     }

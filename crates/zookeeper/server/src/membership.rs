@@ -89,8 +89,7 @@ impl Memberships {
             stored.iter().filter(|membership| (is_bound && is_candidate(membership)) || is_former_standalone(membership));
         for membership in binding {
             let quorum = membership.configuration();
-            let kept = KeptVoters::of(&quorum, &configuration);
-            if kept == KeptVoters::None || kept == KeptVoters::Minority && reconfig_enabled {
+            if separates_at_once(&quorum, &configuration, reconfig_enabled) {
                 warn!(
                     earlier = voter_ids(&quorum),
                     present = voter_ids(&configuration),
@@ -215,6 +214,11 @@ impl Memberships {
         servers.flat_map(|server| &server.addresses).map(|address| address.host.as_str())
     }
 
+    /// The quorum configuration of the current membership.
+    pub(crate) fn configuration(&self) -> Configuration {
+        self.current.configuration()
+    }
+
     /// The quorum configurations of the previous memberships.
     pub(crate) fn previous(&self) -> Vec<Configuration> {
         self.previous.iter().map(Ensemble::configuration).collect()
@@ -316,6 +320,17 @@ impl Memberships {
         let marker = if self.reconfig_enabled { PENDING_MARKER } else { "" };
         texts.join(&format!("\n\n{marker}")) + "\n"
     }
+}
+
+/// Whether a member that starts with `current` continues without the voters of its stored membership.
+pub(crate) fn splits_off(disk: &Disk, current: &Configuration, reconfig_enabled: bool) -> Result<bool, StartError> {
+    let previous = read(disk)?.all.first().map(Ensemble::configuration);
+    Ok(previous.is_some_and(|previous| separates_at_once(&previous, current, reconfig_enabled)))
+}
+
+fn separates_at_once(previous: &Configuration, current: &Configuration, reconfig_enabled: bool) -> bool {
+    let kept = KeptVoters::of(previous, current);
+    kept == KeptVoters::None || kept == KeptVoters::Minority && reconfig_enabled
 }
 
 /// The memberships in a data directory. Writes nothing and takes no lock.

@@ -44,7 +44,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
-use zab::{Decision, LeaveReason, Message, Packet};
+use zab::{Decision, LeaveReason, Message, Packet, SplitDecision};
 use zookeeper_member::iteration::pass_to_protocol;
 use zookeeper_storage::PublishedSnapshot;
 use zookeeper_wire::config::{Ensemble, ensemble_state, reconfigure, reconfigure_single_address};
@@ -240,6 +240,7 @@ impl ProtocolLoop {
         self.quorum.flush();
         self.quorum.serve_observers(self.protocol.consensus().is_observer_master());
         self.store_records();
+        self.update_branch(false);
         self.mark_commit();
         self.publish();
 
@@ -256,6 +257,7 @@ impl ProtocolLoop {
         let mut status = lock(&self.status.protocol);
         status.update(protocol);
         self.quorum.traffic(&mut status.traffic);
+        status.split_peers.clone_from(self.identities.borrow().split_peers());
         drop(status);
 
         if let Some(reconfig) = &self.config.reconfig {
@@ -358,10 +360,16 @@ impl ProtocolLoop {
                 self.recent_learners = SmallSet::new();
                 self.on_learner_claim(&[]);
             }
-            Decision::Serves { .. } => {
+            Decision::Serves { epoch, .. } => {
                 self.recent_learners = SmallSet::new();
-                self.identities.borrow_mut().on_serving();
+                self.identities.borrow_mut().on_following(epoch);
                 self.check_leader_is_listed();
+            }
+            Decision::Split(SplitDecision::Separated { is_confirmed, .. }) => {
+                lock(&self.status.protocol).has_unconfirmed_removal |= !is_confirmed;
+                if let Err(error) = self.identities.borrow_mut().set_leaving(Some(self.history_end())) {
+                    warn!(%error, "failed to store the identity: after a restart, this server may not recognize the omitted ones");
+                }
             }
             _ => {}
         }

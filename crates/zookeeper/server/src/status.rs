@@ -16,7 +16,7 @@ use crate::engine::Protocol;
 use crate::metrics::MemberCounters;
 use crate::peer::election::ReportExchange;
 use crate::peer::quorum::LinkStats;
-use consensus::{Instant, NodeId, Position};
+use consensus::{Configuration, Instant, NodeId, Position, SmallMap};
 use health::Recorders;
 use journal::StatusEvent;
 use links::LinkStates;
@@ -92,6 +92,11 @@ pub(crate) struct ProtocolStatus {
     pub(crate) has_forgotten: bool,
     pub(crate) has_diverged: bool,
     pub(crate) voters: BTreeSet<NodeId>,
+    pub(crate) previous_configurations: Vec<Configuration>,
+    /// Whether this server has continued without a removed majority that did not respond.
+    pub(crate) has_unconfirmed_removal: bool,
+    /// The servers that were rejected for a split or a standalone start, with the time of the latest rejection.
+    pub(crate) split_peers: SmallMap<NodeId, std::time::Instant>,
     /// A leader's learners, or the observers that a follower serves.
     pub(crate) learners: Vec<(NodeId, LearnerStatus)>,
     pub(crate) traffic: Vec<LinkStats>,
@@ -112,6 +117,9 @@ impl ProtocolStatus {
         (self.has_forgotten, self.has_diverged) = (protocol.has_forgotten(), protocol.has_diverged());
         if self.voters != configuration.voters {
             self.voters = configuration.voters.clone();
+        }
+        if self.previous_configurations != protocol.previous_configurations() {
+            self.previous_configurations = protocol.previous_configurations().to_vec();
         }
         self.learners.clear();
         self.learners.extend(protocol.learners().chain(protocol.observers()));

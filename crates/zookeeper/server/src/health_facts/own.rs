@@ -20,6 +20,8 @@ const FILES_TIMEOUT: Duration = Duration::from_millis(500);
 const REJECTION_WINDOW: Duration = Duration::from_secs(15);
 /// Time for which a write that has timed out is reported. ZooKeeper has no write without effect that could show the recovery.
 const WRITE_TIMEOUT_WINDOW: Duration = Duration::from_secs(60);
+/// Time for which a serving server reports a rejected peer. A peer without a leader repeats its vote at least once per minute.
+const SPLIT_WINDOW: Duration = Duration::from_secs(70);
 /// Minimum silence after which a link counts as down.
 const SILENCE_LIMIT_MIN: Duration = Duration::from_secs(2);
 
@@ -33,6 +35,8 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
     let (hard_quotas_reached, soft_quotas_exceeded) = count_quotas(core);
     let withdrawal = *clients.withdrawal.borrow();
     let protocol = core.protocol();
+    let split_peers = protocol.split_peers.iter().filter(|(_, at)| !core.serving() || at.elapsed() < SPLIT_WINDOW);
+    let majorities = protocol.previous_configurations.iter().filter(|previous| previous.hierarchy.is_none());
 
     MemberFacts {
         leader: core.serving().then(|| status.leader.map(|leader| leader.0.to_string()).unwrap_or_default()),
@@ -63,6 +67,9 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         backup: storage.backup,
         is_read_only: clients.is_read_only(),
         has_diverged: protocol.has_diverged,
+        split_peers: split_peers.map(|(id, _)| id.0.to_string()).collect(),
+        other_memberships: majorities.map(|previous| previous.voters.iter().map(|id| id.0.to_string()).collect()).collect(),
+        has_unconfirmed_removal: protocol.has_unconfirmed_removal,
         has_digest_mismatch: core.tree().digest_mismatches().0 > 0,
         hard_quotas_reached,
         soft_quotas_exceeded,

@@ -2,8 +2,8 @@
 
 use crate::config::Config;
 use crate::membership::{Memberships, stored_memberships, was_used_by_java};
-use consensus::{Configuration, DirId, DirIds, NodeId, SmallMap, SmallSet};
-use identity::{Claim, Founding, History, Identity, Stranger};
+use consensus::{Configuration, DirId, DirIds, NodeId, Position, SmallMap, SmallSet};
+use identity::{Branch, Claim, Founding, History, Identity, Stranger};
 use runtime::clock::random_u64;
 use runtime::own_pod::OwnPod;
 use std::io;
@@ -18,8 +18,15 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(crate) struct PeerIdentities {
     disk: Disk,
-    /// Has no recipient.
+    /// Has no recipient and no branch.
     own: Claim,
+    branch: Branch,
+    /// The branch in the claim of this server's latest leader.
+    leader_branch: Option<Branch>,
+    /// The current membership.
+    configuration: Configuration,
+    /// The servers that were rejected for a split or a standalone start, with the time of the latest rejection.
+    split_peers: SmallMap<NodeId, Instant>,
     founding: Founding,
     /// Whether this server has written as a standalone server, and has neither led nor served since.
     is_returning: bool,
@@ -44,8 +51,8 @@ pub(crate) enum Retained {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StandaloneData {
     pub(crate) epoch: u64,
-    /// Whether there is a transaction in that epoch.
-    pub(crate) has_written: bool,
+    /// The last transaction.
+    pub(crate) last: Position,
 }
 
 impl Retained {
@@ -69,6 +76,10 @@ impl PeerIdentities {
         PeerIdentities {
             disk,
             own,
+            branch: Branch::default(),
+            leader_branch: None,
+            configuration: config.configuration(),
+            split_peers: SmallMap::new(),
             founding: Founding::default(),
             is_returning: false,
             hosts: SmallMap::new(),
@@ -77,29 +88,56 @@ impl PeerIdentities {
         }
     }
 
-    /// Reads the stored identity, and durably replaces the parts that are not `retained`.
-    pub(crate) fn load(&mut self, retained: Retained) -> Result<(), storage::DiskError> {
+    /// Reads the stored identity, and durably replaces the parts that are not `retained`. The history ends at `end`.
+    pub(crate) fn load(&mut self, retained: Retained, end: Position) -> Result<(), storage::DiskError> {
         // A server that has never served keeps its id, or its peers would take a restart for the loss of its disk.
         let applies = |stored: &Claim| retained != Retained::Nothing || !stored.sender.history.is_founded();
         let stored = read_identity(&self.disk)?.and_then(|text| Claim::decode(&text)).filter(applies);
         self.own.dir_id = stored.as_ref().and_then(|stored| stored.dir_id).or_else(|| DirId::new(random_u64()));
-        match stored.filter(|_| retained == Retained::Everything) {
+        let stored = stored.filter(|_| retained == Retained::Everything);
+        self.branch = stored.as_ref().and_then(|stored| stored.branch.clone()).unwrap_or_else(|| Branch::unknown(end));
+        self.branch.clamp(end);
+        match stored {
             Some(stored) => self.own.sender.history.founders = stored.sender.history.founders,
             None => self.store()?,
         }
         Ok(())
     }
 
-    /// Durably marks the data as that of a standalone server, unless it has added nothing to the data of a known ensemble.
+    /// Durably marks the data as that of a standalone server, unless it has added nothing to the data of an ensemble.
     pub(crate) fn mark_standalone(&mut self, data: StandaloneData) -> Result<(), storage::DiskError> {
         let history = &mut self.own.sender.history;
-        if history.is_founded() && !data.has_written {
+        // Earlier releases do not record where they have left the ensemble, but store the new epoch at once.
+        let has_written = self.branch.leaving().map_or(data.last.epoch == data.epoch, |end| data.last > end);
+        if !has_written && (history.is_founded() || self.branch.leaving().is_some()) {
             return Ok(());
         }
 
         history.mark_standalone(data.epoch);
+        if has_written {
+            self.branch = self.branch.as_leader(self.own.sender.member);
+            self.branch.advance(data.last, data.last);
+        }
         self.is_returning = true;
         self.store()
+    }
+
+    /// Durably records the `end` of the history with which this server leaves its previous voters, or that it returns to them.
+    pub(crate) fn set_leaving(&mut self, end: Option<Position>) -> Result<(), storage::DiskError> {
+        self.branch.set_leaving(end);
+        self.store()
+    }
+
+    /// Records the `last` transaction, and the position up to which this server has `served` its present history, if known.
+    pub(crate) fn on_progress(&mut self, served: Option<Position>, last: Position) {
+        if let Some(served) = served {
+            self.branch.advance(served, last);
+        }
+        self.branch.set_leaving(self.branch.leaving().map(|end| end.max(last)));
+    }
+
+    pub(crate) fn split_peers(&self) -> &SmallMap<NodeId, Instant> {
+        &self.split_peers
     }
 
     /// Handles the claim of a peer that reports itself as the leader. Must precede its verification.
@@ -126,29 +164,44 @@ impl PeerIdentities {
         let hosts =
             memberships.servers().map(|(id, server)| (id, server.addresses.into_iter().map(|address| address.host).collect()));
         self.hosts = hosts.collect();
+        self.configuration = memberships.configuration();
     }
 
     /// The claim for the server `sid`, which is negative for an anonymous observer.
     pub(crate) fn claim(&self, sid: i64) -> Claim {
         let recipient = u64::try_from(sid).ok().map(NodeId);
         let recipient_host = recipient.and_then(|id| self.hosts.get(&id)?.first().cloned());
-        Claim { recipient, recipient_host, ..self.own.clone() }
+        Claim { recipient, recipient_host, branch: Some(self.branch.clone()), ..self.own.clone() }
     }
 
     /// The claim in LEADERINFO.
     pub(crate) fn leader_claim(&self, learner: NodeId) -> Claim {
-        let mut claim = self.claim(learner.0 as i64);
+        let mut claim = Claim { branch: Some(self.branch_as_leader()), ..self.claim(learner.0 as i64) };
         if let Some(founders) = self.founding.proposed() {
             claim.sender.history.founders = founders.clone();
         }
         claim
     }
 
-    /// Checks a frame on the election port. One without a claim is judged by its membership.
-    pub(crate) fn verify_voter(&mut self, sid: i64, claim: Option<&Claim>, membership: &[u8]) -> Result<(), Stranger> {
-        let peer = NodeId(sid as u64);
+    fn branch_as_leader(&self) -> Branch {
+        self.branch.as_leader(self.configuration.voters.first().copied().unwrap_or(self.own.sender.member))
+    }
+
+    /// Checks a frame on the election port. One without a claim is judged by its membership. If a frame has no membership, its
+    /// branch counts only if it `is_rejection`.
+    pub(crate) fn verify_voter(
+        &mut self,
+        sid: i64,
+        claim: Option<&Claim>,
+        membership: &[u8],
+        is_rejection: bool,
+    ) -> Result<(), Stranger> {
+        let (me, peer) = (self.own.sender.member, NodeId(sid as u64));
         if let Some(claim) = claim {
-            self.verify(peer, claim)?;
+            self.verify(peer, claim, |own| match Memberships::decode(membership).first() {
+                Some(theirs) => !Branch::are_configured_apart((me, own), (peer, &theirs.configuration())),
+                None => is_rejection,
+            })?;
             self.claiming.extend(self.hosts.contains_key(&peer).then_some(peer));
             return Ok(());
         }
@@ -158,21 +211,40 @@ impl PeerIdentities {
             self.own.sender.verify_membership(addresses.map(|address| address.host.as_str()))?;
         }
         self.claiming.remove(&peer);
+        self.split_peers.remove(&peer);
         Ok(())
     }
 
     /// Checks the first packet on a quorum link.
-    pub(crate) fn verify_link(&self, peer: NodeId, claim: &[u8]) -> Result<(), Stranger> {
+    pub(crate) fn verify_link(&mut self, peer: NodeId, claim: &[u8]) -> Result<(), Stranger> {
         match Claim::decode(claim) {
-            Some(claim) => self.verify(peer, &claim),
+            Some(claim) => self.verify(peer, &claim, |_| true),
             None if self.claiming.contains(&peer) => Err(Stranger::OtherCluster),
             None => Ok(()),
         }
     }
 
-    fn verify(&self, peer: NodeId, claim: &Claim) -> Result<(), Stranger> {
+    /// `counts_branch` is given this server's membership, and decides whether conflicting branches reject the peer.
+    fn verify(&mut self, peer: NodeId, claim: &Claim, counts_branch: impl Fn(&Configuration) -> bool) -> Result<(), Stranger> {
         let hosts: Vec<&str> = self.hosts.get(&peer).into_iter().flatten().map(String::as_str).collect();
-        self.own.sender.verify(claim, peer, &hosts)
+        let (own, theirs) = (&self.own.sender.history, &claim.sender.history);
+        let verified = self.own.sender.verify(claim, peer, &hosts);
+
+        // A server without founders may have got its data from a leader that it has not served under. Pods have their lineage.
+        let is_comparable = own.is_founded() && theirs.is_founded() && own.lineage.is_none();
+        let conflicts = is_comparable && claim.branch.as_ref().is_some_and(|branch| branch.conflicts_with(&self.branch));
+        let is_split = match verified {
+            Ok(()) => conflicts && counts_branch(&self.configuration),
+            Err(Stranger::OtherCluster) => own.has_only_mark() || theirs.has_only_mark(),
+            Err(_) => false,
+        };
+
+        if is_split && self.hosts.contains_key(&peer) {
+            self.split_peers.insert(peer, Instant::now());
+        } else if verified.is_ok() && !conflicts {
+            self.split_peers.remove(&peer);
+        }
+        if is_split { Err(Stranger::OtherCluster) } else { verified }
     }
 
     /// Logs a rejection, and returns the error that closes the connection.
@@ -190,9 +262,11 @@ impl PeerIdentities {
     /// Records the claim of this server's leader.
     pub(crate) fn on_leader(&mut self, claim: &[u8]) {
         self.founding.reset();
-        if let Some(claim) = Claim::decode(claim) {
-            self.founding.on_leader(&claim);
+        let claim = Claim::decode(claim);
+        if let Some(claim) = &claim {
+            self.founding.on_leader(claim);
         }
+        self.leader_branch = claim.and_then(|claim| claim.branch);
     }
 
     /// Records the claim of a learner, or only this leader's own.
@@ -203,16 +277,29 @@ impl PeerIdentities {
         }
     }
 
-    /// Stores the founders of the ensemble whose data this server now has.
-    pub(crate) fn on_serving(&mut self) {
+    /// Handles the start of service as a learner in `epoch`.
+    pub(crate) fn on_following(&mut self, epoch: u64) {
+        let branch = self.leader_branch.clone().unwrap_or_else(|| Branch::unknown(Position::new(epoch, 0)));
+        self.on_serving(&branch);
+    }
+
+    pub(crate) fn on_leading(&mut self) {
+        self.on_serving(&self.branch_as_leader());
+    }
+
+    /// Stores the founders and the forks of the ensemble whose data this server now has.
+    fn on_serving(&mut self, leader: &Branch) {
+        let mut has_changed = self.branch.follow(leader);
         self.is_returning = false;
         let history = &mut self.own.sender.history;
         // Beside Java, no founders may be chosen. The mark alone would then reject those that a later leader chooses.
         let founders = self.founding.proposed().cloned().or_else(|| history.has_only_mark().then(DirIds::default));
-        let Some(founders) = founders.filter(|founders| *founders != history.founders) else { return };
-        info!(%founders, "recording the identity of the ensemble");
-        history.founders = founders;
-        if let Err(error) = self.store() {
+        if let Some(founders) = founders.filter(|founders| *founders != history.founders) {
+            info!(%founders, "recording the identity of the ensemble");
+            history.founders = founders;
+            has_changed = true;
+        }
+        if has_changed && let Err(error) = self.store() {
             warn!(%error, "failed to store the identity of the ensemble: after a restart, this server takes its next leader's");
         }
     }
@@ -222,6 +309,7 @@ impl PeerIdentities {
     }
 
     fn store(&self) -> Result<(), storage::DiskError> {
-        write_identity(&self.disk, format!("{}\n", self.own.encode()).as_bytes())
+        let claim = Claim { branch: Some(self.branch.clone()), ..self.own.clone() };
+        write_identity(&self.disk, format!("{}\n", claim.encode()).as_bytes())
     }
 }

@@ -4,7 +4,7 @@
 use super::ProtocolLoop;
 use crate::admin_log::Actor;
 use crate::messages::MessageFromProtocol;
-use consensus::{DirId, Input, NodeId, PeerRecords};
+use consensus::{Consensus as _, DirId, Input, NodeId, PeerRecords, Position};
 use runtime::clock::wall;
 use std::io::{self, ErrorKind};
 use std::thread::JoinHandle;
@@ -50,7 +50,22 @@ impl ProtocolLoop {
         if std::mem::take(&mut stored.accepts_loss) {
             zab.accept_loss();
         }
+        self.update_branch(true);
         self.store_records();
+    }
+
+    /// Passes this server's progress to its claims. Its record describes its log only if it serves, or `has_started` just now.
+    pub(super) fn update_branch(&self, has_started: bool) {
+        let zab = self.protocol.consensus();
+        let record = zab.peer_records().and_then(|records| records.get(zab.id())).filter(|_| has_started || zab.serving());
+        let served = record.map(|record| record.position.min(self.history_end()));
+        self.identities.borrow_mut().on_progress(served, zab.last());
+    }
+
+    /// The last transaction, or the start of a later current epoch.
+    pub(super) fn history_end(&self) -> Position {
+        let zab = self.protocol.consensus();
+        zab.last().max(Position::new(zab.current_epoch(), 0))
     }
 
     /// Stores changed records, and updates the report that goes with the notifications.

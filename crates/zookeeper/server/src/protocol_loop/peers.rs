@@ -124,8 +124,8 @@ impl ProtocolLoop {
         if matches!(protocol.state(), State::Looking | State::Leading) {
             identities.on_learner(claim, protocol.configuration());
         }
-        if protocol.established().is_some() {
-            identities.on_serving();
+        if protocol.established().is_some() && self.records.is_some() {
+            identities.on_leading();
         }
     }
 

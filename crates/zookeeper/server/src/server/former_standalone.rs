@@ -12,8 +12,14 @@ use zookeeper_wire::txn;
 
 /// Describes the data if a standalone server was the last to use the directory, and has left more than sessions in it.
 pub(super) fn inspect(disk: &Disk, recovered: &Recovered) -> Result<Option<StandaloneData>, StartError> {
-    let epoch = recovered.hard_state.current;
-    Ok(has_own_history(disk, recovered)?.then_some(StandaloneData { epoch, has_written: recovered.last.epoch == epoch }))
+    let data = StandaloneData { epoch: recovered.hard_state.current, last: recovered.last };
+    Ok(has_own_history(disk, recovered)?.then_some(data))
+}
+
+/// Whether a standalone server starts on the data of a member. Java's members store no membership, but have left epoch 0.
+pub(super) fn leaves_ensemble(disk: &Disk, recovered: &Recovered, is_restored: bool) -> Result<bool, StartError> {
+    let was_java_member = read_servers(disk)?.is_none() && recovered.hard_state.current > 0 && !is_restored;
+    Ok(was_java_member || !membership::read(disk)?.all.is_empty())
 }
 
 fn has_own_history(disk: &Disk, recovered: &Recovered) -> Result<bool, StartError> {

@@ -19,7 +19,7 @@ use crate::error::{FatalError, StartError};
 use crate::four_letter_words::{self, report};
 use crate::health_facts;
 use crate::journal::DecisionLog;
-use crate::membership::{Memberships, was_used_by_java};
+use crate::membership::{self, Memberships, was_used_by_java};
 use crate::net::address::listen;
 use crate::peer::identity::{PeerIdentities, Retained};
 use crate::protocol_loop::{self, ProtocolLoopParts, StoredRecords};
@@ -164,20 +164,31 @@ async fn start_and_serve(
     let may_have_been_standalone = !config.is_standalone() && !was_java_member;
     let standalone_data = if may_have_been_standalone { former_standalone::inspect(&data_disk, &store.recovered)? } else { None };
 
+    let end = store.recovered.last.max(Position::new(store.recovered.hard_state.current, 0));
     let mut identities = PeerIdentities::new(&config, data_disk.clone());
     if let Some(data) = standalone_data {
         // A former member keeps its founders, so that it can return to peers that have waited for it.
-        identities.load(Retained::Everything)?;
+        identities.load(Retained::Everything, end)?;
         identities.mark_standalone(data)?;
     } else if !config.is_standalone() {
-        identities.load(if has_history { retained } else { Retained::Nothing })?;
+        identities.load(if has_history { retained } else { Retained::Nothing }, end)?;
+        if has_history && membership::splits_off(&data_disk, &config.configuration(), config.reconfig.is_some())? {
+            identities.set_leaving(Some(end))?;
+        }
+    } else if has_history && former_standalone::leaves_ensemble(&data_disk, &store.recovered, is_restored)? {
+        identities.load(Retained::Everything, end)?;
+        identities.set_leaving(Some(end))?;
     }
 
     let accepts_loss = store.warnings.iter().any(|warning| matches!(warning, Warning::LossAccepted));
     let open_records = |dir_id| StoredRecords::open(data_disk.clone(), dir_id, retained == Retained::Everything, accepts_loss);
-    let (records, records_thread) = identities.dir_id().map(open_records).transpose().map_err(StartError::Thread)?.unzip();
+    let dir_id = identities.dir_id().filter(|_| !config.is_standalone());
+    let (records, records_thread) = dir_id.map(open_records).transpose().map_err(StartError::Thread)?.unzip();
 
     let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
+    if standalone_data.is_some() {
+        identities.set_leaving(None)?;
+    }
     if epoch_floor.is_some() {
         memberships.separate_from_original()?;
     }

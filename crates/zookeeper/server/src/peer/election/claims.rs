@@ -30,12 +30,13 @@ pub(super) fn is_claim(frame: &[u8]) -> bool {
     frame.starts_with(TAG)
 }
 
-/// Fails if `frame` shows that its sender is not the server `sid`.
+/// Fails if `frame` shows that its sender is not the server `sid`. `is_rejection` marks a claim that is no request to connect back.
 pub(super) async fn verify(
     election: &ElectionTransport,
     sid: i64,
     mut socket: &ClientOrPeerSocket,
     frame: &Bytes,
+    is_rejection: bool,
 ) -> io::Result<()> {
     let (text, is_leading) = if is_claim(frame) {
         (Bytes::new(), false)
@@ -47,7 +48,7 @@ pub(super) async fn verify(
     if let Some(leader) = claim.as_ref().filter(|_| is_leading) {
         election.identities.borrow_mut().on_elected_peer(leader);
     }
-    let verified = election.identities.borrow_mut().verify_voter(sid, claim.as_ref(), priority::split(&text).1);
+    let verified = election.identities.borrow_mut().verify_voter(sid, claim.as_ref(), priority::split(&text).1, is_rejection);
 
     let Err(stranger) = verified else { return Ok(()) };
     let error = election.identities.borrow_mut().reject(sid, socket.peer_addr().ok(), stranger);
@@ -73,7 +74,7 @@ pub(super) async fn verify_first(
         }
     };
     match timeout(FIRST_FRAME_TIMEOUT, read).await {
-        Ok(Some(first)) => verify(election, sid, socket, &first).await,
+        Ok(Some(first)) => verify(election, sid, socket, &first, false).await,
         _ => Ok(()),
     }
 }

@@ -80,7 +80,7 @@ async fn read(
         if election.reports.receive(channel, &frame) {
             continue;
         }
-        if let Err(error) = claims::verify(election, sid, stream, &frame).await {
+        if let Err(error) = claims::verify(election, sid, stream, &frame, claims::is_claim(&frame)).await {
             return error;
         }
         if claims::is_claim(&frame) {

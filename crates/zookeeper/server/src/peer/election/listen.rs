@@ -1,6 +1,6 @@
 //! Connections that other servers open to the election port.
 
-use super::{ElectionTransport, HANDSHAKES_MAX, claims};
+use super::{ElectionTransport, HANDSHAKES_MAX, claims, node};
 use crate::net::address::accept;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
@@ -64,7 +64,12 @@ async fn handshake(election: &Rc<ElectionTransport>, stream: TcpStream, from: So
     // A stranger must neither displace a server's connection, nor be recorded as its address.
     let is_connected = election.peers.borrow().get(&sid).is_some_and(|peer| peer.connection.is_some());
     if is_connected || (0..election.me).contains(&sid) {
-        claims::verify_first(election, sid, &socket, &mut unread).await?;
+        let verified = claims::verify_first(election, sid, &socket, &mut unread).await;
+        // The sender reads no response here. It learns the cause from a connection to its configured address.
+        if verified.is_err() && !is_connected && election.identities.borrow().split_peers().contains_key(&node(sid)) {
+            election.dial(sid);
+        }
+        verified?;
     }
 
     if sid == election.me && election.local_addresses.borrow().values().any(|local| *local == from) {
