@@ -45,6 +45,44 @@ fn printed_command_accepts_the_loss_and_the_last_copy_is_kept() {
 }
 
 #[test]
+fn divergence_outlasts_a_restart_but_not_a_restore() {
+    let mut ensemble = lose_one_of_two_copies(wipe);
+    run_printed_command(&ensemble, "member_forgot");
+    ensemble.servers[..2].iter().for_each(Server::wait_serving);
+    ensemble.servers[2].spawn();
+    wait_for_verdict(&ensemble.hosts(), |_, verdict| has_problem(verdict, "history_diverged"));
+
+    ensemble.servers.iter_mut().for_each(Server::terminate);
+    ensemble.servers[2].spawn();
+    wait_for_verdict(&ensemble.hosts(), |_, verdict| has_problem(verdict, "history_diverged"));
+
+    ensemble.servers[2].terminate();
+    let copy = ensemble.servers[2].dir.join("copy");
+    copy_dir(&ensemble.servers[2].dir.join("version-2"), &copy);
+    ensemble.servers.iter().for_each(|server| copy_dir(&copy, &server.dir.join("version-2")));
+    ensemble.respawn_all();
+    assert_has_node(&ensemble, "/acknowledged", &ALL);
+}
+
+#[test]
+fn verdict_names_the_former_members_that_a_wiped_server_awaits() {
+    let mut ensemble = Ensemble::start(&[Kind::Quorate; 5]);
+    create_and_record(&ensemble, "/kept", 1, 3);
+    ensemble.servers[3..].iter_mut().for_each(Server::terminate);
+    rolling_restart(&mut ensemble, &[1, 2], &ALL, &ALL);
+
+    wipe(&mut ensemble.servers[2]);
+    ensemble.servers[2].set_membership(&server_lines(&ensemble, &ALL));
+    ensemble.servers[2].spawn();
+    wait_for_verdict(&ensemble.hosts(), |_, verdict| {
+        verdict.to_string().contains("waits for former member 4 and former member 5")
+    });
+
+    run_printed_command(&ensemble, "member_forgot");
+    assert_has_node(&ensemble, "/kept", &ALL);
+}
+
+#[test]
 fn printed_command_ends_the_wait_without_autocreate() {
     let mut ensemble = lose_one_of_two_copies(|server| {
         wipe(server);
@@ -204,7 +242,7 @@ fn lose_one_of_two_copies(lose_data: fn(&mut Server)) -> Ensemble {
     ensemble
 }
 
-fn start_led_by_last(kinds: &[Kind]) -> Ensemble {
+pub fn start_led_by_last(kinds: &[Kind]) -> Ensemble {
     let mut ensemble = Ensemble::prepare(kinds, &Setup::default());
     ensemble.servers[1..].iter_mut().for_each(Server::spawn);
     assert_eq!(ensemble.leader(), 2);
@@ -226,7 +264,7 @@ fn last_zxid(server: &Server) -> u64 {
 
 fn recorded_zxid(witness: &Server, subject: usize) -> Option<u64> {
     let text = fs::read_to_string(witness.dir.join("version-2/quorate.peers")).ok()?;
-    Some(PeerRecords::parse(text.lines().next()?)?.get(NodeId(subject as u64))?.position.zxid())
+    Some(PeerRecords::parse(text.split_whitespace().next()?)?.get(NodeId(subject as u64))?.position.zxid())
 }
 
 fn save_copy(server: &mut Server) {
@@ -241,7 +279,7 @@ fn revert(server: &mut Server) {
     copy_dir(&server.dir.join("copy"), &server.dir.join("version-2"));
 }
 
-fn wipe(server: &mut Server) {
+pub fn wipe(server: &mut Server) {
     server.kill();
     fs::remove_dir_all(server.dir.join("version-2")).expect("remove the data");
 }

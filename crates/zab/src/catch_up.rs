@@ -28,6 +28,7 @@ impl Follower<'_> {
         if self.log.is_repairing() {
             return self.request_snapshot(Position::ZERO);
         }
+        self.check_epochs()?;
 
         self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Diff { upto } });
         Ok(())

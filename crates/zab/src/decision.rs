@@ -28,7 +28,7 @@ pub enum Decision {
     },
     /// This server has less data than it once had, so its vote does not count for now.
     Forgot {
-        /// A committed position that it had synced. Zero if only its data directory is known to be another one.
+        /// A committed position that it had synced. Zero if it is only known to have been emptied.
         recorded: Position,
         /// Its last transaction now.
         last: Position,
@@ -197,6 +197,10 @@ impl fmt::Display for Decision {
             Decision::LooksUntrusted { round } => {
                 write!(f, "started election round {round} without voting: the empty database is untrusted")
             }
+            Decision::Forgot { recorded: Position::ZERO, .. } => f.write_str(
+                "the data directory is empty, but the ensemble has a history. Not voting until a leader has sent the data, or all \
+                 other voters have responded",
+            ),
             Decision::Forgot { recorded, last } => write!(
                 f,
                 "the data directory was emptied or put back to a copy: it ends at {}, but had reached {}. Not voting until a \

@@ -109,7 +109,9 @@ impl Zab {
             Message::Notification(notification) => self.on_notification(from, notification),
             Message::Packet(packet) => match &self.role {
                 RoleState::Leading(leading) if leading.learners.contains_key(&from) => {
-                    self.try_lead(|leader| leader.on_learner_packet(from, packet));
+                    if !self.rejects_ack_epoch(from, &packet) {
+                        self.try_lead(|leader| leader.on_learner_packet(from, packet));
+                    }
                 }
                 RoleState::Following(following) if following.leader == from => {
                     self.monitor(|monitor| monitor.on_leader_contact());
@@ -396,7 +398,9 @@ impl Zab {
         // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
         self.try_lead(|leader| leader.check_looking_voters());
         self.try_lead(|leader| leader.advance_waiting_learners());
+        self.yield_to_shown_history();
         self.assess_loss();
+        self.track_epochs();
         self.announce_position();
         for _ in 0..TIMER_PASSES_MAX {
             if self.deadline() > self.now {

@@ -20,8 +20,9 @@
 //! **A quorum that has forgotten** may have committed transactions that no server has left. Each leader then needs the vote of one
 //! of its members, whose report [says so](PeerReport::may_lack_commits).
 
+use crate::empty_quorum::ShownHistory;
 use crate::role::RoleState;
-use crate::{Decision, EPOCH_JUMP_MAX, EPOCH_MAX, Notification, State, Zab};
+use crate::{Decision, EPOCH_JUMP_MAX, EPOCH_MAX, EpochHistory, Notification, State, Zab};
 use consensus::{DirId, Instant, NodeId, PeerRecord, PeerRecords, Position, SmallMap, SmallSet};
 
 /// A history that no candidate reaches.
@@ -43,6 +44,8 @@ pub struct PeerReport {
     pub may_lack_commits: bool,
     /// Its records of all servers, including itself.
     pub records: PeerRecords,
+    /// The latest epochs of its history.
+    pub epochs: EpochHistory,
 }
 
 /// The records, and the reports since this server started.
@@ -56,11 +59,17 @@ pub(crate) struct LossDetector {
     incoming: Option<PeerReport>,
     responses: SmallMap<NodeId, Response>,
     /// The peers that send reports on their current election link.
-    reporters: SmallSet<NodeId>,
+    pub(crate) reporters: SmallSet<NodeId>,
+    /// The evidence from voters that send no reports; see `empty_quorum`.
+    pub(crate) shown: SmallMap<NodeId, ShownHistory>,
+    /// The epochs of this server and of the reporters, and this process's id in them; see `divergence`.
+    pub(crate) epochs: EpochHistory,
+    pub(crate) peer_epochs: SmallMap<NodeId, EpochHistory>,
+    pub(crate) process: u32,
     /// The last record that has shown a loss. It does not count again once this server has recovered from that loss.
     evidence: Option<PeerRecord>,
     /// Whether an operator has accepted a loss, since this server last served.
-    is_loss_accepted: bool,
+    pub(crate) is_loss_accepted: bool,
     /// Whether this server is one of a quorum that has forgotten, until it serves.
     has_quorum_forgotten: bool,
     /// The position that the peers were last sent, and the earliest time for the next one.
@@ -88,6 +97,10 @@ impl Zab {
             incoming: None,
             responses: SmallMap::new(),
             reporters: SmallSet::new(),
+            shown: SmallMap::new(),
+            epochs: EpochHistory::default(),
+            peer_epochs: SmallMap::new(),
+            process: self.rng.clone().draw() as u32,
             evidence: None,
             is_loss_accepted: false,
             has_quorum_forgotten: false,
@@ -111,6 +124,7 @@ impl Zab {
             last: self.log.last(),
             may_lack_commits: detector.has_quorum_forgotten || detector.is_loss_accepted && detector.evidence.is_some(),
             records: detector.records.clone(),
+            epochs: detector.epochs.clone(),
         })
     }
 
@@ -124,6 +138,12 @@ impl Zab {
     /// Whether this server has less data than it once had, so that it waits for a leader or for the other voters.
     pub fn has_forgotten(&self) -> bool {
         self.log.forgotten.is_some() && !self.log.has_diverged
+    }
+
+    /// The voters whose response a server that [has forgotten](Zab::has_forgotten) awaits, including those of a previous membership.
+    pub fn awaited_voters(&self) -> impl Iterator<Item = NodeId> {
+        let detector = self.loss_detector.as_ref().filter(|_| self.has_forgotten());
+        detector.into_iter().flat_map(|detector| self.voters_with_data().filter(|id| !detector.responses.contains_key(id)))
     }
 
     /// Ends the wait of a server that has forgotten or [diverged](Zab::has_diverged). **This can discard committed transactions.**
@@ -145,13 +165,15 @@ impl Zab {
             if let Some(response) = Response::of_vote(me, notification).filter(|it| is_plausible(it.accepted)) {
                 detector.responses.insert(from, response);
             }
-            return;
+            return self.note_shown_history(from, notification);
         };
         if !is_plausible(report.accepted) || report.current.max(report.last.epoch) > report.accepted {
             return;
         }
 
         detector.reporters.insert(from);
+        detector.shown.remove(&from);
+        detector.peer_epochs.insert(from, report.epochs);
         detector.responses.insert(from, Response { accepted: report.accepted, history: (report.current, report.last) });
 
         // A server without history may have reached another ensemble, whose records it must not carry into its own.
@@ -172,6 +194,7 @@ impl Zab {
     pub(crate) fn on_reporter_changed(&mut self, peer: NodeId) {
         if let Some(detector) = &mut self.loss_detector {
             detector.reporters.remove(&peer);
+            detector.peer_epochs.remove(&peer);
         }
     }
 
@@ -225,10 +248,14 @@ impl Zab {
         }
 
         let history = |id| detector.responses.get(&id).map_or(UNKNOWN_HISTORY, |response| response.history);
-        // A voter that has split off has responded, and has no data to offer.
+        let latest = self.voters_with_data().map(history).max().max(self.latest_shown_history());
+        latest.filter(|&latest| latest > self.log.known_history())
+    }
+
+    /// The other voters that may have the lost data. One that has split off has none to offer.
+    fn voters_with_data(&self) -> impl Iterator<Item = NodeId> {
         let lists = &self.ensemble.lists;
-        let voters = self.ensemble.other_voters().into_iter().filter(|id| lists.weight(*id) > 0 && !lists.ignored.contains(id));
-        voters.map(history).max().filter(|&latest| latest > self.log.known_history())
+        lists.voters().filter(|id| *id != self.id() && lists.weight(*id) > 0 && !lists.ignored.contains(id))
     }
 
     /// Starts a new round if the earlier votes were judged by another rule.
@@ -256,7 +283,9 @@ impl Zab {
         // Only now is the commit position certain: a snapshot on disk may be uncommitted.
         let position = self.log.committed().min(self.log.disk.synced()).max(Position::new(self.log.current(), 0));
         detector.records.record(me, PeerRecord { dir_id: Some(detector.dir_id), position });
-        detector.is_loss_accepted = false;
+        if core::mem::take(&mut detector.is_loss_accepted) {
+            detector.shown = SmallMap::new();
+        }
         detector.has_quorum_forgotten = false;
 
         let (announced, next_at) = detector.announced;

@@ -123,7 +123,8 @@
 //! | `lists::split`, `separation` | server lists that keep no quorum of the previous voters: growth, shrink or split |
 //! | `ensemble::memberships` | quorums and leadership transfer during dynamic reconfiguration |
 //! | `repair` | voting and recovery after the loss of the history |
-//! | `forgotten`, `divergence` | voting after a wiped or reverted disk; a leader that lacks a committed transaction |
+//! | `forgotten`, `empty_quorum` | voting after a wiped or reverted disk |
+//! | `divergence`, `epoch_history` | a leader that lacks a committed transaction |
 //! | `transfer` | leadership transfer on request |
 //! | `decision`, `reason` | decision events and their reasons |
 //! | `invariant` | single-server invariants |
@@ -147,7 +148,9 @@ mod dispatch;
 mod divergence;
 mod election;
 mod empty_epoch;
+mod empty_quorum;
 mod ensemble;
+mod epoch_history;
 mod fallback;
 mod follow;
 mod forgotten;
@@ -187,6 +190,7 @@ mod vote;
 pub use config::{Config, Recovered};
 pub use decision::Decision;
 pub use ensemble::memberships::{Membership, ReconfigInfo, ReconfigSetup};
+pub use epoch_history::EpochHistory;
 pub use forgotten::PeerReport;
 #[expect(deprecated)]
 pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason, Leaving, Reconfiguration, Step, Sync};

@@ -27,6 +27,8 @@ pub(crate) struct Log {
     /// The position in this server's own record, and whether a leader has contradicted it; see `divergence`.
     pub(crate) served: Position,
     pub(crate) has_diverged: bool,
+    /// A transaction that the epochs of the leader that synchronizes this server contradict.
+    pub(crate) contradicted: Option<Position>,
     /// The newest durable snapshot.
     snapshot: Position,
     /// Position of the snapshot being installed.
@@ -56,6 +58,7 @@ impl Log {
             forgotten: None,
             served: Position::ZERO,
             has_diverged: false,
+            contradicted: None,
             snapshot,
             installing: None,
             recovered: last,

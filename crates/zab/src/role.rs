@@ -138,6 +138,10 @@ impl Zab {
 
     /// Becomes leader or learner according to the winning vote.
     fn become_elected(&mut self, vote: Vote, round: i64) {
+        if self.rejects_empty_winner(vote) {
+            return self.become_looking(self.now);
+        }
+
         self.ballot.vote = vote;
         self.ballot.vote_round = round;
         self.ballot.is_first_election = false;

@@ -72,3 +72,80 @@ fn leader_of_five_yields_to_a_late_voter_with_a_later_history() {
     server.receive(4, Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) });
     assert_eq!(server.zab.state(), State::Looking);
 }
+
+/// An empty server, whose peers keep no records.
+fn empty_server(me: u64) -> TestServer {
+    let mut server = TestServer::new(me, 3, 0, &Durable::with(0, Vec::new()), 9);
+    server.zab.enable_peer_records(DirId::new(1).unwrap(), PeerRecords::default());
+    server
+}
+
+/// Completes a quorum for an empty `leader` with the vote of `from`.
+fn elect_empty(server: &mut TestServer, from: u64, leader: i64) {
+    server.notify(from, State::Looking, Vote { epoch: 0, zxid: 0, leader }, server.zab.round());
+    server.wait(server.zab.config().finalize_wait);
+}
+
+/// Makes the empty server 3 establish epoch 1 with server 2.
+fn empty_leader() -> TestServer {
+    let mut server = empty_server(3);
+    server.lead_with(2, 0, Some(Position::ZERO));
+    server.receive(2, Packet::Ack { position: at(1, 0) });
+    assert_eq!(server.zab.established(), Some(1));
+    server
+}
+
+#[test]
+fn empty_server_elects_no_empty_leader_beside_a_history() {
+    let histories =
+        [(State::Leading, 1, 0), (State::Following, 1, 0), (State::Looking, 1, at(1, 9).zxid()), (State::Looking, 0, 9)];
+    for ((state, epoch, zxid), (me, other)) in histories.into_iter().flat_map(|it| [(it, (3, 2)), (it, (2, 3))]) {
+        let mut server = empty_server(me);
+        // The election itself ignores an earlier round.
+        server.notify(1, state, Vote { epoch, zxid: zxid as i64, leader: 1 }, 0);
+        elect_empty(&mut server, other, 3);
+        assert_eq!((server.zab.state(), server.zab.has_forgotten()), (State::Looking, true), "{me} beside {state:?}");
+
+        server.zab.accept_loss();
+        server.step(Input::Timeout);
+        elect_empty(&mut server, other, 3);
+        assert_eq!(server.zab.leader(), Some(id(3)));
+    }
+}
+
+#[test]
+fn empty_server_elects_an_empty_leader_beside_a_voter_without_history() {
+    let mut server = empty_server(3);
+    server.notify(1, State::Leading, Vote { epoch: 1, zxid: 0, leader: 1 }, 0);
+    // The voter has been wiped too, and then wins an election without establishing its epoch.
+    server.notify(1, State::Looking, Vote { epoch: 0, zxid: 0, leader: 1 }, 0);
+    server.notify(1, State::Leading, Vote { epoch: 0, zxid: 0, leader: 1 }, 0);
+    elect_empty(&mut server, 2, 3);
+    assert_eq!(server.zab.state(), State::Leading);
+}
+
+#[test]
+fn empty_leader_yields_to_a_late_vote_with_a_history() {
+    for last in [at(1, 9), at(5, 9)] {
+        let mut server = empty_leader();
+        let vote = Vote { epoch: last.epoch as i64, zxid: last.zxid() as i64, leader: 1 };
+        server.notify(1, State::Looking, vote, 1);
+        assert_eq!((server.zab.state(), server.zab.has_forgotten()), (State::Looking, true));
+
+        // The last response starts a new round.
+        server.notify(2, State::Looking, vote, 1);
+        server.follow(1);
+    }
+}
+
+#[test]
+fn empty_leader_does_not_synchronize_a_voter_with_a_history() {
+    for (last, is_synchronized) in [(at(1, 9), false), (at(0, 9), false), (at(1, 0), true), (Position::ZERO, true)] {
+        let mut server = empty_leader();
+        server.connect(1);
+        server.receive(1, Packet::LearnerInfo { accepted: 1, observer: false, config_version: 0 });
+        server.receive(1, Packet::AckEpoch { current: None, last: Some(last) });
+        let has_begun = server.decided(|it| matches!(it, zab::Decision::BringsUpToDate { learner: NodeId(1), .. }));
+        assert_eq!((has_begun, server.disconnected(1)), (is_synchronized, !is_synchronized), "{last}");
+    }
+}

@@ -1,7 +1,7 @@
-//! The records of lost data lock no server out of an ensemble with Java servers.
+//! The rules for lost data protect a Java server's data, and lock no server out of its ensemble.
 
 use crate::support::zookeeper::{Ensemble, Kind, Server, peers};
-use crate::zookeeper::forgotten::{assert_has_node, catch_up_from, create_and_record};
+use crate::zookeeper::forgotten::{assert_has_node, catch_up_from, create_and_record, start_led_by_last, wipe};
 use crate::zookeeper::membership::zk;
 
 #[test]
@@ -9,6 +9,20 @@ fn wiped_or_reverted_server_catches_up_from_java() {
     if peers() {
         catch_up_from(Kind::Java393);
     }
+}
+
+#[test]
+fn two_wiped_servers_do_not_replace_the_tree_of_a_java_leader() {
+    if !peers() {
+        return;
+    }
+    let mut ensemble = start_led_by_last(&[Kind::Quorate, Kind::Quorate, Kind::Java393]);
+    zk(&ensemble, 3, &["create", "/kept", "data"]).expect("create a node");
+
+    // Java goes on leading until its next tick.
+    ensemble.servers[..2].iter_mut().for_each(wipe);
+    ensemble.respawn_all();
+    assert_has_node(&ensemble, "/kept", &[1, 2, 3]);
 }
 
 #[test]

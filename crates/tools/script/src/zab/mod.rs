@@ -15,7 +15,7 @@ use consensus::{Configuration, DirId, Entry, HardState, Instant, LinkKind, NodeI
 use core::time::Duration;
 use settings::Settings;
 use std::error::Error;
-use zab::{Membership, Message, Packet, PeerReport, ReconfigInfo, Recovered};
+use zab::{EpochHistory, Membership, Message, Packet, PeerReport, ReconfigInfo, Recovered};
 
 /// Selects ZooKeeper's Fast Leader Election and Zab as the protocol of a script.
 #[derive(Clone)]
@@ -26,6 +26,7 @@ pub struct Zab;
 pub struct StoredFiles {
     memberships: Vec<Membership>,
     records: Option<(DirId, PeerRecords)>,
+    epochs: EpochHistory,
     has_forgotten: bool,
 }
 
@@ -119,6 +120,7 @@ impl Protocol for Zab {
             let new = (DirId::new(unique | 1).expect("the id is odd"), PeerRecords::default());
             let (dir_id, records) = state.extra_state.records.clone().unwrap_or(new);
             core.enable_peer_records(dir_id, records);
+            core.restore_epochs(state.extra_state.epochs.clone());
         }
         if state.has_replica && !state.is_original { core.with_empty_write("empty".into()) } else { core }
     }
@@ -137,9 +139,10 @@ impl Protocol for Zab {
     }
 
     fn save_extra_state(core: &zab::Zab, files: &mut StoredFiles, checker: Option<&SharedChecker<ZabRules>>) {
-        let StoredFiles { memberships, records, has_forgotten } = files;
+        let StoredFiles { memberships, records, epochs, has_forgotten } = files;
         *has_forgotten = core.has_forgotten();
-        *records = core.report().map(|report| (report.dir_id, report.records));
+        let (stored, history) = core.report().map(|report| ((report.dir_id, report.records), report.epochs)).unzip();
+        (*records, *epochs) = (stored, history.unwrap_or_default());
 
         if core.config().reconfiguration.is_none() {
             return memberships::save_lists(core, memberships, checker);
@@ -155,7 +158,7 @@ impl Protocol for Zab {
 
     /// The memberships are stored with the configuration.
     fn wipe_extra_state(files: &mut StoredFiles) {
-        files.records = None;
+        (files.records, files.epochs) = Default::default();
     }
 
     fn has_forgotten(files: &StoredFiles) -> bool {

@@ -7,12 +7,14 @@ use crate::on_zab::{Stack, Zab};
 use crate::world::{World, id};
 use checker::RecoveredState;
 use consensus::{DirId, Instant, PeerRecords, Position};
+use zab::EpochHistory;
 
 /// A server's `quorate.identity` and `quorate.peers`.
 #[derive(Clone, Debug)]
 pub(crate) struct StoredRecords {
     dir_id: DirId,
     records: PeerRecords,
+    epochs: EpochHistory,
     written_at: Instant,
 }
 
@@ -31,8 +33,10 @@ pub(super) fn enable<S: Stack>(world: &mut World<Zab<S>>, member: usize, recover
     stored.take_if(|_| node.corrupt && recovered.hard_state.epoch == 0);
 
     let dir_id = DirId::new(checker::mix(member as u64, node.incarnation) | 1).expect("the id is odd");
-    let stored = stored.get_or_insert(StoredRecords { dir_id, records: PeerRecords::default(), written_at: Instant::ZERO });
+    let (records, epochs) = Default::default();
+    let stored = stored.get_or_insert(StoredRecords { dir_id, records, epochs, written_at: Instant::ZERO });
     core.enable_peer_records(stored.dir_id, stored.records.clone());
+    core.restore_epochs(stored.epochs.clone());
 }
 
 /// Stores a server's records, at most once per tick.
@@ -40,10 +44,10 @@ pub(super) fn save<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
     let (now, tick) = (world.time.now(), world.plan.config.zab.tick);
     let core = world.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
     if let Some(stored) = world.links.records[member].as_mut().filter(|stored| now.since(stored.written_at) >= tick)
-        && let Some(records) = core.and_then(zab::Zab::peer_records).filter(|&records| *records != stored.records)
+        && let Some(report) =
+            core.and_then(zab::Zab::report).filter(|it| it.records != stored.records || it.epochs != stored.epochs)
     {
-        stored.records.clone_from(records);
-        stored.written_at = now;
+        (stored.records, stored.epochs, stored.written_at) = (report.records, report.epochs, now);
     }
 }
 

@@ -9,9 +9,10 @@ use runtime::clock::wall;
 use std::io::{self, ErrorKind};
 use std::thread::JoinHandle;
 use storage::{Disk, LazyFile};
-use zab::{PeerReport, State};
+use zab::{EpochHistory, PeerReport, State};
 use zookeeper_storage::ACCEPT_LOSS;
 
+/// Has the records and the epochs, separated by a space.
 const RECORDS_FILE: &str = "version-2/quorate.peers";
 
 /// The records of a member of an ensemble, as they were last stored.
@@ -20,6 +21,7 @@ pub(crate) struct StoredRecords {
     file: LazyFile,
     dir_id: DirId,
     records: PeerRecords,
+    epochs: EpochHistory,
     /// Whether the start found the operator's marker.
     accepts_loss: bool,
     /// The flag in this server's latest report.
@@ -36,9 +38,22 @@ impl StoredRecords {
             return Err(error);
         }
 
-        let records = LazyFile::read(&disk, RECORDS_FILE).and_then(|text| PeerRecords::parse(&text)).unwrap_or_default();
+        let text = LazyFile::read(&disk, RECORDS_FILE).unwrap_or_default();
+        let (records, epochs) = text.split_once(' ').unwrap_or((&text, ""));
+        let (records, epochs) =
+            (PeerRecords::parse(records).unwrap_or_default(), EpochHistory::parse(epochs).unwrap_or_default());
         let (file, thread) = LazyFile::start(disk.clone(), RECORDS_FILE, ())?;
-        Ok((StoredRecords { disk, file, dir_id, records, accepts_loss, may_lack_commits: false }, thread))
+        Ok((StoredRecords { disk, file, dir_id, records, epochs, accepts_loss, may_lack_commits: false }, thread))
+    }
+
+    /// Lets a copy of a diverged server's data serve, because an operator has restored it.
+    pub(crate) fn end_divergence(&mut self) {
+        self.epochs = std::mem::take(&mut self.epochs).without_divergence();
+        self.store();
+    }
+
+    fn store(&self) {
+        self.file.set(format!("{} {}", self.records, self.epochs));
     }
 }
 
@@ -47,6 +62,7 @@ impl ProtocolLoop {
     pub(super) fn enable_records(&mut self) {
         let (Some(stored), zab) = (&mut self.records, self.protocol.consensus_mut()) else { return };
         zab.enable_peer_records(stored.dir_id, stored.records.clone());
+        zab.restore_epochs(stored.epochs.clone());
         if std::mem::take(&mut stored.accepts_loss) {
             zab.accept_loss();
         }
@@ -71,9 +87,10 @@ impl ProtocolLoop {
     /// Stores changed records, and updates the report that goes with the notifications.
     pub(super) fn store_records(&mut self) {
         let Some((stored, report)) = self.records.as_mut().zip(self.protocol.consensus().report()) else { return };
-        if stored.records != report.records {
+        if stored.records != report.records || stored.epochs != report.epochs {
             stored.records.clone_from(&report.records);
-            stored.file.set(report.records.to_string());
+            stored.epochs.clone_from(&report.epochs);
+            stored.store();
         }
 
         // This server may be the next leader itself.

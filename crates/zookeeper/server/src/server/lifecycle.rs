@@ -183,7 +183,8 @@ async fn start_and_serve(
     let accepts_loss = store.warnings.iter().any(|warning| matches!(warning, Warning::LossAccepted));
     let open_records = |dir_id| StoredRecords::open(data_disk.clone(), dir_id, retained == Retained::Everything, accepts_loss);
     let dir_id = identities.dir_id().filter(|_| !config.is_standalone());
-    let (records, records_thread) = dir_id.map(open_records).transpose().map_err(StartError::Thread)?.unzip();
+    let (mut records, records_thread) = dir_id.map(open_records).transpose().map_err(StartError::Thread)?.unzip();
+    records.iter_mut().filter(|_| is_restored).for_each(StoredRecords::end_divergence);
 
     let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
     if standalone_data.is_some() {
