@@ -37,7 +37,10 @@ fn wiped_zookeeper_majority_elects_only_a_server_with_data() {
     for &member in &wiped {
         wait("the warning", || cluster.log(member).contains("votes only for a server that has data"));
     }
-    wait("the verdict", || cluster.status(&wiped).contains("no_leader"));
+    wait("the verdict", || {
+        let status = cluster.status(&wiped);
+        ["no_leader", "the backup archive", "quorate backup restore", "quorate.accept-loss"].iter().all(|it| status.contains(it))
+    });
 
     cluster.start_all();
     backup::write(&cluster, 1);

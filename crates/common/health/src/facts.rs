@@ -135,6 +135,10 @@ pub struct MemberFacts {
 pub struct Forgotten {
     /// The command that lets the cluster continue without the lost data.
     pub accept_command: String,
+    /// The ids of the voters that have not responded. During a membership change, they include former members.
+    pub awaited: Vec<String>,
+    /// The backup archive whose data keeps this empty member from starting a new history.
+    pub archive: Option<String>,
 }
 
 /// A member's view of the continuous backup.

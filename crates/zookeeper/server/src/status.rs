@@ -90,7 +90,9 @@ pub(crate) struct ProtocolStatus {
     pub(crate) is_membership_changing: bool,
     pub(crate) has_vote: bool,
     pub(crate) has_forgotten: bool,
+    pub(crate) awaited_voters: Vec<NodeId>,
     pub(crate) has_diverged: bool,
+    pub(crate) is_repairing: bool,
     pub(crate) voters: BTreeSet<NodeId>,
     pub(crate) previous_configurations: Vec<Configuration>,
     /// Whether this server has continued without a removed majority that did not respond.
@@ -115,6 +117,9 @@ impl ProtocolStatus {
         self.is_membership_changing = protocol.memberships().count() > 1 || !protocol.previous_configurations().is_empty();
         self.has_vote = configuration.weight(protocol.id()) > 0;
         (self.has_forgotten, self.has_diverged) = (protocol.has_forgotten(), protocol.has_diverged());
+        self.is_repairing = protocol.is_repairing();
+        self.awaited_voters.clear();
+        self.awaited_voters.extend(protocol.awaited_voters());
         if self.voters != configuration.voters {
             self.voters = configuration.voters.clone();
         }

@@ -16,10 +16,25 @@ impl Judgement<'_> {
         let names = self.names(&members);
         let cause = format!("{names} {} lost synced data", if members.len() == 1 { "has" } else { "have" });
 
+        let archived = reports(cluster).filter_map(|(_, facts)| facts.forgotten.as_ref()).find_map(|it| it.archive.as_ref());
+        if let Some(archive) = archived.filter(|_| self.leader.is_none()) {
+            let text = format!(
+                "{cause} that the backup archive {archive} has. Start a server that has it, or run `quorate backup restore`. To start \
+                 EMPTY instead, run `{}` on {names}, and restart",
+                forgotten.accept_command
+            );
+            return self.report(Kind::MemberForgot, Severity::Critical, &members, text);
+        }
+
+        let is_former = |id: &&String| self.leader.is_none() && cluster.members.iter().all(|member| member.id != **id);
+        let former = forgotten.awaited.iter().filter(is_former);
+        let former: Vec<_> =
+            former.map(|id| Member { id: id.clone(), name: format!("former member {id}"), ..Member::default() }).collect();
+
         let is_down = |member: &Member| self.state(member) == MemberState::Down;
-        let awaited: Vec<_> = cluster.members.iter().filter(|member| member.is_voter && is_down(member)).collect();
+        let awaited: Vec<_> = cluster.members.iter().filter(|member| member.is_voter && is_down(member)).chain(&former).collect();
         let has_quorum = failures_to_lose(&cluster.members, |member| !is_down(member) && !has_forgotten(member)) > 0;
-        if has_quorum || awaited.is_empty() {
+        if has_quorum && former.is_empty() || awaited.is_empty() {
             return self.report(Kind::MemberForgot, Severity::Warning, &members, format!("{cause}, and must catch up to vote"));
         }
 

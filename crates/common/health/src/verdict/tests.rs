@@ -71,7 +71,7 @@ fn tolerance_counts_only_voters_that_could_lead() {
 #[test]
 fn member_that_forgot_is_critical_only_if_it_blocks_the_election() {
     let mut cluster = cluster(3);
-    facts(&mut cluster, 2).forgotten = Some(crate::Forgotten { accept_command: "accept".to_owned() });
+    facts(&mut cluster, 2).forgotten = Some(crate::Forgotten { accept_command: "accept".to_owned(), ..Default::default() });
     assert_eq!(outcome(&cluster), (vec![Kind::MemberForgot], Some(0), 1));
     assert_eq!(judge(&cluster).members[2].state, MemberState::Forgot);
 

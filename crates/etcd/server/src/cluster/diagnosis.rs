@@ -173,7 +173,7 @@ impl Diagnosis {
             forgotten: self
                 .status
                 .has_forgotten()
-                .then(|| Forgotten { accept_command: "quorate recover DATA_DIR --yes".to_owned() }),
+                .then(|| Forgotten { accept_command: "quorate recover DATA_DIR --yes".to_owned(), ..Forgotten::default() }),
             recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
             is_scrub_failing: storage.scrub.error.is_some(),
             backup: storage.backup,

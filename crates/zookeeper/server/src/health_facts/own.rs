@@ -4,6 +4,7 @@ use crate::blocking_pool::BlockingPool;
 use crate::clients::Clients;
 use crate::config::Config;
 use crate::replica_state::ReplicaThreadState;
+use crate::status::ProtocolStatus;
 use consensus::{NodeId, Role};
 use health::{Certificate, DiskSpace, Forgotten, LinkFacts, MemberFacts, ReloadFailure};
 use replica::SpaceLevel;
@@ -61,7 +62,7 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         is_at_connection_limit: recorders.clients.is_at_limit(),
         stalled_watchers: recorders.clients.stalled_watchers(),
         is_repairing: storage.repairing,
-        forgotten: protocol.has_forgotten.then(|| Forgotten { accept_command: accept_command(core.config()) }),
+        forgotten: forgotten(core.config(), &protocol, storage.repairing),
         recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
         is_scrub_failing: storage.scrub.error.is_some(),
         backup: storage.backup,
@@ -77,6 +78,17 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         largest_prefix: clients.usage.huge_prefix(&core.tree(), core.clock().now()),
         ..MemberFacts::default()
     }
+}
+
+fn forgotten(config: &Config, protocol: &ProtocolStatus, is_corrupt: bool) -> Option<Forgotten> {
+    // Without corruption, only the archive's data makes the protocol wait as in a repair.
+    let archive =
+        config.backup.as_ref().filter(|_| protocol.is_repairing && !is_corrupt).map(|backup| backup.location.to_string());
+    (protocol.has_forgotten || archive.is_some()).then(|| Forgotten {
+        accept_command: accept_command(config),
+        awaited: protocol.awaited_voters.iter().map(|id| id.0.to_string()).collect(),
+        archive,
+    })
 }
 
 /// The shell command with which an operator accepts a loss of data.
