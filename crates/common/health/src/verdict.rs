@@ -194,7 +194,7 @@ impl Judgement<'_> {
     fn name(&self, member: &Member) -> String {
         match self.cluster.members.iter().filter(|other| other.name == member.name).count() {
             _ if member.name.is_empty() => member.id.clone(),
-            1 => member.name.clone(),
+            0 | 1 => member.name.clone(),
             _ => format!("{} {}", member.name, member.id),
         }
     }
