@@ -356,6 +356,19 @@ fn standalone_server_keeps_its_tree_if_the_new_servers_have_started_without_it()
 }
 
 #[test]
+fn verdict_names_a_majority_that_has_started_empty_beside_a_member() {
+    let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate; 3]);
+    ensemble.servers.iter_mut().for_each(Server::terminate);
+    empty(&mut ensemble.servers[1..]);
+    start_with_membership(&mut ensemble, &[2, 3], &[1, 2, 3]);
+    ensemble.servers[1..].iter().for_each(Server::wait_serving);
+
+    ensemble.servers[0].spawn();
+    wait_for_rejection(&ensemble.servers[0]);
+    wait_for_critical(&ensemble.hosts(), "ensemble_split");
+}
+
+#[test]
 fn member_that_has_run_standalone_does_not_overwrite_its_ensemble() {
     let mut ensemble = start_subset(&[1, 2, 3], &[Kind::Quorate; 3]);
     ensemble.servers[0].terminate();

@@ -72,6 +72,11 @@ impl Branch {
         self.written = self.served.min(last);
     }
 
+    /// Records that a release without branches has continued the history up to `end`.
+    pub fn set_unknown_before(&mut self, end: Position) {
+        self.unknown_before = end;
+    }
+
     /// Lowers the progress to the `end` of a log that has lost data.
     pub fn clamp(&mut self, end: Position) {
         self.served = self.served.min(end);
@@ -184,6 +189,16 @@ mod tests {
             peer.follow(&Branch::unknown(unknown_before));
             assert_eq!(split(served(3, FORK), 4).conflicts_with(&peer), conflicts);
         }
+    }
+
+    #[test]
+    fn history_that_an_earlier_release_has_continued_may_have_the_fork() {
+        let last = Position::new(6, 2);
+        let mut peer = served(6, last);
+        assert!(split(served(3, FORK), 1).conflicts_with(&peer));
+
+        peer.set_unknown_before(last);
+        assert!(!split(served(3, FORK), 1).conflicts_with(&peer));
     }
 
     #[test]

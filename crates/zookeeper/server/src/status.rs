@@ -97,7 +97,7 @@ pub(crate) struct ProtocolStatus {
     pub(crate) previous_configurations: Vec<Configuration>,
     /// Whether this server has continued without a removed majority that did not respond.
     pub(crate) has_unconfirmed_removal: bool,
-    /// The servers that were rejected for a split or a standalone start, with the time of the latest rejection.
+    /// The servers that were rejected although they list this one, with the time of the latest rejection.
     pub(crate) split_peers: SmallMap<NodeId, std::time::Instant>,
     /// A leader's learners, or the observers that a follower serves.
     pub(crate) learners: Vec<(NodeId, LearnerStatus)>,

@@ -21,7 +21,7 @@ impl Judgement<'_> {
         let other: BTreeSet<&String> = opposite(&BTreeSet::from([first]));
         let one: BTreeSet<&String> = opposite(&other);
         let text = format!(
-            "the data of {} conflicts with that of {}, after a split or a standalone start, so they reject each other. Stop the \
+            "the data of {} conflicts with that of {}, after a split or a separate start, so they reject each other. Stop the \
              side that you give up, empty its data directories except for myid, and start it again",
             servers(&one),
             servers(&other)

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use storage::Disk;
 use tracing::{info, warn};
 use zookeeper_storage::{read_identity, write_identity};
+use zookeeper_wire::config::Ensemble;
 
 /// Minimum interval between warnings about strangers.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
@@ -25,7 +26,7 @@ pub(crate) struct PeerIdentities {
     leader_branch: Option<Branch>,
     /// The current membership.
     configuration: Configuration,
-    /// The servers that were rejected for a split or a standalone start, with the time of the latest rejection.
+    /// The servers that were rejected although they list this one, with the time of the latest rejection.
     split_peers: SmallMap<NodeId, Instant>,
     founding: Founding,
     /// Whether this server has written as a standalone server, and has neither led nor served since.
@@ -128,6 +129,16 @@ impl PeerIdentities {
         self.store()
     }
 
+    /// Handles a history that ends at `end`, if this release has served it only up to `recorded`. An earlier release may have
+    /// continued it in between, beyond forks that it has not stored.
+    pub(crate) fn check_rollback(&mut self, recorded: Position, end: Position) -> Result<(), storage::DiskError> {
+        if recorded.epoch >= end.epoch {
+            return Ok(());
+        }
+        self.branch.set_unknown_before(end);
+        self.store()
+    }
+
     /// Records the `last` transaction, and the position up to which this server has `served` its present history, if known.
     pub(crate) fn on_progress(&mut self, served: Option<Position>, last: Position) {
         if let Some(served) = served {
@@ -198,10 +209,18 @@ impl PeerIdentities {
     ) -> Result<(), Stranger> {
         let (me, peer) = (self.own.sender.member, NodeId(sid as u64));
         if let Some(claim) = claim {
-            self.verify(peer, claim, |own| match Memberships::decode(membership).first() {
+            let theirs = Memberships::decode(membership).into_iter().next();
+            let verified = self.verify(peer, claim, |own| match &theirs {
                 Some(theirs) => !Branch::are_configured_apart((me, own), (peer, &theirs.configuration())),
                 None => is_rejection,
-            })?;
+            });
+
+            // A stranger at a reused address has other server lines. Pods have their lineage.
+            let is_configured_peer = theirs.is_some_and(|theirs| self.has_same_hosts(&theirs, [me, peer]));
+            if verified == Err(Stranger::OtherCluster) && is_configured_peer && self.own.sender.history.lineage.is_none() {
+                self.split_peers.insert(peer, Instant::now());
+            }
+            verified?;
             self.claiming.extend(self.hosts.contains_key(&peer).then_some(peer));
             return Ok(());
         }
@@ -213,6 +232,14 @@ impl PeerIdentities {
         self.claiming.remove(&peer);
         self.split_peers.remove(&peer);
         Ok(())
+    }
+
+    /// Whether `ensemble` lists each of `servers` under a host that this server has for it too.
+    fn has_same_hosts(&self, ensemble: &Ensemble, servers: [NodeId; 2]) -> bool {
+        servers.iter().all(|id| {
+            let lines = ensemble.servers.get(id).zip(self.hosts.get(id));
+            lines.is_some_and(|(theirs, own)| theirs.addresses.iter().any(|address| own.contains(&address.host)))
+        })
     }
 
     /// Checks the first packet on a quorum link.

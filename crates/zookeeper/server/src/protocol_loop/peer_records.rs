@@ -46,6 +46,11 @@ impl StoredRecords {
         Ok((StoredRecords { disk, file, dir_id, records, epochs, accepts_loss, may_lack_commits: false }, thread))
     }
 
+    /// The position up to which `member` is known to have served.
+    pub(crate) fn position_of(&self, member: NodeId) -> Option<Position> {
+        self.records.get(member).map(|record| record.position)
+    }
+
     /// Lets a copy of a diverged server's data serve, because an operator has restored it.
     pub(crate) fn end_divergence(&mut self) {
         self.epochs = std::mem::take(&mut self.epochs).without_divergence();

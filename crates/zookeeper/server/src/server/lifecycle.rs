@@ -185,6 +185,9 @@ async fn start_and_serve(
     let dir_id = identities.dir_id().filter(|_| !config.is_standalone());
     let (mut records, records_thread) = dir_id.map(open_records).transpose().map_err(StartError::Thread)?.unzip();
     records.iter_mut().filter(|_| is_restored).for_each(StoredRecords::end_divergence);
+    if let Some(recorded) = records.as_ref().and_then(|records| records.position_of(config.me())) {
+        identities.check_rollback(recorded, end)?;
+    }
 
     let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
     if standalone_data.is_some() {
