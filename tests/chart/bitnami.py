@@ -54,7 +54,7 @@ def adopt_one(release):
 
 
 def adopt_old(release):
-    """Before version 9, Bitnami's etcd chart had no component label. Both Services keep their pods. The quota and history are kept."""
+    """Before version 9, Bitnami's etcd chart had no component label. It keeps its pods, quota and history."""
     quota = {"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(QUOTA_BYTES)}
     install_original(release, 3, omitComponent=True, extraEnvVars=[quota])
     members = release.members()
