@@ -102,7 +102,8 @@ fn partition_partially<P: SystemUnderTest>(world: &mut World<P>) -> Option<()> {
     world.fault(Fault::Bridge, || format!("blocked {}", format_paths(&paths)));
     chaos::block(world, &paths);
     for _ in 0..6 {
-        await_writes(world, 1, world.plan.bound(&world.members, SLOW_FAILOVER_MAX), "a request in a partial partition")?;
+        let bound = world.plan.bound(&world.members, SLOW_FAILOVER_MAX);
+        await_writes_with_tolerance(world, 1, bound, P::LOSS_TOLERANCE, "a request in a partial partition")?;
         idle(world, Duration::from_secs(3))?;
     }
     repair(world, &paths)
@@ -156,10 +157,22 @@ pub(crate) fn await_writes<P: SystemUnderTest>(
     bound: Duration,
     cause: &str,
 ) -> Option<()> {
+    await_writes_with_tolerance(world, required, bound, Duration::ZERO, cause)
+}
+
+/// Continues the attempts for `tolerance` beyond the bound.
+fn await_writes_with_tolerance<P: SystemUnderTest>(
+    world: &mut World<P>,
+    required: usize,
+    bound: Duration,
+    tolerance: Duration,
+    cause: &str,
+) -> Option<()> {
     let (started, bound) = (world.time.now(), bound + world.plan.round() * ROUNDS_MAX);
     let mut waiting: Vec<(usize, Vec<u64>)> = (0..world.members.len()).map(|member| (member, Vec::new())).collect();
     for attempt in 0.. {
-        if attempt >= ATTEMPTS && !waiting.iter().any(|&(member, _)| is_delayed_by_snapshot(world, member, started, bound)) {
+        let is_overdue = attempt >= ATTEMPTS && bound / ATTEMPTS * (attempt - ATTEMPTS) >= tolerance;
+        if is_overdue && !waiting.iter().any(|&(member, _)| is_delayed_by_snapshot(world, member, started, bound)) {
             break;
         }
         for (member, writes) in &mut waiting {

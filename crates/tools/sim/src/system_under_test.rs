@@ -49,6 +49,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     const SESSIONS: bool;
     /// Maximum time to recover by timeouts alone, with the default settings.
     const TIMEOUT_FAILOVER_MAX: Duration;
+    /// Additional time for which a leader waits for its quorum after recent packet loss.
+    const LOSS_TOLERANCE: Duration = Duration::ZERO;
     /// Whether the state machine is backed by a data file that is read continuously.
     const HAS_DATA_FILE: bool = false;
 

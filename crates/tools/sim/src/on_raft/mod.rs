@@ -163,6 +163,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     const SESSIONS: bool = false;
     // Allows for several split votes.
     const TIMEOUT_FAILOVER_MAX: Duration = Duration::from_secs(10);
+    const LOSS_TOLERANCE: Duration = Duration::from_millis(750);
     const HAS_DATA_FILE: bool = S::HAS_DATA_FILE;
     const LINK: LinkKind = LinkKind::Peer;
 
