@@ -12,6 +12,7 @@ use crate::file_names::{MARKER, RESTORED};
 use crate::layout::Layout;
 use crate::marker::{MarkerFile, is_restore_pending};
 use crate::metadata_repair::read_intact;
+use std::io::ErrorKind;
 use std::path::Path;
 use storage::{Disk, DiskError, DiskOperation, disk_error, replace_file};
 
@@ -46,14 +47,20 @@ impl PendingRestore {
 
     /// Reads the file in `data_dir`, unless `machine` shows that the cluster has served. A damaged file gives the cautious values.
     pub fn read(data_dir: &Path, machine: &Machine) -> Option<PendingRestore> {
-        let path = Layout::of(data_dir).path(RESTORED);
-        if machine.has_served() || !path.exists() {
+        if machine.has_served() {
             return None;
         }
+        Self::read_file(&Layout::of(data_dir).path(RESTORED), machine.revision())
+    }
 
-        let contents = std::fs::read_to_string(path).unwrap_or_default();
+    fn read_file(path: &Path, current_revision: i64) -> Option<PendingRestore> {
+        let contents = match std::fs::read_to_string(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return None,
+            result => result.unwrap_or_default(),
+        };
+
         let (revision, tool) = contents.trim().split_once(' ').unwrap_or_default();
-        let revision = revision.parse().unwrap_or(machine.revision());
+        let revision = revision.parse().unwrap_or(current_revision);
         Some(PendingRestore { revision, is_by_go: tool != "quorate" })
     }
 }
@@ -88,5 +95,16 @@ mod tests {
         PendingRestore::clear(&disk).unwrap();
         assert_eq!(title(), "quorate data folder, format 1");
         assert!(!is_restore_pending(&disk).unwrap());
+    }
+
+    #[test]
+    fn inaccessible_file_counts_as_a_pending_restore() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("restored");
+        assert_eq!(PendingRestore::read_file(&path, 7), None);
+
+        // A link to itself makes both `stat` and `open` fail.
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+        assert_eq!(PendingRestore::read_file(&path, 7), Some(PendingRestore { revision: 7, is_by_go: true }));
     }
 }
