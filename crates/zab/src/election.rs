@@ -547,9 +547,14 @@ impl Election<'_> {
         if joins && self.defer_rejoin(leader).is_none() {
             self.out.explain(Decision::Joins { leader, round: notification.round });
             self.winner = Some((vote, notification.round));
-        } else {
-            self.count_votes();
+            return;
         }
+
+        // Only the leader can confirm that it leads. If it is a voter only in a peer's list, no regular poll reaches it.
+        if !joins && leader != from && leader != me && !self.ensemble.lists.is_voter(leader) {
+            self.out.notify(leader, Notification::poll(me));
+        }
+        self.count_votes();
     }
 }
 
