@@ -281,6 +281,11 @@ impl ServerLists {
         self.local().all(|list| list.is_quorum(&predicate))
     }
 
+    /// Whether the servers that satisfy `predicate` form a quorum of all lists of one of them, and so need no other server.
+    pub(crate) fn is_quorum_for_peer(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
+        self.peers.iter().any(|(&id, lists)| predicate(id) && lists.iter().all(|list| list.is_quorum(&predicate)))
+    }
+
     /// Whether the servers that satisfy `predicate` suffice for this server to join their leader. Joining can only enlarge a
     /// quorum.
     pub(crate) fn may_join(&self, leader: NodeId, predicate: impl Fn(NodeId) -> bool) -> bool {

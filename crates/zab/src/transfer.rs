@@ -145,7 +145,10 @@ impl Handover {
         // quorum, the successor could not establish an epoch, and this server would find no followers after restarting either.
         // They need not serve yet, because they may be waiting for that state machine.
         let is_connected = |id| leading.is_established() && leading.learners.contains_key(&id);
-        if !to.map_or_else(|| ensemble.config.configuration.is_quorum(is_connected), is_eligible) {
+        // During a rolling restart, the followers may still use a list in which they form a quorum.
+        let has_quorum =
+            || ensemble.config.configuration.is_quorum(is_connected) || ensemble.lists.is_quorum_for_peer(is_connected);
+        if !to.map_or_else(has_quorum, is_eligible) {
             return out.push(reject(DropReason::BadTarget));
         }
 
