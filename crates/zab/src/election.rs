@@ -166,6 +166,14 @@ impl Election<'_> {
                 // The server lists that made the candidate eligible were pruned, so it cannot gain further votes.
                 return self.begin_round();
             }
+
+            // A voter that lacks the candidate's list ignores this vote, and cannot learn that list from silent servers.
+            let dissents = |id| self.polls.latest(id).is_some_and(|theirs| theirs.vote != election.proposal);
+            if proposed.is_ok_and(|leader| self.is_listed_only_by_silent_voters(leader))
+                && self.ensemble.lists.voters().any(dissents)
+            {
+                return self.begin_round();
+            }
             self.on_resend_timeout();
         }
     }
@@ -321,6 +329,7 @@ impl Election<'_> {
         }
         match notification.state {
             State::Looking if self.is_blocked_by_java(leader) => {}
+            State::Looking if !self.ensemble.lists.is_voter(from) && self.is_listed_only_by_silent_voters(leader) => {}
             State::Looking => self.on_looking_vote(from, notification),
             State::Following | State::Leading => self.on_decided_vote(from, leader, notification),
             State::Observing => {}
@@ -336,6 +345,12 @@ impl Election<'_> {
         candidate != self.ensemble.id()
             && lists.voters().any(ignores)
             && !lists.is_local_quorum(|id| !ignores(id) && !self.polls.is_silent(id))
+    }
+
+    /// Whether `candidate` is a removed server that only silent voters still list. It is then neither needed nor known to all.
+    fn is_listed_only_by_silent_voters(&self, candidate: NodeId) -> bool {
+        let lists = &self.ensemble.lists;
+        lists.may_lead(candidate) && !lists.may_lead_for(candidate, |id| !self.polls.is_silent(id))
     }
 
     fn on_looking_vote(&mut self, from: NodeId, notification: Notification) {

@@ -235,8 +235,13 @@ impl ServerLists {
     /// Whether a server is eligible as leader. A voter that has not yet dropped a list may need a leader from it, and all votes
     /// must converge, so every list in use by a voter applies.
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
-        let peer_lists = self.peers.iter().filter(|&(&other, _)| self.is_voter(other)).flat_map(|(_, lists)| lists);
-        self.local().chain(peer_lists).any(|list| list.weight(id) > 0)
+        self.may_lead_for(id, |_| true)
+    }
+
+    /// Like `may_lead`, but ignores the lists of voters that do not satisfy `predicate`.
+    pub(crate) fn may_lead_for(&self, id: NodeId, predicate: impl Fn(NodeId) -> bool) -> bool {
+        let voters = self.peers.iter().filter(|&(&other, _)| self.is_voter(other) && predicate(other));
+        self.local().chain(voters.flat_map(|(_, lists)| lists)).any(|list| list.weight(id) > 0)
     }
 
     /// Whether the current list of `peer` omits the voter `id`, and otherwise equals each local list. The majorities of these
