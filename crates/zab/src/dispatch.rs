@@ -156,6 +156,9 @@ impl Zab {
             return self.become_looking(self.now);
         }
 
+        if !self.role.is_serving(self.applier.applied()) {
+            self.ensemble.lists.resume_previous_list(from);
+        }
         if !self.ensemble.lists.is_voter(from) && !self.ensemble.may_lead(from) {
             // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both servers are LOOKING and the sender
             // is in a later round, replies would loop forever, so defer the reply until our state changes.

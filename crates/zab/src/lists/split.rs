@@ -166,6 +166,22 @@ impl ServerLists {
         missed.into_iter().for_each(|list| self.require(list));
     }
 
+    /// Undoes a separation when the omitted voter `peer` returns before all remaining voters have separated. These wait for a quorum
+    /// of the previous list again, and `peer` would not help to form one under a server that has split off.
+    pub(crate) fn resume_previous_list(&mut self, peer: NodeId) {
+        if self.is_voter(peer) || self.current.contains(peer) || self.has_separated(peer) {
+            return;
+        }
+
+        let mut reports = self.current.voters.iter().filter(|&&id| self.uses_current(id)).flat_map(|&id| self.report(id));
+        let is_dropped =
+            |list: &&Configuration| list.voters.contains(&peer) && KeptVoters::of(list, &self.current) == KeptVoters::Minority;
+        let dropped = reports.find(is_dropped).cloned();
+        if let Some(list) = dropped {
+            self.require(list);
+        }
+    }
+
     fn require(&mut self, list: Configuration) {
         if !self.local().any(|local| same_quorums(local, &list)) {
             self.previous.push(list);
