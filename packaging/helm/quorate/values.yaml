@@ -160,13 +160,14 @@ terminationGracePeriodSeconds: 300
 serviceAccount:
   annotations: {}
 
-# Restricts the peer ports to the release's pods.
+# Restricts the peer ports to the release's pods, and the client port to its namespace unless the Service is external.
 networkPolicy:
   enabled: true
-  # If false, the client and metrics ports accept only pods with the label <full name>-client: "true".
-  allowExternal: true
+  # If true, the client port accepts all namespaces. If false, the client and metrics ports accept only pods with the label
+  # <full name>-client: "true".
+  # allowExternal: true
   # If false, the pods reach only DNS and the members.
-  allowExternalEgress: true
+  # allowExternalEgress: true
   # More rules.
   extraIngress: []
   extraEgress: []

@@ -315,6 +315,59 @@ fn hooks_of_the_chart_can_run_in_a_governed_namespace() {
 }
 
 #[test]
+fn new_release_admits_clients_only_from_its_namespace() {
+    let Some(helm) = Helm::find() else { return };
+    let sources = |values: &str, port: u16| {
+        let objects = helm.objects(&["--set=metrics.enabled=true", "--set", values]);
+        let rules = find(&objects, "NetworkPolicy", "r-etcd")["spec"]["ingress"].as_array().expect("rules");
+        rules.iter().find(|rule| rule["ports"] == json!([{"port": port}])).expect("a rule for the port")["from"].clone()
+    };
+
+    assert_eq!(sources("product=etcd", 2379), json!([{"podSelector": {}}]));
+    assert_eq!(sources("product=etcd", 2381), Value::Null);
+    assert_eq!(sources("networkPolicy.allowExternal=true", 2379), Value::Null);
+    assert_eq!(sources("service.type=NodePort", 2379), Value::Null);
+    for port in [2379, 2381] {
+        let labeled = json!([{"podSelector": {"matchLabels": {"r-etcd-client": "true"}}}]);
+        assert_eq!(sources("service.type=NodePort,networkPolicy.allowExternal=false", port), labeled);
+    }
+}
+
+#[test]
+fn adoption_keeps_the_network_policy() {
+    let Some(helm) = Helm::find() else { return };
+    let root = tempfile::tempdir().expect("create temp dir");
+    let wrapper = Helm { binary: helm.binary.clone(), chart: root.path().join("wrapper") };
+    write_chart(&wrapper.chart, "wrapper");
+    copy_dir(&helm.chart, &wrapper.chart.join("charts/quorate"));
+
+    // `helm template` looks nothing up, so the wrapper passes the running policies to the chart's function.
+    let template = r#"{{- include "quorate.resolve" .Subcharts.quorate -}}
+{apiVersion: v1, kind: Kept, metadata: {name: kept},
+ spec: {{ include "quorate.runningNetworkPolicy" (list .Subcharts.quorate .Values.policies) | fromYaml | toJson }}}"#;
+    fs::write(wrapper.chart.join("templates/kept.yaml"), template).expect("write template");
+    let kept = |name: &str, ingress: Value, egress: Value| {
+        let spec = json!({"podSelector": {}, "policyTypes": ["Ingress", "Egress"], "ingress": ingress, "egress": egress});
+        let policies = json!([{"metadata": {"name": name}, "spec": spec}]);
+        find(&wrapper.objects(&[&format!("--set-json=policies={policies}")]), "Kept", "kept")["spec"].clone()
+    };
+
+    let ports = json!([{"port": 2379}, {"port": 2380}]);
+    assert_eq!(kept("r-etcd", json!([{"ports": ports}]), json!([{}])), json!({"allowExternal": true}));
+    assert_eq!(kept("deny-all", json!([]), json!([])), json!({"allowExternal": false}));
+
+    let clients = json!([{"namespaceSelector": {"matchLabels": {"team": "a"}}}]);
+    let egress = json!([{"ports": [{"port": 443}]}]);
+    let expected = json!({
+        "allowExternal": false,
+        "extraIngress": [{"from": clients, "ports": [{"port": 2379}]}],
+        "allowExternalEgress": false,
+        "extraEgress": egress,
+    });
+    assert_eq!(kept("r-etcd", json!([{"from": clients, "ports": ports}]), egress), expected);
+}
+
+#[test]
 fn chart_with_the_legacy_selector_selects_pods_without_a_component() {
     let Some(helm) = Helm::find() else { return };
     let objects = helm.objects(&["--set=adoption.legacySelector=true"]);

@@ -5,7 +5,7 @@
     errors, ignored     messages about rejected values, and the paths of ignored ones
     installed, running  the data of the ConfigMap "quorate.installedName", and the StatefulSet; empty in `helm template`
     isAdoption          whether the running pods are Bitnami's
-    inherited           the limits of an adopted release
+    inherited           the limits and the network policy of an adopted release
 */}}
 {{- define "quorate.resolve" -}}
 {{- if not .State }}
@@ -20,6 +20,7 @@
 {{- $_ := set $.Values "extraEnvVars" (append $.Values.extraEnvVars (dict "name" "JVMFLAGS" "value" .)) }}
 {{- end }}
 {{- include "quorate.lookUp" . }}
+{{- include "quorate.resolveNetworkPolicy" . }}
 {{- if not (hasKey $given "autoCompactionRetention") }}
 {{- $_ := set .Values "autoCompactionRetention" (.State.inherited.autoCompactionRetention | default "1h") }}
 {{- end }}
@@ -48,8 +49,6 @@
   (list $v "volumePermissions" dict)
   (list $v.auth.rbac "existingSecretPasswordKey" "etcd-root-password")
   (list $v.metrics.serviceMonitor "interval" "30s")
-  (list $v.networkPolicy "allowExternal" true)
-  (list $v.networkPolicy "allowExternalEgress" true)
   (list $v.persistence "accessModes" (list "ReadWriteOnce"))
   (list $v.service "nodePorts" dict)
   (list $v.service "ports" dict)
@@ -156,4 +155,13 @@
 {{- end }}
 {{- end }}
 {{- $_ := set .State "inherited" (fromYaml $inherited) }}
+
+{{- /* A release of chart 0.4.0 or older has no `format`, and admitted all namespaces by default. Its values have its other rules. */}}
+{{- if or .State.isAdoption (and $running (not .State.installed.format)) }}
+{{- $policies := (lookup "networking.k8s.io/v1" "NetworkPolicy" $namespace "").items }}
+{{- $policy := include "quorate.runningNetworkPolicy" (list . $policies) | fromYaml }}
+{{- if .State.isAdoption }}{{ $_ := set .State.inherited "networkPolicy" $policy }}
+{{- else if $policy.allowExternal }}{{ $_ := set .State.inherited "networkPolicy" (pick $policy "allowExternal") }}
+{{- end }}
+{{- end }}
 {{- end }}

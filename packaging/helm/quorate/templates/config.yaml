@@ -5,6 +5,7 @@ kind: ConfigMap
 metadata:
   {{- set (include "quorate.metadata" (list . "") | fromYaml) "name" (include "quorate.installedName" .) | toYaml | nindent 2 }}
 data:
+  format: "2"
   identity: {{ include "quorate.identity" . | quote }}
   {{- with .Values.replicaCount }}
   replicas: {{ quote . }}

@@ -35,16 +35,15 @@ spec:
   policyTypes: [Ingress, Egress]
   egress: {{- include "quorate.egress" . | nindent 4 }}
   ingress:
+    {{- $allowExternal := toString .Values.networkPolicy.allowExternal }}
+    {{- $labeled := list (dict "podSelector" (dict "matchLabels" (dict (print (include "quorate.fullname" .) "-client") "true"))) }}
     - ports:
         - port: {{ include "quorate.clientPort" . }}
-        {{- if .Values.metrics.enabled }}
-        - port: {{ include "quorate.metricsPort" . }}
-        {{- end }}
-      {{- if not .Values.networkPolicy.allowExternal }}
+      {{- if eq $allowExternal "false" }}
+      from: {{- toYaml $labeled | nindent 8 }}
+      {{- else if ne $allowExternal "true" }}
       from:
-        - podSelector:
-            matchLabels:
-              {{ include "quorate.fullname" . }}-client: "true"
+        - podSelector: {}
       {{- end }}
     - from:
         {{- range list (include "quorate.releaseLabels" .) (include "quorate.toolLabels" .) | uniq }}
@@ -57,6 +56,13 @@ spec:
         - port: {{ . }}
         {{- end }}
         - port: 2390
+    {{- if .Values.metrics.enabled }}
+    - ports:
+        - port: {{ include "quorate.metricsPort" . }}
+      {{- if eq $allowExternal "false" }}
+      from: {{- toYaml $labeled | nindent 8 }}
+      {{- end }}
+    {{- end }}
     {{- with .Values.networkPolicy.extraIngress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
