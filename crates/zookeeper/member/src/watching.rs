@@ -97,7 +97,8 @@ impl Reader<'_> {
     /// Returns whether the request is complete.
     pub(crate) fn restore_watches(&mut self, mut renewal: SetWatches) -> bool {
         let (view, ReplyTarget { id, xid, op, received_at }) = (self.view, self.to);
-        let missed = self.watches.live.restore(view.tree, id, &mut renewal, WATCH_BATCH_SIZE);
+        let ids = self.out.table.get(id).map_or(&[][..], |connection| &connection.ids);
+        let missed = self.watches.live.restore(view.tree, id, ids, &mut renewal, WATCH_BATCH_SIZE);
         self.out.notify_watchers(MISSED_EVENT_ZXID, &missed);
         if !renewal.is_empty() {
             view.work.add(STEP_BUDGET_BYTES + 1);

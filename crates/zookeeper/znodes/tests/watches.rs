@@ -192,7 +192,7 @@ fn restoring_watches_returns_missed_events() {
     // Restoring in batches gives the same result.
     let mut fired = Vec::new();
     for remaining in [8, 5, 2, 0] {
-        fired.extend(harness.watches.restore(&harness.leader.tree, 1, &mut renewal, 3));
+        fired.extend(harness.watches.restore(&harness.leader.tree, 1, &[], &mut renewal, 3));
         assert_eq!(renewal.is_empty(), remaining == 0);
     }
     let fired: Vec<_> = fired.into_iter().map(|fired| notification(fired.watcher, fired.event, &fired.path)).collect();

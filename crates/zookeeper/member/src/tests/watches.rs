@@ -101,6 +101,41 @@ fn watcher_without_read_permission_gets_no_event() {
 }
 
 #[test]
+fn changed_acl_applies_to_set_and_resumed_watches() {
+    let mut harness = Harness::new();
+    let (permitted, revoked) = (harness.client(), harness.client());
+    let auth = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(b"owner:pw")) };
+    harness.call(permitted, &RequestWithHeader { xid: -4, op: opcode::AUTH, request: auth });
+    harness.call(permitted, &RequestWithHeader::write(1, create("/a", "")));
+    harness.run_iteration();
+    let paths = || vec!["/a".to_owned()];
+    let resume = |renewal| RequestWithHeader { xid: -8, op: opcode::SET_WATCHES2, request: RequestBody::SetWatches(renewal) };
+    for id in [permitted, revoked] {
+        harness.call(id, &resume(SetWatches { persistent: paths(), persistent_recursive: paths(), ..SetWatches::default() }));
+        harness.call(id, &RequestWithHeader::read(2, get("/a"), true));
+        harness.received(id);
+    }
+
+    let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } }];
+    harness.call(permitted, &RequestWithHeader::write(3, WriteOp::SetAcl { path: "/a".to_owned(), acl, version: -1 }));
+    harness.call(permitted, &RequestWithHeader::write(4, set("/a", "x")));
+    harness.run_iteration();
+    assert_eq!(harness.received(permitted), ["3 ok", "event DataChanged /a", "4 ok"]);
+    assert!(harness.received(revoked).is_empty());
+
+    for id in [permitted, revoked] {
+        harness.call(id, &resume(SetWatches { data: paths(), exist: paths(), child: paths(), ..SetWatches::default() }));
+    }
+    assert_eq!(harness.received(permitted), ["event DataChanged /a", "event Created /a", "event ChildrenChanged /a", "-8 ok"]);
+    assert_eq!(harness.received(revoked), ["-8 ok"]);
+
+    // A consumed watch would reveal that the node has changed.
+    let check = RequestBody::CheckWatches { path: "/a".to_owned(), watcher_type: WatcherType::Data };
+    harness.call(revoked, &RequestWithHeader { xid: 5, op: opcode::CHECK_WATCHES, request: check });
+    assert_eq!(harness.received(revoked), ["5 ok"]);
+}
+
+#[test]
 fn disconnect_removes_watches() {
     let mut harness = Harness::new();
     let id = harness.client();

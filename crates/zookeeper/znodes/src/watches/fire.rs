@@ -1,7 +1,7 @@
 //! Fires the watches that a change triggers.
 
 use super::{AddMode, Watches};
-use crate::{Acl, Event, NodeEventKind, Tree, path};
+use crate::{Acl, ErrorCode, Event, Id, NodeEventKind, Tree, path};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -109,7 +109,10 @@ impl<W: Ord + Copy> Watches<W> {
     /// Returns the events that the client missed, which consume their watches. Send them immediately, before the reply, with zxid
     /// −1. All other watches are registered again. A change between two batches is detected by the later batch, because it is
     /// newer than the client's last seen zxid.
-    pub fn restore(&mut self, tree: &Tree, watcher: W, pending: &mut SetWatches, limit: usize) -> Vec<FiredWatch<W>> {
+    ///
+    /// A client whose identities `ids` may not read a node gets no event for it. Its watch is registered whether or not the node has
+    /// changed, or checkWatches would reveal the node's zxids.
+    pub fn restore(&mut self, tree: &Tree, watcher: W, ids: &[Id], pending: &mut SetWatches, limit: usize) -> Vec<FiredWatch<W>> {
         let mut fired = Vec::new();
         let mut notify = |event, path: &str| fired.push(FiredWatch { watcher, event, path: path.into() });
         let relative_zxid = pending.relative_zxid;
@@ -119,24 +122,26 @@ impl<W: Ord + Copy> Watches<W> {
             remaining -= count;
             paths.drain(..count).collect::<Vec<String>>()
         };
+        let stat = |path: &str| tree.data(path, ids).map(|(_, stat)| stat);
+
         for path in next(&mut pending.data) {
-            match tree.stat(&path) {
-                None => notify(WatchEventKind::Deleted, &path),
-                Some(stat) if stat.mzxid > relative_zxid => notify(WatchEventKind::DataChanged, &path),
-                Some(_) => self.watch_data(&path, watcher),
+            match stat(&path) {
+                Err(ErrorCode::NoNode) => notify(WatchEventKind::Deleted, &path),
+                Ok(stat) if stat.mzxid > relative_zxid => notify(WatchEventKind::DataChanged, &path),
+                _ => self.watch_data(&path, watcher),
             }
         }
         for path in next(&mut pending.exist) {
-            match tree.stat(&path) {
-                Some(_) => notify(WatchEventKind::Created, &path),
-                None => self.watch_data(&path, watcher),
+            match stat(&path) {
+                Ok(_) => notify(WatchEventKind::Created, &path),
+                Err(_) => self.watch_data(&path, watcher),
             }
         }
         for path in next(&mut pending.child) {
-            match tree.stat(&path) {
-                None => notify(WatchEventKind::Deleted, &path),
-                Some(stat) if stat.pzxid > relative_zxid => notify(WatchEventKind::ChildrenChanged, &path),
-                Some(_) => self.watch_children(&path, watcher),
+            match stat(&path) {
+                Err(ErrorCode::NoNode) => notify(WatchEventKind::Deleted, &path),
+                Ok(stat) if stat.pzxid > relative_zxid => notify(WatchEventKind::ChildrenChanged, &path),
+                _ => self.watch_children(&path, watcher),
             }
         }
         for path in next(&mut pending.persistent) {
