@@ -1,5 +1,6 @@
 //! Tests of ZooKeeper servers.
 
+pub mod access;
 pub mod admin_tls;
 pub mod after_restore;
 pub mod audit;
@@ -24,6 +25,7 @@ pub mod reconnects;
 pub mod repair;
 pub mod restore;
 pub mod scripts;
+pub mod secrets;
 pub mod secure;
 pub mod sessions;
 pub mod slow_disk;

@@ -30,8 +30,8 @@ maxCnxns=100
 
 const SNAPSHOT_COMMANDS_OFF: &str = "admin.snapshot.enabled=false\nadmin.restore.enabled=false\n";
 
-/// The ACL of `/`. The digest is that of the guide's `user:password`.
-const ROOT_ACL: &str = "x509:CN=operator:cdrwa digest:user:tpUq/4Pn5A64fVZyQ0gOJ8ZWqkY=:cdrwa";
+/// The ACL of `/`.
+const ROOT_ACL: &str = "x509:CN=operator:cdrwa";
 
 /// Prefixes of the commands to skip, with reasons.
 const SKIPPED: [(&str, &str); 2] = [
@@ -41,7 +41,7 @@ const SKIPPED: [(&str, &str); 2] = [
 
 #[test]
 fn backup_runbook_works_on_a_hardened_ensemble() {
-    let mut operator = Operator::bootstrap("admin.restore.enabled=true\n");
+    let mut operator = Operator::bootstrap("admin.snapshot.enabled=true\nadmin.restore.enabled=true\n");
     let lines = commands(&page("zookeeper/backup.md"));
     let mut restores = 0;
     for line in lines.iter().filter(|line| !uses_curl(line)) {
@@ -98,7 +98,8 @@ fn backup_with_curl_works_on_a_hardened_ensemble() {
     lines.retain(|line| uses_curl(line));
     let [save, restore] = lines.as_slice() else { panic!("has the page's format changed? {lines:#?}") };
 
-    let mut operator = Operator::bootstrap("");
+    // The client port requires a certificate, so the guide's `user:password` must be the superuser's.
+    let mut operator = Operator::bootstrap("DigestAuthenticationProvider.superDigest=user:tpUq/4Pn5A64fVZyQ0gOJ8ZWqkY=\n");
     operator.shell.run(save);
     operator.change_data();
     operator.shell.run(restore);

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 use tempfile::TempDir;
-use zookeeper_wire::snapshot_nodes::{RESTORE, SAVE};
+use zookeeper_wire::snapshot_nodes::SAVE;
 
 pub struct ZooKeeper(Ensemble);
 
@@ -157,16 +157,12 @@ fn snapshot_commands_reveal_and_replace_only_what_the_acls_allow() {
         assert!(output.status.success() || stderr_text(&output).contains("not authorized"), "{output:?}");
         output.status.success()
     };
-    let begun = String::from_utf8(server.run(&format!("get {RESTORE}")).stdout).unwrap();
     succeeded(server.run("create /secret --acl auth::cdrwa --digest owner:pw"));
-    let upload = format!("{RESTORE}/{}", begun.split(' ').next().unwrap());
-    assert!(!server.run(&format!("set {upload} ")).status.success());
-    assert!(String::from_utf8(server.run(&format!("get {upload}")).stdout).unwrap().contains("an ACL has changed"));
     assert!(is_allowed("save", "owner") && !is_allowed("save", "other"));
-    wait("the end of the rejected restore", || !stderr_text(&run("restore", "owner")).contains("in progress"));
     assert!(is_allowed("restore", "owner") && !is_allowed("restore", "other"));
     succeeded(server.run("acl set / auth::cdrwa --digest admin:pw"));
-    assert!(is_allowed("save", "admin") && !is_allowed("save", "owner") && !is_allowed("restore", "owner"));
+    assert!(!is_allowed("save", "admin") && !is_allowed("save", "owner"));
+    assert!(!is_allowed("restore", "owner") && is_allowed("restore", "admin"));
 }
 
 #[test]

@@ -39,7 +39,7 @@ const COMMANDS: [(&[&str], &str); 28] = [
     (&["environment", "env", "envi"], "version, host and operating system; no JVM properties"),
     (&["get_trace_mask", "gtmk"], "the trace mask; tracing is not implemented"),
     (&["hash"], "digests of the tree after recent transactions"),
-    (&["initial_configuration", "icfg"], "contents of zoo.cfg"),
+    (&["initial_configuration", "icfg"], "the known settings in zoo.cfg at startup, without secrets"),
     (&["is_read_only", "isro"], "whether the server is in read-only mode"),
     (&["last_snapshot", "lsnp"], "zxid and time of the newest snapshot"),
     (&["leader", "lead"], "id and address of the leader"),
@@ -76,7 +76,8 @@ pub(super) fn page() -> String {
          returns the server's role, epoch and latest decisions, `/quorate/journal` returns all decisions, \
          `/quorate/facts` and `/quorate/top` return the data of `quorate zk status` and `quorate zk top`, and `/quorate/` is \
          a status page for the ensemble.\n\n**The admin server listens on 127.0.0.1 unless `admin.serverAddress` is set.** \
-         Java listens on all addresses. Commands require no authentication unless noted.\n\n{}",
+         Java listens on all addresses. Paths and data need the client port's \
+         [login and ACLs](../zookeeper/security.md#admin-server).\n\n{}",
         table(["word", "response"], words),
         table(["command", "aliases", "response"], commands)
     )

@@ -207,7 +207,11 @@ fn describe(write: &WriteOp) -> Option<AuditEvent> {
         WriteOp::Create { path, mode, .. } => AuditEvent { mode: Some(*mode), ..at("create", path) },
         WriteOp::Delete { path, .. } => at("delete", path),
         WriteOp::SetData { path, .. } => at("setData", path),
-        WriteOp::SetAcl { path, acl, .. } => AuditEvent { acl: Some(acl.clone()), ..at("setAcl", path) },
+        WriteOp::SetAcl { path, acl, .. } => {
+            let mut acl = acl.clone();
+            acl.iter_mut().for_each(znodes::Acl::mask_digest);
+            AuditEvent { acl: Some(acl), ..at("setAcl", path) }
+        }
         WriteOp::Reconfig(_) => event("reconfig"),
         WriteOp::Multi(_) => event("multiOperation"),
         WriteOp::Rejected { op, .. } => event(match *op {

@@ -435,6 +435,11 @@ impl Connections {
         self.table.get(id).map(|connection| connection.address)
     }
 
+    /// Returns the identities of a connection's client.
+    pub fn ids_of(&self, id: ConnectionId) -> &[znodes::Id] {
+        self.table.get(id).map_or(&[], |connection| &connection.ids)
+    }
+
     /// Returns a connection's session id, or `None` if the connection is closed.
     pub fn session_of(&self, id: ConnectionId) -> Option<i64> {
         self.table.get(id).filter(|connection| connection.stage != ConnectionStage::Closing).map(|connection| connection.session)

@@ -176,7 +176,7 @@ impl LoginSettings {
     }
 
     /// Whether the client has authenticated with a required scheme, or none is required.
-    pub(crate) fn is_satisfied_by(&self, ids: &[Id]) -> bool {
+    pub fn is_satisfied_by(&self, ids: &[Id]) -> bool {
         self.required.is_empty() || ids.iter().any(|id| self.required.contains(&id.scheme))
     }
 }

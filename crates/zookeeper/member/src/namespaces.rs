@@ -26,6 +26,15 @@ impl NamespaceSizes {
         self.0.iter().map(|(namespace, sizes)| (&**namespace, sizes))
     }
 
+    /// The sizes of all namespaces as one, for a caller that may not see their names.
+    pub fn anonymous(&self) -> NamespaceSizes {
+        let mut total = NamespaceSizes::default();
+        for sizes in self.0.values() {
+            update(&mut total.0, OTHER, |total| total.add_all(sizes));
+        }
+        total
+    }
+
     /// At the limit, drops the namespaces that no longer exist, so that new ones get their own metrics.
     pub(crate) fn prune(&mut self, exists: impl Fn(&str) -> bool) {
         if self.0.len() >= NAMESPACES_MAX {

@@ -27,6 +27,14 @@ impl AvgMinMax {
         self.count += count;
     }
 
+    /// Records the samples in `added`, which must not be empty.
+    fn merge(&mut self, added: &AvgMinMax) {
+        self.min = if self.count == 0 { added.min } else { self.min.min(added.min) };
+        self.max = self.max.max(added.max);
+        self.count += added.count;
+        self.sum = self.sum.saturating_add(added.sum);
+    }
+
     /// Number of samples.
     pub fn count(&self) -> u64 {
         self.count
@@ -121,13 +129,17 @@ impl Distribution {
 
     /// Records the samples in `batch`, which must not be empty.
     pub(crate) fn merge(&mut self, batch: &SparseDistribution) {
-        let (summary, added) = (&mut self.summary, &batch.summary);
-        summary.min = if summary.count == 0 { added.min } else { summary.min.min(added.min) };
-        summary.max = summary.max.max(added.max);
-        summary.count += added.count;
-        summary.sum = summary.sum.saturating_add(added.sum);
+        self.summary.merge(&batch.summary);
         for &(bucket, count) in &batch.buckets {
             self.buckets[bucket] += count;
+        }
+    }
+
+    /// Records the samples in `other`, which must not be empty.
+    pub(crate) fn add_all(&mut self, other: &Distribution) {
+        self.summary.merge(&other.summary);
+        for (count, added) in self.buckets.iter_mut().zip(other.buckets.iter()) {
+            *count += added;
         }
     }
 

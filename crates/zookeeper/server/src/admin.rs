@@ -13,11 +13,12 @@
 //!   POST /quorate/top         space by path and load by client (`top`)
 //! ```
 //!
-//! Java's AdminServer listens on all addresses by default. Ours listens on 127.0.0.1, because only `snapshot`, `restore` and `top`
-//! require authentication. The other commands expose every session, watch and client address, or reset the statistics.
+//! Paths and data need the client port's [login](crate::login) and ACLs. The other commands need none, and show every session and client
+//! address, or reset the statistics. So the admin server listens on 127.0.0.1 by default, whereas Java's listens on all addresses.
 
 mod backup;
 mod body;
+mod caller;
 mod commands;
 mod json;
 mod outcome;
@@ -34,9 +35,10 @@ use crate::clients::Clients;
 use crate::four_letter_words::with_metrics;
 use crate::net::encryption::is_port_probe;
 use crate::{health_facts, metrics};
-use backup::{BackupCommand, Caller, LastRuns};
+use backup::{BackupCommand, LastRuns};
 use body::{ResponseBody, text_response};
-use commands::{HttpMethod, base_path, command_name};
+use caller::Caller;
+use commands::{Call, HttpMethod, base_path, command_name};
 use hyper::body::Incoming;
 use hyper::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
 use hyper::server::conn::http1;
@@ -165,7 +167,9 @@ async fn route(
 
     match kind {
         HttpServiceKind::Metrics if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) => {
-            let text = with_metrics(clients, |view| view.prometheus()) + &metrics::process();
+            // This port has no TLS, so it accepts no credentials.
+            let login = caller.login(clients, Vec::new());
+            let text = with_metrics(clients, &login, |view| view.prometheus()) + &metrics::process();
             text_response(clients, StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
         }
         HttpServiceKind::Metrics => not_found(clients),
@@ -211,7 +215,9 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>, caller: &Caller) 
         }
     };
 
-    let (status, text) = commands::run(clients, method, name, request.uri().query().unwrap_or(""), caller.actor(""));
+    let login = caller.login(clients, caller.identify(clients, request.headers()).unwrap_or_default());
+    let call = Call { query: request.uri().query().unwrap_or(""), actor: caller.actor(""), login };
+    let (status, text) = commands::run(clients, method, name, &call);
     text_response(clients, status, "application/json", text)
 }
 

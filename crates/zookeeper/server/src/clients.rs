@@ -58,9 +58,9 @@ const WINDOW_BYTES: usize = 32 << 20;
 /// Maximum bytes per socket read.
 const SCRATCH_BYTES: usize = 64 << 10;
 
-/// Executes a four-letter word, given the mask argument of `stmk` and the client's address. Returns the first page of the
+/// Executes a four-letter word, given the mask argument of `stmk` and the client's connection. Returns the first page of the
 /// response and any further pages.
-pub(crate) type WordHandler = fn(&Clients, FourLetterWord, i64, Option<SocketAddr>) -> (String, Option<Box<dyn PagedResponse>>);
+pub(crate) type WordHandler = fn(&Clients, FourLetterWord, i64, ConnectionId) -> (String, Option<Box<dyn PagedResponse>>);
 
 /// The remainder of a long response to a four-letter word.
 pub(crate) trait PagedResponse {
@@ -319,8 +319,7 @@ impl Clients {
             // Drop the watches of recently disconnected clients, so that the response omits them.
             self.sweep();
             self.count_relayed();
-            let address = self.connections().address_of(id);
-            let (text, rest) = (self.word_handler)(self, word, mask, address);
+            let (text, rest) = (self.word_handler)(self, word, mask, id);
             self.send_page(id, &text, rest);
             self.send_next_page(id);
         }

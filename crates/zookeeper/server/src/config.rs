@@ -111,6 +111,8 @@ pub struct Config {
     pub admin_restore: bool,
     /// The functions that the client port offers only to a superuser.
     pub superuser_only: SuperuserOnly,
+    /// The commands that a restricted ACL of `/` grants.
+    pub root_grants: RootGrants,
     /// Lowers the overload budgets.
     pub memory_limit: MemoryLimit,
     /// `quorate.admin.restore.maxBytes`: maximum size of an uploaded snapshot.
@@ -193,8 +195,8 @@ pub struct Config {
     pub notification_interval_min: Duration,
     /// `fastleader.maxNotificationInterval`: upper bound of the notification backoff.
     pub notification_interval_max: Duration,
-    /// The configuration file, if any, for commands that report the configuration.
-    pub file: Option<PathBuf>,
+    /// The settings in zoo.cfg at startup, without secrets, for the admin command of this name.
+    pub initial_configuration: Option<String>,
     /// Replaces the real disk in tests.
     pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
@@ -208,6 +210,14 @@ pub struct SuperuserOnly {
     pub restore: bool,
     /// The addresses and users of other clients.
     pub client_names: bool,
+}
+
+/// The commands for which all permissions on a restricted `/` are enough, whatever the other ACLs say. That is Java's rule. It applies
+/// only to a command that is explicitly enabled, because any client can make itself the owner of an open root.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct RootGrants {
+    pub snapshot: bool,
+    pub restore: bool,
 }
 
 impl Config {
@@ -260,6 +270,7 @@ impl Config {
             admin_snapshot: true,
             admin_restore: true,
             superuser_only: SuperuserOnly { restore: true, ..SuperuserOnly::default() },
+            root_grants: RootGrants::default(),
             memory_limit: MemoryLimit::detect(),
             admin_restore_bytes_max: 2 << 30,
             admin_interval: Duration::from_secs(300),
@@ -301,7 +312,7 @@ impl Config {
             election_connect_timeout: Duration::from_secs(5),
             notification_interval_min: Duration::from_millis(200),
             notification_interval_max: Duration::from_secs(60),
-            file: None,
+            initial_configuration: None,
             test_disk: None,
         }
     }

@@ -1,4 +1,4 @@
-//! Four-letter words: unauthenticated text commands that report the server's state.
+//! Four-letter words: text commands that report the server's state. Only those that show paths need a [`login`].
 //!
 //! The output matches ZooKeeper's exactly wherever scripts and monitors parse it (Java: `org.apache.zookeeper.server.command`).
 
@@ -10,15 +10,17 @@ mod server_info;
 mod settings;
 mod state;
 
-pub(crate) use list_cursor::{ListSink, PathListCursor, SessionOrPath};
+pub(crate) use list_cursor::{ListSink, PathList, PathListCursor, SessionOrPath};
 pub(crate) use report::report;
 pub(crate) use server_info::{VERSION, dir_size, mode_name, peer_state, proposal_sizes, server_state, with_metrics};
 pub(crate) use settings::{data_dirs, environment};
 
 use crate::admin_log::Actor;
 use crate::clients::{Clients, PagedResponse};
+use crate::login::{self, Login};
 use std::net::SocketAddr;
 use tracing::debug;
+use zookeeper_member::ConnectionId;
 use zookeeper_wire::words::FourLetterWord;
 
 pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
@@ -28,20 +30,25 @@ pub(crate) fn execute(
     clients: &Clients,
     word: FourLetterWord,
     mask: i64,
-    address: Option<SocketAddr>,
+    id: ConnectionId,
 ) -> (String, Option<Box<dyn PagedResponse>>) {
-    let is_serving = clients.serves_clients() || clients.is_read_only();
-    match word {
-        _ if !is_serving || !clients.is_allowed(word) => {}
-        FourLetterWord::Dump => return lists::dump(clients),
-        FourLetterWord::Wchc => return lists::wchc(clients),
-        FourLetterWord::Wchp => return lists::wchp(clients),
-        _ => {}
+    let login = login::on_client_port(clients.core().config(), clients.connections().ids_of(id).to_vec());
+    let address = clients.connections().address_of(id);
+    let is_available = (clients.serves_clients() || clients.is_read_only()) && clients.is_allowed(word);
+    let list = match word {
+        FourLetterWord::Dump if is_available => lists::dump,
+        FourLetterWord::Wchc if is_available => lists::wchc,
+        FourLetterWord::Wchp if is_available => lists::wchp,
+        _ => return (unpaged_response(clients, word, mask, address, &login), None),
+    };
+
+    match login {
+        Ok(ids) => list(clients, ids),
+        Err(missing) => (format!("{} is not executed because {missing}.\n", word.name()), None),
     }
-    (unpaged_response(clients, word, mask, address), None)
 }
 
-fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64, address: Option<SocketAddr>) -> String {
+fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64, address: Option<SocketAddr>, login: &Login) -> String {
     if !clients.is_allowed(word) {
         return format!("{} is not executed because it is not in the whitelist.\n", word.name());
     }
@@ -82,7 +89,7 @@ fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64, address:
         FourLetterWord::Cons => lists::cons(clients),
         FourLetterWord::Hash => lists::hash(clients),
         FourLetterWord::Wchs => lists::wchs(clients),
-        FourLetterWord::Mntr => state::mntr(clients),
+        FourLetterWord::Mntr => state::mntr(clients, login),
         FourLetterWord::Srvr => state::srvr(clients, false),
         FourLetterWord::Stat => state::srvr(clients, true),
         FourLetterWord::Crst => {

@@ -12,7 +12,7 @@
 //!   health_facts                 the facts of all members, for the verdict
 //!   four_letter_words            srvr, mntr and the other text commands
 //!   clients                      client connections
-//!   top                          space by path and load by client
+//!   top, login                   space by path and load by client; the login of callers without a session
 //!   replica_state                state shared by the replica loop and the client connections
 //!   messages, status             messages and state shared by the two loops
 //!   disk                         the transaction log and snapshot threads
@@ -42,6 +42,7 @@ mod error;
 mod four_letter_words;
 mod health_facts;
 mod journal;
+mod login;
 mod membership;
 mod messages;
 mod metrics;
@@ -58,7 +59,7 @@ mod top;
 
 pub use archive::{BackupSettings, Location as BackupLocation};
 pub use audit::{AuditLayout, AuditSettings};
-pub use config::{ClientKerberosSettings, Config, ReconfigSettings, SuperuserOnly};
+pub use config::{ClientKerberosSettings, Config, ReconfigSettings, RootGrants, SuperuserOnly};
 pub use error::{FatalError, StartError};
 pub use logfile::{AuditOutput, Rotation};
 pub use net::encryption::{AdminTls, ClientTls, PeerTls, PeerTlsOptions};

@@ -88,6 +88,8 @@ pub(crate) struct MetricsInput<'a> {
     pub(crate) quotas: QuotaGauges,
     pub(crate) audit: AuditCounts,
     pub(crate) storage: StorageStatus,
+    /// Whether the caller may see which namespaces have traffic. Those with a quota are always named, for its alerts.
+    pub(crate) names_namespaces: bool,
     pub(crate) client_counters: &'a MntrCounters,
     pub(crate) member_counters: &'a MemberCounters,
 }
@@ -136,7 +138,12 @@ impl MetricsInput<'_> {
         each!(sink, Distribution of clients => readlatency, updatelatency);
 
         // Last, because they can be long, and some clients read only the first 8 KiB of `mntr`.
-        each!(sink, SummarySet of clients => read_per_namespace, write_per_namespace);
+        if self.names_namespaces {
+            each!(sink, SummarySet of clients => read_per_namespace, write_per_namespace);
+        } else {
+            sink("read_per_namespace", MetricValueByType::SummarySet(&clients.read_per_namespace.anonymous()));
+            sink("write_per_namespace", MetricValueByType::SummarySet(&clients.write_per_namespace.anonymous()));
+        }
     }
 
     /// The key-value pairs after the header of `mntr`. A summary expands to five pairs, a distribution to nine.

@@ -64,6 +64,23 @@ fn paged_listings_are_complete() {
 }
 
 #[test]
+fn listings_continue_after_pages_of_hidden_paths() {
+    let server = server();
+    let mut client = Client::new(server.clients);
+    let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "ip".to_owned(), id: "192.0.2.1".to_owned() } }];
+    let mode = CreateMode::Persistent { sequential: false };
+    client.send(&RequestWithHeader::write(1, WriteOp::Create { path: "/a".to_owned(), data: None, acl, mode, op: 1 }));
+    client.frame().expect("read create reply");
+    watch(&mut client, (0..50).map(|number| format!("/a/{number:010000}")).chain(["/b/missing".to_owned()]));
+
+    let session = client.session;
+    assert_eq!(server.word("wchc"), format!("0x{session:x}\n\t/b/missing\n\n"));
+    assert_eq!(server.word("wchp"), format!("/b/missing\n\t0x{session:x}\n\n"));
+    assert_eq!(command(&server, "watches")["session_id_to_watched_paths"], json!({ session.to_string(): ["/b/missing"] }));
+    assert_eq!(command(&server, "watches_by_path")["path_to_session_ids"], json!({ "/b/missing": [session] }));
+}
+
+#[test]
 fn pages_are_generated_on_demand() {
     const PATHS: usize = 2_000;
     const LENGTH: usize = 10_000;

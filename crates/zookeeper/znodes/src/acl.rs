@@ -50,3 +50,14 @@ impl Permissions {
         self.0 & wanted.0 != 0
     }
 }
+
+impl Acl {
+    /// Replaces `digest:user:hash` with `digest:user:x`.
+    pub fn mask_digest(&mut self) {
+        if self.id.scheme == "digest"
+            && let Some(colon) = self.id.id.find(':')
+        {
+            self.id.id.replace_range(colon.., ":x");
+        }
+    }
+}

@@ -73,7 +73,7 @@ impl Tree {
         let slot = self.readable(path, Permissions(Permissions::READ.0 | Permissions::ADMIN.0), ids)?;
         let mut acl = self.acls.get(self.nodes.get(slot).acl).to_vec();
         if !self.settings.allows(&acl, Permissions::ADMIN, ids) {
-            acl.iter_mut().for_each(mask);
+            acl.iter_mut().for_each(Acl::mask_digest);
         }
         Ok(OpResponse::Acl { acl, stat: self.stat_of(slot) })
     }
@@ -109,14 +109,5 @@ impl Tree {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         self.settings.check_acl(self.acls.get(self.nodes.get(slot).acl), wanted, ids)?;
         Ok(slot)
-    }
-}
-
-/// `digest:user:hash` becomes `digest:user:x`.
-fn mask(entry: &mut Acl) {
-    if entry.id.scheme == "digest"
-        && let Some(colon) = entry.id.id.find(':')
-    {
-        entry.id.id.replace_range(colon.., ":x");
     }
 }

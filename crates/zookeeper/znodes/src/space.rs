@@ -1,4 +1,4 @@
-//! The sizes of nodes for administrators, and the rules for what they may see.
+//! The sizes of nodes for administrators, and the rules for commands that cover many nodes.
 
 use crate::nodes::{Node, NodeSlot, ROOT};
 use crate::slots::Slots;
@@ -34,41 +34,41 @@ impl Tree {
         SpaceCursor { nodes: self.nodes.freeze(), top: next.unwrap_or(ROOT), next }
     }
 
-    /// Requires every permission on the root node. Java also checks for `ALL`, but accepts any one permission
-    /// (`Commands.handleAuthorization`).
-    pub fn is_administrator(&self, ids: &[Id]) -> bool {
-        let mut bits = (0..i32::BITS).map(|bit| 1 << bit).filter(|bit| Permissions::ALL.0 & bit != 0);
-        bits.all(|bit| self.settings.allows(self.acls.get(self.nodes.get(ROOT).acl), Permissions(bit), ids))
+    /// Whether a client is a superuser, or has all permissions on a root that is not open. Any client can replace the ACL of an
+    /// open root, so this proves nothing unless the operator has restricted the root first.
+    pub fn owns_root(&self, ids: &[Id]) -> bool {
+        self.bypasses_acls(ids) || self.is_administrator(ids) && !self.is_administrator(&[])
     }
 
-    /// Whether a client may see the users, addresses and load of other clients. Many deployments protect their subtrees and leave
-    /// the root open. The root's ACL then identifies no administrator, so the client must satisfy all other ACLs too.
+    /// Whether a client may see the users, addresses and load of other clients.
     pub fn may_see_usage(&self, ids: &[Id]) -> bool {
-        let has_administrator = self.bypasses_acls(ids) || !self.is_administrator(&[]);
-        (has_administrator || self.acls.len() <= CHECKED_ACLS_MAX) && self.may_read_all(ids)
+        self.owns_root(ids) || self.acls.len() <= CHECKED_ACLS_MAX && self.may_read_all(ids)
     }
 
-    /// Whether a client may read a snapshot. The rule is that of [`Self::may_see_usage`], for any number of ACLs.
+    /// Whether a client has all permissions on the root, and could read every node and its unmasked ACL one by one.
     pub fn may_read_all(&self, ids: &[Id]) -> bool {
-        if self.bypasses_acls(ids) || !self.is_administrator(&[]) {
-            return self.is_administrator(ids);
-        }
         let is_satisfied = |acl: &[Acl]| {
             let has_owner = acl.iter().any(|entry| entry.id.scheme != "world");
             self.settings.allows(acl, Permissions::READ, ids)
                 && (!has_owner || self.settings.allows(acl, Permissions::ADMIN, ids))
         };
-        self.acls.iter().all(is_satisfied)
+        self.bypasses_acls(ids) || self.is_administrator(ids) && self.acls.iter().all(is_satisfied)
     }
 
-    /// Whether a client may restore a snapshot. If the root is open, it must be able to change the ACL of every node that a
-    /// restore replaces.
+    /// Whether a client has all permissions on the root, and could change the ACL of every node that a restore replaces.
     pub fn may_replace_all(&self, ids: &[Id]) -> bool {
-        if self.bypasses_acls(ids) || !self.is_administrator(&[]) {
-            return self.is_administrator(ids);
-        }
         let mut replaced = self.nodes.subtree(ROOT).filter(|node| &*node.path != crate::path::CONFIG);
-        replaced.all(|node| self.settings.allows(self.acls.get(node.acl), Permissions::ADMIN, ids))
+        let is_satisfied = |node: &Node| self.settings.allows(self.acls.get(node.acl), Permissions::ADMIN, ids);
+        self.bypasses_acls(ids) || self.is_administrator(ids) && replaced.all(is_satisfied)
+    }
+
+    /// Whether a listing may show `path` to a client: it may read every existing node from the root down to `path`. A watched path
+    /// need not exist or be valid.
+    pub fn may_list(&self, path: &str, ids: &[Id]) -> bool {
+        let ancestors = path.match_indices('/').filter(|&(at, _)| at > 0).map(|(at, _)| &path[..at]);
+        let below_root = ancestors.chain([path]).map_while(|node| self.nodes.find(node));
+        let mut slots = core::iter::once(ROOT).chain(below_root);
+        slots.all(|slot| self.settings.allows(self.acls.get(self.nodes.get(slot).acl), Permissions::READ, ids))
     }
 
     /// The length of the part of `path` that a client could discover by listing children from the root. Only names that end with a
@@ -88,6 +88,12 @@ impl Tree {
             }
         }
         path.len()
+    }
+
+    /// Requires every permission on the root node, as Java does since 3.9.4 (`Commands.handleAuthorization`).
+    fn is_administrator(&self, ids: &[Id]) -> bool {
+        let mut bits = (0..i32::BITS).map(|bit| 1 << bit).filter(|bit| Permissions::ALL.0 & bit != 0);
+        bits.all(|bit| self.settings.allows(self.acls.get(self.nodes.get(ROOT).acl), Permissions(bit), ids))
     }
 
     fn bypasses_acls(&self, ids: &[Id]) -> bool {

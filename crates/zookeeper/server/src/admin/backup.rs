@@ -1,12 +1,12 @@
 //! The `snapshot` and `restore` commands, which download and replace all data (Java: `Commands.SnapshotCommand`, `RestoreCommand`). The
-//! caller must authenticate, and needs all permissions on the root node.
+//! caller must pass the client port's login, and needs the same permissions as on that port.
 
 use super::body::{ResponseBody, text_response};
+use super::caller::Caller;
 use super::commands::{command_name, render_reply};
 use super::json::fields;
 use super::outcome::{Rejection, internal_error, unavailable, wait_until};
 use super::restore;
-use crate::admin_log::Actor;
 use crate::clients::Clients;
 use crate::config::Config;
 use crate::engine::Event;
@@ -17,18 +17,17 @@ use bytes::Bytes;
 use consensus::Position;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, EXPECT, HeaderValue};
+use hyper::header::{CONTENT_TYPE, EXPECT, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use runtime::task::spawn_local;
 use std::cell::Cell;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::warn;
-use znodes::{Id, Query, QueryOp};
+use znodes::{Id, Query, QueryOp, Tree};
 use zookeeper_member::Outcome;
 
 /// Maximum time spent draining the body of a rejected upload.
@@ -43,22 +42,6 @@ pub(super) enum BackupCommand {
 /// Each command with its names and HTTP method.
 const COMMANDS: [(BackupCommand, [&str; 2], Method); 2] =
     [(BackupCommand::Snapshot, ["snapshot", "snap"], Method::GET), (BackupCommand::Restore, ["restore", "rest"], Method::POST)];
-
-/// The other end of an admin connection.
-#[derive(Clone)]
-pub(super) struct Caller {
-    pub(super) address: SocketAddr,
-    /// The subject of a certificate that the clients' trust store accepts.
-    pub(super) subject: Option<String>,
-}
-
-impl Caller {
-    /// The caller under the names `users`, or else under the subject of its certificate.
-    pub(super) fn actor<'a>(&'a self, users: &'a str) -> Actor<'a> {
-        let users = self.subject.as_deref().filter(|_| users.is_empty()).unwrap_or(users);
-        Actor { address: Some(self.address), session: None, users }
-    }
-}
 
 /// When each command was last started.
 #[derive(Default)]
@@ -103,24 +86,26 @@ impl BackupCommand {
             wait_until(task_clients.core().config().tick, || self == BackupCommand::Snapshot || task_clients.core().serving())
                 .await;
 
-            let ids = head.headers.get(AUTHORIZATION).map(|credentials| identify(&task_clients, &caller, credentials));
+            let ids = caller.identify(&task_clients, &head.headers);
             let users = task_clients.connections().authenticated_users(ids.as_deref().unwrap_or_default());
             let actor = caller.actor(&users);
 
-            let admitted = self.check(&task_clients, ids).and_then(|()| self.check_rate_limit(&task_clients, &last_runs));
-            let result = if let Err((status, reason)) = admitted {
-                task_clients.rejected_actions.record(actor, self.name(), &reason);
-                Err((status, reason))
-            } else {
-                actor.log(self.name(), "started");
-                let result = match self {
-                    BackupCommand::Snapshot => snapshot(&task_clients, head.uri.query().unwrap_or("")).await,
-                    BackupCommand::Restore => restore(&task_clients, &mut body, &last_runs).await,
-                };
-                actor.log(self.name(), result.as_ref().map_or_else(|(_, reason)| reason.as_str(), |_| "ok"));
-                result.inspect_err(|(status, reason)| {
-                    warn!(%from, status = status.as_u16(), "admin command {} failed: {reason}", self.name());
-                })
+            let result = match self.admit(&task_clients, &caller, ids, &last_runs) {
+                Err((status, reason)) => {
+                    task_clients.rejected_actions.record(actor, self.name(), &reason);
+                    Err((status, reason))
+                }
+                Ok(ids) => {
+                    actor.log(self.name(), "started");
+                    let result = match self {
+                        BackupCommand::Snapshot => snapshot(&task_clients, &ids, head.uri.query().unwrap_or("")).await,
+                        BackupCommand::Restore => restore(&task_clients, &ids, &mut body, &last_runs).await,
+                    };
+                    actor.log(self.name(), result.as_ref().map_or_else(|(_, reason)| reason.as_str(), |_| "ok"));
+                    result.inspect_err(|(status, reason)| {
+                        warn!(%from, status = status.as_u16(), "admin command {} failed: {reason}", self.name());
+                    })
+                }
             };
 
             if result.is_err() && !head.headers.contains_key(EXPECT) {
@@ -142,8 +127,8 @@ impl BackupCommand {
         })
     }
 
-    /// Checks the preconditions in the same order as Java (`Commands.runCommand`).
-    fn check(self, clients: &Clients, ids: Option<Vec<Id>>) -> Result<(), Rejection> {
+    /// Checks the preconditions in the same order as Java (`Commands.runCommand`). Returns all identities of the caller.
+    fn admit(self, clients: &Clients, caller: &Caller, ids: Option<Vec<Id>>, last_runs: &LastRuns) -> Result<Vec<Id>, Rejection> {
         let reject = |status, reason: &str| Err((status, reason.to_owned()));
         if !clients.core().serving() {
             return reject(StatusCode::OK, NOT_SERVING);
@@ -154,10 +139,33 @@ impl BackupCommand {
         if ids.is_empty() {
             return reject(StatusCode::UNAUTHORIZED, "Not authenticated");
         }
-        if !clients.core().tree().is_administrator(&ids) {
-            return reject(StatusCode::FORBIDDEN, "Not authorized");
+
+        let ids = caller.login(clients, ids).map_err(|missing| (StatusCode::FORBIDDEN, format!("Not authorized: {missing}")))?;
+        self.authorize(clients.core(), &ids)?;
+        self.check_enabled(clients.core().config())?;
+        self.check_rate_limit(clients, last_runs)?;
+        Ok(ids)
+    }
+
+    fn authorize(self, core: &ReplicaThreadState, ids: &[Id]) -> Result<(), Rejection> {
+        let authorized = self.check_acls(core.config(), &core.tree(), ids);
+        authorized.map_err(|advice| (StatusCode::FORBIDDEN, format!("Not authorized: {advice}")))
+    }
+
+    /// The rule of both ports: the command does only what the caller could do node by node. The error names the alternatives.
+    pub(super) fn check_acls(self, config: &Config, tree: &Tree, ids: &[Id]) -> Result<(), String> {
+        let is_authorized = match self {
+            BackupCommand::Snapshot => config.root_grants.snapshot && tree.owns_root(ids) || tree.may_read_all(ids),
+            BackupCommand::Restore => config.root_grants.restore && tree.owns_root(ids) || tree.may_replace_all(ids),
+        };
+        if is_authorized {
+            return Ok(());
         }
-        self.check_enabled(clients.core().config())
+        Err(format!(
+            "authenticate as a superuser, or as a user with all permissions on / and access to every node. With \
+             admin.{}.enabled=true in zoo.cfg, all permissions on a restricted / are enough",
+            self.name()
+        ))
     }
 
     pub(super) fn check_enabled(self, config: &Config) -> Result<(), Rejection> {
@@ -187,30 +195,8 @@ impl BackupCommand {
     }
 }
 
-/// The caller's identities, from `Authorization: SCHEME CREDENTIALS`. The schemes are those of ZooKeeper's clients
-/// (`Commands.handleAuthentication`).
-pub(super) fn identify(clients: &Clients, caller: &Caller, credentials: &HeaderValue) -> Vec<Id> {
-    let Ok(credentials) = std::str::from_utf8(credentials.as_bytes()) else { return Vec::new() };
-    let mut parts = credentials.split(' ');
-    let (scheme, credentials) = (parts.next().unwrap_or_default(), parts.next());
-    if parts.next().is_some() {
-        return Vec::new();
-    }
-    match (scheme, &caller.subject) {
-        ("x509", Some(subject)) => clients.core().tree().settings().x509_ids(subject.clone()),
-        ("x509", None) => {
-            warn!(
-                "x509 authentication of admin commands requires HTTPS, admin.needClientAuth=true, the x509 provider, \
-                 and a certificate that ssl.trustStore.location trusts"
-            );
-            Vec::new()
-        }
-        _ => clients.connections().identify(caller.address, scheme, credentials.map(str::as_bytes)),
-    }
-}
-
 /// Takes a snapshot and streams the file, unless the query disables `streaming`.
-async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<ResponseBody>, Rejection> {
+async fn snapshot(clients: &Rc<Clients>, ids: &[Id], query: &str) -> Result<Response<ResponseBody>, Rejection> {
     sync(clients.core()).await.inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
 
     let (sender, receiver) = oneshot::channel();
@@ -220,6 +206,9 @@ async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Respons
         .map_err(|_| internal_error(NOT_SERVING))
         .and_then(|taken| Ok((taken.position(), taken.open().map_err(internal_error)?)));
     let (position, file) = opened.inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
+    // The snapshot may have nodes and ACLs that are newer than the first check.
+    BackupCommand::Snapshot.authorize(clients.core(), ids)?;
+
     let headers = [("last_zxid", format!("0x{:x}", position.zxid())), ("snapshot_size", file.length().to_string())];
     let streaming = query.split('&').find_map(|pair| pair.strip_prefix("streaming="));
     let mut response = if streaming.is_none_or(|value| value.eq_ignore_ascii_case("true")) {
@@ -244,10 +233,15 @@ async fn sync(core: &ReplicaThreadState) -> Result<(), Rejection> {
     }
 }
 
-async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last_runs: &LastRuns) -> Result<Response<ResponseBody>, Rejection> {
+async fn restore(
+    clients: &Rc<Clients>,
+    ids: &[Id],
+    body: &mut Incoming,
+    last_runs: &LastRuns,
+) -> Result<Response<ResponseBody>, Rejection> {
     let restoring = claim_restore(clients.core()).ok_or_else(|| unavailable("another restore is in progress"))?;
     // A failed restore does not count for the rate limit: the operator may fix the problem and retry at once.
-    let position = run_restore(clients.core(), restoring, body).await.inspect_err(|_| last_runs.restore.set(None))?;
+    let position = run_restore(clients.core(), restoring, ids, body).await.inspect_err(|_| last_runs.restore.set(None))?;
     let reply = fields([("last_zxid", position.zxid().into())]);
     Ok(text_response(clients, StatusCode::OK, "application/json", render_reply("restore", Ok(reply))))
 }
@@ -262,10 +256,12 @@ pub(super) fn claim_restore(core: &ReplicaThreadState) -> Option<RestoreClaim> {
 pub(super) async fn run_restore(
     core: &ReplicaThreadState,
     _: RestoreClaim,
+    ids: &[Id],
     body: &mut (impl Body<Data = Bytes> + Unpin),
 ) -> Result<Position, Rejection> {
     let started = Instant::now();
-    let restored = restore::restore(core, body).await;
+    let is_authorized = || BackupCommand::Restore.authorize(core, ids).is_ok();
+    let restored = restore::restore(core, body, is_authorized).await;
     core.shared.is_restoring.store(false, Ordering::Relaxed);
     let position = restored.inspect_err(|_| core.metrics().restore_error_count += 1)?;
     core.metrics().restore_time.add(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));

@@ -1,7 +1,7 @@
 //! HTTP response bodies: a complete text, or one that is generated page by page as the client reads it.
 
 use crate::clients::Clients;
-use crate::four_letter_words::{ListSink, PathListCursor, SessionOrPath};
+use crate::four_letter_words::{ListSink, PathList, SessionOrPath};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::{Body, Frame, SizeHint};
@@ -22,7 +22,7 @@ const BUFFERED_CHUNKS_MAX: usize = 4;
 pub(super) struct TextWithList {
     pub(super) text: String,
     /// The name of the field that is left empty in `text`, and the list to insert there.
-    pub(super) list: Option<(&'static str, PathListCursor)>,
+    pub(super) list: Option<(&'static str, PathList)>,
 }
 
 impl From<String> for TextWithList {
@@ -46,7 +46,7 @@ pub(super) struct FileChunks {
 /// The unsent part of a body that is generated page by page.
 pub(super) struct PagedBody {
     clients: Rc<Clients>,
-    list: Option<PathListCursor>,
+    list: Option<PathList>,
     fields: JsonFieldWriter,
     /// The text that follows the list.
     suffix: String,

@@ -4,7 +4,8 @@ use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
 use crate::admin_log::Actor;
 use crate::clients::Clients;
-use crate::four_letter_words::{self, NOT_SERVING, PathListCursor, VERSION, data_dirs, dir_size};
+use crate::four_letter_words::{self, NOT_SERVING, PathList, PathListCursor, VERSION, data_dirs, dir_size};
+use crate::login::Login;
 use crate::metrics::GaugeNumber;
 use crate::replica_state::Mode;
 use hyper::StatusCode;
@@ -20,6 +21,13 @@ pub(super) enum HttpMethod {
     Post,
 }
 
+/// The arguments and the caller of a command.
+pub(super) struct Call<'a> {
+    pub(super) query: &'a str,
+    pub(super) actor: Actor<'a>,
+    pub(super) login: Login,
+}
+
 /// The result of a command: its fields, or an error message.
 type CommandReply = Result<Fields, String>;
 
@@ -31,7 +39,7 @@ struct Command {
     names: &'static [&'static str],
     /// Whether the command requires the server to be serving clients.
     needs_server: bool,
-    run: fn(&Clients, &str) -> CommandReply,
+    run: fn(&Clients, &Call<'_>) -> CommandReply,
     /// The placeholder field that `run` leaves empty, and the paged list that fills it.
     list: Option<(&'static str, ListConstructor)>,
 }
@@ -88,7 +96,7 @@ const COMMANDS: [Command; 26] = [
     command(&["zabstate"], false, |clients, _| Ok(zab_state(clients))),
 ];
 
-const fn command(names: &'static [&'static str], needs_server: bool, run: fn(&Clients, &str) -> CommandReply) -> Command {
+const fn command(names: &'static [&'static str], needs_server: bool, run: fn(&Clients, &Call<'_>) -> CommandReply) -> Command {
     Command { names, needs_server, run, list: None }
 }
 
@@ -109,32 +117,28 @@ pub(super) fn links(base_path: &str, other_names: impl Iterator<Item = &'static 
     names.into_iter().map(|name| format!("<a href=\"{base_path}/{name}\">{name}</a>\n<br/>\n")).collect()
 }
 
-pub(super) fn run(
-    clients: &Clients,
-    method: HttpMethod,
-    name: &str,
-    query: &str,
-    actor: Actor<'_>,
-) -> (StatusCode, TextWithList) {
-    let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| method == HttpMethod::Get);
-    let list = found.and_then(|command| command.list).map(|(field, list)| (field, list()));
-
+pub(super) fn run(clients: &Clients, method: HttpMethod, name: &str, call: &Call<'_>) -> (StatusCode, TextWithList) {
     // The status is 200 even if the command fails, because existing scripts expect that.
-    let text = match found {
-        None => render_reply(name, Err(format!("Unknown command: {name}"))),
-        // A leader with `leaderServes=no` counts as serving here.
-        Some(command) if command.needs_server && !clients.core().serving() && !clients.is_read_only() => {
-            render_reply(name, Err(NOT_SERVING.to_owned()))
-        }
-        Some(command) => {
-            let (name, reply) = (command.names[0], (command.run)(clients, query));
-            if ACTIONS.contains(&name) {
-                actor.log(name, if reply.is_ok() { "ok" } else { "BadArguments" });
-            }
-            render_reply(name, reply)
-        }
+    let reject = |status, reason: String| (status, render_reply(name, Err(reason)).into());
+    let found = COMMANDS.iter().find(|command| method == HttpMethod::Get && command.names.contains(&name));
+    let Some(command) = found else { return reject(StatusCode::OK, format!("Unknown command: {name}")) };
+    // A leader with `leaderServes=no` counts as serving here.
+    if command.needs_server && !clients.core().serving() && !clients.is_read_only() {
+        return reject(StatusCode::OK, NOT_SERVING.to_owned());
+    }
+
+    let list = match (command.list, &call.login) {
+        (None, _) => None,
+        (Some((field, cursor)), Ok(ids)) => Some((field, PathList { cursor: cursor(), ids: ids.clone() })),
+        (Some(_), Err(missing)) => return reject(StatusCode::FORBIDDEN, format!("Not authorized: {missing}")),
     };
-    (StatusCode::OK, TextWithList { text, list })
+
+    let name = command.names[0];
+    let reply = (command.run)(clients, call);
+    if ACTIONS.contains(&name) {
+        call.actor.log(name, if reply.is_ok() { "ok" } else { "BadArguments" });
+    }
+    (StatusCode::OK, TextWithList { text: render_reply(name, reply), list })
 }
 
 /// Renders the result of a command as JSON.
@@ -150,7 +154,7 @@ pub(super) fn render_reply(name: &str, reply: CommandReply) -> String {
     text
 }
 
-fn configuration(clients: &Clients, _: &str) -> CommandReply {
+fn configuration(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let config = clients.core().config();
     let (data, log) = data_dirs(config);
     let millis = |duration: std::time::Duration| Json::from(duration.as_millis() as u64);
@@ -201,12 +205,12 @@ fn connection_fields(connection: &ConnectionSummary<'_>, brief: bool) -> Fields 
     all
 }
 
-fn dirs(clients: &Clients, _: &str) -> CommandReply {
+fn dirs(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let (data, log) = data_dirs(clients.core().config());
     Ok(fields([("datadir_size", dir_size(&data).into()), ("logdir_size", dir_size(&log).into())]))
 }
 
-fn dump(clients: &Clients, _: &str) -> CommandReply {
+fn dump(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let (tree, now) = (clients.core().tree(), clients.core().clock().now());
     let expiries = tree.session_expiries().into_iter().map(|(at, sessions)| {
         let millis = (wall().0 + at.since(now)).as_millis();
@@ -215,7 +219,7 @@ fn dump(clients: &Clients, _: &str) -> CommandReply {
     Ok(fields([("expiry_time_to_session_ids", Json::Fields(expiries.collect())), (EPHEMERALS, empty_object())]))
 }
 
-fn hash(clients: &Clients, _: &str) -> CommandReply {
+fn hash(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let tree = clients.core().tree();
     let digests = tree.digest_log().map(|(position, digest)| {
         Json::Fields(fields([
@@ -227,14 +231,13 @@ fn hash(clients: &Clients, _: &str) -> CommandReply {
     Ok(fields([("digests", digests.collect())]))
 }
 
-fn initial_configuration(clients: &Clients, _: &str) -> CommandReply {
-    let file = clients.core().config().file.as_ref();
-    let text = file.and_then(|file| std::fs::read_to_string(file).ok());
+fn initial_configuration(clients: &Clients, _: &Call<'_>) -> CommandReply {
+    let text = clients.core().config().initial_configuration.clone();
     Ok(fields([("initial_configuration", text.map_or(Json::Null, Json::from))]))
 }
 
 /// The zxid of the newest snapshot and its modification time, in Unix seconds.
-fn last_snapshot(clients: &Clients, _: &str) -> CommandReply {
+fn last_snapshot(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let (data, _) = data_dirs(clients.core().config());
     let entries = read_dir(&data).map_err(|error| format!("failed to list {}: {error}", data.display()))?;
     let zxid = |name: &str| u64::from_str_radix(name.strip_prefix("snapshot.")?, 16).ok();
@@ -248,7 +251,7 @@ fn last_snapshot(clients: &Clients, _: &str) -> CommandReply {
     ]))
 }
 
-fn leader(clients: &Clients, _: &str) -> CommandReply {
+fn leader(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let core = clients.core();
     let Some(leader) = core.status().leader.filter(|_| !core.config().is_standalone()) else {
         return Err("server is not initialized".to_owned());
@@ -262,7 +265,7 @@ fn leader(clients: &Clients, _: &str) -> CommandReply {
     ]))
 }
 
-fn monitor(clients: &Clients, _: &str) -> CommandReply {
+fn monitor(clients: &Clients, call: &Call<'_>) -> CommandReply {
     let mode = clients.core().mode();
     let mut reply = fields([("version", VERSION.into()), ("server_state", four_letter_words::server_state(clients).into())]);
     reply.extend(four_letter_words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())));
@@ -271,12 +274,14 @@ fn monitor(clients: &Clients, _: &str) -> CommandReply {
         GaugeNumber::Float(value) => Json::Float(value),
     };
     reply.extend(
-        four_letter_words::with_metrics(clients, |view| view.flat()).into_iter().map(|(name, gauge)| (name, value(gauge))),
+        four_letter_words::with_metrics(clients, &call.login, |view| view.flat())
+            .into_iter()
+            .map(|(name, gauge)| (name, value(gauge))),
     );
     Ok(reply)
 }
 
-fn observers(clients: &Clients, _: &str) -> CommandReply {
+fn observers(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let learners = clients.core().learners().into_iter().filter(|learner| learner.observer && learner.synced);
     let observers: Vec<Json> = learners
         .map(|learner| {
@@ -335,8 +340,8 @@ fn sizes(PacketSizes { last, min: least, max: greatest }: PacketSizes) -> Json {
     ]))
 }
 
-fn set_trace_mask(clients: &Clients, query: &str) -> CommandReply {
-    let value = query.split('&').find_map(|pair| pair.strip_prefix("traceMask="));
+fn set_trace_mask(clients: &Clients, call: &Call<'_>) -> CommandReply {
+    let value = call.query.split('&').find_map(|pair| pair.strip_prefix("traceMask="));
     let Some(value) = value else { return Err("setTraceMask requires long traceMask argument".to_owned()) };
     let mask = value.parse().map_err(|_| format!("setTraceMask requires long traceMask argument, got {value}"))?;
     clients.set_trace_mask(mask);
@@ -362,7 +367,7 @@ fn voting_view(clients: &Clients) -> Fields {
     fields([("current_config", Json::Fields(view.collect()))])
 }
 
-fn watch_summary(clients: &Clients, _: &str) -> CommandReply {
+fn watch_summary(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let znodes::WatchSummary { watchers, paths, watches } = clients.connections().watches().summary();
     Ok(fields([("num_connections", watchers.into()), ("num_paths", paths.into()), ("num_total_watches", watches.into())]))
 }

@@ -28,14 +28,21 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const TRANSFERS_MAX: usize = 10;
 
-/// Replaces the ensemble's tree with the uploaded snapshot. Returns the zxid assigned to it.
+/// Replaces the ensemble's tree with the uploaded snapshot. Returns the zxid assigned to it. The caller must still be authorized
+/// after the upload.
 pub(super) async fn restore(
     core: &ReplicaThreadState,
     body: &mut (impl Body<Data = Bytes> + Unpin),
+    is_authorized: impl Fn() -> bool,
 ) -> Result<Position, Rejection> {
     core.shared.check_restore_preconditions(core.config().me()).map_err(unavailable)?;
     let upload = receive(core, body).await?;
-    let chosen = async { Ok((choose_zxid(core, upload.latest).await?, choose_epoch_floor(core, &upload).await?)) };
+    let chosen = async {
+        if !is_authorized() {
+            return Err((StatusCode::FORBIDDEN, "not authorized: an ACL has changed during the upload".to_owned()));
+        }
+        Ok((choose_zxid(core, upload.latest).await?, choose_epoch_floor(core, &upload).await?))
+    };
     let ((leader_epoch, position), epoch_floor) = match chosen.await {
         Ok(chosen) => chosen,
         Err(rejection) => {

@@ -1,7 +1,6 @@
 //! `snapshot` and `restore` on the client port; see [`zookeeper_wire::snapshot_nodes`].
 //!
-//! More callers reach this port than the admin server, and many ensembles leave the root open while they protect its subtrees.
-//! So an open root grants only what the caller could also do node by node. See also [`crate::config::SuperuserOnly`].
+//! More callers reach this port than the admin server, so it has [further restrictions](crate::config::SuperuserOnly).
 
 use super::backup::{self, BackupCommand};
 use crate::admin_log::Actor;
@@ -17,7 +16,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::spawn_local;
-use znodes::{ErrorCode, Id, Tree};
+use znodes::{ErrorCode, Id};
 use zookeeper_member::{VirtualNodes, VirtualRequest};
 use zookeeper_wire::snapshot_nodes::{ERROR, RESTORE, SAVE};
 
@@ -43,8 +42,6 @@ struct Upload {
     token: String,
     /// `None` after the last piece.
     pieces: Option<mpsc::Sender<Result<Bytes, Aborted>>>,
-    /// The caller's identities, which must still suffice at the end.
-    ids: Vec<Id>,
     /// Each piece extends it, so that a slow caller cannot block other restores for long.
     deadline: Instant,
     result: Option<String>,
@@ -59,10 +56,7 @@ impl SnapshotNodes {
     }
 
     fn begin(&self, clients: Rc<Clients>, command: BackupCommand, request: &VirtualRequest<'_>) -> Result<String, String> {
-        let is_authorized = match command {
-            BackupCommand::Snapshot => request.tree.may_read_all(request.ids),
-            BackupCommand::Restore => request.tree.may_replace_all(request.ids),
-        };
+        let authorized = command.check_acls(clients.core().config(), request.tree, request.ids);
         let superuser_only = clients.core().config().superuser_only;
         let needs_superuser = if command == BackupCommand::Snapshot { superuser_only.snapshot } else { superuser_only.restore };
 
@@ -76,9 +70,7 @@ impl SnapshotNodes {
                  admin.{0}.enabled=true in zoo.cfg and restart the server",
                 command.name()
             )),
-            _ if !is_authorized => Err("not authorized: connect as a superuser, or as a user with all permissions in the ACL \
-                                        of /. If world:anyone has all permissions there, you need access to every node"
-                .to_owned()),
+            _ if authorized.is_err() => authorized.map_err(|advice| format!("not authorized: {advice}")),
             _ if request.is_read_only => Err("the server has no quorum".to_owned()),
             enabled => enabled.map_err(|(_, reason)| reason),
         };
@@ -94,14 +86,15 @@ impl SnapshotNodes {
         let restoring = backup::claim_restore(clients.core()).ok_or("another restore is in progress")?;
         actor.log(command.name(), "started");
         let (pieces, mut receiver) = mpsc::channel(BUFFERED_PIECES_MAX);
-        let (ids, deadline) = (request.ids.to_vec(), Instant::now() + UPLOAD_GRACE);
-        self.upload.replace(Some(Upload { token: token.clone(), pieces: Some(pieces), ids, deadline, result: None }));
+        let ids = request.ids.to_vec();
+        let deadline = Instant::now() + UPLOAD_GRACE;
+        self.upload.replace(Some(Upload { token: token.clone(), pieces: Some(pieces), deadline, result: None }));
         let (upload, piece_bytes) = (self.upload.clone(), PIECE_BYTES.min(clients.core().config().jute_max / 2));
 
         spawn_local(clients.core().panic_watch.clone().task(async move {
             let pieces = futures_util::stream::poll_fn(|cx| receiver.poll_recv(cx));
             let mut body = http_body_util::StreamBody::new(pieces.map(|piece| piece.map(Frame::data)));
-            let restored = backup::run_restore(clients.core(), restoring, &mut body).await.map_err(|(_, reason)| reason);
+            let restored = backup::run_restore(clients.core(), restoring, &ids, &mut body).await.map_err(|(_, reason)| reason);
             let actor = Actor { address: Some(address), session: None, users: &users };
             actor.log(command.name(), restored.as_ref().map_or_else(String::as_str, |_| "ok"));
             if let Some(upload) = upload.borrow_mut().as_mut() {
@@ -157,24 +150,18 @@ impl VirtualNodes for SnapshotNodes {
     fn write(&self, path: &str, data: &Bytes) -> Option<Result<(), ErrorCode>> {
         let token = path.strip_prefix(RESTORE)?.strip_prefix('/')?;
         let mut upload = self.upload.borrow_mut();
-        Some(match (upload.as_mut().filter(|upload| upload.token == token), self.clients.upgrade()) {
-            (Some(upload), Some(clients)) => upload.add(data, &clients.core().tree()),
-            _ => Err(ErrorCode::NoNode),
-        })
+        Some(upload.as_mut().filter(|upload| upload.token == token).ok_or(ErrorCode::NoNode).and_then(|upload| upload.add(data)))
     }
 }
 
 impl Upload {
-    fn add(&mut self, data: &Bytes, tree: &Tree) -> Result<(), ErrorCode> {
+    fn add(&mut self, data: &Bytes) -> Result<(), ErrorCode> {
         let permit = self.pieces.clone().ok_or(ErrorCode::BadArguments)?.try_reserve_owned().map_err(|error| match error {
             TrySendError::Full(_) => ErrorCode::ThrottledOp,
             TrySendError::Closed(_) => ErrorCode::BadArguments,
         })?;
         self.deadline += Duration::from_secs_f64(data.len() as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
-        let rejection = match data.is_empty() {
-            true => (!tree.may_replace_all(&self.ids)).then_some("not authorized: an ACL has changed during the upload"),
-            false => (Instant::now() > self.deadline).then_some("the upload is too slow"),
-        };
+        let rejection = (!data.is_empty() && Instant::now() > self.deadline).then_some("the upload is too slow");
         if data.is_empty() || rejection.is_some() {
             (self.pieces, self.result) = (None, rejection.map(|reason| reply(Err(reason.to_owned()))));
         }

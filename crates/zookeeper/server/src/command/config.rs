@@ -82,7 +82,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     apply_storage_settings(values, &mut config, warnings);
     apply_admin_settings(values, &mut config, warnings)?;
 
-    config.file = values.file().map(PathBuf::from);
+    config.initial_configuration = values.public_text().map(str::to_owned);
     config.quorum_listen_on_all_ips = values.is_true("quorumListenOnAllIPs");
     config.leader_serves = values.is_yes("leaderServes");
     config.read_only_mode = values.is_true("readonlymode.enabled");
@@ -118,6 +118,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     // These steps depend on the authentication and TLS settings above.
     apply_admin_tls(values, &mut config, warnings);
     auth_schemes::apply(values, &mut config, warnings)?;
+    warnings.extend(exposed_data_warning(values, &config));
 
     config.audit = audit::settings(values, Some(&config), warnings);
     Ok(config)
@@ -369,7 +370,9 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
     config.admin_path = values.text("admin.commandURL").to_owned();
     config.admin_snapshot = values.is_true("admin.snapshot.enabled");
     config.admin_restore = values.is_true("admin.restore.enabled");
-    config.superuser_only.restore = !values.is_set("admin.restore.enabled");
+    config.root_grants.snapshot = values.is_set("admin.snapshot.enabled");
+    config.root_grants.restore = values.is_set("admin.restore.enabled");
+    config.superuser_only.restore = !config.root_grants.restore;
     config.admin_restore_bytes_max = values.size("quorate.admin.restore.maxBytes").unwrap_or(config.admin_restore_bytes_max);
     config.admin_interval = values.size("admin.rateLimiterIntervalInMS").map(Duration::from_millis).unwrap_or_default();
 
@@ -381,9 +384,8 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
             Err(error) if !config.is_standalone() => warnings.push(format!("admin server disabled: {error}")),
             result => config.admin_address = Some(result?),
         }
-        warnings.extend(exposed_data_warning(values, config));
     } else {
-        config.superuser_only.snapshot = !values.is_set("admin.snapshot.enabled");
+        config.superuser_only.snapshot = !config.root_grants.snapshot;
         config.superuser_only.client_names =
             !config.four_letter_words.iter().any(|word| ["*", "cons", "stat"].contains(&word.as_str()));
     }
@@ -402,10 +404,14 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
     Ok(())
 }
 
-/// Warns if other hosts can use the admin server's `snapshot` or `restore`. The ACL of `/` is not known before startup.
+/// Warns if other hosts can use the admin server's `snapshot` or `restore` without a verified login. The ACLs are not known
+/// before startup.
 fn exposed_data_warning(values: &ConfiguredValues, config: &Config) -> Option<String> {
     let address = config.admin_address.filter(|address| !address.ip().to_canonical().is_loopback())?;
-    if values.is_true("admin.forceHttps") && values.is_true("admin.needClientAuth") {
+    let required = &config.logins.required;
+    let verifies_logins = !required.is_empty() && required.iter().all(|scheme| scheme == "sasl" || scheme == "x509")
+        || config.client_address.is_none() && config.client_tls.as_ref().is_some_and(crate::ClientTls::requires_certificate);
+    if verifies_logins || values.is_true("admin.forceHttps") && values.is_true("admin.needClientAuth") {
         return None;
     }
 
@@ -416,7 +422,7 @@ fn exposed_data_warning(values: &ConfiguredValues, config: &Config) -> Option<St
         (false, false) => return None,
     };
     Some(format!(
-        "anyone who reaches the admin server on {address} can {action} all data, unless the ACL of / is restricted: set \
+        "anyone who reaches the admin server on {address} can {action} all data, unless ACLs protect it: set \
          {settings}, or require client certificates with admin.forceHttps=true and admin.needClientAuth=true"
     ))
 }

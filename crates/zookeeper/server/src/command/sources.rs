@@ -16,6 +16,9 @@ mod from_flags;
 mod inactive;
 mod unknown;
 
+/// Parts of the lowercase name of a key whose value is a secret.
+const SECRET_WORDS: [&str; 5] = ["passw", "secret", "token", "credential", "superdigest"];
+
 /// Values by key. Absent keys have their defaults.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ConfiguredValues {
@@ -24,6 +27,8 @@ pub(super) struct ConfiguredValues {
     values: BTreeMap<&'static str, LocatedValue>,
     /// The keys set in the file, with members of a key family listed individually.
     in_file: BTreeSet<String>,
+    /// The known settings of the file, without secrets. Comments and unknown keys may hold passwords too.
+    public_text: String,
     /// `server.N`, `group.N` and `weight.N`, in file order.
     members: Vec<Property>,
     /// Class names of the configured authentication providers.
@@ -84,6 +89,7 @@ impl ConfiguredValues {
         for property in without_duplicates(properties, &mut self.warnings) {
             // Java takes any key with these prefixes for a quorum rule, so a misspelled one must not be skipped.
             if ["server.", "group", "weight"].iter().any(|prefix| property.key.starts_with(prefix)) {
+                self.public_text += &(redacted(&property.key, &property.value) + "\n");
                 self.members.push(property);
                 continue;
             }
@@ -96,6 +102,7 @@ impl ConfiguredValues {
                 self.warnings.push(format!("{location}: {}", unknown::key_warning(&name)));
                 continue;
             };
+            self.public_text += &(redacted(&name, &value) + "\n");
             self.in_file.insert(name.clone());
             self.set(key, LocatedValue { key: name, value, location })?;
         }
@@ -152,6 +159,11 @@ impl ConfiguredValues {
         self.file.as_deref()
     }
 
+    /// The known settings of the file, one per line and without secrets.
+    pub(super) fn public_text(&self) -> Option<&str> {
+        self.file.is_some().then_some(&self.public_text)
+    }
+
     pub(super) fn members(&self) -> &[Property] {
         &self.members
     }
@@ -172,7 +184,7 @@ impl ConfiguredValues {
         match self.values.get(name) {
             Some(entry) => ConfigError::InvalidSetting {
                 location: entry.location.clone(),
-                message: format!("{}={} {problem}", entry.key, entry.value),
+                message: format!("{} {problem}", entry.redacted()),
             },
             None => ConfigError::Validation(format!("{name} is not set, and its default {problem}")),
         }
@@ -246,7 +258,7 @@ impl LocatedValue {
         }
         Err(ConfigError::InvalidSetting {
             location: self.location.clone(),
-            message: format!("{}={} must be {expected}", self.key, self.value),
+            message: format!("{} must be {expected}", self.redacted()),
         })
     }
 
@@ -262,11 +274,16 @@ impl LocatedValue {
         ConfigError::InvalidSetting { location: self.location.clone(), message }
     }
 
-    /// Formats as `KEY=VALUE`, with passwords redacted.
     fn redacted(&self) -> String {
-        let secret = self.key.to_ascii_lowercase().contains("passw");
-        format!("{}={}", self.key, if secret { "…" } else { &self.value })
+        redacted(&self.key, &self.value)
     }
+}
+
+/// Formats a setting as `KEY=VALUE`, without the value if the key's name suggests a secret.
+fn redacted(key: &str, value: &str) -> String {
+    let name = key.to_ascii_lowercase();
+    let is_secret = SECRET_WORDS.iter().any(|word| name.contains(word)) && !name.ends_with("path");
+    format!("{key}={}", if is_secret { "…" } else { value })
 }
 
 /// Keeps the last value of each key. Java never sees the earlier values, so they need not be valid.

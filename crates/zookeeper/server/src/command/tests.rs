@@ -89,6 +89,8 @@ fn admin_server_that_exposes_the_data_warns() {
         ("admin.snapshot.enabled=false admin.restore.enabled=false", None),
         ("admin.needClientAuth=true admin.forceHttps=true", None),
         ("admin.enableServer=false", None),
+        ("enforce.auth.enabled=true enforce.auth.schemes=digest", Some("can download or replace all")),
+        ("sessionRequireClientSASLAuth=true authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider", None),
     ] {
         let warning = warning(&format!("admin.serverAddress=0.0.0.0 {settings}"));
         assert_eq!(warning.is_some(), action.is_some(), "{settings}: {warning:?}");
@@ -123,7 +125,7 @@ fn arguments_replace_config_file() {
             .and_then(|mut values| config(&mut values, &mut Vec::new()))
     };
     let config = keys(&["2181", &data, "500", "7"]).unwrap();
-    assert_eq!((config.tick, config.max_client_connections, config.file), (Duration::from_millis(500), 7, None));
+    assert_eq!((config.tick, config.max_client_connections, config.initial_configuration), (Duration::from_millis(500), 7, None));
     assert_eq!(config.admin_address, Some("127.0.0.1:8080".parse().unwrap()));
     let error = keys(&["http", &data]).unwrap_err().to_string();
     assert_eq!(error, "argument 1: clientPort=http must be an integer from 0 to 65535");

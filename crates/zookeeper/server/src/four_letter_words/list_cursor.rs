@@ -2,16 +2,23 @@
 //!
 //! The next page is generated once the client has read the previous one, so memory use is bounded by one page, and other tasks
 //! run in between. An item that exists throughout is listed exactly once. An item that is added or removed concurrently may or
-//! may not be listed.
+//! may not be listed. Each page omits the paths that the current ACLs hide from the caller.
 
 use crate::clients::Clients;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
+use znodes::{Id, Tree};
 use zookeeper_member::ConnectionId;
 
 /// Target page size. A page may exceed it slightly.
 const PAGE_BYTES: usize = 64 << 10;
+
+/// A list for a caller with the identities `ids`.
+pub(crate) struct PathList {
+    pub(crate) cursor: PathListCursor,
+    pub(crate) ids: Vec<Id>,
+}
 
 /// A list, and the position up to which it was written.
 pub(crate) enum PathListCursor {
@@ -42,24 +49,27 @@ pub(crate) trait ListSink {
     fn len(&self) -> usize;
 }
 
-impl PathListCursor {
-    /// Writes the next page. Returns whether more pages follow.
-    pub(crate) fn write_page(&mut self, clients: &Clients, sink: &mut impl ListSink) -> bool {
+impl PathList {
+    /// Writes the next page, which may be empty. Returns whether more pages follow.
+    pub(crate) fn write_page(&mut self, clients: &Clients, sink: &mut dyn ListSink) -> bool {
         let connections = clients.connections();
-        match self {
+        let tree = clients.core().tree();
+        let mut page = Page { sink, tree: &tree, ids: &self.ids, hidden_bytes: 0 };
+
+        match &mut self.cursor {
             PathListCursor::Watchers(cursor) => {
-                paths(connections.watches().by_watcher(), |paths| paths, cursor, |id| connections.session_of(id), sink)
+                page.paths(connections.watches().by_watcher(), |paths| paths, cursor, |id| connections.session_of(id))
             }
-            PathListCursor::Ephemerals(cursor) => paths(clients.core().tree().ephemerals(), |paths| paths, cursor, Some, sink),
+            PathListCursor::Ephemerals(cursor) => page.paths(tree.ephemerals(), |paths| paths, cursor, Some),
             PathListCursor::Watched(cursor) => {
                 let last = cursor.take();
                 for (path, watchers) in connections.watches().by_path(last.as_deref()) {
                     let mut sessions = watchers.filter_map(|id| connections.session_of(id)).peekable();
-                    if sessions.peek().is_some() {
-                        sink.heading(SessionOrPath::Path(path));
+                    if sessions.peek().is_some() && page.admit(path) {
+                        page.sink.heading(SessionOrPath::Path(path));
+                        sessions.for_each(|session| page.sink.line(SessionOrPath::Session(session)));
                     }
-                    sessions.for_each(|session| sink.line(SessionOrPath::Session(session)));
-                    if sink.len() >= PAGE_BYTES {
+                    if page.is_full() {
                         *cursor = Some(path.clone());
                         return true;
                     }
@@ -70,30 +80,56 @@ impl PathListCursor {
     }
 }
 
-/// Writes one page of paths grouped by session, resuming after `cursor`.
-fn paths<K: Ord + Copy, P>(
-    all: &BTreeMap<K, P>,
-    set: fn(&P) -> &BTreeSet<Arc<str>>,
-    cursor: &mut LastWrittenPath<K>,
-    session: impl Fn(K) -> Option<i64>,
-    sink: &mut impl ListSink,
-) -> bool {
-    let from = cursor.as_ref().map_or(Bound::Unbounded, |(key, _)| Bound::Included(*key));
-    for (&key, paths) in all.range((from, Bound::Unbounded)) {
-        let last = cursor.take().filter(|(last_key, _)| *last_key == key).map(|(_, path)| path);
-        let Some(session) = session(key) else { continue };
-        if last.is_none() {
-            sink.heading(SessionOrPath::Session(session));
-        }
+/// The page that is being written.
+struct Page<'a> {
+    sink: &'a mut dyn ListSink,
+    tree: &'a Tree,
+    ids: &'a [Id],
+    /// Total length of the omitted paths. They count toward the page's size, which bounds its work.
+    hidden_bytes: usize,
+}
 
-        let start = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        for path in set(paths).range::<str, _>((start, Bound::Unbounded)) {
-            sink.line(SessionOrPath::Path(path));
-            if sink.len() >= PAGE_BYTES {
-                *cursor = Some((key, path.clone()));
-                return true;
+impl Page<'_> {
+    /// Writes paths grouped by session, resuming after `cursor`. Returns whether more pages follow.
+    fn paths<K: Ord + Copy, P>(
+        &mut self,
+        all: &BTreeMap<K, P>,
+        set: fn(&P) -> &BTreeSet<Arc<str>>,
+        cursor: &mut LastWrittenPath<K>,
+        session: impl Fn(K) -> Option<i64>,
+    ) -> bool {
+        let from = cursor.as_ref().map_or(Bound::Unbounded, |(key, _)| Bound::Included(*key));
+        for (&key, paths) in all.range((from, Bound::Unbounded)) {
+            let last = cursor.take().filter(|(last_key, _)| *last_key == key).map(|(_, path)| path);
+            let Some(session) = session(key) else { continue };
+            if last.is_none() {
+                self.sink.heading(SessionOrPath::Session(session));
+            }
+
+            let start = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+            for path in set(paths).range::<str, _>((start, Bound::Unbounded)) {
+                if self.admit(path) {
+                    self.sink.line(SessionOrPath::Path(path));
+                }
+                if self.is_full() {
+                    *cursor = Some((key, path.clone()));
+                    return true;
+                }
             }
         }
+        false
     }
-    false
+
+    /// Returns whether the caller may see `path`, and otherwise counts it as hidden.
+    fn admit(&mut self, path: &str) -> bool {
+        let is_visible = self.tree.may_list(path, self.ids);
+        if !is_visible {
+            self.hidden_bytes += path.len();
+        }
+        is_visible
+    }
+
+    fn is_full(&self) -> bool {
+        self.sink.len() + self.hidden_bytes >= PAGE_BYTES
+    }
 }

@@ -1,12 +1,13 @@
 //! The listing commands: `cons`, `dump`, `hash`, `wchs`, `wchc` and `wchp`.
 
 use super::date::date;
-use super::list_cursor::{ListSink, PathListCursor, SessionOrPath};
+use super::list_cursor::{ListSink, PathList, PathListCursor, SessionOrPath};
 use crate::clients::{Clients, PagedResponse};
 use crate::replica_state::Mode;
 use consensus::Instant;
 use runtime::clock::wall;
 use std::collections::BTreeMap;
+use znodes::Id;
 use zookeeper_member::ConnectionSummary;
 
 pub(super) fn cons(clients: &Clients) -> String {
@@ -44,7 +45,7 @@ fn line(connection: &ConnectionSummary<'_>, brief: bool) -> String {
 }
 
 /// `dump`: sessions, ephemeral nodes, connections (Java: `DumpCommand`).
-pub(super) fn dump(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
+pub(super) fn dump(clients: &Clients, ids: Vec<Id>) -> (String, Option<Box<dyn PagedResponse>>) {
     let (core, tree) = (clients.core(), clients.core().tree());
     let now = core.clock().now();
 
@@ -67,9 +68,8 @@ pub(super) fn dump(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>
     }
 
     text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", tree.ephemerals().len());
-    let ephemerals =
-        RemainingOutput { cursor: PathListCursor::Ephemerals(None), heading_suffix: ":", footer: connection_expiries };
-    ephemerals.first_page(clients, text)
+    let list = PathList { cursor: PathListCursor::Ephemerals(None), ids };
+    RemainingOutput { list, heading_suffix: ":", footer: connection_expiries }.first_page(clients, text)
 }
 
 /// Appends the sessions, grouped by expiry time.
@@ -117,22 +117,22 @@ pub(super) fn wchs(clients: &Clients) -> String {
 }
 
 /// `wchc`: watches by session.
-pub(super) fn wchc(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
-    watches(clients, PathListCursor::Watchers(None))
+pub(super) fn wchc(clients: &Clients, ids: Vec<Id>) -> (String, Option<Box<dyn PagedResponse>>) {
+    watches(clients, PathList { cursor: PathListCursor::Watchers(None), ids })
 }
 
 /// `wchp`: watches by path.
-pub(super) fn wchp(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
-    watches(clients, PathListCursor::Watched(None))
+pub(super) fn wchp(clients: &Clients, ids: Vec<Id>) -> (String, Option<Box<dyn PagedResponse>>) {
+    watches(clients, PathList { cursor: PathListCursor::Watched(None), ids })
 }
 
-fn watches(clients: &Clients, cursor: PathListCursor) -> (String, Option<Box<dyn PagedResponse>>) {
-    RemainingOutput { cursor, heading_suffix: "", footer: |_| "\n".to_owned() }.first_page(clients, String::new())
+fn watches(clients: &Clients, list: PathList) -> (String, Option<Box<dyn PagedResponse>>) {
+    RemainingOutput { list, heading_suffix: "", footer: |_| "\n".to_owned() }.first_page(clients, String::new())
 }
 
 /// The remaining pages of a response.
 struct RemainingOutput {
-    cursor: PathListCursor,
+    list: PathList,
     heading_suffix: &'static str,
     footer: fn(&Clients) -> String,
 }
@@ -148,7 +148,7 @@ impl RemainingOutput {
 impl PagedResponse for RemainingOutput {
     fn next(&mut self, clients: &Clients) -> (String, bool) {
         let mut page = TextListWriter { text: String::new(), heading_suffix: self.heading_suffix };
-        let has_more = self.cursor.write_page(clients, &mut page);
+        let has_more = self.list.write_page(clients, &mut page);
         if !has_more {
             page.text += &(self.footer)(clients);
         }

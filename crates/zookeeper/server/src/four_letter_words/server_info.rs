@@ -1,6 +1,7 @@
 //! Information about this server, for four-letter words, the AdminServer and Prometheus.
 
 use crate::clients::Clients;
+use crate::login::Login;
 use crate::metrics::{GaugeNumber, Gauges, MetricsInput, QuotaGauges};
 use crate::replica_state::Mode;
 use runtime::process_usage::open_files;
@@ -133,19 +134,21 @@ pub(crate) fn dir_size(dir: &Path) -> u64 {
 }
 
 /// Calls `render` with the server's current gauges and counters.
-pub(crate) fn with_metrics<T>(clients: &Clients, render: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
+pub(crate) fn with_metrics<T>(clients: &Clients, login: &Login, render: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
     let gauges = gauges(clients);
     let audit = clients.audit().map(|audit| audit.counts()).unwrap_or_default();
     let storage = clients.core().shared.integrity().status();
     let quotas = QuotaGauges::sample(&clients.core().tree());
     clients.core().metrics().retain_quota_namespaces(&quotas);
     clients.update_connections(|connections| connections.prune_namespaces(&clients.core().tree()));
+    let names_namespaces = login.as_ref().is_ok_and(|ids| clients.core().tree().may_list("/", ids));
     let (connections, member_counters) = (clients.connections(), clients.core().metrics());
     render(&MetricsInput {
         gauges,
         quotas,
         audit,
         storage,
+        names_namespaces,
         client_counters: connections.counters(),
         member_counters: &member_counters,
     })

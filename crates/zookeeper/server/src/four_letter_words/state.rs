@@ -3,6 +3,7 @@
 use super::server_info::with_metrics;
 use super::{VERSION, lists, peer_state, proposal_sizes, server_state};
 use crate::clients::Clients;
+use crate::login::Login;
 use crate::replica_state::Mode;
 use std::fmt::Write;
 use zookeeper_member::PacketSizes;
@@ -47,13 +48,13 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
 }
 
 /// `mntr` (Java: `MonitorCommand`).
-pub(super) fn mntr(clients: &Clients) -> String {
+pub(super) fn mntr(clients: &Clients, login: &Login) -> String {
     let mode = clients.core().mode();
     let mut text = format!("zk_version\t{VERSION}\nzk_server_state\t{}\n", server_state(clients));
     if let Some(state) = peer_state(mode) {
         text += &format!("zk_peer_state\t{state}\n");
     }
-    for (key, value) in with_metrics(clients, |metrics| metrics.flat()) {
+    for (key, value) in with_metrics(clients, login, |metrics| metrics.flat()) {
         text += &format!("zk_{key}\t{value}\n");
     }
     text

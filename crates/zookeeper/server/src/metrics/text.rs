@@ -134,6 +134,7 @@ mod tests {
             quotas: QuotaGauges::default(),
             audit: AuditCounts::default(),
             storage: StorageStatus::default(),
+            names_namespaces: true,
             client_counters,
             member_counters,
         }
