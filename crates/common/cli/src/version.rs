@@ -1,7 +1,7 @@
 //! The version line that every command prints.
 
 /// The etcd release that Quorate is compatible with.
-pub const ETCD: &str = "3.6.14";
+pub const ETCD: &str = "3.6.18";
 /// The ZooKeeper release that Quorate is compatible with.
 pub const ZOOKEEPER: &str = "3.9.3";
 

@@ -289,7 +289,7 @@ async fn client_port_serves_plain_http() {
     let (status, metrics) = get(&cluster, "/metrics").await;
     assert_eq!(status, 200);
     for line in [
-        "etcd_server_version{server_version=\"3.6.14\"} 1",
+        "etcd_server_version{server_version=\"3.6.18\"} 1",
         "etcd_server_has_leader 1",
         "etcd_server_is_leader 1",
         "etcd_mvcc_put_total 1",
@@ -309,7 +309,7 @@ async fn client_port_serves_plain_http() {
 #[tokio::test]
 async fn leader_sets_cluster_version() {
     let cluster = Cluster::start(3, |_| {}).await;
-    let expected = r#"{"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0"}"#;
+    let expected = r#"{"etcdserver":"3.6.18","etcdcluster":"3.6.0","storage":"3.6.0"}"#;
     while get(&cluster, "/version").await.1 != expected {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }

@@ -70,6 +70,6 @@ async fn peer_port_serves_members_and_version() {
     let (peer, client) = (cluster.configs[0].listen_peer_urls[0].as_str(), cluster.address(0));
     let members = format!("[{{\"id\":{id},\"peerURLs\":[\"{peer}\"],\"name\":\"m1\",\"clientURLs\":[\"http://{client}\"]}}]\n");
     assert_eq!(get("/members").await, (200, members));
-    assert!(get("/version").await.1.starts_with(r#"{"etcdserver":"3.6.14","etcdcluster":""#));
+    assert!(get("/version").await.1.starts_with(r#"{"etcdserver":"3.6.18","etcdcluster":""#));
     assert!(get("/raft/probing").await.1.starts_with(r#"{"OK":true,"Now":"20"#));
 }

@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn responses_match_etcd() {
         let versions = Versions::new(Some("3.6.0"));
-        assert_eq!(to_string(&versions), r#"{"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0"}"#);
+        assert_eq!(to_string(&versions), r#"{"etcdserver":"3.6.18","etcdcluster":"3.6.0","storage":"3.6.0"}"#);
         assert_eq!(to_string(&Health::healthy()), r#"{"health":"true","reason":""}"#);
         // The first two were captured from a Go member.
         let response = PeerHashKvResponse { header: HashKvHeader { revision: 6 }, hash: 1_192_213_516, compact_revision: 5 };

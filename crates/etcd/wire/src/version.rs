@@ -4,7 +4,7 @@ use core::fmt;
 use keyspace::GoRelease;
 
 /// The etcd version that Quorate reports. Clients and peers gate features on it.
-pub const SERVER: &str = "3.6.14";
+pub const SERVER: &str = "3.6.18";
 
 /// Minimum supported cluster version, sent in a header of every peer request.
 pub const MIN_CLUSTER: &str = "3.0.0";

@@ -93,7 +93,7 @@ pub(super) fn page() -> String {
     let methods = METHODS.map(|(name, notes)| [code(name), "supported".to_owned(), notes.to_owned()]);
     let paths = PATHS.map(|row| row.map(str::to_owned));
     format!(
-        "# etcd RPCs and HTTP paths\n\n- **supported**: same responses, error codes and error messages as etcd 3.6.14.\n\n{}\ngRPC reflection is not served, as in \
+        "# etcd RPCs and HTTP paths\n\n- **supported**: same responses, error codes and error messages as etcd 3.6.18.\n\n{}\ngRPC reflection is not served, as in \
          etcd.\n\n## HTTP\n\n{}",
         table(["method", "support", "notes"], methods),
         table(["path", "support", "notes"], paths)

@@ -79,7 +79,6 @@ impl Printer {
                     .plain("Leader", status.leader)
                     .plain("IsLearner", status.is_learner)
                     .plain("RaftIndex", status.raft_index)
-                    .plain("RaftTerm", status.raft_term)
                     .plain("RaftAppliedIndex", status.raft_applied_index)
                     .plain("Errors", format!("[{}]", status.errors.join(" ")))
                     .quoted("Endpoint", endpoint)
