@@ -34,10 +34,7 @@ const SNAPSHOT_COMMANDS_OFF: &str = "admin.snapshot.enabled=false\nadmin.restore
 const ROOT_ACL: &str = "x509:CN=operator:cdrwa";
 
 /// Prefixes of the commands to skip, with reasons.
-const SKIPPED: [(&str, &str); 2] = [
-    ("quorate zk reconfig --add", "opens a plaintext port, and is tested in `zookeeper::reconfig`"),
-    ("observerMasterPort=", "is a setting"),
-];
+const SKIPPED: [(&str, &str); 1] = [("observerMasterPort=", "is a setting")];
 
 #[test]
 fn backup_runbook_works_on_a_hardened_ensemble() {
@@ -157,10 +154,8 @@ fn membership_runbook_works_on_a_hardened_ensemble() {
     operator.configure(4, &[1, 2, 3, 4], &settings);
     operator.start(&[4]);
     // The shell remaps only a port that directly follows a host.
-    for election_port in [3888, 3988, 4088, 4188] {
-        let remapped = format!(":{}", operator.shell.port(election_port));
-        operator.shell.replace(&format!(":{election_port}"), &remapped);
-    }
+    let election_port = format!(":{}", operator.shell.port(4188));
+    operator.shell.replace(":4188", &election_port);
     let lines = commands(&page("zookeeper/membership.md"));
     for line in lines.iter().filter(|line| !is_skipped("docs/zookeeper/membership.md", line, &SKIPPED)) {
         operator.shell.run(&as_user("super", line));

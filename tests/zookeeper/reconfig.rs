@@ -1,6 +1,7 @@
 //! `reconfigEnabled=true` as Kubernetes operators use it: one host per server, default ports, and zoo.cfg from a template.
 
 mod addresses;
+mod secure_port;
 
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
 use crate::support::{network, quorate_binary, stderr_text, wait};

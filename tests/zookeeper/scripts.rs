@@ -79,7 +79,7 @@ impl Drop for Installation {
 #[test]
 fn server_starts_restarts_and_stops_by_pid_file() {
     let home = Installation::new("");
-    home.expect("zkServer.sh version", 0, "Apache ZooKeeper, version 3.9.3 2024-");
+    home.expect("zkServer.sh version", 0, "Apache ZooKeeper, version 3.10.0 2026-");
     home.expect("zkServer.sh strat", 2, "{start|start-foreground|stop|");
     home.expect("zkServer.sh print-cmd", 0, "logs/zookeeper-zk-server-host.out' 2>&1 < /dev/null");
     home.start("start");

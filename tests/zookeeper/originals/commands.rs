@@ -79,7 +79,7 @@ fn config_shows_and_reconfig_changes_membership() {
     let (code, _, stderr) = zk(&hosts, &["reconfig", "--remove", "3"]);
     assert!(code == Some(1) && stderr.contains("permission denied"), "{stderr}");
     let admin = "--auth=digest:super:super";
-    let (_, _, stderr) = zk(&hosts, &["reconfig", "--add", "server.4=127.0.0.1:1:2", admin]);
+    let (_, _, stderr) = zk(&hosts, &["reconfig", "--add", "server.4=127.0.0.1:1:1", admin]);
     assert!(stderr.contains("the new membership is invalid"), "{stderr}");
     let (code, after, stderr) = zk(&hosts, &["reconfig", "--remove", "3", "--version", version, admin]);
     assert!(code == Some(0) && !after.contains("server.3="), "{after}{stderr}");

@@ -3,7 +3,7 @@
 /// The etcd release that Quorate is compatible with.
 pub const ETCD: &str = "3.6.18";
 /// The ZooKeeper release that Quorate is compatible with.
-pub const ZOOKEEPER: &str = "3.9.3";
+pub const ZOOKEEPER: &str = "3.10.0";
 
 /// Quorate's version, followed by the compatible etcd and ZooKeeper versions.
 pub fn version() -> String {

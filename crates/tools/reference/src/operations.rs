@@ -56,7 +56,7 @@ pub(super) fn page() -> String {
         [code(name), number.to_string(), notes.to_owned()]
     });
     format!(
-        "# ZooKeeper operations\n\nReplies and errors match ZooKeeper 3.9.3. See the [size \
+        "# ZooKeeper operations\n\nReplies and errors match ZooKeeper 3.10.0. See the [size \
          limits](../../COMPATIBILITY.md#requests-and-replies).\n\n{}",
         table(["operation", "opcode", "support"], rows)
     )

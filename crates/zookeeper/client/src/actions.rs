@@ -282,8 +282,8 @@ async fn reconfig(connection: &mut Connection, connection_args: &ConnectionArgs,
             Failure::Message("reconfig is not supported by a standalone server".to_owned())
         }
         ClientError::Rejected(code) if code == ErrorCode::BadArguments.number() => Failure::Message(
-            "the new membership is invalid: --add takes server.ID=HOST:PORT:PORT;CLIENT_PORT (use --members for a server without a \
-             client port), a server's ports must differ, and enough participants must remain"
+            "the new membership is invalid: --add takes server.ID=HOST:PORT:PORT, followed by ;CLIENT_PORT or ;;SECURE_PORT if \
+             all current lines have a client address or Java leads; a server's ports must differ, and enough participants must remain"
                 .to_owned(),
         ),
         error => failure_at("reconfig")(error),

@@ -13,8 +13,6 @@ use zookeeper_wire::opcode;
 
 /// Maximum reply size, unless `jute.maxbuffer` is larger. Java builds replies of up to 2 GB.
 const REPLY_BYTES_MAX: usize = 256 << 20;
-/// The same for multiRead, with which a small request can repeat a large node.
-const MULTI_READ_BYTES_MAX: usize = 64 << 20;
 
 /// One of the most frequent reads: getData, exists, getChildren and getChildren2.
 pub(crate) struct SimpleRead<'a> {
@@ -169,8 +167,13 @@ impl Reader<'_> {
 
     /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after each one.
     fn multi_read(&mut self, ops: Vec<QueryOp>) {
+        let limits = self.view.tree.settings().multi_read;
+        if ops.len() > limits.ops {
+            return self.reply_with_code(ErrorCode::BadArguments.number());
+        }
+
         let mut results = Vec::with_capacity(ops.len());
-        let (mut bytes, limit) = (0, self.reply_limit(MULTI_READ_BYTES_MAX));
+        let mut bytes = 0;
         for read in ops {
             let kind = if matches!(read, QueryOp::GetData { .. }) { opcode::GET_DATA } else { opcode::GET_CHILDREN };
             let response = self.query_tree(&read);
@@ -178,17 +181,20 @@ impl Reader<'_> {
                 self.out.counters.mntr.read_per_namespace.record_response(path, response);
             }
 
-            let result = match response {
+            bytes += response.as_ref().map_or(0, content_size);
+            if bytes > limits.response_bytes {
+                self.view.work.add(bytes);
+                return self.reply_with_code(ErrorCode::BadArguments.number());
+            }
+            if bytes > self.reply_limit() {
+                self.view.work.add(bytes);
+                return self.reject_too_long(bytes, self.reply_limit());
+            }
+
+            results.push(match response {
                 Ok(response) => MultiOpResult::Done { kind, response },
                 Err(error) => MultiOpResult::Failed { code: error.number() },
-            };
-
-            bytes += result_size(&result);
-            if bytes > limit {
-                self.view.work.add(bytes);
-                return self.reject_too_long(bytes, limit);
-            }
-            results.push(result);
+            });
         }
 
         self.send_response(&Ok(OpResponse::Multi(results)));
@@ -212,12 +218,12 @@ impl Reader<'_> {
     /// Appends a reply with an estimated size of `bytes`, unless that exceeds the limit.
     fn reply_within_limit(&mut self, bytes: usize, encode: impl FnOnce(&mut BytesMut)) {
         self.view.work.add(bytes);
-        let limit = self.reply_limit(REPLY_BYTES_MAX);
+        let limit = self.reply_limit();
         if bytes > limit { self.reject_too_long(bytes, limit) } else { self.reply(encode) }
     }
 
-    fn reply_limit(&self, default: usize) -> usize {
-        default.max(self.frame_bytes_max)
+    fn reply_limit(&self) -> usize {
+        REPLY_BYTES_MAX.max(self.frame_bytes_max)
     }
 
     /// Java sends such a reply, and its client drops the connection. Applications therefore split a batch after CONNECTIONLOSS,
@@ -248,13 +254,17 @@ fn result_size(result: &MultiOpResult) -> usize {
 }
 
 fn response_size(response: &OpResponse) -> usize {
+    STAT_BYTES + content_size(response)
+}
+
+/// Encoded size of a response's variable part.
+fn content_size(response: &OpResponse) -> usize {
     let strings = |strings: &[String]| strings.iter().map(|string| string.len() + 4).sum::<usize>();
-    STAT_BYTES
-        + match response {
-            OpResponse::Data { data, .. } => data.as_ref().map_or(0, bytes::Bytes::len),
-            OpResponse::Children { children, .. } => strings(children),
-            OpResponse::Paths(paths) => strings(paths),
-            OpResponse::Multi(results) => results.iter().map(result_size).sum(),
-            _ => 0,
-        }
+    match response {
+        OpResponse::Data { data, .. } => data.as_ref().map_or(0, bytes::Bytes::len),
+        OpResponse::Children { children, .. } => strings(children),
+        OpResponse::Paths(paths) => strings(paths),
+        OpResponse::Multi(results) => results.iter().map(result_size).sum(),
+        _ => 0,
+    }
 }

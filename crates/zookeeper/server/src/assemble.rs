@@ -49,6 +49,7 @@ pub(crate) fn tree_settings(config: &Config) -> Settings {
         container_check_interval: config.container_check_interval,
         containers_per_minute: config.containers_per_minute,
         container_never_used: config.container_never_used,
+        multi_read: config.multi_read,
         hash_seed: random_u64(),
         schemes: AuthSchemes {
             sasl: config.sasl_in_acls,

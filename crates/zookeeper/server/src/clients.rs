@@ -27,6 +27,7 @@ pub(crate) use listen::serve;
 
 use crate::admin_log::RejectedActionLog;
 use crate::audit::AuditLog;
+use crate::config::ClientPort;
 use crate::metrics::MemberCounters;
 use crate::net::encryption::is_port_probe;
 use crate::replica_state::{Mode, ReplicaThreadState};
@@ -93,8 +94,8 @@ pub(crate) struct Clients {
     serving_changed: Notify,
     /// The reason that the client ports are closed.
     pub(crate) withdrawal: watch::Sender<Option<replica::Impairment>>,
-    /// The address that the plaintext port should have, if any.
-    plaintext_endpoints: watch::Sender<Vec<HostPort>>,
+    /// The address that each [`ClientPort`] should have, if any.
+    endpoints: [watch::Sender<Vec<HostPort>>; 2],
     stopping: watch::Sender<bool>,
     /// Whether the replica loop has stopped.
     is_aborted: Cell<bool>,
@@ -138,8 +139,8 @@ impl Clients {
         connections.set_load_observer(usage.clone());
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
 
-        let plaintext_endpoint =
-            config.client_address.map(|address| HostPort { host: address.ip().to_string(), port: address.port() });
+        let endpoint = |address: SocketAddr| HostPort { host: address.ip().to_string(), port: address.port() };
+        let endpoints = ClientPort::ALL.map(|port| watch::Sender::new(Vec::from_iter(port.configured(config).map(endpoint))));
         let clients = Clients {
             connections: RefCell::new(connections),
             sockets: RefCell::new(ClientSockets::new(published.clone())),
@@ -156,7 +157,7 @@ impl Clients {
             // The default in Java's `ZooTrace`.
             trace_mask: Cell::new(0b1_0011_0010),
             serving_since: Cell::default(),
-            plaintext_endpoints: watch::Sender::new(Vec::from_iter(plaintext_endpoint)),
+            endpoints,
             stopping: watch::Sender::new(false),
             is_aborted: Cell::new(false),
             audit: OnceCell::new(),
@@ -172,11 +173,6 @@ impl Clients {
 
     pub(crate) fn core(&self) -> &Rc<ReplicaThreadState> {
         &self.core
-    }
-
-    /// Moves the plaintext port after a reconfig. Connected clients stay.
-    pub(crate) fn move_plaintext_port(&self, endpoint: HostPort) {
-        self.plaintext_endpoints.send_replace(vec![endpoint]);
     }
 
     /// Sends audit events to `log`, except those of the transactions up to `replayed`.
@@ -412,7 +408,7 @@ impl Clients {
         writer: &Rc<SocketWriter>,
         certificate: Option<VerifiedPeerCertificate>,
     ) -> Option<ConnectionId> {
-        if *self.stopping.borrow() {
+        if *self.stopping.borrow() || self.is_closed(writer.port) {
             return None;
         }
         if self.connections().is_full() {

@@ -13,6 +13,7 @@ mod encryption;
 mod kafka_script;
 mod kerberos_auth;
 mod keys;
+mod listed_tls;
 mod members;
 pub mod pod;
 mod scripts;
@@ -155,7 +156,7 @@ fn serve(config: Config) -> ExitCode {
                 StartError::Listen { address, .. } if Some(address) == admin => 4,
                 StartError::Listen { address, .. } if !non_peer_addresses.contains(&Some(address)) => 14,
                 StartError::Resolve { .. } => 14,
-                StartError::Data(_) | StartError::InUse(_) | StartError::Disk(_) => 3,
+                StartError::Data(_) | StartError::Membership(_) | StartError::InUse(_) | StartError::Disk(_) => 3,
                 // The exit code of a Rust program that panics.
                 StartError::Panicked => 101,
                 _ => 1,
@@ -168,7 +169,11 @@ fn serve(config: Config) -> ExitCode {
         }
         Ok(Err(error)) => {
             tracing::error!("stopped: {error}");
-            if matches!(error, FatalError::Setting(_)) { exit_code::fatal(2) } else { ExitCode::FAILURE }
+            if matches!(error, FatalError::Setting(_) | FatalError::Membership(_)) {
+                exit_code::fatal(2)
+            } else {
+                ExitCode::FAILURE
+            }
         }
     }
 }

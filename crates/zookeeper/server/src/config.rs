@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use zookeeper_member::LoginSettings;
-use zookeeper_wire::config::{Ensemble, Server};
+use zookeeper_wire::config::{Ensemble, HostPort, Server};
 
 /// The file in dataDir in which a server remembers its archive.
 pub(crate) const BACKUP_STATE_FILE: &str = "quorate.backup";
@@ -165,6 +165,8 @@ pub struct Config {
     pub containers_per_minute: u32,
     /// `znode.container.maxNeverUsedIntervalMs`: age at which a container that never had a child is deleted. Zero means never.
     pub container_never_used: Duration,
+    /// `multiRead.maxOps` and `multiRead.maxResponseBytes`.
+    pub multi_read: znodes::MultiReadLimits,
     /// `jute.maxbuffer`: maximum size of a request or any of its fields, in bytes.
     pub jute_max: usize,
     /// `jute.maxbuffer.extrasize`: additional bytes allowed for a transaction.
@@ -296,7 +298,8 @@ impl Config {
             skip_acl: false,
             container_check_interval: Duration::from_secs(60),
             containers_per_minute: 10_000,
-            container_never_used: Duration::ZERO,
+            container_never_used: Duration::from_secs(300),
+            multi_read: znodes::MultiReadLimits::default(),
             jute_max: 0xf_ffff,
             jute_extra: 0xf_ffff,
             digest: true,
@@ -338,6 +341,13 @@ impl Config {
         self.reconfig.is_some() && Position::from_zxid(self.ensemble.version).index > 0
     }
 
+    /// Whether the server starts with a secure client port and no plaintext one. No membership then opens the latter.
+    pub(crate) fn is_tls_only(&self) -> bool {
+        // After a reconfig, the plaintext address in the server's line may be unresolved.
+        let is_listed = self.own_server().is_some_and(|server| server.client.is_some());
+        self.secure_client_address.is_some() && self.client_address.is_none() && !is_listed
+    }
+
     /// Whether this server stops responding to clients whose sessions no quorum confirms.
     pub(crate) fn has_session_leases(&self) -> bool {
         !self.is_standalone() && (self.failure_detector || !self.election_hold.is_zero())
@@ -366,6 +376,41 @@ impl Config {
     /// Timeout for an unresponsive leader or learner.
     pub(crate) fn sync_timeout(&self) -> Duration {
         self.tick * self.sync_limit
+    }
+}
+
+/// One of a server's two client ports.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ClientPort {
+    Plaintext,
+    Secure,
+}
+
+impl ClientPort {
+    pub(crate) const ALL: [ClientPort; 2] = [ClientPort::Plaintext, ClientPort::Secure];
+
+    /// The name in the log and in the verdict.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            ClientPort::Plaintext => "client",
+            ClientPort::Secure => "secure client",
+        }
+    }
+
+    /// The port's address in a `server.N` line.
+    pub(crate) fn listed(self, server: &Server) -> Option<&HostPort> {
+        match self {
+            ClientPort::Plaintext => server.client.as_ref(),
+            ClientPort::Secure => server.secure_client.as_ref(),
+        }
+    }
+
+    /// The port's address at startup.
+    pub(crate) fn configured(self, config: &Config) -> Option<SocketAddr> {
+        match self {
+            ClientPort::Plaintext => config.client_address,
+            ClientPort::Secure => config.secure_client_address,
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use storage::DiskError;
 use storage::repair::Damage;
 use zookeeper_storage::{LogError, OpenError, SnapshotError};
+use zookeeper_wire::config::UnreadableMembership;
 
 /// An error that prevents a server from starting.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +34,9 @@ pub enum StartError {
     /// The data directory is unusable or corrupt.
     #[error("{0}")]
     Data(String),
+    /// The data directory has a membership that this version cannot parse.
+    #[error(transparent)]
+    Membership(#[from] UnreadableMembership),
     /// Another process has locked the data directory.
     #[error("{0}")]
     InUse(String),
@@ -59,7 +63,7 @@ impl StartError {
     /// Whether every restart would fail in the same way until the operator changes the settings or the data directory.
     pub fn is_permanent(&self) -> bool {
         match self {
-            StartError::NotAMember { .. } | StartError::Data(_) => true,
+            StartError::NotAMember { .. } | StartError::Data(_) | StartError::Membership(_) => true,
             StartError::Disk(error) => error.is_permanent(),
             // A port in use may be released, and a missing local address may be assigned later.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
@@ -100,6 +104,9 @@ pub enum FatalError {
     /// This version cannot decode the data on disk or in the log.
     #[error("{0}")]
     Data(String),
+    /// The leader has a membership that this version cannot parse.
+    #[error(transparent)]
+    Membership(#[from] UnreadableMembership),
     /// This server's settings do not match the ensemble's data.
     #[error("{0}")]
     Setting(String),

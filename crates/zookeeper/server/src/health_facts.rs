@@ -32,7 +32,7 @@ pub(crate) async fn run(clients: Rc<Clients>) {
         serve_peers(&clients),
         serve_clients(&clients),
         health.ensemble.serve(async || collect(&clients).await),
-        health.files.serve(async || own::read_files(clients.core().config()).await),
+        health.files.serve(async || own::read_files(clients.core()).await),
     );
 }
 
@@ -131,9 +131,8 @@ fn link_contact(core: &ReplicaThreadState, peer: NodeId) -> Contact {
 }
 
 async fn own_report(clients: &Clients) -> ServerReport {
-    let config = clients.core().config();
-    let [plaintext, tls] =
-        [clients.core().client_address.get(), config.secure_client_address].map(|address| Some(address?.port()));
+    let core = clients.core();
+    let [plaintext, tls] = [core.client_address.get(), core.secure_client_address.get()].map(|address| Some(address?.port()));
     let version = concat!("Quorate ", env!("CARGO_PKG_VERSION")).to_owned();
     ServerReport { version, ports: ClientPorts { plaintext, tls }, facts: facts(clients).await }
 }

@@ -1,5 +1,6 @@
 //! Messages between the protocol loop, the replica loop and the admin server.
 
+use crate::config::ClientPort;
 use crate::disk::ReceivedSnapshot;
 use crate::engine::{Replica, Tree};
 use crate::error::FatalError;
@@ -20,9 +21,9 @@ pub(crate) enum MessageFromProtocol {
         position: Position,
         tree: Box<Tree>,
     },
-    /// The membership has changed, and with it this server's client address, if one is given.
+    /// The membership has changed, and with it these client ports. A port without an address closes.
     MembershipChanged {
-        client: Option<HostPort>,
+        moves: Vec<(ClientPort, Option<HostPort>)>,
     },
     /// A leadership transfer has begun, and waits for [`MessageFromReplica::ClientsDrained`].
     DrainClients,

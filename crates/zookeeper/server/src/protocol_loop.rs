@@ -47,7 +47,7 @@ use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, SplitDecision};
 use zookeeper_member::iteration::pass_to_protocol;
 use zookeeper_storage::PublishedSnapshot;
-use zookeeper_wire::config::{Ensemble, ensemble_state, reconfigure, reconfigure_single_address};
+use zookeeper_wire::config::{Ensemble, UnreadableMembership, ensemble_state, reconfigure, reconfigure_single_address};
 use zookeeper_wire::quorum::SenderInfo;
 
 /// The `Send` components from which the protocol loop is built on its thread.
@@ -116,6 +116,8 @@ struct ProtocolLoop {
     requested_restore: Option<(PreparedRestore, i64)>,
     /// The notification of a membership change, which follows the reports of the current effects.
     membership_change: Option<MessageFromProtocol>,
+    /// Stops the server after this iteration.
+    unreadable_membership: Option<UnreadableMembership>,
     /// The last transaction that the timeline has as committed.
     marked_commit: Position,
 }
@@ -188,6 +190,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         restore: None,
         requested_restore: None,
         membership_change: None,
+        unreadable_membership: None,
         marked_commit: Position::ZERO,
     };
 
@@ -219,6 +222,9 @@ impl ProtocolLoop {
 
             if let Err(error) = event_loop::run_iteration(self, now, &mut batch) {
                 return error;
+            }
+            if let Some(error) = self.unreadable_membership.take() {
+                return error.into();
             }
             self.end_iteration();
             self.record_contacts(read_peers);

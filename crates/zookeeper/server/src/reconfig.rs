@@ -21,7 +21,9 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use tracing::warn;
 use zab::ReconfigSetup;
-use zookeeper_wire::config::{Ensemble, Server, membership, read_membership};
+use znodes::Tree;
+use zookeeper_storage::Recovered;
+use zookeeper_wire::config::{Ensemble, Server, UnreadableMembership, check_logged, check_snapshot, membership, read_membership};
 
 /// The protocol's initial reconfig state.
 pub(crate) fn reconfiguration(config: &Config, logged: &[Entry]) -> Option<ReconfigSetup> {
@@ -29,6 +31,15 @@ pub(crate) fn reconfiguration(config: &Config, logged: &[Entry]) -> Option<Recon
     let mut pending: Vec<_> = reconfig.pending.iter().map(membership).chain(logged.iter().filter_map(read_membership)).collect();
     pending.sort_by_key(|membership| membership.version);
     Some(ReconfigSetup { read: read_membership, present: membership(&config.ensemble), pending })
+}
+
+/// Checks that the protocol will miss no membership in the snapshot or the log. Java may have written them.
+pub(crate) fn check_recovered(config: &Config, recovered: &Recovered, tree: &Tree) -> Result<(), UnreadableMembership> {
+    if config.reconfig.is_none() {
+        return Ok(());
+    }
+    check_snapshot(tree, config.ensemble.version)?;
+    recovered.reconfigs.iter().chain(&recovered.tail).try_for_each(|entry| check_logged(entry, config.ensemble.version))
 }
 
 /// Disables the files beside zoo.cfg if they cannot be written, as in a mounted ConfigMap.
@@ -48,6 +59,7 @@ pub(crate) struct DynamicConfigFiles {
     me: NodeId,
     /// The addresses that this server listens on.
     local: Server,
+    is_tls_only: bool,
     /// The membership version that zoo.cfg refers to.
     version: u64,
     pending: Option<Ensemble>,
@@ -57,7 +69,14 @@ impl DynamicConfigFiles {
     pub(crate) fn new(config: &Config) -> Option<DynamicConfigFiles> {
         let ReconfigSettings { file, file_version, mut pending, .. } = config.reconfig.clone()?;
         let local = config.own_server()?.clone();
-        Some(DynamicConfigFiles { zoo_cfg: file?, me: config.me(), local, version: file_version, pending: pending.pop() })
+        Some(DynamicConfigFiles {
+            zoo_cfg: file?,
+            me: config.me(),
+            local,
+            is_tls_only: config.is_tls_only(),
+            version: file_version,
+            pending: pending.pop(),
+        })
     }
 
     /// Checks at startup that the files are writable.
@@ -84,7 +103,7 @@ impl DynamicConfigFiles {
         if active.version > self.version && !is_joining {
             let mut active = active.clone();
             if let Some(server) = active.servers.get_mut(&self.me) {
-                *server = server.for_listening(&self.local);
+                *server = server.for_listening(&self.local, self.is_tls_only);
                 self.local = server.clone();
             }
             // Write the dynamic file before zoo.cfg points to it, so that a crash leaves a valid configuration.
@@ -110,13 +129,16 @@ impl DynamicConfigFiles {
         if !lines.iter().any(|line| key(line) == b"dynamicConfigFile") {
             self.write(&self.with_suffix(".bak"), &before)?;
         }
-        // Keep `clientPort` unless this server's `server.N` line has a client port.
-        let has_client = ensemble.servers.get(&self.me).is_some_and(|server| server.client.is_some());
+        // Keep the keys of a client port unless this server's `server.N` line has that port.
+        let own = ensemble.servers.get(&self.me);
+        let has_client = own.is_some_and(|server| server.client.is_some());
+        let has_secure_client = own.is_some_and(|server| server.secure_client.is_some());
         let is_superseded = |line: &[u8]| {
             let key = key(line);
             let moved: &[&[u8]] = &[b"server.", b"group", b"weight", b"dynamicConfigFile", b"peerType", b"version"];
             moved.iter().any(|moved| key.starts_with(moved))
                 || has_client && key.starts_with(b"clientPort") && key != b"clientPortListenBacklog"
+                || has_secure_client && key.starts_with(b"secureClientPort")
         };
         let mut after: Vec<u8> = lines.into_iter().filter(|line| !is_superseded(line)).flatten().copied().collect();
         if after.last().is_some_and(|&last| last != b'\n') {
@@ -199,7 +221,8 @@ mod tests {
         let (zoo_cfg, before) = (dir.path().join("zoo.cfg"), "server.1=a:1:2\nserver.2=b:1:2\n");
         fs::write(&zoo_cfg, before).unwrap();
         let local = Server::parse("b:1:2").unwrap();
-        let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(2), local, version: 0, pending: None };
+        let mut files =
+            DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(2), local, is_tls_only: false, version: 0, pending: None };
 
         files.store(&"server.1=a:1:2\nversion=100000000".parse().unwrap(), None).unwrap();
         assert_eq!(fs::read_to_string(&zoo_cfg).unwrap(), before);
@@ -214,7 +237,14 @@ mod tests {
         let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  ;3\n  server.2 = b:1:2\ngroups.1=1:2\nsyncLimit=5";
         fs::write(&zoo_cfg, before).unwrap();
         let local = Server::parse("a:1:2;3").unwrap();
-        let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), local, version: 1 << 32, pending: None };
+        let mut files = DynamicConfigFiles {
+            zoo_cfg: zoo_cfg.clone(),
+            me: NodeId(1),
+            local,
+            is_tls_only: false,
+            version: 1 << 32,
+            pending: None,
+        };
         let read = |name: &str| fs::read_to_string(dir.path().join(name));
         let ensemble =
             |version: u64| -> Ensemble { format!("server.10=c:1:2\nserver.2=b:1:2;4\nversion={version:x}").parse().unwrap() };

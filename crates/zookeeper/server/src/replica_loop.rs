@@ -223,13 +223,16 @@ impl ReplicaLoop {
             }
             MessageFromProtocol::Installed { position, tree } => {
                 info!(zxid = format_args!("{:x}", position.zxid()), "installed the leader's snapshot");
+                if self.core.config().reconfig.is_some() {
+                    zookeeper_wire::config::check_snapshot(&tree, self.core.servers().version)?;
+                }
                 self.admin_requests.cancel_snapshots();
                 self.core.installs.update(|installs| installs + 1);
                 self.handle(Event::Installed { snapshot: self.snapshot(position), machine: tree });
             }
-            MessageFromProtocol::MembershipChanged { client } => {
-                if let Some(endpoint) = client {
-                    self.clients.move_plaintext_port(endpoint);
+            MessageFromProtocol::MembershipChanged { moves } => {
+                for (port, endpoint) in moves {
+                    self.clients.move_port(port, endpoint);
                 }
                 self.update_config_node();
             }

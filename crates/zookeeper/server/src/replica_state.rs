@@ -18,6 +18,7 @@ use crate::disk::UploadedSnapshotImporter;
 use crate::engine::{Event, Replica, Tree};
 use crate::messages::AdminRequest;
 use crate::metrics::MemberCounters;
+use crate::net::encryption::ClientTls;
 use crate::status::{HealthState, ProtocolStatus, SharedStatus, lock};
 use consensus::{NodeId, Position, Role};
 use journal::StatusEvent;
@@ -47,6 +48,8 @@ pub(crate) struct ReplicaThreadState {
     pub(super) serving: Cell<bool>,
     /// The address of the plaintext client port, which a reconfig can change.
     pub(crate) client_address: Cell<Option<SocketAddr>>,
+    /// The same for the secure client port.
+    pub(crate) secure_client_address: Cell<Option<SocketAddr>>,
     /// Detects panics in tasks that must run for the server's lifetime.
     pub(crate) panic_watch: PanicWatch,
     /// The leaders of the last few minutes.
@@ -116,6 +119,7 @@ impl ReplicaThreadState {
             shared,
             serving: Cell::new(false),
             client_address: Cell::new(None),
+            secure_client_address: Cell::new(None),
             panic_watch: PanicWatch::default(),
             leader_history: RefCell::default(),
             uploads,
@@ -132,6 +136,12 @@ impl ReplicaThreadState {
     /// The counters of both loops. Holding the guard blocks the protocol loop.
     pub(crate) fn metrics(&self) -> MutexGuard<'_, MemberCounters> {
         lock(&self.shared.metrics)
+    }
+
+    /// The client TLS settings, unless they only wait for a reconfig to open the secure port.
+    pub(crate) fn active_client_tls(&self) -> Option<&ClientTls> {
+        let tls = self.config().client_tls.as_ref()?;
+        (tls.port_unification || self.secure_client_address.get().is_some()).then_some(tls)
     }
 
     /// The settings that the server was started with.

@@ -21,7 +21,7 @@ fn election_port_refuses_connections_while_loading() {
     for id in 1..=3 {
         let (quorum_port, election_port) = if id == 1 { (quorum_port, election_port) } else { (free_port(), free_port()) };
         let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port }];
-        config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
+        config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None, secure_client: None });
     }
     // Invalid snapshots that are slow to read: sparse files in which one node has 2 GB of zeros.
     let data = dir.path().join("version-2");

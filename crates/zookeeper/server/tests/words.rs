@@ -40,14 +40,14 @@ fn only_whitelisted_words_are_executed() {
     );
     let lines = |word: &str| server.word(word).lines().map(str::to_owned).collect::<Vec<_>>();
     let stat = lines("stat");
-    assert!(stat[0].starts_with("Zookeeper version: 3.9.3-"), "{stat:?}");
+    assert!(stat[0].starts_with("Zookeeper version: 3.10.0-"), "{stat:?}");
     assert_eq!(stat[1], "Clients:");
     assert!(stat.contains(&"Node count: 5".to_owned()), "{stat:?}");
     for key in ["clientPort=", "dataDir=", "tickTime=3000", "minSessionTimeout=6000", "serverId=0"] {
         assert!(lines("conf").iter().any(|line| line.starts_with(key)), "conf is missing {key}");
     }
     for key in
-        ["zk_version\t3.9.3-", "zk_server_state\tstandalone", "zk_znode_count\t5", "zk_avg_latency\t", "zk_cnt_fsynctime\t"]
+        ["zk_version\t3.10.0-", "zk_server_state\tstandalone", "zk_znode_count\t5", "zk_avg_latency\t", "zk_cnt_fsynctime\t"]
     {
         assert!(lines("mntr").iter().any(|line| line.starts_with(key)), "mntr is missing {key}");
     }

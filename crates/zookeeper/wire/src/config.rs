@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! server.1=10.0.0.1:2888:3888:participant;0.0.0.0:2181
-//! server.2=10.0.0.2:2888:3888:participant;0.0.0.0:2181
+//! server.2=10.0.0.2:2888:3888:participant;0.0.0.0:2181;0.0.0.0:2281
 //! server.3=10.0.0.3:2888:3888:observer
 //! group.1=1:2
 //! weight.1=1
@@ -17,12 +17,14 @@ mod membership;
 mod reconfig;
 mod server;
 mod text;
+mod unreadable;
 mod wildcards;
 
 pub use address::HostPort;
 pub use membership::{ensemble_from_membership, ensemble_from_txn, ensemble_state, membership, read_membership};
 pub use reconfig::{reconfigure, reconfigure_single_address};
 pub use server::{QuorumAndElectionAddress, Server};
+pub use unreadable::{UnreadableMembership, check_announced, check_logged, check_snapshot};
 
 use consensus::{Configuration, Hierarchy, NodeId};
 use std::collections::BTreeMap;

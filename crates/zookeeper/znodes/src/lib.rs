@@ -12,7 +12,7 @@
 //!                                                    snapshot.rs, restore.rs
 //! ```
 //!
-//! The tree must be indistinguishable from Apache ZooKeeper 3.9's, including Stat fields, the order of validation errors, and the
+//! The tree must be indistinguishable from Apache ZooKeeper 3.10's, including Stat fields, the order of validation errors, and the
 //! tree digest. Each rule cites the corresponding Java class.
 //!
 //! [`Watches`] are not replicated. Each server tracks its own clients' watches, and fires them with the events of the
@@ -79,7 +79,7 @@ pub use quota_check::{QuotaLimit, QuotaResource, QuotaViolation, QuotaViolations
 pub use reconfig::{EnsembleState, Reconfig};
 pub use replace::ConfigZnodeContent;
 pub use request::{ClientWriteRequest, CreateMode, WriteOp};
-pub use settings::{AuthSchemes, Charset, Settings};
+pub use settings::{AuthSchemes, Charset, MultiReadLimits, Settings};
 pub use share::PublishableNode;
 pub use snapshot::SnapshotCursor;
 pub use space::SpaceCursor;

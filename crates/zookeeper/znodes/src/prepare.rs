@@ -8,6 +8,7 @@ use crate::owner::{EphemeralOwner, TTL_MAX};
 use crate::path::{self, CONFIG};
 use crate::paths::{self, PathSet};
 use crate::pending::PendingNode;
+use crate::quota;
 use crate::reconfig::is_own_reconfig;
 use crate::sizes::{MULTI_OP_OVERHEAD_BYTES, TXN_OVERHEAD_BYTES};
 use crate::{
@@ -191,6 +192,7 @@ impl Tree {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
 
+        quota::check_node(&path, data.as_deref())?;
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
         self.check_quota(&path, 1, bytes.len() as i64)?;
         if ephemeral {
@@ -251,6 +253,7 @@ impl Tree {
         check_path(&path)?;
         let mut node = self.pending_node(&path)?;
         self.settings.check_acl(&node.acl, Permissions::WRITE, &ctx.ids)?;
+        quota::check_node(&path, data.as_deref())?;
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
         self.check_quota(&path, 0, bytes.len() as i64 - node.data_length as i64)?;
 

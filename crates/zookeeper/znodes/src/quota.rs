@@ -3,6 +3,7 @@
 //! The quota of `/a` is stored as text in two nodes: the limits in `/zookeeper/quota/a/zookeeper_limits`, and the usage in
 //! `/zookeeper/quota/a/zookeeper_stats`. Each server updates the usage locally, without transactions.
 
+use crate::ErrorCode;
 use crate::path::{self, QUOTA};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -62,6 +63,29 @@ fn target<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     (target.len() > 1 && target.starts_with('/')).then_some(target)
 }
 
+/// Rejects a quota node for the root, or with malformed data. Either stops a Java server before 3.9.7 when it applies the write, and
+/// at every restart (Java: `PrepRequestProcessor.validateQuotaData`).
+pub(crate) fn check_node(path: &str, data: Option<&[u8]>) -> Result<(), ErrorCode> {
+    let Some((target, name)) = path.strip_prefix(QUOTA).and_then(|rest| rest.rsplit_once('/')) else { return Ok(()) };
+    let is_below_quota = target.is_empty() || target.starts_with('/');
+    if !is_below_quota || !matches!(name, LIMITS | STATS) {
+        return Ok(());
+    }
+    if !target.is_empty() && data.is_some_and(is_well_formed) { Ok(()) } else { Err(ErrorCode::BadArguments) }
+}
+
+/// Follows Java's `String.split`, which drops only trailing empty parts.
+fn is_well_formed(data: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(data);
+    let text = text.trim_end_matches([',', ';']);
+    let is_valid_pair = |pair: &str| {
+        let mut parts = pair.trim_end_matches('=').split('=');
+        parts.next().is_some_and(|key| !key.is_empty())
+            && parts.next().is_some_and(|value| value.is_empty() || value.parse::<i64>().is_ok())
+    };
+    !text.starts_with([',', ';']) && text.split([',', ';']).filter(|pair| !pair.is_empty()).all(is_valid_pair)
+}
+
 /// Returns the path of the limits node for `path`.
 pub fn limits_of(path: &str) -> String {
     format!("{QUOTA}{path}/{LIMITS}")
@@ -84,7 +108,7 @@ impl QuotaValues {
         QuotaValues { values: [("count".to_string(), count), ("bytes".to_string(), bytes)].into() }
     }
 
-    /// Parses leniently, treating invalid values as unset. (Java servers fail on them.)
+    /// Parses leniently, treating invalid values as unset. Older servers have accepted them.
     pub fn parse(text: &[u8]) -> QuotaValues {
         let text = String::from_utf8_lossy(text);
         let pairs = text.split([',', ';']).filter_map(|pair| {

@@ -146,6 +146,12 @@ impl Tree {
         self.nodes.find(CONFIG).map_or(0, |slot| self.nodes.get(slot).stat.mzxid)
     }
 
+    /// The configuration in `/zookeeper/config`. `None` if a client has overwritten it, which changes the node's version.
+    pub fn configuration_text(&self) -> Option<&[u8]> {
+        let node = self.nodes.get(self.nodes.find(CONFIG)?);
+        if node.stat.version == -1 { node.data.as_deref() } else { None }
+    }
+
     /// All paths in the subtree at `top`, in pre-order. For tools and tests.
     pub fn paths(&self, top: &str) -> Vec<String> {
         self.nodes.find(top).map_or(Vec::new(), |slot| self.nodes.subtree(slot).map(|node| String::from(&*node.path)).collect())

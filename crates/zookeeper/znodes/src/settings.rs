@@ -50,8 +50,25 @@ pub struct Settings {
     pub containers_per_minute: u32,
     /// znode.container.maxNeverUsedIntervalMs: age at which a container that never had a child is deleted. Zero disables this.
     pub container_never_used: Duration,
+    /// multiRead.maxOps and multiRead.maxResponseBytes.
+    pub multi_read: MultiReadLimits,
     /// Seed for path hashing. It must be secret, so that clients cannot craft collisions.
     pub hash_seed: u64,
+}
+
+/// Limits for multiRead, with which a small request can repeat a large node. A request above them gets BADARGUMENTS.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MultiReadLimits {
+    /// Maximum number of operations.
+    pub ops: usize,
+    /// Maximum total size of the data and of the children's names.
+    pub response_bytes: usize,
+}
+
+impl Default for MultiReadLimits {
+    fn default() -> MultiReadLimits {
+        MultiReadLimits { ops: 1000, response_bytes: 64 << 20 }
+    }
 }
 
 /// The default charset of a JVM. Java uses it for the paths in the tree digest, and to decode `digest` credentials.
@@ -102,6 +119,7 @@ impl Default for Settings {
             container_check_interval: Duration::from_secs(60),
             containers_per_minute: 10_000,
             container_never_used: Duration::ZERO,
+            multi_read: MultiReadLimits::default(),
             hash_seed: 0,
         }
     }

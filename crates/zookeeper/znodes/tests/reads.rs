@@ -121,6 +121,21 @@ fn set_quota(leader: &mut Leader, path: &str, limits: &str) {
 }
 
 #[test]
+fn malformed_quota_nodes_are_rejected() {
+    let mut leader = leader();
+    set_quota(&mut leader, "/a", "count=-1,bytes=5=;countHardLimit=9;");
+    for name in ["zookeeper_limits", "zookeeper_stats"] {
+        let path = format!("/zookeeper/quota/a/{name}");
+        for data in ["x", "count=", "count=many", "=1", ",count=1"] {
+            assert_eq!(leader.execute(set(&path, data, -1)), Err(ErrorCode::BadArguments), "{data}");
+        }
+        leader.execute(set(&path, "", -1)).unwrap();
+        assert_eq!(leader.execute(create(&format!("/zookeeper/quota/{name}"), "count=1")), Err(ErrorCode::BadArguments));
+        leader.execute(create(&format!("/zookeeper/{name}"), "x")).unwrap();
+    }
+}
+
+#[test]
 fn usage_is_tracked_while_quota_exists() {
     let mut leader = leader();
     leader.execute(create("/a", "12")).unwrap();

@@ -44,7 +44,12 @@ pub(super) fn is_rejection(code: i32) -> bool {
 fn server(id: NodeId, observer: bool) -> Server {
     let host = format!("m{id}");
     let client = Some(HostPort { host: host.clone(), port: 2181 });
-    Server { addresses: vec![QuorumAndElectionAddress { host, quorum_port: 2888, election_port: 3888 }], observer, client }
+    Server {
+        addresses: vec![QuorumAndElectionAddress { host, quorum_port: 2888, election_port: 3888 }],
+        observer,
+        client,
+        secure_client: None,
+    }
 }
 
 /// Converts a configuration to ZooKeeper's representation.

@@ -119,7 +119,7 @@ pub struct ConfigArgs {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["add", "remove", "members", "file"]))]
 pub struct ReconfigArgs {
-    /// Servers to add or update: server.ID=HOST:PORT:PORT;CLIENT_PORT
+    /// Servers to add or update: server.ID=HOST:PORT:PORT;CLIENT_PORT;SECURE_PORT, where the last two are optional
     #[arg(long, value_name = "SERVER,...", conflicts_with_all = ["members", "file"])]
     pub add: Vec<String>,
     /// IDs of the servers to remove

@@ -22,7 +22,7 @@ const fn syntax(
     CommandSyntax { name, options, arity, usage }
 }
 
-const COMMANDS: [CommandSyntax; 29] = [
+const COMMANDS: [CommandSyntax; 30] = [
     syntax(
         "addWatch",
         &["m:"],
@@ -37,6 +37,7 @@ const COMMANDS: [CommandSyntax; 29] = [
     syntax("delete", &["v:"], (1, 1), "delete [-v version] path"),
     syntax("deleteall", &["b:"], (1, 1), "deleteall path [-b batch size]"),
     syntax("delquota", &["n", "b", "N", "B"], (1, 1), "delquota [-n|-b|-N|-B] path"),
+    syntax("exit", &[], (0, 0), "exit "),
     syntax("get", &["s", "w", "b", "x"], (1, 1), "get [-s] [-w] [-b] [-x] path"),
     syntax("getAcl", &["s"], (1, 1), "getAcl [-s] path"),
     syntax("getAllChildrenNumber", &[], (1, 1), "getAllChildrenNumber path"),
@@ -114,7 +115,7 @@ impl Command {
 
     /// Whether the command closes the session.
     pub(super) fn is_quit(&self) -> bool {
-        matches!(self.name, "quit" | "close")
+        matches!(self.name, "quit" | "exit" | "close")
     }
 
     pub(super) fn path(&self) -> &str {

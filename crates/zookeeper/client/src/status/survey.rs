@@ -99,7 +99,8 @@ impl Survey {
         let (mut targets, mut addresses) = (Vec::new(), Vec::new());
         for (id, server) in &ensemble.servers {
             let reported_port = base.ports.get(&id.0).and_then(|ports| if uses_tls { ports.tls } else { ports.plaintext });
-            let port = reported_port.or(server.client.as_ref().filter(|_| !uses_tls).map(|client| client.port));
+            let listed = if uses_tls { &server.secure_client } else { &server.client };
+            let port = reported_port.or(listed.as_ref().map(|client| client.port));
             let (key, is_seed) = (id.0.to_string(), id.0 == base.id);
             let derived = client_address(ensemble, server, port, &seed.address);
             let known = self.addresses.get(&key).cloned();
@@ -181,8 +182,9 @@ fn client_address(ensemble: &Ensemble, server: &Server, port: Option<u16>, seed:
     let (peer, seed) = (server.addresses.first()?.quorum(), HostPort::parse(seed)?);
     let on_host = ensemble.servers.values().filter(|other| other.addresses.iter().any(|address| address.host == peer.host));
     let port = port.or((on_host.count() == 1).then_some(seed.port))?;
+    let listed = server.client_addresses().find(|client| client.port == port).or(server.client.as_ref());
     let listed =
-        server.client.clone().filter(|client| !client.is_wildcard() && (!client.is_machine_local() || peer.is_machine_local()));
+        listed.cloned().filter(|client| !client.is_wildcard() && (!client.is_machine_local() || peer.is_machine_local()));
     let address = HostPort { port, ..listed.unwrap_or(peer) };
     // The loopback addresses of a remote ensemble would lead to other servers.
     (!address.is_wildcard() && (!address.is_machine_local() || seed.is_machine_local())).then(|| address.to_string())

@@ -201,7 +201,7 @@ fn sync_waits_for_replica_and_blocks_later_reads() {
 #[test]
 fn oversized_reply_closes_the_connection_after_the_earlier_replies() {
     for is_queued in [false, true] {
-        let mut harness = Harness::new();
+        let mut harness = Harness::with(|settings| settings.tree.multi_read.response_bytes = usize::MAX);
         let id = harness.client();
         harness.commit_write(id, create("/big", ""));
         harness.call(id, &RequestWithHeader::write(2, set_zeros("/big", 1_000_000)));
@@ -210,12 +210,26 @@ fn oversized_reply_closes_the_connection_after_the_earlier_replies() {
         }
 
         harness.call(id, &RequestWithHeader::read(3, QueryOp::MultiRead(vec![get("/none")]), false));
-        harness.call(id, &RequestWithHeader::read(4, QueryOp::MultiRead(vec![get("/big"); 100]), false));
+        harness.call(id, &RequestWithHeader::read(4, QueryOp::MultiRead(vec![get("/big"); 300]), false));
         harness.call(id, &RequestWithHeader::read(5, get("/none"), false));
         harness.run_iteration();
         assert_eq!(harness.received(id), ["2 ok", "3 ok"]);
         assert!(harness.is_closed(id));
     }
+}
+
+#[test]
+fn multi_read_above_a_limit_is_rejected_and_the_connection_stays_open() {
+    let mut harness = Harness::with(|settings| settings.tree.multi_read = znodes::MultiReadLimits { ops: 3, response_bytes: 8 });
+    let id = harness.client();
+    harness.commit_write(id, create("/a", "four"));
+
+    for (xid, path, count) in [(2, "/none", 3), (3, "/none", 4), (4, "/a", 2), (5, "/a", 3)] {
+        harness.call(id, &RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get(path); count]), false));
+    }
+    harness.run_iteration();
+    assert_eq!(harness.received(id), ["2 ok", "3 error -8", "4 ok", "5 error -8"]);
+    assert!(!harness.is_closed(id));
 }
 
 #[test]

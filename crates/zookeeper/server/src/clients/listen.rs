@@ -2,6 +2,7 @@
 
 use super::halves::{self, Reader, Writer};
 use super::{Clients, socket_task};
+use crate::config::ClientPort;
 use crate::error::StartError;
 use crate::net::address::ReservedPort;
 use crate::net::encryption::{ClientStream, ClientTls};
@@ -9,7 +10,7 @@ use crate::net::movable::MovablePort;
 use runtime::descriptors::ClientDescriptors;
 use runtime::task::spawn_local;
 use runtime::withdrawal::{reopen, reserve_port};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::io;
@@ -21,7 +22,8 @@ use tls::VerifiedPeerCertificate;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
+use zookeeper_wire::config::HostPort;
 
 /// Maximum connections on a TLS-enabled port that have neither finished the handshake nor sent plaintext.
 const HANDSHAKES_MAX: usize = 1000;
@@ -37,32 +39,79 @@ pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: 
     let (core, panic_watch) = (&clients.core, &clients.core.panic_watch);
     let tls = &core.config().client_tls;
     let plain_port_mode = tls.clone().filter(|tls| tls.port_unification).map_or(Encryption::None, Encryption::Optional);
-    let secure_port_mode = tls.clone().map_or(Encryption::None, Encryption::Required);
-    let backlog = core.config().client_backlog;
-    if let Some(port) = secure {
-        spawn_local(panic_watch.task(accept(clients.clone(), port.listen(backlog)?, secure_port_mode)));
+    if let Some(tls) = tls {
+        open(clients, ClientPort::Secure, secure, Encryption::Required(tls.clone()))?;
     }
-
-    let serve_plain = {
-        let clients = clients.clone();
-        move |listener: TcpListener| {
-            clients.core.client_address.set(listener.local_addr().ok());
-            spawn_local(clients.core.panic_watch.task(accept(clients.clone(), listener, plain_port_mode.clone())))
-        }
-    };
-    let mut plain_port = MovablePort::new("client", false, backlog, serve_plain);
-    match plain.map(|port| port.listen(backlog)) {
-        Some(Ok(listener)) => plain_port.adopt(listener),
-        Some(Err(error)) if !core.config().is_reconfigured() => return Err(error),
-        _ => {}
-    }
-    spawn_local(panic_watch.task(plain_port.follow(clients.plaintext_endpoints.subscribe(), core.shared.recorders.clone())));
+    open(clients, ClientPort::Plaintext, plain, plain_port_mode)?;
 
     spawn_local(panic_watch.task(close_idle_connections(clients.clone())));
     spawn_local(panic_watch.task(super::availability::monitor(clients.clone())));
     spawn_local(panic_watch.task(sweep_watches(clients.clone())));
     spawn_local(panic_watch.task(super::kerberos_auth::dispatch_tokens(clients.clone())));
     Ok(())
+}
+
+/// Serves one port, at the address that was bound at startup and then at those of later memberships.
+fn open(
+    clients: &Rc<Clients>,
+    port: ClientPort,
+    reserved: Option<ReservedPort>,
+    encryption: Encryption,
+) -> Result<(), StartError> {
+    let core = &clients.core;
+    let backlog = core.config().client_backlog;
+    let serve = {
+        let clients = clients.clone();
+        move |listener: TcpListener| {
+            clients.bound_address(port).set(listener.local_addr().ok());
+            spawn_local(clients.core.panic_watch.task(accept(clients.clone(), port, listener, encryption.clone())))
+        }
+    };
+
+    let mut movable = MovablePort::new(port.name(), false, backlog, serve);
+    match reserved.map(|reserved| reserved.listen(backlog)) {
+        Some(Ok(listener)) => movable.adopt(listener),
+        Some(Err(error)) if !core.config().is_reconfigured() => return Err(error),
+        _ => {}
+    }
+    let endpoints = clients.endpoints[port as usize].subscribe();
+    spawn_local(core.panic_watch.task(movable.follow(endpoints, core.shared.recorders.clone())));
+    Ok(())
+}
+
+impl Clients {
+    /// Moves a port after a reconfig, and its clients stay connected. Without an endpoint, closes the port and disconnects them.
+    pub(crate) fn move_port(&self, port: ClientPort, endpoint: Option<HostPort>) {
+        if port == ClientPort::Secure && self.core.config().client_tls.is_none() {
+            self.core.shared.recorders.set_port_bound(port.name(), endpoint.is_none());
+            if let Some(endpoint) = endpoint {
+                error!(
+                    "Error reconfiguring secure client port: cannot serve {endpoint}, because this server has no usable TLS \
+                     settings: set ssl.keyStore.location and ssl.trustStore.location, and restart it"
+                );
+            }
+            return;
+        }
+
+        if endpoint.is_none() {
+            info!("closing the {} port, which the membership no longer has", port.name());
+            self.bound_address(port).set(None);
+            self.sockets.borrow().shut_down(port);
+        }
+        self.endpoints[port as usize].send_replace(Vec::from_iter(endpoint));
+    }
+
+    /// Whether a reconfig has removed the port. Its listener and pending handshakes may still deliver a connection.
+    pub(super) fn is_closed(&self, port: ClientPort) -> bool {
+        self.endpoints[port as usize].borrow().is_empty()
+    }
+
+    fn bound_address(&self, port: ClientPort) -> &Cell<Option<SocketAddr>> {
+        match port {
+            ClientPort::Plaintext => &self.core.client_address,
+            ClientPort::Secure => &self.core.secure_client_address,
+        }
+    }
 }
 
 /// The TLS mode of a client port.
@@ -105,7 +154,7 @@ impl Drop for HandshakeCountGuard {
     }
 }
 
-async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Encryption) {
+async fn accept(clients: Rc<Clients>, port: ClientPort, mut listener: TcpListener, encryption: Encryption) {
     if let Ok(address) = listener.local_addr() {
         match encryption {
             Encryption::None => info!(%address, "listening for clients"),
@@ -148,7 +197,7 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
                             Some(threads) => halves::from_mailbox(threads.serve(stream, address, None)),
                             None => halves::from_stream(ClientStream::Plain(stream)),
                         };
-                        spawn_local(socket_task::serve(clients.clone(), halves, address, None));
+                        spawn_local(socket_task::serve(clients.clone(), port, halves, address, None));
                         continue;
                     }
                     Encryption::Optional(tls) => (tls.clone(), true),
@@ -168,7 +217,7 @@ async fn accept(clients: Rc<Clients>, mut listener: TcpListener, encryption: Enc
                     let result = handshake(&clients, stream, address, tls, is_optional).await;
                     drop((permit, guard));
                     match result {
-                        Ok((halves, certificate)) => socket_task::serve(clients, halves, address, certificate).await,
+                        Ok((halves, certificate)) => socket_task::serve(clients, port, halves, address, certificate).await,
                         Err(error) => clients.on_handshake_failed(address, &error),
                     }
                 });

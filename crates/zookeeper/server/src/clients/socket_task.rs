@@ -6,6 +6,7 @@
 use super::Clients;
 use super::halves::{Reader, Writer};
 use super::mailbox::Mailbox;
+use crate::config::ClientPort;
 use bytes::BytesMut;
 use consensus::Instant;
 use std::cell::{Cell, RefCell};
@@ -31,6 +32,8 @@ pub(super) const READS_PER_POLL: usize = 4;
 
 /// The write side of a connection's socket.
 pub(super) struct SocketWriter {
+    /// The port that accepted the connection.
+    pub(super) port: ClientPort,
     writer: RefCell<Option<Writer>>,
     /// Set if the socket is on another thread. Every send must reach the mailbox, even a full one, because that revokes its read
     /// permit.
@@ -50,8 +53,9 @@ pub(super) struct SocketWriter {
 }
 
 impl SocketWriter {
-    fn new(writer: Writer, mailbox: Option<Arc<Mailbox>>) -> SocketWriter {
+    fn new(port: ClientPort, writer: Writer, mailbox: Option<Arc<Mailbox>>) -> SocketWriter {
         SocketWriter {
+            port,
             writer: RefCell::new(Some(writer)),
             mailbox,
             is_full: Cell::new(false),
@@ -89,7 +93,7 @@ impl SocketWriter {
     }
 
     /// Signals the end of the output.
-    fn shutdown(&self) {
+    pub(super) fn shutdown(&self) {
         // Dropping the write half sends EOF to the client.
         self.writer.borrow_mut().take();
         self.notify();
@@ -145,12 +149,13 @@ impl SocketWriter {
 /// Serves a connection until either side closes it.
 pub(super) async fn serve(
     clients: Rc<Clients>,
+    port: ClientPort,
     halves: (Reader, Writer),
     address: SocketAddr,
     certificate: Option<VerifiedPeerCertificate>,
 ) {
     let (mut reader, writer) = halves;
-    let socket = Rc::new(SocketWriter::new(writer, reader.mailbox()));
+    let socket = Rc::new(SocketWriter::new(port, writer, reader.mailbox()));
     let Some(id) = clients.connect(address, &socket, certificate) else { return };
 
     while std::future::poll_fn(|context| poll(&clients, id, &socket, &mut reader, context)).await == YieldOrEnd::Yield {

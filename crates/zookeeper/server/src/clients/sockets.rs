@@ -1,6 +1,7 @@
 //! The table of sockets that receive the connections' output.
 
 use super::socket_task::SocketWriter;
+use crate::config::ClientPort;
 use bytes::BytesMut;
 use consensus::Instant;
 use std::rc::Rc;
@@ -31,6 +32,11 @@ impl ClientSockets {
     pub(super) fn get(&self, id: ConnectionId) -> Option<&SocketWriter> {
         let (_, writer) = self.slots.get(id.slot())?.as_ref().filter(|(other, _)| *other == id)?;
         Some(writer)
+    }
+
+    /// Ends the connections that `port` has accepted.
+    pub(super) fn shut_down(&self, port: ClientPort) {
+        self.slots.iter().flatten().filter(|(_, writer)| writer.port == port).for_each(|(_, writer)| writer.shutdown());
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = ConnectionId> {

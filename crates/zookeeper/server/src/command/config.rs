@@ -5,8 +5,10 @@ use super::encryption::{apply_admin_tls, client_tls, peer_tls};
 use super::error::ConfigError;
 use super::keys::{PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
 use super::sources::ConfiguredValues;
-use super::{audit, auth_schemes, data_directory, members};
+use super::value::parse_interval;
+use super::{audit, auth_schemes, data_directory, listed_tls, members};
 use crate::Config;
+use crate::config::ClientPort;
 use crate::membership::stored_memberships;
 use archive::BackupSettings;
 use cli::paths::resolved;
@@ -19,11 +21,14 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use zookeeper_wire::config::{Ensemble, HostPort};
+use znodes::MultiReadLimits;
+use zookeeper_wire::config::{Ensemble, HostPort, Server};
 use zookeeper_wire::words::FourLetterWord;
 
 const DEFAULT_METRICS: &str = "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider";
 const NO_METRICS: &str = "org.apache.zookeeper.metrics.impl.NullMetricsProvider";
+/// Minimum interval between purges. They run on the thread that syncs the transaction log.
+const PURGE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Validates `values` and builds the server configuration.
 pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) -> Result<Config, ConfigError> {
@@ -55,13 +60,17 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     if values.text("java.net.preferIPv4Stack").eq_ignore_ascii_case("true") {
         cli::socket::restrict_to_ipv4();
     }
-    config.client_address = client_address(values, id, &ensemble)?;
+    let own_line = id.and_then(|id| ensemble.servers.get(&NodeId(id)));
+    if let Some(id) = id {
+        listed_tls::enable(values, NodeId(id), &ensemble, distributed);
+    }
+    config.client_address = client_address(values, ClientPort::Plaintext, own_line, &ensemble)?;
     values.check_rejected(distributed.then_some(&ensemble), warnings)?;
     values.discard_incomplete_tls(config.client_address.is_some(), warnings);
     discard_unusable_jaas_key(values, warnings);
 
     let values = &*values;
-    config.secure_client_address = secure_client_address(values)?;
+    config.secure_client_address = client_address(values, ClientPort::Secure, own_line, &ensemble)?;
     if config.client_address.is_none() && config.secure_client_address.is_none() {
         warnings.push("clientPort is not set: this server will not accept client connections".to_owned());
     }
@@ -109,8 +118,11 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.peer_logins = peer_logins(values, distributed, warnings)?.map(Arc::new);
 
     config.client_tls = client_tls(values, warnings)?;
+    listed_tls::prepare(values, &mut config, warnings);
     config.peer_tls = if distributed { peer_tls(values, warnings)? } else { None };
-    config.x509_in_acls = config.client_tls.is_some() || values.has_provider(X509_PROVIDER);
+    // A leader needs the scheme to check the writes of other servers' TLS clients.
+    let has_secure_line = config.ensemble.servers.values().any(|server| server.secure_client.is_some());
+    config.x509_in_acls = config.client_tls.is_some() || has_secure_line || values.has_provider(X509_PROVIDER);
     config.x509_super = Some(values.text("X509AuthenticationProvider.superUser").to_owned()).filter(|text| !text.is_empty());
     config.sasl_in_acls = values.has_provider(SASL_PROVIDER);
     config.sasl_wildcard_user = Some(values.text("letAnySaslUserDoX").to_owned()).filter(|text| !text.is_empty());
@@ -126,19 +138,26 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
 
 /// With `reconfigEnabled`, applies the membership in the data directory, and the addresses that it gives this server.
 fn recover_membership(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
+    let is_tls_only = config.is_tls_only();
     let (Some(configured), Some(reconfig)) = (config.own_server().cloned(), &mut config.reconfig) else { return Ok(()) };
     let stored = stored_memberships(&config.data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?;
     let chosen =
         zookeeper_member::stored_membership::choose(&config.ensemble, std::mem::take(&mut reconfig.pending), &stored, warnings)
             .map_err(ConfigError::DataDir)?;
     (config.ensemble, reconfig.pending) = (chosen.active, chosen.pending);
-    let local = config.own_server().unwrap_or(&configured).for_listening(&configured);
-    let has_moved = local.addresses != configured.addresses || config.is_reconfigured() && local.client != configured.client;
-    if let Some(client) = &local.client
-        && (has_moved || config.client_address.is_none_or(|address| address.port() != client.port))
-    {
-        config.client_address = member_client_address(client, values, &config.ensemble)?;
-    }
+
+    let local = config.own_server().unwrap_or(&configured).for_listening(&configured, is_tls_only);
+    let address = |port: ClientPort| {
+        let (before, after) = (port.listed(&configured), port.listed(&local));
+        let has_moved = local.addresses != configured.addresses || config.is_reconfigured() && before != after;
+        match (after, port.configured(config)) {
+            (Some(listed), Some(address)) if !has_moved && address.port() == listed.port => Ok(Some(address)),
+            (Some(listed), _) => member_client_address(listed, values, &config.ensemble),
+            (None, _) if before.is_some() => Ok(None),
+            (None, address) => Ok(address),
+        }
+    };
+    (config.client_address, config.secure_client_address) = (address(ClientPort::Plaintext)?, address(ClientPort::Secure)?);
     config.local_server = Some(local);
     Ok(())
 }
@@ -191,33 +210,37 @@ fn check_role(values: &ConfiguredValues, id: u64, observer: bool, warnings: &mut
     Ok(())
 }
 
-/// The client address, from `clientPort` and `clientPortAddress` or from the part of `server.N` after `;`.
-fn client_address(values: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble) -> Result<Option<SocketAddr>, ConfigError> {
-    let member_address = id.and_then(|id| ensemble.servers.get(&NodeId(id))).and_then(|server| server.client.as_ref());
-    if !values.is_set("clientPort") {
-        if values.is_set("clientPortAddress") {
-            return Err(values.invalid("clientPortAddress", "requires clientPort"));
+/// The address of a client port, from its keys or from this server's `server.N` line.
+fn client_address(
+    values: &ConfiguredValues,
+    port: ClientPort,
+    own_line: Option<&Server>,
+    ensemble: &Ensemble,
+) -> Result<Option<SocketAddr>, ConfigError> {
+    let (port_key, host_key) = match port {
+        ClientPort::Plaintext => ("clientPort", "clientPortAddress"),
+        ClientPort::Secure => ("secureClientPort", "secureClientPortAddress"),
+    };
+    let listed = own_line.and_then(|server| port.listed(server));
+    if !values.is_set(port_key) {
+        if values.is_set(host_key) {
+            return Err(values.invalid(host_key, &format!("requires {port_key}")));
         }
-        return member_address.map_or(Ok(None), |member_address| member_client_address(member_address, values, ensemble));
+        return listed.map_or(Ok(None), |listed| member_client_address(listed, values, ensemble));
     }
 
-    let port = values.number("clientPort") as u16;
-    let host = match values.text("clientPortAddress") {
-        "" => "0.0.0.0",
-        host => host.trim_start_matches('[').trim_end_matches(']'),
-    };
-    let configured = resolve(&HostPort { host: host.to_owned(), port }, values, "clientPortAddress")?;
+    let number = values.number(port_key) as u16;
+    let host = if values.is_set(host_key) { values.text(host_key).trim_matches(['[', ']']) } else { "0.0.0.0" };
+    let configured = resolve(&HostPort { host: host.to_owned(), port: number }, values, host_key)?;
 
-    let Some(member_address) = member_address else { return Ok(Some(configured)) };
-    let member_address = resolve(member_address, values, "server.N")?;
-    let is_consistent =
-        if configured.ip().is_unspecified() { member_address.port() == port } else { member_address == configured };
+    let Some(listed) = listed else { return Ok(Some(configured)) };
+    let Some(listed) = member_client_address(listed, values, ensemble)? else { return Ok(None) };
+    let is_consistent = if configured.ip().is_unspecified() { listed.port() == number } else { listed == configured };
     if is_consistent {
-        Ok(Some(member_address))
+        Ok(Some(listed))
     } else {
-        let problem =
-            format!("conflicts with {member_address} in this server's server.N line: make them match, or remove clientPort");
-        Err(values.invalid("clientPort", &problem))
+        let problem = format!("conflicts with {listed} in this server's server.N line: make them match, or remove {port_key}");
+        Err(values.invalid(port_key, &problem))
     }
 }
 
@@ -231,17 +254,6 @@ fn member_client_address(
         Err(_) if members::is_reconfigured(values, ensemble) => Ok(None),
         result => result.map(Some),
     }
-}
-
-fn secure_client_address(values: &ConfiguredValues) -> Result<Option<SocketAddr>, ConfigError> {
-    const ADDRESS: &str = "secureClientPortAddress";
-    if !values.is_set("secureClientPort") {
-        let has_address = values.is_set(ADDRESS);
-        return if has_address { Err(values.invalid(ADDRESS, "requires secureClientPort")) } else { Ok(None) };
-    }
-    let host = if values.is_set(ADDRESS) { values.text(ADDRESS).trim_matches(['[', ']']) } else { "0.0.0.0" };
-    let host_port = HostPort { host: host.to_owned(), port: values.number("secureClientPort") as u16 };
-    resolve(&host_port, values, ADDRESS).map(Some)
 }
 
 fn resolve(host_port: &HostPort, values: &ConfiguredValues, key: &'static str) -> Result<SocketAddr, ConfigError> {
@@ -305,6 +317,10 @@ fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> 
     config.containers_per_minute = count("znode.container.maxPerMinute");
     config.container_never_used = millis("znode.container.maxNeverUsedIntervalMs").unwrap_or_default();
 
+    // Zero or less means no limit.
+    let limit = |name| usize::try_from(values.number(name)).ok().filter(|&limit| limit > 0).unwrap_or(usize::MAX);
+    config.multi_read = MultiReadLimits { ops: limit("multiRead.maxOps"), response_bytes: limit("multiRead.maxResponseBytes") };
+
     if values.is_set("quorate.electionHoldMs") {
         config.election_hold = millis("quorate.electionHoldMs").unwrap_or_default();
         config.extends_election_hold = false;
@@ -356,8 +372,15 @@ fn apply_storage_settings(values: &ConfiguredValues, config: &mut Config, warnin
     if retain_count < 3 {
         warnings.push(format!("autopurge.snapRetainCount={retain_count} is below the minimum; using 3"));
     }
-    let hours = values.size("autopurge.purgeInterval").filter(|&hours| hours > 0);
-    config.purge_interval = hours.map(|hours| Duration::from_secs(3600 * hours));
+
+    let text = values.text("autopurge.purgeInterval");
+    let interval = parse_interval(text).expect("intervals are validated on load");
+    if !interval.is_zero() {
+        config.purge_interval = Some(interval.max(PURGE_INTERVAL_MIN));
+        if interval < PURGE_INTERVAL_MIN {
+            warnings.push(format!("autopurge.purgeInterval={text} is below the minimum; using 1s"));
+        }
+    }
 }
 
 fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), ConfigError> {

@@ -90,6 +90,7 @@ pub fn check_jaas(path: &Path) -> Result<CheckReport, StartupFailure> {
 fn describe_client_tls(config: &Config, values: &ConfiguredValues) -> String {
     let mode = match &config.client_tls {
         None => return "off".to_owned(),
+        Some(tls) if config.secure_client_address.is_none() && !tls.port_unification => return "off".to_owned(),
         Some(_) if config.client_address.is_none() => "required",
         Some(tls) if tls.port_unification => "optional, also on the plaintext port",
         Some(_) => "optional: the plaintext port is open",

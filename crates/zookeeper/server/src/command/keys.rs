@@ -1,4 +1,4 @@
-//! The table of all zoo.cfg keys of ZooKeeper 3.9, which drives both the parser and docs/reference/. Keys that Java turns into
+//! The table of all zoo.cfg keys of ZooKeeper 3.10, which drives both the parser and docs/reference/. Keys that Java turns into
 //! system properties (`snapCount` into `zookeeper.snapCount`) are listed under their zoo.cfg names.
 //!
 //! - A *supported* key behaves as in Java.

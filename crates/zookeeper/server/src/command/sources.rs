@@ -150,6 +150,18 @@ impl ConfiguredValues {
         }
     }
 
+    /// Sets `secureClientPort`, if it is unset, so that a secure port in the line of server `id` enables TLS as the key does.
+    pub(super) fn imply_secure_port(&mut self, id: u64, port: u16) {
+        const KEY: &str = "secureClientPort";
+        if self.is_set(KEY) {
+            return;
+        }
+        let member = format!("server.{id}");
+        let line = self.members.iter().find(|property| property.key == member).map_or(0, |property| property.line);
+        let location = self.values.get("dynamicConfigFile").map_or_else(|| self.location(line), |entry| entry.location.clone());
+        self.values.insert(KEY, LocatedValue { key: KEY.to_owned(), value: port.to_string(), location });
+    }
+
     /// Reads the JAAS files that Java's server would read.
     pub(super) fn jaas(&self) -> Result<Option<JaasConfig>, ConfigError> {
         jaas::read(self.is_set(jaas::PROPERTY).then(|| self.text(jaas::PROPERTY)), &self.system_properties)

@@ -1,6 +1,7 @@
 //! Tests that read whole configuration files.
 
 mod jaas_files;
+mod recent_keys;
 mod tolerance;
 
 use super::config::config;
@@ -383,7 +384,7 @@ fn ensemble_ignores_flag_only_keys_in_file() {
         "{THREE_SERVERS}\njute.maxbuffer=4194304\nznode.container.maxNeverUsedIntervalMs=5\njute.maxbuffer.extrasize=2048"
     );
     let (config, warnings) = ConfigDir::new(Some("1")).read(&text).unwrap();
-    assert_eq!((config.jute_max, config.jute_extra, config.container_never_used), (0xf_ffff, 2048, Duration::ZERO));
+    assert_eq!((config.jute_max, config.jute_extra, config.container_never_used), (0xf_ffff, 2048, Duration::from_secs(300)));
     assert!(
         warnings.len() == 2 && warnings.iter().all(|warning| warning.contains("has no effect in an ensemble")),
         "{warnings:?}"

@@ -1,5 +1,7 @@
 //! The value types of keys.
 
+use std::time::Duration;
+
 /// The type of a key's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ValueKind {
@@ -11,6 +13,8 @@ pub(super) enum ValueKind {
     /// An integer in this inclusive range.
     Number(i64, i64),
     Float,
+    /// See [`parse_interval`].
+    Interval,
 }
 
 pub(super) const PORT: ValueKind = ValueKind::Number(0, 65535);
@@ -36,6 +40,9 @@ impl ValueKind {
                 (!in_range).then(|| format!("an integer from {from} to {to}"))
             }
             ValueKind::Float => text.parse::<f64>().is_err().then(|| "a number".to_owned()),
+            ValueKind::Interval => {
+                parse_interval(text).is_none().then(|| "a number of hours, or an integer followed by ms, s, m, h or d".to_owned())
+            }
         }
     }
 
@@ -46,6 +53,7 @@ impl ValueKind {
             ValueKind::Bool => parse_bool(left) == parse_bool(right),
             ValueKind::Number(..) => parse_integer(left) == parse_integer(right),
             ValueKind::Float => left.parse::<f64>().ok() == right.parse().ok(),
+            ValueKind::Interval => parse_interval(left) == parse_interval(right),
         }
     }
 }
@@ -69,6 +77,21 @@ pub(super) fn parse_integer(text: &str) -> Option<i64> {
     }
 }
 
+/// Parses an integer with a unit, or a number of hours. A negative interval is zero (Java: `Time.parseTimeInterval`).
+pub(super) fn parse_interval(text: &str) -> Option<Duration> {
+    let number = text.trim_end_matches(|char: char| char.is_ascii_alphabetic());
+    let unit_millis = match text[number.len()..].to_ascii_lowercase().as_str() {
+        "ms" => 1,
+        "s" => 1000,
+        "m" => 60_000,
+        "h" | "" => 3_600_000,
+        "d" => 86_400_000,
+        _ => return None,
+    };
+    let count = u64::try_from(number.parse::<i32>().ok()?).unwrap_or(0);
+    Some(Duration::from_millis(count * unit_millis))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -83,6 +106,25 @@ mod tests {
         assert_eq!(ValueKind::Bool.validation_error("yes").as_deref(), Some("true or false"));
         assert_eq!(ValueKind::YesNo.validation_error("true").as_deref(), Some("yes or no"));
         assert_eq!(ValueKind::Float.validation_error("0.33"), None);
+    }
+
+    #[test]
+    fn interval_has_a_unit_or_counts_hours() {
+        let valid = [
+            ("2", 7_200_000),
+            ("30m", 1_800_000),
+            ("5S", 5000),
+            ("7ms", 7),
+            ("1h", 3_600_000),
+            ("30d", 2_592_000_000),
+            ("-1", 0),
+        ];
+        for (text, millis) in valid {
+            assert_eq!(parse_interval(text), Some(Duration::from_millis(millis)), "{text}");
+        }
+        for text in ["", "m", "1w", "1.5h", "1 h", "1hs"] {
+            assert_eq!(parse_interval(text), None, "{text}");
+        }
     }
 
     #[test]

@@ -9,9 +9,9 @@ use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use zookeeper_member::PacketSizes;
 
-/// The version string in the format that clients and monitors parse: the compatible ZooKeeper release (3.9.3) with its date, and
+/// The version string in the format that clients and monitors parse: the compatible ZooKeeper release with its date, and
 /// Quorate's version as a suffix.
-pub(crate) const VERSION: &str = concat!("3.9.3-quorate-", env!("CARGO_PKG_VERSION"), ", built on 2024-10-17 23:21 UTC");
+pub(crate) const VERSION: &str = concat!("3.10.0-quorate-", env!("CARGO_PKG_VERSION"), ", built on 2026-11-10 16:55 UTC");
 
 pub(crate) fn mode_name(mode: Mode) -> &'static str {
     match mode {
@@ -82,7 +82,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ("digest_mismatches_count", integer(tree.digest_mismatches().0)),
     ];
 
-    if let Some(tls) = &core.config().client_tls {
+    if let Some(tls) = core.active_client_tls() {
         gauges.push(("quorate_client_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(tls.expiry().expires_at())));
     }
     // The admin server presents the same certificate as the peer ports.

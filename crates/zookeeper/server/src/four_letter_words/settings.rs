@@ -30,7 +30,7 @@ pub(super) fn conf(clients: &Clients) -> String {
         "clientPort={}\nsecureClientPort={}\ndataDir={}\ndataDirSize={}\ndataLogDir={}\ndataLogSize={}\ntickTime={}\nmaxClientCnxns={}\n\
          minSessionTimeout={}\nmaxSessionTimeout={}\nclientPortListenBacklog={}\nserverId={id}\n",
         port(clients.core().client_address.get()),
-        port(config.secure_client_address),
+        port(clients.core().secure_client_address.get()),
         data.display(),
         dir_size(&data),
         log.display(),
@@ -85,8 +85,8 @@ pub(crate) fn environment() -> Vec<(&'static str, String)> {
         ("user.name", env_var("USER")),
         ("user.home", env_var("HOME")),
         ("user.dir", dir),
-        ("os.memory.total", memory("VmRSS:")),
-        ("os.memory.max", memory("VmHWM:")),
+        ("jvm.memory.total", memory("VmRSS:")),
+        ("jvm.memory.max", memory("VmHWM:")),
     ]
 }
 

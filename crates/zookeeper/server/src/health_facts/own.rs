@@ -56,9 +56,7 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         has_stalled_writes: status.write_timed_out_at.is_some_and(|at| core.clock().now().since(at) < WRITE_TIMEOUT_WINDOW),
         unbound_ports: recorders.unbound_ports(),
         certificates,
-        reload_failures: monitors(core.config())
-            .flat_map(|(port, files)| ReloadFailure::of_port(port, files.unusable_files()))
-            .collect(),
+        reload_failures: monitors(core).flat_map(|(port, files)| ReloadFailure::of_port(port, files.unusable_files())).collect(),
         is_at_connection_limit: recorders.clients.is_at_limit(),
         stalled_watchers: recorders.clients.stalled_watchers(),
         is_repairing: storage.repairing,
@@ -98,9 +96,10 @@ fn accept_command(config: &Config) -> String {
     format!("touch '{}'", marker.display().to_string().replace('\'', r"'\''"))
 }
 
-pub(super) async fn read_files(config: &Config) -> (Option<DiskSpace>, Vec<Certificate>) {
+pub(super) async fn read_files(core: &ReplicaThreadState) -> (Option<DiskSpace>, Vec<Certificate>) {
+    let config = core.config();
     let directories = [config.data_dir.clone(), config.data_log_dir.clone()];
-    let monitors = monitors(config);
+    let monitors = monitors(core);
     let read = move || {
         let certificates = monitors.flat_map(|(port, expiry)| Certificate::of_port(port, expiry.current()));
         (DiskSpace::of(directories), certificates.collect())
@@ -108,9 +107,10 @@ pub(super) async fn read_files(config: &Config) -> (Option<DiskSpace>, Vec<Certi
     BlockingPool::new(1).run(read).await.unwrap_or_default()
 }
 
-fn monitors(config: &Config) -> impl Iterator<Item = (&'static str, ExpiryMonitor)> + use<> {
+fn monitors(core: &ReplicaThreadState) -> impl Iterator<Item = (&'static str, ExpiryMonitor)> + use<> {
+    let config = core.config();
     let monitors = [
-        config.client_tls.as_ref().map(|tls| ("client", tls.expiry().clone())),
+        core.active_client_tls().map(|tls| ("client", tls.expiry().clone())),
         config.peer_tls.as_ref().map(|tls| ("quorum", tls.expiry().clone())),
         // The admin server presents the same certificate as the peer ports.
         config.admin_tls.as_ref().filter(|_| config.peer_tls.is_none()).map(|tls| ("admin", tls.expiry().clone())),

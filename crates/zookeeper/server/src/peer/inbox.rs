@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use zab::{Message, PeerReport};
-use zookeeper_wire::config::Ensemble;
+use zookeeper_wire::config::{Ensemble, UnreadableMembership};
 use zookeeper_wire::quorum::PacketExtras;
 
 /// Maximum bytes queued for the member per connection. At the limit the reader pauses, which applies TCP backpressure.
@@ -87,6 +87,8 @@ pub(crate) enum PeerEvent {
         is_quorate: bool,
         accepts_clock_epochs: bool,
     },
+    /// This server cannot parse its leader's membership, and must stop.
+    UnreadableMembership(UnreadableMembership),
     /// A learner's outbox has dropped to the low watermark, so more can be sent.
     Drained {
         peer: NodeId,

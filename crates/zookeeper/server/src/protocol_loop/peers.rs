@@ -93,6 +93,7 @@ impl ProtocolLoop {
                     self.status.peer_infos.record(peer, is_quorate, accepts_clock_epochs, memberships);
                 }
             }
+            PeerEvent::UnreadableMembership(error) => self.unreadable_membership = Some(error),
             PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
             PeerEvent::Report(report) => self.on_report(report),
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),

@@ -1,6 +1,6 @@
 //! Keeps this server's ports at the addresses in its line of the membership (Java: `QuorumPeer.processReconfig`).
 
-use crate::config::Config;
+use crate::config::{ClientPort, Config};
 use crate::net::address::PEER_BACKLOG;
 use crate::net::movable::MovablePort;
 use crate::peer::election::ElectionTransport;
@@ -12,6 +12,7 @@ use runtime::task::spawn_local;
 use std::rc::Rc;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tracing::warn;
 use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server};
 
 /// The addresses that this server should listen on.
@@ -19,8 +20,9 @@ pub(super) struct OwnPorts {
     me: NodeId,
     /// `None` in standalone mode.
     local: Option<Server>,
-    /// The plaintext client port, which may also be set in zoo.cfg.
-    client_port: Option<u16>,
+    /// The number of each [`ClientPort`], which may also be set in zoo.cfg.
+    client_ports: [Option<u16>; 2],
+    is_tls_only: bool,
     election: Rc<ElectionTransport>,
     quorum: Rc<QuorumTransport>,
     election_endpoints: watch::Sender<Vec<HostPort>>,
@@ -34,7 +36,8 @@ impl OwnPorts {
         OwnPorts {
             me: config.me(),
             local: local.cloned(),
-            client_port: config.client_address.map(|address| address.port()),
+            client_ports: ClientPort::ALL.map(|port| port.configured(config).map(|address| address.port())),
+            is_tls_only: config.is_tls_only(),
             election,
             quorum,
             election_endpoints: channel(QuorumAndElectionAddress::election),
@@ -68,14 +71,18 @@ impl OwnPorts {
         Ok(())
     }
 
-    /// Moves the peer ports to their addresses in `membership`. Returns the address to move the client port to, if it changes.
-    pub(super) fn on_membership(&mut self, membership: &Ensemble) -> Option<HostPort> {
-        let previous = self.local.as_ref()?;
-        let local = membership.servers.get(&self.me)?.for_listening(previous);
-        let has_moved = local.addresses != previous.addresses;
-        // Without a reconfig, the membership is the first leader's template, which may spell this server's client host differently.
-        let is_client_reconfigured = Position::from_zxid(membership.version).index > 0 && local.client != previous.client;
+    /// Moves the peer ports to their addresses in `membership`. Returns the client ports that move, open or close.
+    pub(super) fn on_membership(&mut self, membership: &Ensemble) -> Vec<(ClientPort, Option<HostPort>)> {
+        let (Some(previous), Some(listed)) = (&self.local, membership.servers.get(&self.me)) else { return Vec::new() };
+        let local = listed.for_listening(previous, self.is_tls_only);
+        if let (Some(address), None) = (&listed.client, &local.client) {
+            warn!(
+                "not opening the plaintext client port {address} of the membership, because this server accepts only TLS: remove \
+                 the address with a reconfig, or set clientPort in zoo.cfg and restart to admit plaintext clients"
+            );
+        }
 
+        let has_moved = local.addresses != previous.addresses;
         if has_moved {
             self.election.set_own_server(&local);
             self.quorum.set_own_server(&local);
@@ -83,9 +90,22 @@ impl OwnPorts {
             self.quorum_endpoints.send_replace(endpoints(&local, QuorumAndElectionAddress::quorum));
         }
 
-        let client = self.local.insert(local).client.clone()?;
-        let is_other_port = self.client_port.replace(client.port) != Some(client.port);
-        (has_moved || is_client_reconfigured || is_other_port).then_some(client)
+        // Without a reconfig, the membership is the first leader's template, which may spell this server's client host differently.
+        let is_reconfigured = Position::from_zxid(membership.version).index > 0;
+        let mut moves = Vec::new();
+        for (port, number) in ClientPort::ALL.into_iter().zip(&mut self.client_ports) {
+            let (before, after) = (port.listed(previous), port.listed(&local));
+            // A port that only zoo.cfg sets is not part of the membership.
+            let is_listed = before.is_some() || after.is_some();
+            let new_number = after.map(|address| address.port);
+            if is_listed && (has_moved || is_reconfigured && before != after || *number != new_number) {
+                *number = new_number;
+                moves.push((port, after.cloned()));
+            }
+        }
+
+        self.local = Some(local);
+        moves
     }
 }
 

@@ -77,12 +77,12 @@ impl ProtocolLoop {
         }
 
         self.membership_text = current.to_string().into();
-        let client = self.ports.on_membership(&current);
+        let moves = self.ports.on_membership(&current);
         *lock(&self.status.servers) = Arc::new(current.clone());
         self.memberships.update_from_log(current, pending).map_err(|error| FatalError::Data(error.to_string()))?;
         self.election.update_memberships(&self.memberships);
         self.quorum.update_memberships(&self.memberships);
-        Ok(Some(MessageFromProtocol::MembershipChanged { client }))
+        Ok(Some(MessageFromProtocol::MembershipChanged { moves }))
     }
 
     /// Handles a peer's reported memberships, which affect vote counting and may contain new addresses.

@@ -230,7 +230,7 @@ mod tests {
     fn membership(hosts: &[&str]) -> Ensemble {
         let servers = (1..).zip(hosts).map(|(id, &host)| {
             let address = QuorumAndElectionAddress { host: host.to_owned(), quorum_port: 2888, election_port: 3888 };
-            (NodeId(id), Server { addresses: vec![address], observer: false, client: None })
+            (NodeId(id), Server { addresses: vec![address], observer: false, client: None, secure_client: None })
         });
         Ensemble { servers: servers.collect(), ..Ensemble::default() }
     }

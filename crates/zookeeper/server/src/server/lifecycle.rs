@@ -336,6 +336,7 @@ fn assemble(
     let mut tree =
         log_if_slow(activity, || assemble::load_tree(&store, &factory)).map_err(|error| StartError::Data(error.to_string()))?;
     let OpenedStoreParts { recovered, log, newest, snapshots, journal, lock, .. } = store;
+    crate::reconfig::check_recovered(config, &recovered, &tree)?;
 
     tree.set_restored(epoch_floor.is_some());
     let (mut protocol, replica) = assemble::member(config, &memberships, recovered, tree, clock);

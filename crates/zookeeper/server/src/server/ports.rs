@@ -65,12 +65,13 @@ impl ReservedClientHttpPorts {
             result => result?,
         };
 
-        let clients = match bind(config.client_address) {
+        let bind_client_port = |address| match bind(address) {
             // The running server retries, and logs the error.
-            Err(_) if config.is_reconfigured() => None,
-            result => result?,
+            Err(_) if config.is_reconfigured() => Ok(None),
+            result => result,
         };
-        let secure_clients = bind(config.secure_client_address)?;
+        let clients = bind_client_port(config.client_address)?;
+        let secure_clients = bind_client_port(config.secure_client_address)?;
 
         // New servers query each other's client ports before they serve, and a pod opens its ports only after a comparison.
         let has_data = std::fs::read_dir(config.data_dir.join("version-2")).is_ok_and(|mut files| files.next().is_some());
@@ -122,7 +123,10 @@ mod tests {
         let mut config = Config::new("unused");
         config.admin_address = Some(other.local_addr().unwrap());
         assert!(ReservedClientHttpPorts::bind(&config).is_err());
-        config.ensemble.servers.insert(config.me(), Server { addresses: Vec::new(), observer: false, client: None });
+        config
+            .ensemble
+            .servers
+            .insert(config.me(), Server { addresses: Vec::new(), observer: false, client: None, secure_client: None });
         assert!(ReservedClientHttpPorts::bind(&config).is_ok_and(|ports| ports.admin.is_none()));
     }
 }

@@ -54,7 +54,7 @@ pub fn ensemble_state(zab: &Zab, voters_min: usize) -> Option<EnsembleState> {
     })
 }
 
-fn parse(text: &[u8]) -> Result<Ensemble, String> {
+pub(super) fn parse(text: &[u8]) -> Result<Ensemble, String> {
     let text = std::str::from_utf8(text).map_err(|error| error.to_string())?;
     text.parse::<Ensemble>().map_err(|error| error.to_string())
 }

@@ -44,7 +44,7 @@ pub fn reconfigure_single_address(servers: &EnsembleState, request: &Reconfig, v
 /// Whether the servers can read the hosts back from the transaction and from the dynamic configuration file. Otherwise they could
 /// neither apply the membership nor restart with it.
 fn has_storable_hosts(server: &Server) -> bool {
-    let hosts = server.addresses.iter().map(|address| &address.host).chain(server.client.iter().map(|client| &client.host));
+    let hosts = server.addresses.iter().map(|address| &address.host).chain(server.client_addresses().map(|client| &client.host));
     !hosts.flat_map(|host| host.chars()).any(|char| char.is_whitespace() || char.is_control() || matches!(char, '[' | ']' | '\\'))
 }
 
@@ -53,6 +53,9 @@ fn apply_incremental(mut ensemble: Ensemble, request: &Reconfig) -> Result<Ensem
     if ensemble.is_hierarchical() {
         return Err(ErrorCode::BadArguments);
     }
+    // Java always requires one, so that before 3.10 it cannot add a server that has only `secureClientPort`.
+    let requires_client_address = ensemble.servers.values().all(|server| server.client_addresses().next().is_some());
+
     for leaving in split_commas(&request.leaving) {
         let id = leaving.parse().map_err(|_| ErrorCode::MarshallingError)?;
         ensemble.servers.remove(&NodeId(id));
@@ -64,7 +67,8 @@ fn apply_incremental(mut ensemble: Ensemble, request: &Reconfig) -> Result<Ensem
         let others = ensemble.servers.iter().filter(|(other, _)| other.0 != id);
         let is_taken =
             |address: &HostPort| others.clone().any(|(_, other)| exclusive_addresses(other).any(|taken| taken == *address));
-        if server.client.is_none() || exclusive_addresses(&server).any(|address| is_taken(&address)) {
+        let lacks_client_address = requires_client_address && server.client_addresses().next().is_none();
+        if lacks_client_address || exclusive_addresses(&server).any(|address| is_taken(&address)) {
             return Err(ErrorCode::BadArguments);
         }
         ensemble.servers.insert(NodeId(id), server);
@@ -80,7 +84,7 @@ fn split_commas(list: &Option<String>) -> impl Iterator<Item = &str> {
 /// The addresses that no other server may have (Java: `QuorumServer.checkAddressDuplicate`).
 fn exclusive_addresses(server: &Server) -> impl Iterator<Item = HostPort> {
     let peers = server.addresses.iter().flat_map(|address| [address.quorum(), address.election()]);
-    peers.chain(server.client.clone()).filter(|address| !address.is_machine_local())
+    peers.chain(server.client_addresses().cloned()).filter(|address| !address.is_machine_local())
 }
 
 #[cfg(test)]
@@ -97,10 +101,14 @@ mod tests {
     }
 
     fn run_with(change: ChangeFn, joining: &str, leaving: &str, members: &str) -> Result<String, ErrorCode> {
+        run_on(CONFIG, change, joining, leaving, members)
+    }
+
+    fn run_on(config: &'static str, change: ChangeFn, joining: &str, leaving: &str, members: &str) -> Result<String, ErrorCode> {
         let text = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         let request = Reconfig { joining: text(joining), leaving: text(leaving), members: text(members), from_version: -1 };
         let servers = EnsembleState {
-            config: CONFIG.into(),
+            config: config.into(),
             version: Position::new(1, 0),
             is_changing: false,
             synced: [1, 2, 3, 4].map(NodeId).into(),
@@ -118,6 +126,16 @@ mod tests {
         assert_eq!(list, expected);
         let replaced = run_reconfig("", "", "server.1=h:1:2;3,server.2=h:4:5;6").unwrap();
         assert_eq!(replaced, "server.1=h:1:2:participant;0.0.0.0:3\nserver.2=h:4:5:participant;0.0.0.0:6\nversion=100000009");
+    }
+
+    #[test]
+    fn server_can_be_added_without_a_plaintext_address() {
+        let secure = run_reconfig("server.4=h:10:11;;h:12", "", "").unwrap();
+        assert!(secure.contains("server.4=h:10:11:participant;;h:12\n"), "{secure}");
+        assert_eq!(run_reconfig("server.4=h:10:11;;h:3", "", ""), Err(ErrorCode::BadArguments), "server 1 has that address");
+
+        let bare = run_on("server.1=h:1:2\nserver.2=h:4:5", reconfigure, "server.4=h:10:11", "", "").unwrap();
+        assert!(bare.contains("server.4=h:10:11:participant\n"), "{bare}");
     }
 
     #[test]
@@ -139,7 +157,11 @@ mod tests {
     #[test]
     fn host_that_cannot_be_read_back_is_rejected() {
         for host in ["a\nb", "[[a]", "a\\u", "a\rb", "[ ]"] {
-            for line in [format!("server.4={host}:10:11;12"), format!("server.4=h:10:11;{host}:12")] {
+            for line in [
+                format!("server.4={host}:10:11;12"),
+                format!("server.4=h:10:11;{host}:12"),
+                format!("server.4=h:10:11;;{host}:12"),
+            ] {
                 assert_eq!(run_reconfig(&line, "", ""), Err(ErrorCode::BadArguments), "{line:?}");
             }
         }

@@ -1,8 +1,10 @@
 //! The value of a `server.N=…` line (Java: `QuorumPeer.QuorumServer`).
 //!
 //! ```text
-//! host:quorum port:election port[:participant|observer][|another address…][;[client host:]client port]
+//! host:quorum port:election port[:participant|observer][|another address…][;[client address][;secure client address]]
 //! ```
+//!
+//! Either client address is `[host:]port`. ZooKeeper 3.10 added the secure one.
 
 use super::HostPort;
 use super::address::host_and_rest;
@@ -15,8 +17,10 @@ pub struct Server {
     pub addresses: Vec<QuorumAndElectionAddress>,
     /// Whether the server is a non-voting observer.
     pub observer: bool,
-    /// The client address, if specified.
+    /// The plaintext client address, if specified.
     pub client: Option<HostPort>,
+    /// The TLS client address, if specified.
+    pub secure_client: Option<HostPort>,
 }
 
 /// A server's peer address.
@@ -46,10 +50,13 @@ impl Server {
     /// Parses the value of a `server.N` line.
     pub fn parse(text: &str) -> Result<Server, String> {
         let mut parts = text.split(';');
-        let (servers, client) = (parts.next().unwrap_or_default(), parts.next());
+        let servers = parts.next().unwrap_or_default();
+        let client = parse_client(parts.next())?;
+        let secure_client = parse_client(parts.next())?;
         if parts.next().is_some() {
-            return Err(format!("{text}: expected at most one ';', before the client address"));
+            return Err(format!("{text}: expected at most two ';', before the client address and the secure client address"));
         }
+
         let mut addresses = Vec::new();
         let mut observer = None;
         for address in servers.split('|') {
@@ -63,10 +70,15 @@ impl Server {
             }
             observer = observer.or(declared_observer);
         }
+
         // Order is insignificant, so sort to make equivalent lines compare equal.
         addresses.sort();
-        let client = client.map(|client| parse_client(client.trim())).transpose()?;
-        Ok(Server { addresses, observer: observer.unwrap_or(false), client })
+        Ok(Server { addresses, observer: observer.unwrap_or(false), client, secure_client })
+    }
+
+    /// The plaintext and the TLS client address, as far as they are specified.
+    pub fn client_addresses(&self) -> impl Iterator<Item = &HostPort> {
+        self.client.iter().chain(&self.secure_client)
     }
 }
 
@@ -90,11 +102,12 @@ fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>),
     Ok((QuorumAndElectionAddress { host: host.to_owned(), quorum_port, election_port }, observer))
 }
 
-/// Parses `port` or `host:port`.
-fn parse_client(text: &str) -> Result<HostPort, String> {
+/// Parses `port`, `host:port` or an empty field.
+fn parse_client(field: Option<&str>) -> Result<Option<HostPort>, String> {
+    let Some(text) = field.map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
     match host_and_rest(text) {
-        Some((host, Some(port_text))) => Ok(HostPort { host: host.to_owned(), port: port(port_text)? }),
-        _ => Ok(HostPort { host: "0.0.0.0".to_owned(), port: port(text)? }),
+        Some((host, Some(port_text))) => Ok(Some(HostPort { host: host.to_owned(), port: port(port_text)? })),
+        _ => Ok(Some(HostPort { host: "0.0.0.0".to_owned(), port: port(text)? })),
     }
 }
 
@@ -110,9 +123,11 @@ impl fmt::Display for Server {
             write!(f, "{separator}{}:{}", address.quorum(), address.election_port)?;
         }
         f.write_str(if self.observer { ":observer" } else { ":participant" })?;
-        match &self.client {
-            Some(client) => write!(f, ";{client}"),
-            None => Ok(()),
+        match (&self.client, &self.secure_client) {
+            (Some(client), Some(secure)) => write!(f, ";{client};{secure}"),
+            (Some(client), None) => write!(f, ";{client}"),
+            (None, Some(secure)) => write!(f, ";;{secure}"),
+            (None, None) => Ok(()),
         }
     }
 }

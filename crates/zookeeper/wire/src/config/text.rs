@@ -105,6 +105,8 @@ mod tests {
 
     const JAVA: &str = "server.1=127.0.0.1:2888:3888:participant;127.0.0.1:2181\n\
                         server.2=[::1]:2888:3888:participant\n\
+                        server.3=c:2888:3888:participant;0.0.0.0:2181;[::1]:2281\n\
+                        server.4=d:2888:3888:participant;;0.0.0.0:2281\n\
                         server.7=10.0.0.1:1:2|10.0.0.2:1:2:observer;0.0.0.0:2181\n\
                         version=100000003";
 
@@ -112,7 +114,7 @@ mod tests {
     fn config_round_trips() {
         let ensemble: Ensemble = JAVA.parse().unwrap();
         assert_eq!(ensemble.version, 0x1_0000_0003);
-        assert_eq!(ensemble.configuration().voters.len(), 2);
+        assert_eq!(ensemble.configuration().voters.len(), 4);
         assert_eq!(ensemble.configuration().learners.first(), Some(&NodeId(7)));
         assert_eq!(ensemble.to_string(), JAVA);
     }
@@ -137,6 +139,8 @@ mod tests {
             ("server.1=a:1:1", "line 1: server.1: a:1:1: the quorum port and the election port"),
             ("server.1=a:1:70000", "line 1: server.1: invalid port 70000"),
             ("server.1=a:1:2:voter", "line 1: server.1: invalid role voter: expected participant or observer"),
+            ("server.1=a:1:2;3;4;5", "line 1: server.1: a:1:2;3;4;5: expected at most two ';'"),
+            ("server.1=a:1:2;;tls", "line 1: server.1: invalid port tls"),
             ("tickTime=3", "line 1: tickTime: unknown key: expected server.N"),
             ("version=zz", "line 1: version: zz"),
         ] {

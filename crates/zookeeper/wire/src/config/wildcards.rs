@@ -22,11 +22,20 @@ impl Server {
         self.addresses.iter().all(|address| address.quorum().is_wildcard())
     }
 
-    /// The addresses to listen on if a membership has this line for the local server, which was configured with `local`. A membership neither
-    /// introduces nor removes a wildcard, and does not remove the client address.
+    /// The addresses to listen on if a membership has this line for the local server, which was configured with `local`.
+    ///
+    /// A membership neither introduces nor removes a wildcard, and does not remove the last client address. It gives no plaintext
+    /// port to a server that accepts only TLS: Java before 3.10 requires that address in every added line.
     #[must_use]
-    pub fn for_listening(&self, local: &Server) -> Server {
-        let mut server = Server { client: self.client.clone().or_else(|| local.client.clone()), ..self.clone() };
+    pub fn for_listening(&self, local: &Server, is_tls_only: bool) -> Server {
+        let mut server = self.clone();
+        if is_tls_only {
+            server.client = None;
+        }
+        if server.client_addresses().next().is_none() {
+            server.client.clone_from(&local.client);
+            server.secure_client.clone_from(&local.secure_client);
+        }
         if self.is_wildcard() || local.is_wildcard() {
             server.copy_hosts(local);
         }
@@ -65,9 +74,20 @@ mod tests {
             ["a:5:6|b:5:6", "0.0.0.0:1:2;3", "0.0.0.0:5:6;3"],
             ["0.0.0.0:1:2;4", "a:1:2;3", "a:1:2;4"],
             ["b:1:2", "a:1:2", "b:1:2"],
+            ["a:1:2", "a:1:2;3;4", "a:1:2;3;4"],
+            ["a:1:2;;4", "a:1:2;3", "a:1:2;;4"],
+            ["a:1:2;3", "a:1:2;3;4", "a:1:2;3"],
         ] {
             let [listed, local, expected] = lines.map(|line| Server::parse(line).unwrap());
-            assert_eq!(listed.for_listening(&local), expected);
+            assert_eq!(listed.for_listening(&local, false), expected);
+        }
+    }
+
+    #[test]
+    fn tls_only_server_gets_no_plaintext_address() {
+        for lines in [["a:1:2;3", "a:1:2", "a:1:2"], ["a:1:2;3", "a:1:2;;4", "a:1:2;;4"], ["a:1:2;3;5", "a:1:2;;4", "a:1:2;;5"]] {
+            let [listed, local, expected] = lines.map(|line| Server::parse(line).unwrap());
+            assert_eq!(listed.for_listening(&local, true), expected);
         }
     }
 }

@@ -15,7 +15,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("preAllocSize", COUNT, "65536"),
     key("txnLogSizeLimitInKb", LONG, "-1").ignored("the transaction log rolls over at each snapshot, as with -1"),
     file_key("autopurge.snapRetainCount", COUNT, "3"),
-    file_key("autopurge.purgeInterval", OPTIONAL_HOURS, "0"),
+    file_key("autopurge.purgeInterval", ValueKind::Interval, "0"),
     key("quorate.scrub.intervalMs", ValueKind::Number(-1, i64::MAX), "-1"),
     key("quorate.scrub.bytesPerSecond", ValueKind::Number(ScrubSettings::BYTES_PER_SECOND_MIN as i64, i64::MAX), "8388608"),
     key("quorate.backup.url", ValueKind::Text, ""),
@@ -40,6 +40,3 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("snapshotSizeFactor", ValueKind::Float, "0.33").ignored(LOG_CATCH_UP),
     key("forceSnapshotSync", ValueKind::Bool, "false").ignored(LOG_CATCH_UP),
 ];
-
-/// An interval in hours. Zero or less disables it.
-const OPTIONAL_HOURS: ValueKind = ValueKind::Number(i32::MIN as i64, i32::MAX as i64);

@@ -11,6 +11,8 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("client.secure", ValueKind::Text, "").ignored("applies only to Java clients; a server enables TLS with secureClientPort"),
     key("traceFile", ValueKind::Text, "").ignored("a Java logging setting that servers do not read"),
     key("clientCnxnSocket", ValueKind::Text, "").ignored("applies only to Java clients"),
+    key("shuffleDnsResponse", ValueKind::Text, "").ignored("applies only to Java clients"),
+    key("hostProvider.*", ValueKind::Text, "").ignored("applies only to Java clients"),
     key("serverCnxnSocket", ValueKind::Text, "")
         .ignored("selects a Java server component and does not affect which clients are served"),
     key("observer.syncEnabled", ValueKind::Bool, "true")

@@ -38,6 +38,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("metricsProvider.numWorkerThreads", COUNT, "1").ignored(PROMETHEUS),
     file_key("metricsProvider.maxQueueSize", COUNT, "1000000").ignored(PROMETHEUS),
     file_key("metricsProvider.workerShutdownTimeoutMs", COUNT, "1000").ignored(PROMETHEUS),
+    file_key("metricsProvider.prometheusMetricsSummaryRotateIntervalSeconds", COUNT, "60").ignored("quantiles are not rotated"),
     key("audit.enable", ValueKind::Bool, "false"),
     key("audit.impl.class", ValueKind::Text, "org.apache.zookeeper.audit.Slf4jAuditLogger")
         .ignored("Java classes cannot be loaded, so audit events go to quorate.audit.file or the server's log"),

@@ -45,7 +45,7 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
         for (id, listener) in [(1, &one), (2, &local), (3, &three)] {
             let election_port = listener.local_addr().expect("get local address").port();
             let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port: 1, election_port }];
-            config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
+            config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None, secure_client: None });
         }
         let (sender, events) = mpsc::unbounded_channel();
         let port = local.local_addr().expect("get local address").port();

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 use zab::{Message, Packet};
-use zookeeper_wire::config::ensemble_from_txn;
+use zookeeper_wire::config::{check_announced, ensemble_from_txn};
 use zookeeper_wire::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader};
 use zookeeper_wire::txn;
 
@@ -210,6 +210,14 @@ async fn read(
                             && let Err(error) = quorum.verify(peer, link.address(), claim)
                         {
                             return error;
+                        }
+                        if let PacketExtras::Configuration(text) = &extras
+                            && quorum.reconfig_enabled
+                            && !is_from_learner
+                            && let Err(error) = check_announced(peer, text)
+                        {
+                            quorum.inbox.put(PeerEvent::UnreadableMembership(error));
+                            return io::Error::new(ErrorKind::InvalidData, "invalid membership in NEWLEADER");
                         }
                         if !matches!(extras, PacketExtras::Nothing) {
                             batch_extras.push((messages.len(), extras));

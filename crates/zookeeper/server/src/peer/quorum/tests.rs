@@ -1,7 +1,7 @@
 //! Tests of a leader's quorum port and its learners, over real sockets.
 
 use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, QuorumTransport};
-use crate::config::Config;
+use crate::config::{Config, ReconfigSettings};
 use crate::membership::Memberships;
 use crate::net::address::{bind, listen};
 use crate::peer::identity::PeerIdentities;
@@ -41,13 +41,16 @@ struct TestServer {
 
 /// Runs `test` with the transports of servers 1 and 2.
 fn with_two_servers<F: Future<Output = ()>>(test: impl FnOnce(TestServer, TestServer) -> F) {
+    with_two_servers_of(Config::new("/nowhere"), test);
+}
+
+fn with_two_servers_of<F: Future<Output = ()>>(mut config: Config, test: impl FnOnce(TestServer, TestServer) -> F) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     LocalSet::new().block_on(&runtime, async {
         let (one, two) = (free_port().await, free_port().await);
-        let mut config = Config::new("/nowhere");
         for (id, quorum_port) in [(1, one), (2, two)] {
             let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port: 1 }];
-            config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
+            config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None, secure_client: None });
         }
         let (one, two) = (open(&config, 1, one).await, open(&config, 2, two).await);
         test(one, two).await;
@@ -195,6 +198,29 @@ fn packets_before_an_undecodable_transaction_are_delivered() {
 
         two.send(1, &[&valid[..], &[Packet::Proposal { entry: truncated }]].concat());
         assert_eq!(one.packets(2).await, valid);
+        assert!(matches!(one.event().await, PeerEvent::Disconnected { .. }));
+    });
+}
+
+#[test]
+fn only_the_leaders_unreadable_membership_stops_a_server() {
+    let reconfig = ReconfigSettings { file: None, file_version: 0, pending: Vec::new(), voters_min: 1, multi_address: false };
+    with_two_servers_of(Config { reconfig: Some(reconfig), ..Config::new("/nowhere") }, |mut one, mut two| async move {
+        join(&mut one, &mut two).await;
+        let new_leader = Packet::NewLeader { epoch: 1 };
+        let announce = |from: &TestServer, to: u64| {
+            let sender_info = SenderInfo { sid: 0, configuration: "server.1=a:1:2;3;4;5\nversion=100000002".into() };
+            let link = from.quorum.links.borrow()[&NodeId(to)].link.clone();
+            link.push(sender_info.encode(&new_leader));
+            link.flush();
+        };
+
+        announce(&one, 2);
+        assert_eq!(two.packets(1).await, std::slice::from_ref(&new_leader));
+
+        announce(&two, 1);
+        let PeerEvent::UnreadableMembership(error) = one.event().await else { panic!("NEWLEADER was delivered") };
+        assert!(error.to_string().contains("that server 2 announced: line 1: server.1: a:1:2;3;4;5"), "{error}");
         assert!(matches!(one.event().await, PeerEvent::Disconnected { .. }));
     });
 }
