@@ -32,11 +32,11 @@ pub(crate) fn over_http(core: &ReplicaThreadState, caller: SocketAddr, ids: Vec<
     let config = core.config();
     let is_reachable = |address: SocketAddr| !address.ip().to_canonical().is_loopback() || caller.ip().is_loopback();
     if !core.client_address.get().is_some_and(is_reachable) {
-        if !config.secure_client_address.is_some_and(is_reachable) && !caller.ip().is_loopback() {
+        if !core.secure_client_address.get().is_some_and(is_reachable) && !caller.ip().is_loopback() {
             return Err(MissingLogin::LocalConnection);
         }
         let has_certificate = ids.iter().any(|id| id.scheme == "x509");
-        if !has_certificate && config.client_tls.as_ref().is_some_and(ClientTls::requires_certificate) {
+        if !has_certificate && core.active_client_tls().is_some_and(ClientTls::requires_certificate) {
             return Err(MissingLogin::Certificate);
         }
     }
