@@ -1,4 +1,4 @@
-//! Hosts that differ from a developer's: only IPv6, or several name servers.
+//! Hosts that differ from a developer's: only IPv6, names with several addresses or none, or several name servers.
 
 use crate::support::zookeeper::{self, Ensemble};
 use crate::support::{Addresses, Cluster, Kind, network, quorate_binary, stderr_text, wait};
@@ -45,6 +45,33 @@ fn zookeeper_listens_only_on_ipv4_if_java_would() {
             server.kill().and_then(|()| server.wait()).unwrap();
             assert_eq!(is_accepted, accepts_ipv6, "{flag}");
         }
+    });
+}
+
+#[test]
+fn zookeeper_binds_every_local_address_and_names_a_peer_that_does_not_resolve() {
+    network::run_ipv6(&["z1"], || {
+        fs::write("/etc/hosts", "192.0.2.77 own\n::1 own\n127.0.0.2 own\n").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let lines = "server.1=own:2888:3888;own:2181\nserver.2=missing:2888:3888\ninitLimit=5\nsyncLimit=2";
+        let admin = "admin.enableServer=true\nadmin.serverAddress=own";
+        fs::write(dir.path().join("zoo.cfg"), format!("dataDir={}\n{lines}\n{admin}\n", dir.path().display())).unwrap();
+        fs::write(dir.path().join("myid"), "1").unwrap();
+        let mut server = Command::new(quorate_binary()).arg("zookeeper").arg(dir.path().join("zoo.cfg")).spawn().unwrap();
+
+        let checks = std::panic::catch_unwind(|| {
+            for port in [2181, 2888, 3888, 8080] {
+                wait("a port on both addresses", || {
+                    ["::1", "127.0.0.2"].iter().all(|ip| TcpStream::connect((*ip, port)).is_ok())
+                });
+            }
+            wait("the verdict to name the peer", || {
+                let status = Command::new(quorate_binary()).args(["zk", "status", "--servers", "own:2181"]).output().unwrap();
+                String::from_utf8_lossy(&status.stdout).contains("cannot resolve missing")
+            });
+        });
+        server.kill().and_then(|()| server.wait()).unwrap();
+        checks.unwrap();
     });
 }
 

@@ -17,7 +17,7 @@ const PUBLIC: [(&str, Option<&str>); 4] =
     [("consensus", None), ("raft", None), ("zab", None), ("raft-node", Some("docs/raft-node.md"))];
 
 /// The crates that `raft-node` needs.
-const INTERNAL: [&str; 6] = ["identity", "journal", "replica", "runtime", "storage", "tls"];
+const INTERNAL: [&str; 7] = ["identity", "journal", "replica", "resolver", "runtime", "storage", "tls"];
 
 /// Features that only the servers and the tests use. The packages omit them, and the dependencies that only they enable.
 const OMITTED_FEATURES: [&str; 2] = ["servers", "mutants"];

@@ -20,8 +20,10 @@ struct Link {
     session: Option<Arc<Session>>,
     /// Why there is no session.
     error: Option<String>,
-    /// The socket address that the peer's name last led to.
-    address: Option<SocketAddr>,
+    /// The process and the socket address that the peer's name last led to.
+    dialed: Option<(u64, SocketAddr)>,
+    /// The process of the latest session.
+    process: u64,
 }
 
 /// One connection. Its unsent messages end with it.
@@ -36,7 +38,10 @@ pub(crate) struct Session {
 impl Links {
     pub(crate) fn open(&self, peer: NodeId, process: u64, received_bytes: Arc<AtomicU64>) -> Arc<Session> {
         let session = Arc::new(Session { process, received_bytes, ..Session::default() });
-        lock(&self.0).entry(peer).or_default().session = Some(session.clone());
+        let mut links = lock(&self.0);
+        let link = links.entry(peer).or_default();
+        link.session = Some(session.clone());
+        link.process = process;
         session
     }
 
@@ -66,11 +71,18 @@ impl Links {
     }
 
     pub(crate) fn address(&self, peer: NodeId) -> Option<SocketAddr> {
-        lock(&self.0).get(&peer)?.address
+        lock(&self.0).get(&peer)?.dialed.map(|(_, address)| address)
     }
 
-    pub(crate) fn set_address(&self, peer: NodeId, address: SocketAddr) {
-        lock(&self.0).entry(peer).or_default().address = Some(address);
+    /// Like [`Self::address`], unless another process has connected since, which may be at another address.
+    pub(crate) fn current_address(&self, peer: NodeId) -> Option<SocketAddr> {
+        let links = lock(&self.0);
+        let link = links.get(&peer)?;
+        link.dialed.filter(|(process, _)| *process == link.process).map(|(_, address)| address)
+    }
+
+    pub(crate) fn set_address(&self, peer: NodeId, process: u64, address: SocketAddr) {
+        lock(&self.0).entry(peer).or_default().dialed = Some((process, address));
     }
 }
 

@@ -169,10 +169,9 @@ impl Transport {
 
     async fn dial_at(self: &Arc<Self>, address: &str, peer: NodeId, purpose: Purpose) -> io::Result<(Connection, Hello)> {
         let request = Request { to: peer.0, purpose, caller: Some(self.hello()) };
-        let last_known = self.shared.links.address(peer);
-        let (connection, hello) = Connection::dial(&self.security, &self.shared.options, address, last_known, &request).await?;
+        let (connection, hello) = Connection::dial(&self.security, &self.shared.options, address, &request).await?;
         self.learn(peer, hello.metadata.clone()).await?;
-        self.shared.links.set_address(peer, connection.address);
+        self.shared.links.set_address(peer, hello.process, connection.address);
         Ok((connection, hello))
     }
 

@@ -6,6 +6,7 @@ use crate::peer::{REDIAL_DELAY_MAX, Security, inquire};
 use crate::{NodeError, Options, StateMachine, restore};
 use consensus::NodeId;
 use replica::Roster;
+use resolver::{Resolver, local_addresses, split_host_port};
 use std::sync::Arc;
 use storage::Log;
 use tokio::net::TcpListener;
@@ -20,7 +21,7 @@ pub(crate) struct Opened {
     /// `Some` if the state machine persists itself. It has the commands up to this index.
     pub(crate) stored_index: Option<u64>,
     pub(crate) security: Security,
-    pub(crate) listener: TcpListener,
+    pub(crate) listeners: Vec<TcpListener>,
 }
 
 /// Blocks the runtime, which has no other work yet. A new member stores no metadata until all checks have passed.
@@ -52,7 +53,7 @@ pub(crate) async fn open(options: &Options, state: &mut impl StateMachine) -> Re
     };
     let stored_index = restore::at_start(options.id, state, directory.snapshot())?;
 
-    let listener = listen(options, &security).await?;
+    let listeners = listen(options, &security).await?;
     let log = if is_new {
         check_stored_index(options, stored_index, 0)?;
         directory.create_log(&metadata).map_err(NodeError::disk)?
@@ -61,7 +62,7 @@ pub(crate) async fn open(options: &Options, state: &mut impl StateMachine) -> Re
         check_stored_index(options, stored_index, log.metadata().last)?;
         log
     };
-    Ok(Opened { directory: Arc::new(directory), metadata, log, base, stored_index, security, listener })
+    Ok(Opened { directory: Arc::new(directory), metadata, log, base, stored_index, security, listeners })
 }
 
 /// A state machine that persists itself gets only entries that the local log has synced. So a state that is ahead of the log has
@@ -151,7 +152,7 @@ fn check_peer(options: &Options, own: &Metadata, id: u64, theirs: &Metadata) -> 
     merged.map(drop).map_err(|reason| NodeError::CannotJoin(format!("rejected the process at {}: {reason}", options.peers[&id])))
 }
 
-async fn listen(options: &Options, security: &Security) -> Result<TcpListener, NodeError> {
+async fn listen(options: &Options, security: &Security) -> Result<Vec<TcpListener>, NodeError> {
     // Without a separate listen address, a second process fails to bind.
     if options.listen.is_some()
         && let Some((_, Ok(hello))) = inquire(options, security, [(options.id, options.address())]).await.pop_first()
@@ -163,7 +164,17 @@ async fn listen(options: &Options, security: &Security) -> Result<TcpListener, N
         )));
     }
     let address = options.listen.map_or_else(|| options.address().to_owned(), |address| address.to_string());
-    TcpListener::bind(&address).await.map_err(|error| {
+    bind(&address).await.map_err(|error| {
         NodeError::System(format!("cannot listen on {address}: {error}; use a free port of this host, or set the listen option"))
     })
+}
+
+/// Listens on every local address of `HOST:PORT`.
+async fn bind(address: &str) -> std::io::Result<Vec<TcpListener>> {
+    let (host, port) = split_host_port(address)?;
+    let mut listeners = Vec::new();
+    for address in local_addresses(Resolver::system().lookup(host, port).await?) {
+        listeners.push(TcpListener::bind(address).await?);
+    }
+    Ok(listeners)
 }

@@ -149,7 +149,7 @@ impl<S: StateMachine> Member<S> {
 
 impl<S: StateMachine> Supervisor<S> {
     fn spawn(&mut self, opened: Opened, state: S, leadership: watch::Sender<Leadership>) -> Result<Member<S>, NodeError> {
-        let Opened { directory, metadata, log, base, stored_index, security, listener } = opened;
+        let Opened { directory, metadata, log, base, stored_index, security, listeners } = opened;
         let shared = self.shared.clone();
         let recorder = self.start_journal(&directory)?;
         let space_recorder = recorder.clone();
@@ -160,7 +160,7 @@ impl<S: StateMachine> Supervisor<S> {
         let (local_events, disk) = unbounded_channel();
         let transport =
             Arc::new(Transport::new(shared.clone(), directory.clone(), security, recorder, peer_events, local_events.clone()));
-        transport.spawn(peer::serve(transport.clone(), listener));
+        transport.spawn(peer::serve(transport.clone(), listeners));
         transport.spawn(ticks::count(self.ticks.clone()));
         transport.spawn(watch_space(transport.clone()));
 

@@ -129,8 +129,7 @@ async fn unverified_caller_cannot_declare_the_data_lost() {
         purpose: Purpose::Invite,
         caller: Some(Hello { process: 1, applied: 0, has_space: true, sends_reports: true, metadata }),
     };
-    let _connection =
-        Connection::dial(&Security::Plaintext, &cluster.options[&1], &cluster.address(1), None, &request).await.unwrap();
+    let _connection = Connection::dial(&Security::Plaintext, &cluster.options[&1], &cluster.address(1), &request).await.unwrap();
 
     until(|| cluster.journal(1).contains("data directory")).await;
     cluster.stop(1).await;
@@ -164,16 +163,6 @@ async fn stalled_metadata_write_delays_no_message() {
     let _stall = transport.metadata_lock.lock().unwrap();
     cluster.nodes[&2].add_learner(3, cluster.address(3)).await.unwrap();
     cluster.write(2, 3).await;
-}
-
-#[tokio::test]
-async fn failed_lookup_uses_the_last_known_address() {
-    let cluster = Cluster::running(1, |_| {}).await;
-    let request = Request { to: 1, purpose: Purpose::Inquire, caller: None };
-    // This lookup fails without a query.
-    let dial = |last_known| Connection::dial(&Security::Plaintext, &cluster.options[&1], "no port", last_known, &request);
-    assert!(dial(None).await.is_err());
-    soon(async { while dial(cluster.address(1).parse().ok()).await.is_err() {} }).await;
 }
 
 #[tokio::test]

@@ -13,13 +13,18 @@ pub fn restrict_to_ipv4() {
     IS_IPV4_ONLY.store(true, Ordering::Relaxed);
 }
 
+/// Whether [`restrict_to_ipv4`] was called.
+pub fn is_restricted_to_ipv4() -> bool {
+    IS_IPV4_ONLY.load(Ordering::Relaxed)
+}
+
 /// Binds a socket without listening. A wildcard address falls back to IPv4 on a host without IPv6.
 pub fn bind(address: SocketAddr, reuse_port: bool) -> Result<TcpSocket> {
     if !address.ip().is_unspecified() {
         return bind_exactly(address, reuse_port);
     }
     let wildcard = |ip: IpAddr| bind_exactly(SocketAddr::new(ip, address.port()), reuse_port);
-    if IS_IPV4_ONLY.load(Ordering::Relaxed) {
+    if is_restricted_to_ipv4() {
         return wildcard(Ipv4Addr::UNSPECIFIED.into());
     }
     match wildcard(Ipv6Addr::UNSPECIFIED.into()) {

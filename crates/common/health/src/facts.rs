@@ -77,6 +77,8 @@ pub struct MemberFacts {
     pub sync: Option<SyncFacts>,
     /// Only the peers that this member expects to be connected to.
     pub links: Vec<LinkFacts>,
+    /// Only peers to which this member has no connection.
+    pub unresolved_peers: Vec<UnresolvedPeer>,
     pub alarms: Vec<Alarm>,
     /// The size that counts toward the quota.
     pub size_bytes: Option<u64>,
@@ -186,6 +188,15 @@ pub struct LinkFacts {
     pub reconnects: u64,
     /// Why TLS with the peer fails. Its process is then running.
     pub tls_failure: Option<String>,
+}
+
+/// A peer whose host name does not resolve.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UnresolvedPeer {
+    /// The peer's id.
+    pub peer: String,
+    pub host: String,
 }
 
 /// An active etcd alarm.

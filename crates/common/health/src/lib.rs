@@ -17,7 +17,7 @@ mod verdict;
 
 pub use facts::{
     Alarm, BackupFacts, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts, Member, MemberFacts, Product,
-    ReloadFailure, Share, SyncFacts,
+    ReloadFailure, Share, SyncFacts, UnresolvedPeer,
 };
 pub use problem::{Kind, Problem, Severity};
 pub use recorders::{

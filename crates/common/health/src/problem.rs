@@ -72,6 +72,7 @@ kinds! {
     MemberForgot "member_forgot",
     MembershipBlocked "membership_blocked",
     MemberDown "member_down",
+    PeerUnresolved "peer_unresolved",
     StorageRepairing "storage_repairing",
     SlowDisk "slow_disk",
     LossyLink "lossy_link",

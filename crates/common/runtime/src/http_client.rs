@@ -1,12 +1,13 @@
 //! HTTP GET requests for the status of members and pods. The caller sets the timeout.
 
 use bytes::Bytes;
-use futures_util::future::{FutureExt, select_ok};
+use futures_util::future::FutureExt;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::{StatusCode, Uri};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::Connect;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use resolver::Resolver;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
@@ -24,7 +25,7 @@ pub enum GetError {
 }
 
 /// Fetches `path` over a new connection to the first of `addresses` that accepts one. With `tls`, the server's certificate must be
-/// valid for `host`. Panics if `addresses` is empty.
+/// valid for `host`.
 pub async fn get_once(
     host: &str,
     addresses: Vec<SocketAddr>,
@@ -55,7 +56,9 @@ where
 }
 
 async fn connect(host: String, addresses: Vec<SocketAddr>, tls: Option<Connector>) -> io::Result<TokioIo<Stream>> {
-    let (socket, _) = select_ok(addresses.into_iter().map(|address| Box::pin(TcpStream::connect(address)))).await?;
+    let ips: Vec<String> = addresses.iter().map(|address| address.ip().to_string()).collect();
+    let targets: Vec<(&str, u16)> = ips.iter().zip(&addresses).map(|(ip, address)| (ip.as_str(), address.port())).collect();
+    let socket = Resolver::system().connect_any(&targets, TcpStream::connect).await?;
     socket.set_nodelay(true)?;
 
     let stream = match tls {

@@ -43,6 +43,8 @@ pub mod task;
 pub mod threads;
 pub mod timer;
 #[cfg(feature = "servers")]
+pub mod unresolved;
+#[cfg(feature = "servers")]
 pub mod web;
 #[cfg(feature = "servers")]
 pub mod withdrawal;

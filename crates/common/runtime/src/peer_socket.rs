@@ -8,11 +8,12 @@
 mod retransmission;
 
 use crate::cuts;
+use resolver::connect_from;
 use std::io::{ErrorKind, Result};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 /// Interval between additional connection attempts while the first is unanswered.
@@ -58,20 +59,22 @@ pub(crate) async fn connect_once(address: SocketAddr) -> Result<TcpStream> {
     connect_from(source_address(), address).await
 }
 
-async fn connect_from(source: Option<IpAddr>, address: SocketAddr) -> Result<TcpStream> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    if let Some(source) = source.filter(|source| source.is_ipv4() == address.is_ipv4()) {
-        socket.bind((source, 0).into())?;
-    }
-    socket.connect(address).await
-}
-
 /// Sets the options of a peer connection, as far as the kernel and the socket type support them.
 pub fn configure(socket: &TcpStream) {
     // Writes are already batched, so disable Nagle's algorithm.
     let _ = socket.set_nodelay(true);
     #[cfg(target_os = "linux")]
     retransmission::shorten_timeouts(socket);
+}
+
+/// Whether [`is_refused`] holds for each of `addresses`, which must be current. The caller applies a timeout.
+pub async fn all_refuse(addresses: &[SocketAddr]) -> bool {
+    for &address in addresses {
+        if !is_refused(connect(address)).await {
+            return false;
+        }
+    }
+    !addresses.is_empty()
 }
 
 /// Whether `attempt` shows that no process serves its address: the connection is refused, or it is accepted and closed at once,
@@ -90,6 +93,7 @@ pub async fn is_refused(attempt: impl Future<Output = Result<TcpStream>>) -> boo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::net::TcpSocket;
 
     #[cfg(target_os = "linux")]
     #[tokio::test]

@@ -4,25 +4,24 @@ use super::certificate::Certificate;
 use super::policy::Policy;
 use super::session::IDLE_TIMEOUT;
 use super::settings::Settings;
+use resolver::Resolver;
 use std::io::{Error, ErrorKind, Result};
-use std::net::{IpAddr, ToSocketAddrs};
-use tokio::task::spawn_blocking;
+use std::net::IpAddr;
 use tokio::time::timeout;
 
 /// Whether a certificate matches the peer's address, directly or through DNS.
 pub(crate) async fn check_address(settings: &Settings, certificate: &Certificate, address: IpAddr) -> Result<bool> {
-    let (policy, certificate, address) = (settings.policy, certificate.clone(), address.to_canonical());
+    let (policy, address) = (settings.policy, address.to_canonical());
     // In etcd, a certificate without hosts matches any address.
-    if policy == Policy::Go && certificate.hosts() == Default::default()
-        || policy.matches_host(&certificate, &address.to_string())
+    if policy == Policy::Go && certificate.hosts() == Default::default() || policy.matches_host(certificate, &address.to_string())
     {
         return Ok(true);
     }
     if settings.skip_dns_lookups {
         return Ok(false);
     }
-    let lookup = timeout(IDLE_TIMEOUT, spawn_blocking(move || policy.resolves_to(&certificate, address))).await;
-    Ok(lookup.map_err(|_| Error::new(ErrorKind::TimedOut, "DNS lookup to verify the peer certificate timed out"))??)
+    let lookup = timeout(IDLE_TIMEOUT, policy.resolves_to(certificate, address)).await;
+    lookup.map_err(|_| Error::new(ErrorKind::TimedOut, "DNS lookup to verify the peer certificate timed out"))
 }
 
 impl Policy {
@@ -52,19 +51,24 @@ impl Policy {
         }
     }
 
-    /// Blocks on DNS (etcd: `isHostInDNS`; ZooKeeper: `ZKTrustManager`).
-    fn resolves_to(self, certificate: &Certificate, peer_ip: IpAddr) -> bool {
-        let resolves = |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut found| found.any(|found| found.ip() == peer_ip));
-        let reverse = || dns_lookup::lookup_addr(&peer_ip).map(|name| name.trim_end_matches('.').to_owned());
+    /// Whether DNS links one of the certificate's names to the address (etcd: `isHostInDNS`; ZooKeeper: `ZKTrustManager`).
+    async fn resolves_to(self, certificate: &Certificate, peer_ip: IpAddr) -> bool {
+        let resolver = Resolver::system();
         // `InetAddress.getHostName` confirms a reverse lookup with a forward one.
         if self == Policy::Java {
-            return reverse().is_ok_and(|name| self.matches_host(certificate, &name) && resolves(&name));
+            let Ok(name) = resolver.name_of(peer_ip).await else { return false };
+            return self.matches_host(certificate, &name) && resolver.resolves_to(&[name], peer_ip).await;
         }
+
         let (wildcards, exact): (Vec<String>, Vec<String>) =
             certificate.hosts().0.into_iter().partition(|name| name.starts_with("*."));
-        exact.iter().any(|name| resolves(name))
-            || reverse()
-                .is_ok_and(|name| exact.contains(&name) || wildcards.iter().any(|wildcard| name.ends_with(&wildcard[1..])))
+        let is_listed = |name: String| exact.contains(&name) || wildcards.iter().any(|wildcard| name.ends_with(&wildcard[1..]));
+        // A silent name must not delay the reverse lookup.
+        tokio::select! {
+            true = resolver.resolves_to(&exact, peer_ip) => true,
+            true = async { resolver.name_of(peer_ip).await.is_ok_and(is_listed) } => true,
+            else => false,
+        }
     }
 
     /// Whether Go or Java accepts this server name indication. SNI never selects a certificate.

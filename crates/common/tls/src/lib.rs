@@ -61,7 +61,7 @@ pub use error::TlsSetupError;
 pub use expiry::{ExpiryMonitor, expiry_warnings};
 pub use explain::is_rejection;
 pub use ffi::ignore_system_configuration;
-pub use http::HttpConnector;
+pub use http::{HttpConnector, TcpConnector};
 pub use issue::{CertificateParams, IssuedCertificate, Issuer, ensure_self_signed};
 pub use policy::Policy;
 pub use settings::{AllowedNames, CertificateAndKeyPaths, Settings};

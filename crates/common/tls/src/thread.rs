@@ -9,9 +9,6 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-/// Maximum number of threads blocked on DNS lookups.
-const DNS_THREADS_MAX: usize = 4;
-
 /// A handle to the handshake thread. The thread ends when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct HandshakeThread {
@@ -30,7 +27,7 @@ impl Drop for AbortOnDrop {
 impl HandshakeThread {
     /// Spawns the thread.
     pub fn start(name: &str) -> Result<HandshakeThread> {
-        let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(DNS_THREADS_MAX).build()?;
+        let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (alive, shutdown) = oneshot::channel::<()>();
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {

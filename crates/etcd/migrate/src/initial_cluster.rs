@@ -2,7 +2,8 @@
 
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use resolver::Resolver;
+use std::net::SocketAddr;
 
 /// `--initial-cluster` omits the member, or lists URLs that differ from its advertised ones.
 #[derive(Debug, thiserror::Error)]
@@ -59,10 +60,7 @@ fn is_same_name(one: &Url, other: &Url) -> bool {
 /// Resolves a URL. Returns no addresses if the lookup fails.
 fn addresses(url: &Url) -> Vec<SocketAddr> {
     let Address::Tcp { host, port } = url.address() else { return Vec::new() };
-    match host.parse::<IpAddr>() {
-        Ok(ip) => vec![SocketAddr::new(ip, *port)],
-        Err(_) => (host.as_str(), *port).to_socket_addrs().map(Iterator::collect).unwrap_or_default(),
-    }
+    Resolver::system().lookup_blocking(host, *port).unwrap_or_default()
 }
 
 #[cfg(test)]

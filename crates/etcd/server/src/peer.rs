@@ -49,12 +49,11 @@ pub(crate) mod watchdog;
 
 use self::identity::{Identity, PeerUrlsAtIndex};
 use crate::metrics::Metrics;
-use crate::net::address::{Endpoint, resolve};
 use consensus::{HostProbe, NodeId};
 use etcd_member::StorageCondition;
 use etcd_wire::peer::http::StreamType;
 use etcd_wire::peer::{Envelope, msgapp};
-use etcd_wire::url::Url;
+use etcd_wire::url::{Address, Url};
 use http::HttpClient;
 use hyper::header::HeaderMap;
 use inbox::{PeerEvent, PerPeerInboxSender};
@@ -67,6 +66,7 @@ use post::HttpPostQueue;
 use raft::Body;
 use rejected::RejectedPeers;
 use replica::PriorityAnnouncement;
+use resolver::Resolver;
 use runtime::host_probe::probe_host;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
@@ -196,14 +196,19 @@ impl Transport {
     /// Resolves a peer's URLs to TCP addresses.
     pub(crate) async fn addresses(&self, peer: NodeId) -> Vec<SocketAddr> {
         let mut addresses = Vec::new();
-        for url in &self.peer(peer).map(|peer| peer.urls.all()).unwrap_or_default() {
-            for endpoint in resolve(url).await.unwrap_or_default() {
-                if let Endpoint::Tcp(address) = endpoint {
-                    addresses.push(address);
-                }
-            }
+        for (host, port) in self.hosts(peer) {
+            addresses.extend(Resolver::system().lookup(&host, port).await.unwrap_or_default());
         }
         addresses
+    }
+
+    /// The hosts and ports of a peer's TCP URLs.
+    pub(crate) fn hosts(&self, peer: NodeId) -> Vec<(String, u16)> {
+        let host = |url: Url| match url.address() {
+            Address::Tcp { host, port } => Some((host.clone(), *port)),
+            Address::Unix(_) => None,
+        };
+        self.peer(peer).into_iter().flat_map(|peer| peer.urls.all()).filter_map(host).collect()
     }
 
     /// Sends a message over the best available channel. Delivery is not guaranteed.

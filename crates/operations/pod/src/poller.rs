@@ -2,15 +2,13 @@
 
 use crate::args::SetArgs;
 use crate::sizes;
-use dns_lookup::{LookupErrorKind, getaddrinfo};
 use futures_util::future::join_all;
 use reconciler::{PodNames, Poll, Probe, Report, SIZE_MAX};
+use resolver::{LookupError, Resolver};
 use runtime::http_client::get_once;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tls::{Connector, Settings};
-use tokio::net::lookup_host;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 pub(crate) const REPORT_PATH: &str = "/pod";
@@ -54,7 +52,7 @@ impl Poller {
             if let Some(own) = own.filter(|own| own.host == host) {
                 return Probe::Responded(own.clone());
             }
-            let addresses = match in_time(self.step_timeout, self.resolve(&host)).await {
+            let addresses = match in_time(self.step_timeout, self.resolve(&host, ordinal < pods)).await {
                 Ok(addresses) if addresses.is_empty() => return Probe::Absent,
                 Ok(addresses) => addresses,
                 Err(reason) if ordinal < pods => return Probe::Unreachable(format!("cannot resolve its name: {reason}")),
@@ -72,29 +70,25 @@ impl Poller {
         Ok(serde_json::from_slice(&body).map_err(|error| format!("invalid report: {error}"))?)
     }
 
-    /// Returns no address only if DNS denies that the name exists.
-    async fn resolve(&self, host: &str) -> Result<Vec<SocketAddr>, Error> {
-        let (absolute, port) = (format!("{host}."), self.args.port);
-        let lookup = spawn_blocking(move || {
-            let mut addresses: Vec<SocketAddr> =
-                getaddrinfo(Some(&absolute), None, None)?.flatten().map(|info| info.sockaddr).collect();
-            addresses.iter_mut().for_each(|address| address.set_port(port));
-            addresses.dedup();
-            Ok(addresses)
-        });
-        let error: dns_lookup::LookupError = match lookup.await? {
+    /// Returns no address only if DNS denies that the name exists. While DNS fails, an expected pod keeps its last addresses.
+    async fn resolve(&self, host: &str, is_expected: bool) -> Result<Vec<SocketAddr>, Error> {
+        let (resolver, port) = (Resolver::system(), self.args.port);
+        let absolute = format!("{host}.");
+        let found = if is_expected { resolver.resolve(&absolute, port).await } else { resolver.lookup(&absolute, port).await };
+        let error = match found {
             Ok(addresses) => return Ok(addresses),
             Err(error) => error,
         };
+
         // A short name is relative to a search domain. A full one must not be searched for: a domain may have a wildcard record.
         if !host.contains(".svc.")
-            && let Ok(Ok(addresses)) = timeout(SEARCH_TIMEOUT, lookup_host((host, port))).await
+            && let Ok(Ok(addresses)) = timeout(SEARCH_TIMEOUT, resolver.lookup(host, port)).await
         {
-            return Ok(addresses.collect());
+            return Ok(addresses);
         }
-        match error.kind() {
-            LookupErrorKind::NoName | LookupErrorKind::NoData => Ok(Vec::new()),
-            _ => Err(std::io::Error::from(error).into()),
+        match error {
+            LookupError::Denied(_) => Ok(Vec::new()),
+            LookupError::Failed(_) => Err(error.into()),
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::Options;
 use crate::disk::{Metadata, SnapshotHeader};
 use crate::frame::{self, HEADER_BYTES, invalid};
 use bytes::{Buf, Bytes, BytesMut};
+use resolver::{Resolver, split_host_port};
 use runtime::peer_socket;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const MAGIC: &[u8] = b"raft-node";
@@ -78,30 +79,17 @@ pub(super) fn network_timeout(options: &Options) -> Duration {
 }
 
 impl Connection {
-    /// Resolves `address` again, and tries each result. Uses `last_known` if the lookup fails.
+    /// Connects to `HOST:PORT`, and exchanges the greetings.
     pub(crate) async fn dial(
         security: &Security,
         options: &Options,
         address: &str,
-        last_known: Option<SocketAddr>,
         request: &Request,
     ) -> Result<(Connection, Hello)> {
         let limit = network_timeout(options);
-        let addresses = match timeout(limit, lookup_host(address)).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok(addresses) => addresses.collect(),
-            Err(error) => vec![last_known.ok_or(error)?],
-        };
+        let (host, port) = split_host_port(address)?;
+        let socket = timeout(limit, Resolver::system().connect_any(&[(host, port)], peer_socket::connect)).await??;
 
-        let mut connected = Err(Error::other("the host name has no address"));
-        for resolved in addresses {
-            connected = timeout(limit, peer_socket::connect(resolved)).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
-            if connected.is_ok() {
-                break;
-            }
-        }
-
-        let socket = connected?;
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let handshake =
             async { Connection::greet(socket.peer_addr()?, security.connect(socket, host).await?, limit, request).await };
         timeout(limit, handshake).await?

@@ -19,7 +19,7 @@ pub(crate) async fn inquire<'a>(
         let address = address.to_owned();
         inquiries.spawn(async move {
             let request = Request { to: id, purpose: Purpose::Inquire, caller: None };
-            (id, Connection::dial(&security, &options, &address, None, &request).await.map(|(_, hello)| hello))
+            (id, Connection::dial(&security, &options, &address, &request).await.map(|(_, hello)| hello))
         });
     }
     inquiries.join_all().await.into_iter().collect()

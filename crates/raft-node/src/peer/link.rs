@@ -10,9 +10,11 @@ use crate::options::COMMAND_BYTES_LIMIT;
 use consensus::{DirId, LinkLoss, NodeId};
 use journal::Event;
 use raft::Body;
-use runtime::peer_socket::{connect, is_refused};
+use resolver::{Resolver, split_host_port};
+use runtime::peer_socket::all_refuse;
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::Receiver;
@@ -131,14 +133,27 @@ impl Link {
     /// Reports a peer whose process has exited, so that its followers need no timeout.
     async fn report_if_down(&self) -> bool {
         let shared = &self.transport.shared;
-        let Some(address) = shared.links.address(self.peer) else { return false };
-        let is_down = timeout(shared.options.election_timeout, is_refused(connect(address))).await == Ok(true);
+        let refuses = async { all_refuse(&self.current_addresses().await.unwrap_or_default()).await };
+        let is_down = timeout(shared.options.election_timeout, refuses).await == Ok(true);
         if is_down {
             let text = format!("cannot connect to m{}: connection refused", self.peer.0);
             self.transport.recorder.warn(Event::PeerDown { peer: self.peer.to_string() }, &text);
             self.transport.report(PeerEvent::Disconnected { peer: self.peer, how: LinkLoss::Refused });
         }
         is_down
+    }
+
+    /// The addresses of the peer's latest process. `None` if DNS fails, or the peer was never reached.
+    async fn current_addresses(&self) -> Option<Vec<SocketAddr>> {
+        let shared = &self.transport.shared;
+        if let Some(address) = shared.links.current_address(self.peer) {
+            return Some(vec![address]);
+        }
+
+        shared.links.address(self.peer)?;
+        let metadata = shared.metadata();
+        let (host, port) = split_host_port(metadata.address(self.peer.0)?).ok()?;
+        Resolver::system().lookup(host, port).await.ok()
     }
 
     async fn exchange(&self, Connection { reader, writer, .. }: Connection, hello: Box<Hello>) -> io::Result<Infallible> {

@@ -6,6 +6,7 @@ use super::{Connection, Purpose, Request, Transport, snapshot};
 use crate::frame::invalid;
 use consensus::{AddressProbeResult, NodeId};
 use journal::Event;
+use resolver::accept_any;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
@@ -23,7 +24,7 @@ const HANDSHAKES_MAX: usize = 256;
 /// Delay after a failed `accept`, for example for lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-pub(crate) async fn serve(transport: Arc<Transport>, listener: TcpListener) {
+pub(crate) async fn serve(transport: Arc<Transport>, listeners: Vec<TcpListener>) {
     let mut metadata = transport.shared.metadata.subscribe();
     let mut links = BTreeMap::new();
     let mut greetings = JoinSet::new();
@@ -34,7 +35,7 @@ pub(crate) async fn serve(transport: Arc<Transport>, listener: TcpListener) {
         start_links(&transport, &mut links);
         tokio::select! {
             _ = metadata.changed() => {}
-            accepted = listener.accept() => match accepted {
+            accepted = accept_any(&listeners) => match accepted {
                 Ok((socket, address)) => {
                     oldest_first.retain(|greeting| !greeting.is_finished());
                     if oldest_first.len() == GREETINGS_MAX && let Some(oldest) = oldest_first.pop_front() {

@@ -4,10 +4,10 @@ use super::connect_string::host;
 use super::variables;
 use clap::Args;
 use cli::dev_endpoints::DevTlsFiles;
+use resolver::{Resolver, split_host_port};
 use std::io;
 use std::path::PathBuf;
 use tls::{CertificateAndKeyPaths, Connector, Settings, Stream};
-use tokio::net::TcpStream;
 
 /// TLS options. All files are PEM.
 #[derive(Args, Clone, Debug, Default)]
@@ -90,7 +90,8 @@ pub(super) enum HostCheck {
 impl Transport {
     /// Connects to "host:port".
     pub(super) async fn connect(&self, address: &str) -> io::Result<Stream> {
-        let socket = TcpStream::connect(address).await?;
+        let (name, port) = split_host_port(address)?;
+        let socket = Resolver::system().connect(name, port).await?;
         socket.set_nodelay(true)?;
         let Transport::Tls(connector, check) = self else { return Ok(Stream::plain(socket)) };
         let host = host(address);

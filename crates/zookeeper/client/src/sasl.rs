@@ -7,9 +7,10 @@ use super::connect_string::host;
 use super::connection::{ClientError, ConnectError, Connection};
 use bytes::Bytes;
 use kerberos::Initiator;
+use resolver::Resolver;
 use runtime::clock::random_u64;
 use std::fmt;
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::oneshot;
@@ -132,9 +133,10 @@ impl ServicePrincipal {
 
 /// A reverse lookup, confirmed by a forward one (Java: `InetAddress.getCanonicalHostName`). Like Java, it prefers IPv4.
 fn canonical_name(host: &str) -> Option<String> {
-    let address = (host, 0).to_socket_addrs().ok()?.min_by_key(|address| address.is_ipv6())?;
-    let name = dns_lookup::lookup_addr(&address.ip()).ok().filter(|name| name.parse::<IpAddr>().is_err())?;
-    let is_confirmed = (name.as_str(), 0).to_socket_addrs().ok()?.any(|found| found == address);
+    let resolver = Resolver::system();
+    let address = resolver.lookup_blocking(host, 0).ok()?.into_iter().min_by_key(|address| address.is_ipv6())?;
+    let name = resolver.name_of_blocking(address.ip()).ok().filter(|name| name.parse::<IpAddr>().is_err())?;
+    let is_confirmed = resolver.lookup_blocking(&name, 0).ok()?.contains(&address);
     is_confirmed.then_some(name)
 }
 

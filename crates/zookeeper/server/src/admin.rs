@@ -75,14 +75,14 @@ pub(crate) enum HttpServiceKind {
 }
 
 /// Serves HTTP on `listener` until the server stops.
-pub(crate) async fn serve(clients: Rc<Clients>, listener: TcpListener, kind: HttpServiceKind) {
-    if let Ok(address) = listener.local_addr() {
+pub(crate) async fn serve(clients: Rc<Clients>, listeners: Vec<TcpListener>, kind: HttpServiceKind) {
+    for address in listeners.iter().flat_map(TcpListener::local_addr) {
         info!(%address, ?kind, "listening for admin HTTP requests");
     }
     let (permits, last_runs) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), Rc::new(LastRuns::default()));
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
-        let Ok((stream, from)) = listener.accept().await else {
+        let Ok((stream, from)) = resolver::accept_any(&listeners).await else {
             tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };

@@ -140,7 +140,8 @@ impl Clients {
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
 
         let endpoint = |address: SocketAddr| HostPort { host: address.ip().to_string(), port: address.port() };
-        let endpoints = ClientPort::ALL.map(|port| watch::Sender::new(Vec::from_iter(port.configured(config).map(endpoint))));
+        let addresses = ClientPort::ALL.map(|port| config.listen_addresses(port.configured(config)));
+        let endpoints = addresses.map(|addresses| watch::Sender::new(addresses.into_iter().map(endpoint).collect()));
         let clients = Clients {
             connections: RefCell::new(connections),
             sockets: RefCell::new(ClientSockets::new(published.clone())),

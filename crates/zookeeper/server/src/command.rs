@@ -144,8 +144,9 @@ fn serve(config: Config) -> ExitCode {
         }
     };
 
-    let (admin, non_peer_addresses) =
-        (config.admin_address, [config.client_address, config.secure_client_address, config.metrics_address]);
+    let admin = config.listen_addresses(config.admin_address);
+    let non_peer_ports = [config.client_address, config.secure_client_address, config.metrics_address];
+    let non_peer_addresses = non_peer_ports.map(|address| config.listen_addresses(address)).concat();
     match runtime.block_on(run_until_signal(config)) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Err(error) => {
@@ -153,8 +154,8 @@ fn serve(config: Config) -> ExitCode {
             let is_permanent = error.is_permanent();
             let code = match error {
                 // Java: ExitCode.ERROR_STARTING_ADMIN_SERVER, UNABLE_TO_BIND_QUORUM_PORT, UNABLE_TO_ACCESS_DATADIR.
-                StartError::Listen { address, .. } if Some(address) == admin => 4,
-                StartError::Listen { address, .. } if !non_peer_addresses.contains(&Some(address)) => 14,
+                StartError::Listen { address, .. } if admin.contains(&address) => 4,
+                StartError::Listen { address, .. } if !non_peer_addresses.contains(&address) => 14,
                 StartError::Resolve { .. } => 14,
                 StartError::Data(_) | StartError::Membership(_) | StartError::InUse(_) | StartError::Disk(_) => 3,
                 // The exit code of a Rust program that panics.

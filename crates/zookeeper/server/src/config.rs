@@ -9,6 +9,7 @@ use kerberos::{Acceptor, NameRules};
 use replica::LeaderPriority;
 use runtime::memory_limit::MemoryLimit;
 use runtime::scrub::ScrubSettings;
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -49,6 +50,8 @@ pub struct Config {
     pub client_address: Option<SocketAddr>,
     /// `secureClientPort` and `secureClientPortAddress`: the TLS client address.
     pub secure_client_address: Option<SocketAddr>,
+    /// If the host of a client, admin or metrics port is a name, its other local addresses. The key is the port's first address.
+    pub further_addresses: BTreeMap<SocketAddr, Vec<SocketAddr>>,
     /// Client TLS settings. Set whenever a client port accepts TLS.
     pub client_tls: Option<ClientTls>,
     /// Peer TLS settings. `None` disables TLS between servers.
@@ -241,6 +244,7 @@ impl Config {
             observer_election_delay: Duration::from_millis(200),
             client_address: None,
             secure_client_address: None,
+            further_addresses: BTreeMap::new(),
             client_tls: None,
             peer_tls: None,
             client_backlog: 1024,
@@ -324,6 +328,19 @@ impl Config {
     /// [`Server::client_addresses`](crate::Server::client_addresses) returns.
     pub fn standalone(data_dir: impl Into<PathBuf>) -> Config {
         Config { client_address: Some((Ipv4Addr::LOCALHOST, 0).into()), ..Config::new(data_dir) }
+    }
+
+    /// Records the addresses of one port, and returns the first.
+    pub(crate) fn add_listen_addresses(&mut self, addresses: Vec<SocketAddr>) -> Option<SocketAddr> {
+        let (&first, further) = addresses.split_first()?;
+        self.further_addresses.insert(first, further.to_vec());
+        Some(first)
+    }
+
+    /// All addresses of the port whose first address is `first`.
+    pub(crate) fn listen_addresses(&self, first: Option<SocketAddr>) -> Vec<SocketAddr> {
+        let further = first.and_then(|first| self.further_addresses.get(&first));
+        first.into_iter().chain(further.into_iter().flatten().copied()).collect()
     }
 
     /// The `server.N` entry with this server's listen addresses.

@@ -4,7 +4,7 @@ use super::proxy::{Proxies, is_https};
 use futures_util::future::BoxFuture;
 use http::Uri;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
+use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use std::io;
 use std::pin::Pin;
@@ -15,7 +15,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tower::{BoxError, Service};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub(super) struct Connector {
@@ -45,12 +44,7 @@ impl Service<Uri> for Connector {
 
 impl Connector {
     async fn open(self, target: Uri) -> Result<TokioIo<Stream>, BoxError> {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        tcp.set_keepalive(Some(KEEPALIVE_INTERVAL));
-
+        let mut tcp = tls::TcpConnector::new(CONNECT_TIMEOUT);
         let proxy = self.proxies.select(&target)?;
         let is_forwarded = proxy.is_some() && !is_https(&target);
         let socket = match proxy {

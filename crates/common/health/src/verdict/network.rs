@@ -1,6 +1,8 @@
-//! Links that are lossy, slow or down. The links of a member that is down are only a symptom, and are not reported.
+//! Names that do not resolve, and links that are lossy, slow or down.
+//!
+//! The links of a member that is down are only a symptom, and are not reported.
 
-use super::{Judgement, MemberState, latency, links_to, percent, reports};
+use super::{Judgement, MemberState, group_by, latency, links_to, percent, reports};
 use crate::{Kind, LinkFacts, Member, Severity};
 use std::time::Duration;
 
@@ -17,6 +19,8 @@ pub fn round_trip_limit(election_timeout: Duration) -> Duration {
 
 impl Judgement<'_> {
     pub(super) fn check_network(&mut self) {
+        self.check_names();
+
         let loss = |views: &[&LinkFacts]| {
             let sum = |count: fn(&LinkFacts) -> u64| views.iter().map(|link| count(link)).fold(0, u64::saturating_add);
             let both_directions = (sum(|link| link.lost_packets), sum(|link| link.sent_packets));
@@ -44,6 +48,19 @@ impl Judgement<'_> {
         let has_known_cause = |views: &[&LinkFacts]| loss(views).is_some() || views.iter().any(|link| link.tls_failure.is_some());
         let down = |views: &[&LinkFacts]| (views.iter().any(|link| !link.is_up) && !has_known_cause(views)).then_some(0);
         self.check_links(Kind::LinkDown, down, |ends, _| format!("no connection {ends}"));
+    }
+
+    /// Also covers a member that is down: it may only look so, or its name may keep it from returning.
+    fn check_names(&mut self) {
+        let cluster = self.cluster;
+        for peer in &cluster.members {
+            let failures = reports(cluster).flat_map(|(from, facts)| facts.unresolved_peers.iter().map(move |it| (it, from)));
+            let hosts = failures.filter(|(unresolved, _)| unresolved.peer == peer.id).map(|(it, from)| (&it.host, from));
+            for (host, reporters) in group_by(hosts) {
+                let text = format!("{} cannot resolve {host}, the host name of {}", self.names(&reporters), self.name(peer));
+                self.report(Kind::PeerUnresolved, Severity::Warning, &[peer], text);
+            }
+        }
     }
 
     /// Reports the links for which `measure` returns a value, grouped by the member that they have in common.

@@ -272,6 +272,18 @@ fn rejected_certificate_is_neither_a_dead_member_nor_quorum_loss() {
 }
 
 #[test]
+fn peer_that_does_not_resolve_is_named() {
+    let mut cluster = cluster(3);
+    kill(&mut cluster, 2);
+    for id in 0..2 {
+        facts(&mut cluster, id).unresolved_peers =
+            vec![crate::UnresolvedPeer { peer: "2".to_owned(), host: "c.test".to_owned() }];
+    }
+    assert_eq!(outcome(&cluster), (vec![Kind::MemberDown, Kind::PeerUnresolved], Some(0), 1));
+    assert_eq!(judge(&cluster).problems[1].text, "m0 and m1 cannot resolve c.test, the host name of m2");
+}
+
+#[test]
 fn trouble_with_clients_and_reloads_is_reported() {
     let mut cluster = cluster(3);
     facts(&mut cluster, 1).stalled_watchers = 1;

@@ -6,12 +6,11 @@ use crate::args::options::{ConnectionArgs, TlsArgs};
 use cli::dev_endpoints::{DevEndpointsFile, Product, select_dev};
 use etcd_wire::pb::etcdserverpb::StatusResponse;
 use http_body_util::{BodyExt, Limited};
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
-use tls::{CertificateAndKeyPaths, Connector, Settings, Stream, connect_unix};
+use tls::{CertificateAndKeyPaths, Connector, Settings, Stream, TcpConnector, connect_unix};
 use tonic::codegen::StdError;
 use tonic::transport::{self, Channel, Uri};
 use tower::ServiceExt;
@@ -123,13 +122,7 @@ impl Endpoint {
     async fn open_stream(self, uri: Uri, timeout: Duration) -> Result<TokioIo<Stream>, StdError> {
         let socket = match socket_path(&self.url) {
             Some(path) => connect_unix(path).await?,
-            None => {
-                let mut tcp = HttpConnector::new();
-                tcp.enforce_http(false);
-                tcp.set_nodelay(true);
-                tcp.set_connect_timeout(Some(timeout));
-                tcp.oneshot(uri.clone()).await?.into_inner()
-            }
+            None => TcpConnector::new(timeout).oneshot(uri.clone()).await?.into_inner(),
         };
         Ok(TokioIo::new(match &self.tls {
             Some(tls) => tls.connect(socket, uri.host().unwrap_or_default()).await?,

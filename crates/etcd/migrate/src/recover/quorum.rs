@@ -11,10 +11,10 @@ use hyper::Response;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use keyspace::Member;
+use resolver::Resolver;
 use std::io;
 use std::time::Duration;
 use tls::{Connector, HttpConnector, Settings, connect_unix};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Timeout for a connection, in a command that does not know the members' timers.
@@ -83,7 +83,7 @@ async fn get_members(client: &Client<HttpConnector, Empty<Bytes>>, url: &Url, pa
 
 async fn accepts_connections(url: &Url) -> bool {
     match url.address() {
-        Address::Tcp { host, port } => TcpStream::connect((host.as_str(), *port)).await.is_ok(),
+        Address::Tcp { host, port } => Resolver::system().connect(host, *port).await.is_ok(),
         Address::Unix(path) => connect_unix(path).await.is_ok(),
     }
 }

@@ -14,10 +14,12 @@ use etcd_member::{StartupState, others_may_have_quorum};
 use futures_util::future::join_all;
 use health::{
     Alarm, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts, Member, MemberFacts, Product, TICK_INTERVAL,
+    UnresolvedPeer,
 };
 use keyspace::{AlarmAction, AlarmKind, AlarmRequest, Command};
 use replica::SpaceLevel;
 use runtime::task::spawn;
+use runtime::unresolved::unresolved_peers;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -133,7 +135,7 @@ impl Diagnosis {
     }
 
     pub(crate) async fn local_facts(self: &Arc<Self>) -> MemberFacts {
-        tokio::join!(self.read_replica(), self.read_files());
+        let (_, _, unresolved_peers) = tokio::join!(self.read_replica(), self.read_files(), self.unresolved_peers());
         let (status, storage) = (self.status.status(), self.status.integrity().status());
         let recorders = &self.transport.shared.metrics.recorders;
         let links = self.links(&status);
@@ -152,6 +154,7 @@ impl Diagnosis {
             election_timeout_ms: self.config.election_timeout.as_millis().try_into().ok(),
             sync: Some(recorders.sync_facts()),
             links,
+            unresolved_peers,
             alarms: alarms
                 .map(|alarm| Alarm { alarm: alarm_name(alarm.alarm).to_owned(), member: NodeId(alarm.member).to_string() })
                 .collect(),
@@ -281,6 +284,14 @@ impl Diagnosis {
             let _ = task.await;
         };
         let _ = timeout(LOCAL_TIMEOUT, read).await;
+    }
+
+    async fn unresolved_peers(&self) -> Vec<UnresolvedPeer> {
+        let mut hosts = Vec::new();
+        for peer in self.transport.link_reports().iter().filter(|peer| peer.uptime.is_none()) {
+            hosts.extend(self.transport.hosts(peer.id).into_iter().map(|(host, _)| (peer.id, host)));
+        }
+        unresolved_peers(hosts, |peer| peer.to_string()).await
     }
 
     fn links(&self, status: &Status) -> Vec<LinkFacts> {

@@ -9,8 +9,9 @@ use etcd_migrate::data_dir::{DirContents, contents};
 use etcd_storage::layout::{Contents, Layout};
 use etcd_wire::url::{Address, Url};
 use journal::Event;
+use resolver::{Resolver, local_addresses};
 use std::fs;
-use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::Path;
 use tls::{Acceptor, HandshakeThread, Settings};
 
@@ -112,7 +113,7 @@ fn listen_addresses(config: &Config) -> Vec<SocketAddr> {
         [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_peer_urls, &config.listen_metrics_urls];
     let addresses = |url: &Url| match url.address() {
         Address::Tcp { host, port } if host.is_empty() => vec![SocketAddr::from((Ipv6Addr::UNSPECIFIED, *port))],
-        Address::Tcp { host, port } => (host.as_str(), *port).to_socket_addrs().map(Iterator::collect).unwrap_or_default(),
+        Address::Tcp { host, port } => Resolver::system().lookup_blocking(host, *port).map(local_addresses).unwrap_or_default(),
         Address::Unix(_) => Vec::new(),
     };
     lists.into_iter().flatten().flat_map(addresses).collect()

@@ -9,6 +9,7 @@ use cli::logging::{self, LogFormat};
 use cli::signals::Signals;
 use etcd_wire::url::{Address, Url};
 use proxy::{Proxy, connect};
+use resolver::{Resolver, local_addresses, split_host_port};
 use runtime::process_usage::raise_open_files_max;
 use runtime::srv::{self, Record};
 use std::io;
@@ -16,7 +17,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::process::ExitCode;
 use std::time::Duration;
 use tls::{Connector, Settings};
-use tokio::net::{TcpListener, lookup_host};
+use tokio::net::TcpListener;
 use tracing::{info, warn};
 
 /// Run a TCP proxy in front of a cluster
@@ -74,7 +75,7 @@ pub(super) fn run(arguments: &[String]) -> ExitCode {
                 () = signals.wait_for_shutdown() => Ok(()),
             }
         });
-        // Do not wait for name lookups.
+        // Do not wait for SRV lookups.
         runtime.shutdown_background();
         result
     });
@@ -93,10 +94,11 @@ async fn serve(options: Options) -> Result<(), String> {
     let address = &options.listen_addr;
     let listen_error = |error| format!("cannot listen on --listen-addr={address}: {error}");
     let any_host = if address.starts_with(':') { "0.0.0.0" } else { "" };
-    let listener = listen(&format!("{any_host}{address}")).await.map_err(listen_error)?;
-    let bound = listener.local_addr().map_err(listen_error)?;
+    let listeners = listen(&format!("{any_host}{address}")).await.map_err(listen_error)?;
+    let bound: Vec<SocketAddr> = listeners.iter().flat_map(TcpListener::local_addr).collect();
+    let is_own = |target: SocketAddr| bound.iter().any(|bound| reaches(target, *bound));
     for Record { host, port, .. } in &endpoints {
-        match lookup_host((host.as_str(), *port)).await.map(|mut targets| targets.any(|target| reaches(target, bound))) {
+        match Resolver::system().lookup(host, *port).await.map(|targets| targets.into_iter().any(is_own)) {
             Ok(true) => {
                 return Err(format!("SRV or endpoint ({host}:{port}) should not resolve to the gateway listen addr ({address})"));
             }
@@ -107,18 +109,16 @@ async fn serve(options: Options) -> Result<(), String> {
     let _ = raise_open_files_max();
     info!(endpoints = endpoints.iter().map(proxy::address).collect::<Vec<_>>().join(","), "ready to proxy client requests");
     systemd::notify_ready();
-    Proxy::new(endpoints, options.retry_delay).serve(listener).await;
+    Proxy::new(endpoints, options.retry_delay).serve(listeners).await;
     Ok(())
 }
 
-/// Listens on the first usable address of `host_port`.
-async fn listen(host_port: &str) -> io::Result<TcpListener> {
+/// Listens on every local address of `host_port`.
+async fn listen(host_port: &str) -> io::Result<Vec<TcpListener>> {
     const BACKLOG: u32 = 4096;
-    let mut result = Err(io::Error::new(io::ErrorKind::NotFound, "the host has no address"));
-    for address in lookup_host(host_port).await? {
-        result = result.or_else(|_| cli::socket::bind(address, false)?.listen(BACKLOG));
-    }
-    result
+    let (host, port) = split_host_port(host_port)?;
+    let addresses = local_addresses(Resolver::system().lookup(host, port).await?);
+    addresses.into_iter().map(|address| cli::socket::bind(address, false)?.listen(BACKLOG)).collect()
 }
 
 /// Whether a connection to `target` arrives at the listener on `bound`.

@@ -1,11 +1,12 @@
-//! Resolves URLs to sockets.
+//! Connects to URLs, and listens on them.
 
 use crate::error::StartError;
-use etcd_wire::url::{Address, Url, authority};
+use etcd_wire::url::{Address, Url};
+use resolver::{Resolver, local_addresses};
 use runtime::{peer_socket, withdrawal};
 use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl};
 use std::fs::{remove_file, symlink_metadata};
-use std::io::{Error, ErrorKind, Result};
+use std::io::{ErrorKind, Result};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
@@ -17,26 +18,6 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 const BACKLOG: u32 = 4096;
 /// Interval between TCP keepalive probes, as in Go.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
-
-/// One address that a URL resolves to.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Endpoint {
-    Tcp(SocketAddr),
-    Unix(String),
-}
-
-impl Endpoint {
-    pub(crate) async fn connect(&self) -> Result<TcpStream> {
-        match self {
-            Endpoint::Tcp(address) => peer_socket::connect(*address).await,
-            // A missing socket file means that the listening process has exited.
-            Endpoint::Unix(path) => connect_unix(path).await.map_err(|error| match error.kind() {
-                ErrorKind::NotFound => ErrorKind::ConnectionRefused.into(),
-                _ => error,
-            }),
-        }
-    }
-}
 
 /// The remote address reported for Unix socket clients.
 const UNIX_CLIENT_ADDRESS: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
@@ -110,57 +91,29 @@ impl Listener {
     }
 }
 
-/// Resolves a URL to all of its addresses. Skips DNS if the host is an IP address.
-pub(crate) async fn resolve(url: &Url) -> Result<Vec<Endpoint>> {
-    let (host, port) = match url.address() {
-        Address::Tcp { host, port } => (host, *port),
-        Address::Unix(path) => return Ok(vec![Endpoint::Unix(path.clone())]),
-    };
-    if let Ok(ip) = host.parse() {
-        return Ok(vec![Endpoint::Tcp(SocketAddr::new(ip, port))]);
-    }
-    Ok(tokio::net::lookup_host((host.as_str(), port)).await?.map(Endpoint::Tcp).collect())
-}
-
-/// Connects to the first of the URL's addresses that accepts.
+/// Connects to the first of the URL's addresses that accepts. The caller applies a timeout.
 pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
-    let mut last_error = Error::new(ErrorKind::NotFound, format!("{} resolves to no address", authority(url)));
-    for endpoint in resolve(url).await? {
-        match endpoint.connect().await {
-            Ok(socket) => return Ok(socket),
-            Err(error) => last_error = error,
-        }
+    match url.address() {
+        Address::Tcp { host, port } => Resolver::system().connect_any(&[(host, *port)], peer_socket::connect).await,
+        // A missing socket file means that the listening process has exited.
+        Address::Unix(path) => connect_unix(path).await.map_err(|error| match error.kind() {
+            ErrorKind::NotFound => ErrorKind::ConnectionRefused.into(),
+            _ => error,
+        }),
     }
-    Err(last_error)
 }
 
-/// Listens on a URL's addresses. An error names the URL.
+/// Listens on a URL's local addresses. An error names the URL.
 pub(crate) async fn listen(url: &Url, reuse_port: bool) -> std::result::Result<Vec<Listener>, StartError> {
-    let listen_error = |source| StartError::Listen { url: url.to_string(), source };
-    let addresses = match url.address() {
-        Address::Tcp { host, port } if host.is_empty() => vec![SocketAddr::from(([0; 4], *port))],
-        Address::Unix(path) => return Ok(vec![Listener::Unix(bind_unix(Path::new(path)).await.map_err(listen_error)?)]),
-        Address::Tcp { .. } => {
-            let endpoints = resolve(url).await.map_err(listen_error)?.into_iter();
-            endpoints.filter_map(|endpoint| if let Endpoint::Tcp(address) = endpoint { Some(address) } else { None }).collect()
-        }
+    let listeners = async {
+        let addresses = match url.address() {
+            Address::Tcp { host, port } if host.is_empty() => vec![SocketAddr::from(([0; 4], *port))],
+            Address::Tcp { host, port } => local_addresses(Resolver::system().lookup(host, *port).await?),
+            Address::Unix(path) => return Ok(vec![Listener::Unix(bind_unix(Path::new(path)).await?)]),
+        };
+        addresses.into_iter().map(|address| bind(address, reuse_port).map(Listener::Tcp)).collect()
     };
-
-    // `localhost` may resolve to both 127.0.0.1 and ::1, even on a host without IPv6.
-    let mut listeners = Vec::new();
-    let mut last_error = None;
-    for address in addresses {
-        match bind(address, reuse_port) {
-            Ok(listener) => listeners.push(Listener::Tcp(listener)),
-            Err(error) if error.kind() == ErrorKind::AddrNotAvailable => last_error = Some(error),
-            Err(error) => return Err(listen_error(error)),
-        }
-    }
-
-    match last_error {
-        Some(error) if listeners.is_empty() => Err(listen_error(error)),
-        _ => Ok(listeners),
-    }
+    listeners.await.map_err(|source| StartError::Listen { url: url.to_string(), source })
 }
 
 /// Binds a Unix socket. Replaces a stale socket file, as etcd does, but not one that is in use.

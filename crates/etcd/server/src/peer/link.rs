@@ -19,21 +19,23 @@ use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::estimated_size;
 use super::urls::UrlPicker;
 use crate::disk::snapshot::IncomingSnapshotPermit;
-use crate::net::address::resolve;
+use crate::net::address::connect;
 use consensus::{LinkLoss, NodeId};
 use etcd_member::{LinkState, SinglePeerLinkTracker};
 use etcd_wire::peer::Envelope;
-use etcd_wire::url::Url;
+use etcd_wire::url::{Address, Url};
 use hyper::HeaderMap;
 use identity::{CallerRejection, Incumbent};
+use resolver::Resolver;
 use runtime::clock::Clock;
 use runtime::panic_watch::PanicWatch;
-use runtime::peer_socket::is_refused;
+use runtime::peer_socket::{self, is_refused};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
+use tokio::time::timeout;
 
 /// Delay before re-probing a peer that still accepts connections. An exiting process may close its listener after its other
 /// sockets. One repetition is enough: each probe stays open for a while, and a refused dial starts another.
@@ -334,19 +336,20 @@ impl Drop for OpenStream {
 }
 
 /// Returns whether every address of the peer refuses a new connection. Timeouts, unreachable networks and DNS failures are
-/// inconclusive.
+/// inconclusive, and so is an earlier answer of DNS.
 async fn all_addresses_refuse(urls: &[Url], dial_timeout: Duration) -> bool {
-    let mut probed = 0;
     for url in urls {
-        let Ok(endpoints) = resolve(url).await else { return false };
-        for endpoint in endpoints {
-            probed += 1;
-            if tokio::time::timeout(dial_timeout, is_refused(endpoint.connect())).await != Ok(true) {
-                return false;
-            }
+        if timeout(dial_timeout, url_refuses(url)).await != Ok(true) {
+            return false;
         }
     }
-    probed > 0
+    !urls.is_empty()
+}
+
+async fn url_refuses(url: &Url) -> bool {
+    let Address::Tcp { host, port } = url.address() else { return is_refused(connect(url)).await };
+    let Ok(addresses) = Resolver::system().lookup(host, *port).await else { return false };
+    peer_socket::all_refuse(&addresses).await
 }
 
 #[cfg(test)]

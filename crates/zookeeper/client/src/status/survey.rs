@@ -7,8 +7,8 @@ use super::probe::{Probe, failed_contact, has_report, probe_all, time_limit};
 use crate::ConnectionArgs;
 use crate::encryption::Transport;
 use health::{ClusterFacts, Contact, Member, MemberFacts, MemberState, Product, Verdict, judge};
+use resolver::Resolver;
 use std::collections::BTreeMap;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper_health::EnsembleReport;
 use zookeeper_wire::config::{Ensemble, HostPort, Server};
@@ -195,6 +195,6 @@ async fn is_down(server: &Server, probe: &Probe, args: &ConnectionArgs) -> bool 
     let Some(address) = server.addresses.first().filter(|_| probe.contact == Contact::Failed) else {
         return probe.contact == Contact::TimedOut;
     };
-    let attempt = timeout(time_limit(args), TcpStream::connect(address.election().to_string())).await;
+    let attempt = timeout(time_limit(args), Resolver::system().connect(&address.host, address.election_port)).await;
     matches!(attempt, Ok(Err(error)) if failed_contact(&error) == Contact::Failed)
 }

@@ -35,7 +35,7 @@ const UNSENT_BYTES_MAX: u32 = 64 << 10;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Accepts clients on the plaintext and TLS ports, and starts the tasks that maintain their connections.
-pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: Option<ReservedPort>) -> Result<(), StartError> {
+pub(crate) fn serve(clients: &Rc<Clients>, plain: Vec<ReservedPort>, secure: Vec<ReservedPort>) -> Result<(), StartError> {
     let (core, panic_watch) = (&clients.core, &clients.core.panic_watch);
     let tls = &core.config().client_tls;
     let plain_port_mode = tls.clone().filter(|tls| tls.port_unification).map_or(Encryption::None, Encryption::Optional);
@@ -51,13 +51,8 @@ pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: 
     Ok(())
 }
 
-/// Serves one port, at the address that was bound at startup and then at those of later memberships.
-fn open(
-    clients: &Rc<Clients>,
-    port: ClientPort,
-    reserved: Option<ReservedPort>,
-    encryption: Encryption,
-) -> Result<(), StartError> {
+/// Serves one port, at the addresses that were bound at startup and then at those of later memberships.
+fn open(clients: &Rc<Clients>, port: ClientPort, reserved: Vec<ReservedPort>, encryption: Encryption) -> Result<(), StartError> {
     let core = &clients.core;
     let backlog = core.config().client_backlog;
     let serve = {
@@ -69,10 +64,11 @@ fn open(
     };
 
     let mut movable = MovablePort::new(port.name(), false, backlog, serve);
-    match reserved.map(|reserved| reserved.listen(backlog)) {
-        Some(Ok(listener)) => movable.adopt(listener),
-        Some(Err(error)) if !core.config().is_reconfigured() => return Err(error),
-        _ => {}
+    match reserved.into_iter().map(|reserved| reserved.listen(backlog)).collect::<Result<Vec<_>, _>>() {
+        // In reverse, so that the first address is the one that the server reports.
+        Ok(listeners) => listeners.into_iter().rev().for_each(|listener| movable.adopt(listener)),
+        Err(error) if !core.config().is_reconfigured() => return Err(error),
+        Err(_) => {}
     }
     let endpoints = clients.endpoints[port as usize].subscribe();
     spawn_local(core.panic_watch.task(movable.follow(endpoints, core.shared.recorders.clone())));

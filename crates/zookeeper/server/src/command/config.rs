@@ -10,12 +10,14 @@ use super::{audit, auth_schemes, data_directory, listed_tls, members};
 use crate::Config;
 use crate::config::ClientPort;
 use crate::membership::stored_memberships;
+use crate::net::address::select_local;
 use archive::BackupSettings;
 use cli::paths::resolved;
 use consensus::NodeId;
 use replica::LeaderPriority;
+use resolver::Resolver;
 use runtime::scrub::ScrubSettings;
-use std::net::{Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{Ipv6Addr, SocketAddr, TcpListener};
 use std::num::NonZeroU64;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -64,13 +66,13 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     if let Some(id) = id {
         listed_tls::enable(values, NodeId(id), &ensemble, distributed);
     }
-    config.client_address = client_address(values, ClientPort::Plaintext, own_line, &ensemble)?;
+    config.client_address = config.add_listen_addresses(client_address(values, ClientPort::Plaintext, own_line, &ensemble)?);
     values.check_rejected(distributed.then_some(&ensemble), warnings)?;
     values.discard_incomplete_tls(config.client_address.is_some(), warnings);
     discard_unusable_jaas_key(values, warnings);
 
     let values = &*values;
-    config.secure_client_address = client_address(values, ClientPort::Secure, own_line, &ensemble)?;
+    config.secure_client_address = config.add_listen_addresses(client_address(values, ClientPort::Secure, own_line, &ensemble)?);
     if config.client_address.is_none() && config.secure_client_address.is_none() {
         warnings.push("clientPort is not set: this server will not accept client connections".to_owned());
     }
@@ -147,17 +149,22 @@ fn recover_membership(values: &ConfiguredValues, config: &mut Config, warnings: 
     (config.ensemble, reconfig.pending) = (chosen.active, chosen.pending);
 
     let local = config.own_server().unwrap_or(&configured).for_listening(&configured, is_tls_only);
-    let address = |port: ClientPort| {
+    let addresses = |port: ClientPort| {
         let (before, after) = (port.listed(&configured), port.listed(&local));
         let has_moved = local.addresses != configured.addresses || config.is_reconfigured() && before != after;
         match (after, port.configured(config)) {
-            (Some(listed), Some(address)) if !has_moved && address.port() == listed.port => Ok(Some(address)),
+            (Some(listed), Some(address)) if !has_moved && address.port() == listed.port => {
+                Ok(config.listen_addresses(Some(address)))
+            }
             (Some(listed), _) => member_client_address(listed, values, &config.ensemble),
-            (None, _) if before.is_some() => Ok(None),
-            (None, address) => Ok(address),
+            (None, _) if before.is_some() => Ok(Vec::new()),
+            (None, address) => Ok(config.listen_addresses(address)),
         }
     };
-    (config.client_address, config.secure_client_address) = (address(ClientPort::Plaintext)?, address(ClientPort::Secure)?);
+    let plaintext = addresses(ClientPort::Plaintext)?;
+    let secure = addresses(ClientPort::Secure)?;
+    config.client_address = config.add_listen_addresses(plaintext);
+    config.secure_client_address = config.add_listen_addresses(secure);
     config.local_server = Some(local);
     Ok(())
 }
@@ -210,13 +217,13 @@ fn check_role(values: &ConfiguredValues, id: u64, observer: bool, warnings: &mut
     Ok(())
 }
 
-/// The address of a client port, from its keys or from this server's `server.N` line.
+/// The addresses of a client port, from its keys or from this server's `server.N` line.
 fn client_address(
     values: &ConfiguredValues,
     port: ClientPort,
     own_line: Option<&Server>,
     ensemble: &Ensemble,
-) -> Result<Option<SocketAddr>, ConfigError> {
+) -> Result<Vec<SocketAddr>, ConfigError> {
     let (port_key, host_key) = match port {
         ClientPort::Plaintext => ("clientPort", "clientPortAddress"),
         ClientPort::Secure => ("secureClientPort", "secureClientPortAddress"),
@@ -226,18 +233,19 @@ fn client_address(
         if values.is_set(host_key) {
             return Err(values.invalid(host_key, &format!("requires {port_key}")));
         }
-        return listed.map_or(Ok(None), |listed| member_client_address(listed, values, ensemble));
+        return listed.map_or(Ok(Vec::new()), |listed| member_client_address(listed, values, ensemble));
     }
 
     let number = values.number(port_key) as u16;
     let host = if values.is_set(host_key) { values.text(host_key).trim_matches(['[', ']']) } else { "0.0.0.0" };
     let configured = resolve(&HostPort { host: host.to_owned(), port: number }, values, host_key)?;
 
-    let Some(listed) = listed else { return Ok(Some(configured)) };
-    let Some(listed) = member_client_address(listed, values, ensemble)? else { return Ok(None) };
-    let is_consistent = if configured.ip().is_unspecified() { listed.port() == number } else { listed == configured };
-    if is_consistent {
-        Ok(Some(listed))
+    let Some(listed) = listed else { return Ok(configured) };
+    let addresses = member_client_address(listed, values, ensemble)?;
+    let is_consistent =
+        |address: &SocketAddr| if address.ip().is_unspecified() { listed.port == number } else { addresses.contains(address) };
+    if addresses.is_empty() || configured.iter().any(is_consistent) {
+        Ok(addresses)
     } else {
         let problem = format!("conflicts with {listed} in this server's server.N line: make them match, or remove {port_key}");
         Err(values.invalid(port_key, &problem))
@@ -249,24 +257,22 @@ fn member_client_address(
     address: &HostPort,
     values: &ConfiguredValues,
     ensemble: &Ensemble,
-) -> Result<Option<SocketAddr>, ConfigError> {
+) -> Result<Vec<SocketAddr>, ConfigError> {
     match resolve(address, values, "server.N") {
-        Err(_) if members::is_reconfigured(values, ensemble) => Ok(None),
-        result => result.map(Some),
+        Err(_) if members::is_reconfigured(values, ensemble) => Ok(Vec::new()),
+        result => result,
     }
 }
 
-fn resolve(host_port: &HostPort, values: &ConfiguredValues, key: &'static str) -> Result<SocketAddr, ConfigError> {
+/// Returns the local addresses of a host, at least one.
+fn resolve(host_port: &HostPort, values: &ConfiguredValues, key: &'static str) -> Result<Vec<SocketAddr>, ConfigError> {
     if host_port.is_wildcard() {
-        return Ok(wildcard_address(host_port.port));
+        return Ok(vec![wildcard_address(host_port.port)]);
     }
-    let found = (host_port.host.as_str(), host_port.port).to_socket_addrs().map(|mut addresses| addresses.next());
-    match found {
-        Ok(Some(address)) => Ok(address),
-        Ok(None) | Err(_) if values.is_set(key) => {
-            Err(values.invalid(key, "cannot be resolved: expected a local host name or IP address"))
-        }
-        Ok(None) | Err(_) => {
+    match Resolver::system().lookup_blocking(&host_port.host, host_port.port) {
+        Ok(addresses) => Ok(select_local(addresses)),
+        Err(_) if values.is_set(key) => Err(values.invalid(key, "cannot be resolved: expected a local host name or IP address")),
+        Err(_) => {
             Err(ConfigError::Validation(format!("{key}: cannot resolve {host_port}: expected a local host name or IP address")))
         }
     }
@@ -405,7 +411,7 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
         match resolve(&host_port, values, "admin.serverAddress") {
             // Java ensemble members also continue without the admin server.
             Err(error) if !config.is_standalone() => warnings.push(format!("admin server disabled: {error}")),
-            result => config.admin_address = Some(result?),
+            result => config.admin_address = config.add_listen_addresses(result?),
         }
     } else {
         config.superuser_only.snapshot = !config.root_grants.snapshot;
@@ -419,7 +425,7 @@ fn apply_admin_settings(values: &ConfiguredValues, config: &mut Config, warnings
             const PORT: &str = "metricsProvider.httpPort";
             let port = values.text(PORT).parse().map_err(|_| values.invalid(PORT, "must be an integer from 0 to 65535"))?;
             let host_port = HostPort { host, port };
-            config.metrics_address = Some(resolve(&host_port, values, "metricsProvider.httpHost")?);
+            config.metrics_address = config.add_listen_addresses(resolve(&host_port, values, "metricsProvider.httpHost")?);
         }
         DEFAULT_METRICS | NO_METRICS => {}
         other => warnings.push(format!("metricsProvider.className={other} is not supported: use {PROMETHEUS_PROVIDER}")),

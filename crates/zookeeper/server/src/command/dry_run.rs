@@ -5,10 +5,12 @@ use super::process::env_var;
 use super::sources::ConfiguredValues;
 use super::system_properties::SystemProperties;
 use super::{config, flags, jaas, kerberos_auth};
+use crate::net::address::select_local;
 use crate::{Config, PeerTls};
 use cli::check::{CheckReport, StartupFailure, directories, ports};
 use consensus::NodeId;
-use std::net::{SocketAddr, ToSocketAddrs};
+use resolver::Resolver;
+use std::net::SocketAddr;
 use std::path::Path;
 use storage::Disk;
 use zookeeper_storage::{OpenError, reject_foreign};
@@ -135,15 +137,15 @@ fn listen_addresses(config: &Config) -> Vec<SocketAddr> {
     let local = config.own_server().into_iter().flat_map(|server| &server.addresses);
     let peers = local.flat_map(|address| [address.quorum_port, address.election_port].map(|port| (address.host.as_str(), port)));
     let all_ips = config.quorum_listen_on_all_ips;
-    let peers = peers.filter_map(|(host, port)| {
+    let peers = peers.flat_map(|(host, port)| {
         let host = if all_ips { "0.0.0.0" } else { host };
-        (host, port).to_socket_addrs().ok()?.next()
+        Resolver::system().lookup_blocking(host, port).map(select_local).unwrap_or_default()
     });
     peers
         .chain(
             [config.client_address, config.secure_client_address, config.admin_address, config.metrics_address]
                 .into_iter()
-                .flatten(),
+                .flat_map(|address| config.listen_addresses(address)),
         )
         .collect()
 }

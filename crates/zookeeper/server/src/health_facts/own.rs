@@ -8,6 +8,7 @@ use crate::status::ProtocolStatus;
 use consensus::{NodeId, Role};
 use health::{Certificate, DiskSpace, Forgotten, LinkFacts, MemberFacts, ReloadFailure};
 use replica::SpaceLevel;
+use runtime::unresolved::unresolved_peers;
 use std::time::{Duration, Instant};
 use tls::ExpiryMonitor;
 use tokio::time::timeout;
@@ -32,6 +33,7 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
     let (disk, certificates) = files.or_else(|| core.health.files.try_get(Duration::MAX)).as_deref().cloned().unwrap_or_default();
 
     update_windows(core);
+    let unresolved_peers = unresolved_peers(disconnected_hosts(core), |peer| peer.0.to_string()).await;
     let (status, storage, recorders) = (core.status(), core.shared.integrity().status(), &core.shared.recorders);
     let (hard_quotas_reached, soft_quotas_exceeded) = count_quotas(core);
     let withdrawal = *clients.withdrawal.borrow();
@@ -47,6 +49,7 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         election_timeout_ms: Some(journal::millis(core.config().tick)),
         sync: Some(recorders.sync.facts()),
         links: links(core),
+        unresolved_peers,
         size_bytes: Some(core.tree().approximate_data_size()),
         disk,
         is_disk_low: storage.has_reached(SpaceLevel::Scarce),
@@ -150,6 +153,15 @@ fn links(core: &ReplicaThreadState) -> Vec<LinkFacts> {
         LinkFacts { acknowledged: acking.map(|learner| learner.acked.zxid()), tls_failure, ..measured }
     };
     core.servers().servers.keys().filter(is_expected).map(link).collect()
+}
+
+/// The hosts of the peers whose quorum links are down. A server without a leader needs all of its peers.
+fn disconnected_hosts(core: &ReplicaThreadState) -> Vec<(NodeId, String)> {
+    let links = links(core);
+    let is_down = |id: NodeId| !core.serving() || links.iter().any(|link| link.peer == id.0.to_string() && !link.is_up);
+    let ensemble = core.servers();
+    let peers = ensemble.servers.iter().filter(|(id, _)| **id != core.config().me() && is_down(**id));
+    peers.flat_map(|(id, server)| server.addresses.iter().map(|address| (*id, address.host.clone()))).collect()
 }
 
 /// The number of quotas that reject writes, and of others that are exceeded.

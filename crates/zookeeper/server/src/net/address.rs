@@ -1,68 +1,35 @@
-//! Resolving the addresses of other servers, connecting to them, and binding this server's ports.
+//! Connecting to other servers, and binding this server's ports.
 
 use crate::error::StartError;
 use consensus::LinkLoss;
+use resolver::Resolver;
 use runtime::peer_socket;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 use zookeeper_wire::config::HostPort;
 
 /// Delay after a failed `accept`, for example when file descriptors are exhausted.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Time for which a peer's preferred endpoints are tried alone.
-const FALLBACK_DELAY: Duration = Duration::from_millis(500);
 
-/// Tries the endpoints in order and returns the first connection. Names are resolved on every call, because a server may have
-/// moved.
+/// Returns the first connection to any of the endpoints, which are in order of preference. `connect_timeout` applies to each
+/// address, and the lookups may take as long again.
 ///
-/// `LinkLoss::Refused` means that every resolved address refused the connection, so no process is listening.
+/// `LinkLoss::Refused` means that every current address refused the connection, so no process is listening.
 pub(crate) async fn connect(endpoints: &[HostPort], connect_timeout: Duration) -> Result<TcpStream, LinkLoss> {
-    let mut loss = LinkLoss::Refused;
-    for endpoint in endpoints {
-        let addresses = match timeout(connect_timeout, lookup_host((endpoint.host.as_str(), endpoint.port))).await {
-            Ok(Ok(addresses)) => addresses.collect(),
-            Ok(Err(error)) => {
-                debug!(%endpoint, %error, "failed to resolve peer address");
-                Vec::new()
-            }
-            Err(_) => Vec::new(),
-        };
-        if addresses.is_empty() {
-            loss = LinkLoss::Lost;
+    let targets: Vec<(&str, u16)> = endpoints.iter().map(|endpoint| (endpoint.host.as_str(), endpoint.port)).collect();
+    let attempt = |address| async move { timeout(connect_timeout, peer_socket::connect(address)).await? };
+    match timeout(2 * connect_timeout, Resolver::system().connect_any(&targets, attempt)).await {
+        Ok(Ok(stream)) => Ok(stream),
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Err(LinkLoss::Refused),
+        Ok(Err(error)) => {
+            debug!(?targets, %error, "cannot connect");
+            Err(LinkLoss::Lost)
         }
-
-        for address in addresses {
-            match timeout(connect_timeout, peer_socket::connect(address)).await {
-                Ok(Ok(stream)) => return Ok(stream),
-                Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
-                Ok(Err(error)) => {
-                    debug!(%address, %error, "cannot connect");
-                    loss = LinkLoss::Lost;
-                }
-                Err(_) => loss = LinkLoss::Lost,
-            }
-        }
-    }
-
-    if endpoints.is_empty() { Err(LinkLoss::Lost) } else { Err(loss) }
-}
-
-/// Like [`connect`], but also tries the last endpoint while the others are silent. A recreated pod's name may resolve to its
-/// former address for a while, although its source address is already known.
-pub(crate) async fn connect_with_fallback(endpoints: &[HostPort], connect_timeout: Duration) -> Result<TcpStream, LinkLoss> {
-    let fallback = async {
-        let [_, .., last] = endpoints else { return None };
-        sleep(FALLBACK_DELAY).await;
-        connect(std::slice::from_ref(last), connect_timeout).await.ok()
-    };
-    tokio::select! {
-        biased;
-        result = connect(endpoints, connect_timeout) => result,
-        Some(stream) = fallback => Ok(stream),
+        Err(_) => Err(LinkLoss::Lost),
     }
 }
 
@@ -110,13 +77,17 @@ impl ReservedPort {
     }
 }
 
-/// Binds the endpoints, or their ports on the wildcard address if `all_ips` is set.
+/// Binds the local addresses of the endpoints, or their ports on the wildcard address if `all_ips` is set.
 pub(crate) async fn bind(endpoints: &[HostPort], all_ips: bool) -> Result<Vec<ReservedPort>, StartError> {
-    let mut bound = Vec::new();
+    let mut addresses = Vec::new();
     for endpoint in endpoints {
-        bound.push(ReservedPort::new(local_address(endpoint, all_ips).await?)?);
+        addresses.extend(local_addresses(endpoint, all_ips).await?);
     }
-    Ok(bound)
+
+    // Two endpoints may share an address.
+    addresses.sort();
+    addresses.dedup();
+    addresses.into_iter().map(ReservedPort::new).collect()
 }
 
 /// Like `bind`, with up to `attempts` tries one second apart; 0 means unlimited (Java: `QuorumCnxManager.Listener`). A
@@ -155,14 +126,22 @@ pub(crate) fn listen(bound: Vec<ReservedPort>) -> Result<Vec<TcpListener>, Start
     bound.into_iter().map(|port| port.listen(PEER_BACKLOG)).collect()
 }
 
-/// The address to bind for `endpoint`.
-pub(super) async fn local_address(endpoint: &HostPort, all_ips: bool) -> Result<SocketAddr, StartError> {
+/// The addresses to bind for `endpoint`.
+pub(super) async fn local_addresses(endpoint: &HostPort, all_ips: bool) -> Result<Vec<SocketAddr>, StartError> {
     if all_ips {
-        return Ok((Ipv4Addr::UNSPECIFIED, endpoint.port).into());
+        return Ok(vec![(Ipv4Addr::UNSPECIFIED, endpoint.port).into()]);
     }
-    let resolve_error = |source: io::Error| StartError::Resolve { name: endpoint.to_string(), source };
-    let mut addresses = lookup_host((endpoint.host.as_str(), endpoint.port)).await.map_err(resolve_error)?;
-    addresses.next().ok_or_else(|| resolve_error(ErrorKind::NotFound.into()))
+    let found = Resolver::system().lookup(&endpoint.host, endpoint.port).await;
+    found.map(select_local).map_err(|error| StartError::Resolve { name: endpoint.to_string(), source: error.into() })
+}
+
+/// Like [`resolver::local_addresses`], but honors `java.net.preferIPv4Stack`.
+pub(crate) fn select_local(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let mut addresses = resolver::local_addresses(addresses);
+    if cli::socket::is_restricted_to_ipv4() && addresses.iter().any(SocketAddr::is_ipv4) {
+        addresses.retain(SocketAddr::is_ipv4);
+    }
+    addresses
 }
 
 /// Accepts the next peer connection, retrying on errors.
@@ -216,7 +195,7 @@ mod tests {
             queued.push(stream);
         }
         let endpoints = [silent, fallback].map(|address| HostPort { host: address.ip().to_string(), port: address.port() });
-        let connected = timeout(Duration::from_secs(30), connect_with_fallback(&endpoints, Duration::from_secs(3600))).await;
+        let connected = timeout(Duration::from_secs(30), connect(&endpoints, Duration::from_secs(3600))).await;
         assert_eq!(connected.expect("fallback is tried").unwrap().peer_addr().unwrap(), fallback);
     }
 

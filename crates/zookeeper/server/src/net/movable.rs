@@ -3,7 +3,7 @@
 //! The membership is already committed, so an address that cannot be bound must not stop the server: only a running ensemble can
 //! take the change back. The server stays at its previous address, and keeps trying the new one.
 
-use super::address::{ATTEMPTS_PER_WARNING, BIND_RETRY_INTERVAL, ReservedPort, local_address};
+use super::address::{ATTEMPTS_PER_WARNING, BIND_RETRY_INTERVAL, ReservedPort, local_addresses};
 use crate::error::StartError;
 use health::Recorders;
 use std::collections::BTreeMap;
@@ -103,10 +103,13 @@ impl MovablePort {
         let mut addresses = Vec::new();
         let mut result = Ok(());
         for endpoint in target {
-            match local_address(endpoint, self.all_ips).await.and_then(|address| self.open(normalize(address))) {
-                Ok(address) => addresses.push(address),
+            match local_addresses(endpoint, self.all_ips).await {
+                Ok(local) => addresses.extend(local.into_iter().map(normalize)),
                 Err(error) => result = Err(error),
             }
+        }
+        for &address in &addresses {
+            result = self.open(address).and(result);
         }
         result?;
 
@@ -117,11 +120,11 @@ impl MovablePort {
         Ok(())
     }
 
-    fn open(&mut self, address: SocketAddr) -> Result<SocketAddr, StartError> {
+    fn open(&mut self, address: SocketAddr) -> Result<(), StartError> {
         if let Entry::Vacant(entry) = self.tasks.entry(address) {
             entry.insert((self.serve)(ReservedPort::new(address)?.listen(self.backlog)?));
         }
-        Ok(address)
+        Ok(())
     }
 
     /// Returns the addresses that were released.

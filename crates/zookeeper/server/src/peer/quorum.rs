@@ -37,6 +37,7 @@ use consensus::{HostProbe, LinkKind, LinkLoss, NodeId, Position, SmallMap};
 use link::QuorumConnection;
 use listen::PortKind;
 use observers::ObserverPort;
+use resolver::Resolver;
 use runtime::host_probe::probe_host;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn_local;
@@ -46,7 +47,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, lookup_host};
+use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
@@ -153,8 +154,10 @@ impl QuorumTransport {
         let known = self.endpoints.borrow();
         let Some(endpoints) = known.get(&peer) else { return };
         let at_port = |endpoint: &HostPort| HostPort { host: endpoint.host.clone(), port: port.unwrap_or(endpoint.port) };
-        let endpoints = candidates(endpoints, self.fallback_endpoints.borrow().get(&peer)).map(at_port).collect();
-        let task = spawn_local(self.panic_watch.task(dial::dial(self.clone(), peer, endpoints))).abort_handle();
+        let fallback = self.fallback_endpoints.borrow().get(&peer).cloned();
+        let endpoints = candidates(endpoints, fallback.as_ref()).map(at_port).collect();
+        let task =
+            spawn_local(self.panic_watch.task(dial::dial(self.clone(), peer, endpoints, fallback.is_some()))).abort_handle();
         self.dialing.borrow_mut().insert(peer, task);
     }
 
@@ -177,7 +180,7 @@ impl QuorumTransport {
             self.fallback_endpoints.borrow().get(&peer).filter(|_| endpoints.iter().any(HostPort::is_wildcard)).cloned();
         let mut addresses = Vec::new();
         for endpoint in candidates(&endpoints, fallback.as_ref()) {
-            addresses.extend(lookup_host((endpoint.host.as_str(), endpoint.port)).await.into_iter().flatten());
+            addresses.extend(Resolver::system().lookup(&endpoint.host, endpoint.port).await.unwrap_or_default());
         }
         addresses
     }

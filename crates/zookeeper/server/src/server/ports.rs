@@ -46,28 +46,28 @@ impl Ports {
 /// The client, admin and metrics ports. They are bound first to detect conflicts early.
 /// Clients that connect during loading wait, as with Java, so TCP probes pass.
 pub(super) struct ReservedClientHttpPorts {
-    clients: Option<ReservedPort>,
-    secure_clients: Option<ReservedPort>,
-    admin: Option<ReservedPort>,
-    metrics: Option<ReservedPort>,
+    clients: Vec<ReservedPort>,
+    secure_clients: Vec<ReservedPort>,
+    admin: Vec<ReservedPort>,
+    metrics: Vec<ReservedPort>,
 }
 
 impl ReservedClientHttpPorts {
     /// Binds the configured ports.
     fn bind(config: &Config) -> Result<ReservedClientHttpPorts, StartError> {
-        let bind = |address: Option<SocketAddr>| address.map(ReservedPort::new).transpose();
+        let bind = |first| config.listen_addresses(first).into_iter().map(ReservedPort::new).collect::<Result<Vec<_>, _>>();
         let admin = match bind(config.admin_address) {
             // Java ensemble members also continue without the admin server.
             Err(error) if !config.is_standalone() => {
                 warn!(%error, "admin server disabled: failed to bind its port");
-                None
+                Vec::new()
             }
             result => result?,
         };
 
         let bind_client_port = |address| match bind(address) {
             // The running server retries, and logs the error.
-            Err(_) if config.is_reconfigured() => Ok(None),
+            Err(_) if config.is_reconfigured() => Ok(Vec::new()),
             result => result,
         };
         let clients = bind_client_port(config.client_address)?;
@@ -84,9 +84,10 @@ impl ReservedClientHttpPorts {
     /// Starts serving on the ports, and returns the bound client addresses. Must run on a [`tokio::task::LocalSet`].
     pub(super) fn open(self, clients: &Rc<Clients>) -> Result<Vec<SocketAddr>, StartError> {
         let addresses = self.clients.iter().chain(&self.secure_clients).map(ReservedPort::address).collect();
-        for (port, service) in [(self.admin, HttpServiceKind::Commands), (self.metrics, HttpServiceKind::Metrics)] {
-            if let Some(port) = port {
-                spawn_local(clients.core().panic_watch.task(admin::serve(clients.clone(), port.listen(HTTP_BACKLOG)?, service)));
+        for (ports, service) in [(self.admin, HttpServiceKind::Commands), (self.metrics, HttpServiceKind::Metrics)] {
+            if !ports.is_empty() {
+                let listeners = ports.into_iter().map(|port| port.listen(HTTP_BACKLOG)).collect::<Result<_, _>>()?;
+                spawn_local(clients.core().panic_watch.task(admin::serve(clients.clone(), listeners, service)));
             }
         }
         // Last, because a reconfig may have given the client port the address of another port.
@@ -107,7 +108,7 @@ mod tests {
         let mut config = Config::new(dir.path());
         (config.client_address, config.admin_address) = (Some((Ipv4Addr::LOCALHOST, 0).into()), None);
         let accepts = || {
-            let port = ReservedClientHttpPorts::bind(&config).unwrap().clients.unwrap();
+            let port = ReservedClientHttpPorts::bind(&config).unwrap().clients.remove(0);
             std::net::TcpStream::connect(port.address()).is_ok()
         };
         assert!(!accepts());
@@ -127,6 +128,6 @@ mod tests {
             .ensemble
             .servers
             .insert(config.me(), Server { addresses: Vec::new(), observer: false, client: None, secure_client: None });
-        assert!(ReservedClientHttpPorts::bind(&config).is_ok_and(|ports| ports.admin.is_none()));
+        assert!(ReservedClientHttpPorts::bind(&config).is_ok_and(|ports| ports.admin.is_empty()));
     }
 }

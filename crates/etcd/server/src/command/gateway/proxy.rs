@@ -1,6 +1,7 @@
 //! Forwards each client connection to one endpoint, chosen by SRV priority and weight.
 
 use crate::net::address::configure;
+use resolver::{Resolver, accept_any};
 use runtime::srv::Record;
 use runtime::task::spawn;
 use std::io;
@@ -35,12 +36,12 @@ impl Proxy {
         Arc::new(Proxy { remotes: remotes.collect(), retry_delay })
     }
 
-    pub(super) async fn serve(self: Arc<Self>, listener: TcpListener) {
+    pub(super) async fn serve(self: Arc<Self>, listeners: Vec<TcpListener>) {
         for remote in &self.remotes {
             spawn(remote.clone().monitor(self.retry_delay));
         }
         loop {
-            match listener.accept().await {
+            match accept_any(&listeners).await {
                 Ok((client, _)) => drop(spawn(self.clone().forward(client))),
                 Err(error) => {
                     warn!(%error, "failed to accept client connection");
@@ -102,7 +103,7 @@ impl Remote {
 }
 
 pub(super) async fn connect(record: &Record) -> io::Result<TcpStream> {
-    timeout(DIAL_TIMEOUT, TcpStream::connect((record.host.as_str(), record.port))).await?
+    timeout(DIAL_TIMEOUT, Resolver::system().connect(&record.host, record.port)).await?
 }
 
 pub(super) fn address(Record { host, port, .. }: &Record) -> String {

@@ -7,10 +7,10 @@ use super::bodies::{self, ResponseBody};
 use bytes::Bytes;
 use etcd_client::Endpoint;
 use h2::client::{Builder, SendRequest};
+use resolver::{Resolver, split_host_port};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tls::Stream;
-use tokio::net::TcpStream;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderValue, Request, Response, Uri};
@@ -54,7 +54,8 @@ impl Connection {
         let origin: Uri = url.parse().map_err(|_| with_url("invalid URL: expected http://host:port".to_owned()))?;
         let authority = origin.authority().ok_or_else(|| with_url("URL has no host".to_owned()))?.clone();
         let opened = async {
-            let stream = TcpStream::connect(authority.as_str()).await.map_err(|error| with_url(error.to_string()))?;
+            let (host, port) = split_host_port(authority.as_str()).map_err(|error| with_url(error.to_string()))?;
+            let stream = Resolver::system().connect(host, port).await.map_err(|error| with_url(error.to_string()))?;
             stream.set_nodelay(true).map_err(|error| with_url(error.to_string()))?;
             let stream = match tls {
                 Some(tls) => tls.connect(stream, authority.host()).await.map_err(|error| with_url(error.to_string()))?,

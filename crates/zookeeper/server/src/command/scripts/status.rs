@@ -4,6 +4,7 @@ use super::super::error::ConfigError;
 use super::super::properties;
 use super::super::{config, kerberos_auth, load_values};
 use super::environment::{self, Environment};
+use resolver::Resolver;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
@@ -12,7 +13,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tls::{CertificateAndKeyPaths, Connector, EncryptedSocket, Policy, Settings, StoreFormatAndPassword};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::runtime::Builder;
 use zookeeper_config::tls_keys::{self, KeyLookup};
 
@@ -120,7 +120,7 @@ fn read_identity(keys: &impl KeyLookup) -> Result<Option<(CertificateAndKeyPaths
 }
 
 async fn srvr(endpoint: &Endpoint, connector: Option<Connector>) -> io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect((endpoint.host.as_str(), endpoint.port)).await?;
+    let mut stream = Resolver::system().connect(&endpoint.host, endpoint.port).await?;
     if let Some(connector) = connector {
         // The host name is not verified, because certificates rarely name localhost.
         return secure_srvr(&connector.secure(stream, None).await?).await;

@@ -1,7 +1,7 @@
 //! Opening a connection to another server's election port.
 
 use super::{ElectionTransport, claims};
-use crate::net::address::connect_with_fallback;
+use crate::net::address::connect;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use consensus::LinkLoss;
@@ -20,7 +20,7 @@ use zookeeper_wire::election::InitialMessage;
 /// back.
 pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: Vec<HostPort>) {
     let started_at = Instant::now();
-    let result = connect_with_fallback(&endpoints, election.connect_timeout).await;
+    let result = connect(&endpoints, election.connect_timeout).await;
     if let Some(peer) = election.peers.borrow_mut().get_mut(&sid) {
         peer.connecting = None;
     }
