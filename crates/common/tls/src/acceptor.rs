@@ -3,6 +3,7 @@
 use super::certificate::Certificate;
 use super::client_trust::ClientTrust;
 use super::context::ServerContext;
+use super::disconnect::OpenConnections;
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsSetupError;
 use super::expiry::ExpiryMonitor;
@@ -37,6 +38,7 @@ pub struct Acceptor {
     context: Arc<Reloading<ServerContext>>,
     thread: HandshakeThread,
     expiry: ExpiryMonitor,
+    connections: OpenConnections,
 }
 
 /// The identity of the connecting client.
@@ -52,7 +54,8 @@ impl Acceptor {
         let context = Arc::new(Reloading::new(settings, TlsPaths::for_server, ServerContext::new)?);
         let (expiry, task) = ExpiryMonitor::new(context.clone())?;
         thread.spawn(task);
-        Ok(Acceptor { context, thread, expiry })
+        let connections = OpenConnections::monitor(&context, |context| context.tls.verifier.clone(), &thread);
+        Ok(Acceptor { context, thread, expiry, connections })
     }
 
     /// Whether a client without a certificate is rejected.
@@ -73,7 +76,7 @@ impl Acceptor {
         peer_ip: IpAddr,
         wrap_socket: impl FnOnce(TcpStream) -> S,
     ) -> Result<(Stream, ClientCertificateIdentity)> {
-        let (session, socket, client) = self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
+        let (session, socket, client) = self.handshake(socket, peer_ip).await?;
         let stream = Stream::secure(session, wrap_socket(TcpStream::from_std(socket)?), LastAlert::default());
         Ok((stream, ClientCertificateIdentity { common_name: client.and_then(|client| client.common_name()) }))
     }
@@ -85,16 +88,25 @@ impl Acceptor {
         peer_ip: IpAddr,
         trust: Option<ClientTrust>,
     ) -> Result<(Stream, Option<VerifiedPeerCertificate>)> {
-        let (session, socket, _) = self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
-        let chain = session.client_chain();
-        let client = self.thread.run(async move { trust?.verify(chain) }).await?;
+        let (mut session, socket, _) = self.handshake(socket, peer_ip).await?;
+        let client = match trust {
+            Some(trust) => trust.verify(&mut session, &self.thread).await?,
+            None => None,
+        };
         Ok((Stream::secure(session, TcpStream::from_std(socket)?, LastAlert::default()), client))
     }
 
     /// Like `accept`, for callers that use non-blocking writes. Also returns the client's certificate.
     pub async fn secure(&self, socket: TcpStream, peer_ip: IpAddr) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
-        let (session, socket, client) = self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
+        let (session, socket, client) = self.handshake(socket, peer_ip).await?;
         Ok((EncryptedSocket::new(TcpStream::from_std(socket)?, session), client.map(VerifiedPeerCertificate)))
+    }
+
+    async fn handshake(&self, socket: TcpStream, peer_ip: IpAddr) -> Result<(Session, StdStream, Option<Certificate>)> {
+        let (mut session, socket, client) =
+            self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
+        self.connections.add(&mut session);
+        Ok((session, socket, client))
     }
 }
 

@@ -1,39 +1,61 @@
 //! A second trust store, for a port on which one set of CAs admits clients and another vouches for their identities.
 
+use super::disconnect::OpenConnections;
 use super::error::TlsSetupError;
 use super::material::TlsPaths;
 use super::policy::Usage;
 use super::reload::Reloading;
+use super::session::Session;
 use super::settings::Settings;
 use super::subject::VerifiedPeerCertificate;
+use super::thread::HandshakeThread;
 use super::verifier::Verifier;
 use openssl::error::ErrorStack;
-use openssl::x509::X509;
-use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::{fmt, io};
 
 /// Verifies client certificates after a handshake.
 #[derive(Clone)]
-pub struct ClientTrust(Arc<Reloading<Verifier>>);
+pub struct ClientTrust {
+    verifier: Arc<Reloading<Verifier>>,
+    connections: Arc<OnceLock<OpenConnections>>,
+}
 
 impl ClientTrust {
     /// Loads the trust store and the revocation list of `settings`.
     pub fn new(settings: Settings) -> Result<ClientTrust, TlsSetupError> {
         let verifier =
             Reloading::new(settings, TlsPaths::for_server, |settings, files| Verifier::new(settings, files, Usage::Client))?;
-        Ok(ClientTrust(Arc::new(verifier)))
+        Ok(ClientTrust { verifier: Arc::new(verifier), connections: Arc::default() })
     }
 
-    pub(crate) fn verify(&self, chain: Vec<X509>) -> Option<VerifiedPeerCertificate> {
-        let result = self.0.get().verify(chain, None);
-        // Clear the errors from failed candidate paths, so they are not mistaken for connection errors.
-        drop(ErrorStack::get());
-        result.ok().map(VerifiedPeerCertificate)
+    /// Returns the client's certificate if it is trusted. The connection then ends with that trust.
+    pub(crate) async fn verify(
+        &self,
+        session: &mut Session,
+        thread: &HandshakeThread,
+    ) -> io::Result<Option<VerifiedPeerCertificate>> {
+        let connections =
+            self.connections.get_or_init(|| OpenConnections::monitor(&self.verifier, |verifier| Some(verifier.clone()), thread));
+
+        let (verifier, chain) = (self.verifier.clone(), session.peer_chain());
+        let verify = async move {
+            let result = verifier.get().verify(chain, None);
+            // Clear the errors from failed candidate paths, so they are not mistaken for connection errors.
+            drop(ErrorStack::get());
+            result.ok().map(VerifiedPeerCertificate)
+        };
+
+        let client = thread.run(verify).await?;
+        if client.is_some() {
+            connections.add(session);
+        }
+        Ok(client)
     }
 }
 
 impl fmt::Debug for ClientTrust {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ClientTrust").field(&self.0.settings().ca_file).finish()
+        f.debug_tuple("ClientTrust").field(&self.verifier.settings().ca_file).finish()
     }
 }

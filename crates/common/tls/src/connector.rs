@@ -2,6 +2,7 @@
 
 use super::certificate::Certificate;
 use super::context::TlsContext;
+use super::disconnect::OpenConnections;
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsSetupError;
 use super::hosts::check_address;
@@ -27,9 +28,15 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct Connector {
     settings: Arc<Settings>,
-    config: Arc<OnceLock<Reloading<TlsContext>>>,
+    config: Arc<OnceLock<LoadedConfig>>,
     thread: Option<HandshakeThread>,
     last_alert: LastAlert,
+}
+
+struct LoadedConfig {
+    context: Arc<Reloading<TlsContext>>,
+    /// Only a connector with a thread follows its files between handshakes.
+    connections: Option<OpenConnections>,
 }
 
 impl fmt::Debug for Connector {
@@ -53,10 +60,12 @@ impl Connector {
     /// Rereads the files and returns the current context.
     fn config(&self) -> std::result::Result<Arc<TlsContext>, TlsSetupError> {
         if let Some(loaded) = self.config.get() {
-            return Ok(loaded.get());
+            return Ok(loaded.context.get());
         }
-        let initial = Reloading::new(Settings::clone(&self.settings), TlsPaths::for_client, TlsContext::for_client)?;
-        Ok(self.config.get_or_init(|| initial).get())
+        let context = Arc::new(Reloading::new(Settings::clone(&self.settings), TlsPaths::for_client, TlsContext::for_client)?);
+        let monitor = |thread| OpenConnections::monitor(&context, |context| context.verifier.clone(), thread);
+        let connections = self.thread.as_ref().map(monitor);
+        Ok(self.config.get_or_init(|| LoadedConfig { context, connections }).context.get())
     }
 
     /// Takes the last TLS alert that a server sent to this connector or one of its clones.
@@ -134,6 +143,11 @@ impl Connector {
             ssl.set_hostname(name)?;
         }
         let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification, socket)).await;
-        result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))?
+        let (mut session, socket, server) = result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
+
+        if let Some(connections) = self.config.get().and_then(|loaded| loaded.connections.as_ref()) {
+            connections.add(&mut session);
+        }
+        Ok((session, socket, server))
     }
 }

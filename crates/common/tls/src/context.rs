@@ -28,7 +28,7 @@ const CA_NAMES_BYTES_MAX: usize = 30 << 10;
 /// Configuration shared by all connections of an acceptor or connector.
 pub(crate) struct TlsContext {
     ssl: SslContext,
-    verifier: Option<Arc<Verifier>>,
+    pub(crate) verifier: Option<Arc<Verifier>>,
 }
 
 /// An acceptor's configuration, and the validity of the certificate that it presents.

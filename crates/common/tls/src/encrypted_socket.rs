@@ -89,7 +89,11 @@ impl EncryptedSocket {
             ready!(tokio::task::coop::poll_proceed(context)).made_progress();
             return Poll::Ready(Ok(()));
         }
-        self.socket.poll_read_ready(context)
+        match self.socket.poll_read_ready(context) {
+            // After a revocation, the read reports the error.
+            Poll::Pending => self.session.borrow_mut().poll_revoked(context).map(Ok),
+            ready => ready,
+        }
     }
 
     /// Polls for write readiness, flushing buffered data first.

@@ -7,6 +7,7 @@
 //!   secure(socket) ──▶ EncryptedSocket    on either side, for callers that use non-blocking writes
 //!
 //!   files ──▶ material ──▶ reload: read at each handshake, each part used once it is valid
+//!                             └──▶ disconnect: ends the open connections of revoked certificates
 //!
 //!   verifier ──▶ trust: OpenSSL validates the path ──▶ policy, hosts: the rules of Go or Java
 //! ```
@@ -24,6 +25,7 @@ mod client_trust;
 mod connector;
 mod context;
 pub mod crypto;
+mod disconnect;
 mod encrypted_socket;
 mod error;
 mod expiry;

@@ -50,7 +50,12 @@ impl<T> Reloading<T> {
 
     /// Rereads the files, rebuilds the value if they changed, and returns it.
     pub(crate) fn get(&self) -> Arc<T> {
-        for part in Part::ALL {
+        self.reload(&Part::ALL)
+    }
+
+    /// Like [`get`](Self::get), but reads only these parts.
+    pub(crate) fn reload(&self, parts: &[Part]) -> Arc<T> {
+        for &part in parts {
             let read = LoadedTlsFiles::read(&self.settings, &(self.select)(&self.settings), part);
             let mut state = self.state();
             let read = read.map(|newer| state.files.with(newer));

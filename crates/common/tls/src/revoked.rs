@@ -1,11 +1,10 @@
 //! A certificate revocation list, checked as etcd does: by serial number only. The list's signer and age are ignored.
 
-use super::certificate::Certificate;
 use super::error::TlsSetupError;
 use super::material::LoadedFile;
 use super::pem;
 use openssl::bn::BigNum;
-use openssl::x509::X509Crl;
+use openssl::x509::{X509Crl, X509Ref};
 use std::collections::BTreeSet;
 
 /// The revoked serial numbers.
@@ -25,7 +24,7 @@ impl RevocationList {
         Ok(RevocationList(entries.map(|entry| entry.serial_number().to_bn()).collect::<Result<_, _>>()?))
     }
 
-    pub(crate) fn contains(&self, certificate: &Certificate) -> bool {
-        certificate.x509.serial_number().to_bn().map_or(true, |serial| self.0.contains(&serial))
+    pub(crate) fn contains(&self, certificate: &X509Ref) -> bool {
+        certificate.serial_number().to_bn().map_or(true, |serial| self.0.contains(&serial))
     }
 }

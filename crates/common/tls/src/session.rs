@@ -19,6 +19,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
+use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::time::timeout;
 
 /// The maximum plaintext of a record (RFC 8446 §5.1).
@@ -53,6 +54,9 @@ pub(crate) struct Session {
     has_failed: bool,
     /// Set if every frame of the output starts a new record.
     frames: Option<FrameCursor>,
+    /// Each signals that the peer's certificate is no longer trusted.
+    revocations: Vec<oneshot::Receiver<()>>,
+    is_revoked: bool,
 }
 
 #[derive(Debug)]
@@ -81,7 +85,14 @@ impl Session {
             handshake_messages: 0,
             is_eof: false,
         };
-        let mut session = Session { ssl: SslStream::new(ssl, io)?, deferred_error: None, has_failed: false, frames: None };
+        let mut session = Session {
+            ssl: SslStream::new(ssl, io)?,
+            deferred_error: None,
+            has_failed: false,
+            frames: None,
+            revocations: Vec::new(),
+            is_revoked: false,
+        };
         let stalled = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out waiting for the peer");
         loop {
             let is_complete = match session.call(SslStream::do_handshake) {
@@ -109,10 +120,36 @@ impl Session {
         Ok((session, socket, verification.get().cloned().and_then(std::result::Result::ok)))
     }
 
-    /// The certificates that the client presented, leaf first.
-    pub(crate) fn client_chain(&self) -> Vec<X509> {
+    /// The certificates that the peer presented, leaf first.
+    pub(crate) fn peer_chain(&self) -> Vec<X509> {
         let ssl = self.ssl.ssl();
-        ssl.peer_certificate().into_iter().chain(ssl.peer_cert_chain().into_iter().flatten().map(ToOwned::to_owned)).collect()
+        // Only a server's chain includes the leaf.
+        let leaf = if ssl.is_server() { ssl.peer_certificate() } else { None };
+        leaf.into_iter().chain(ssl.peer_cert_chain().into_iter().flatten().map(ToOwned::to_owned)).collect()
+    }
+
+    /// Makes all reads and writes fail after this signal.
+    pub(crate) fn fail_on(&mut self, revocation: oneshot::Receiver<()>) {
+        self.revocations.push(revocation);
+    }
+
+    /// Completes when the peer's certificate is no longer trusted.
+    pub(crate) fn poll_revoked(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.revocations.retain_mut(|revocation| {
+            let signal = Pin::new(revocation).poll(cx);
+            self.is_revoked |= matches!(signal, Poll::Ready(Ok(())));
+            signal.is_pending()
+        });
+        if self.is_revoked { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    fn check_revoked(&mut self) -> Result<()> {
+        self.revocations.retain_mut(|revocation| {
+            let signal = revocation.try_recv();
+            self.is_revoked |= signal.is_ok();
+            signal == Err(TryRecvError::Empty)
+        });
+        if self.is_revoked { Err(revoked()) } else { Ok(()) }
     }
 
     pub(crate) fn attach(&mut self, transport: Transport) {
@@ -135,6 +172,7 @@ impl Session {
 
     /// Decrypts available input into `buffer`, adding nothing at EOF. Returns whether the input was drained.
     pub(crate) fn read(&mut self, buffer: &mut ReadBuf<'_>) -> Result<bool> {
+        self.check_revoked()?;
         if let Some(error) = self.deferred_error.take() {
             return Err(error);
         }
@@ -161,6 +199,7 @@ impl Session {
 
     /// Encrypts a prefix of the slices and starts to send it. Would block while earlier data is unsent.
     pub(crate) fn write(&mut self, slices: &[IoSlice<'_>]) -> Result<usize> {
+        self.check_revoked()?;
         if !self.send()? {
             return Err(ErrorKind::WouldBlock.into());
         }
@@ -269,6 +308,11 @@ impl Transport {
             Transport::Detached => Err(ErrorKind::NotConnected.into()),
         }
     }
+}
+
+/// The error of a connection after [`Session::poll_revoked`] has completed.
+pub(crate) fn revoked() -> Error {
+    Error::new(ErrorKind::ConnectionAborted, "peer certificate is no longer trusted")
 }
 
 fn or_would_block<T>(poll: Poll<Result<T>>) -> Result<T> {

@@ -1,7 +1,7 @@
 //! One stream type for plaintext and TLS connections, so that higher layers are compiled only once.
 
 use super::explain::ProtocolError;
-use super::session::{Session, Transport};
+use super::session::{Session, Transport, revoked};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use std::fmt::Debug;
 use std::io::{Error, ErrorKind, IoSlice, Result};
@@ -147,7 +147,8 @@ impl Connection for Stream {
 impl AsyncRead for Session {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         self.set_waker(cx.waker());
-        or_pending(self.read(buffer).map(drop))
+        let result = self.read(buffer).map(drop);
+        or_pending(&mut self, cx, result)
     }
 }
 
@@ -158,7 +159,8 @@ impl AsyncWrite for Session {
 
     fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<Result<usize>> {
         self.set_waker(cx.waker());
-        or_pending(self.write(slices))
+        let result = self.write(slices);
+        or_pending(&mut self, cx, result)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -187,9 +189,10 @@ fn poll_drain<'a>(session: &'a mut Session, cx: &Context<'_>) -> Poll<Result<Pin
     })
 }
 
-fn or_pending<T>(result: Result<T>) -> Poll<Result<T>> {
+/// Waits for the transport, or for the revocation of the peer's certificate.
+fn or_pending<T>(session: &mut Session, cx: &mut Context<'_>, result: Result<T>) -> Poll<Result<T>> {
     match result {
-        Err(error) if error.kind() == ErrorKind::WouldBlock => Poll::Pending,
+        Err(error) if error.kind() == ErrorKind::WouldBlock => session.poll_revoked(cx).map(|()| Err(revoked())),
         result => Poll::Ready(result),
     }
 }

@@ -61,7 +61,7 @@ impl Verifier {
         let presented: Option<Vec<Certificate>> = presented.into_iter().map(Certificate::new).collect();
         let mut presented = presented.ok_or_else(|| Rejection::new("peer certificate is malformed".to_owned()))?;
         self.trust.validate(&presented, self.usage)?;
-        if presented.iter().any(|certificate| self.revoked.contains(certificate)) {
+        if presented.iter().any(|certificate| self.revoked.contains(&certificate.x509)) {
             return Err(Rejection {
                 code: openssl_sys::X509_V_ERR_CERT_REVOKED,
                 reason: "peer certificate was revoked".to_owned(),
@@ -74,6 +74,15 @@ impl Verifier {
             return Err(Rejection::new(format!("peer certificate is valid for {valid_hosts}, not {host}")));
         }
         Ok(leaf)
+    }
+
+    pub(crate) fn is_revoked(&self, chain: &[X509]) -> bool {
+        chain.iter().any(|certificate| self.revoked.contains(certificate))
+    }
+
+    pub(crate) fn has_trusted_path(&self, chain: &[X509]) -> bool {
+        let chain: Option<Vec<Certificate>> = chain.iter().cloned().map(Certificate::new).collect();
+        chain.is_some_and(|chain| self.trust.validate(&chain, self.usage).is_ok())
     }
 
     fn check_allowed(&self, leaf: &Certificate) -> Result<(), Rejection> {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tls::{
     Acceptor, AllowedNames, CertificateAndKeyPaths, CertificateParams, ClientCertificateIdentity, Connector, HandshakeThread,
-    Issuer, Settings,
+    Issuer, Settings, Stream,
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -348,4 +348,85 @@ async fn trust_store_may_have_more_names_than_a_handshake_holds() {
     let server = acceptor(settings_with(pki.issue("server", &["127.0.0.1"]), Some(pki.path("all.pem"))));
     let client = Connector::new(settings_with(pki.issue("alice", &[]), pki.ca_file()), None).unwrap();
     assert_eq!(handshake(&server, &client, "127.0.0.1").await.0.unwrap().common_name.as_deref(), Some("alice"));
+}
+
+/// Returns both ends of a connection: the server's, then the client's.
+async fn connect(server: &Acceptor, client: &Connector) -> (Stream, Stream) {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("bind");
+    let socket = TcpStream::connect(listener.local_addr().expect("local address")).await.expect("connect");
+    let (accepted, from) = listener.accept().await.expect("accept");
+    let (accepted, connected) =
+        tokio::join!(server.accept(accepted, from.ip(), |socket| socket), client.connect(socket, "127.0.0.1"));
+    (accepted.expect("server accepts").0, connected.expect("client connects"))
+}
+
+async fn assert_open((server, client): &mut (Stream, Stream)) {
+    client.write_u8(1).await.expect("write");
+    assert_eq!(server.read_u8().await.expect("read"), 1);
+}
+
+/// Writes an unsigned CRL that lists the certificate (RFC 5280 §5.1).
+fn write_crl(path: &Path, revoked: &CertificateAndKeyPaths) {
+    let der = |tag: u8, parts: &[&[u8]]| [&[tag, parts.concat().len() as u8][..], &parts.concat()[..]].concat();
+    let certificate = openssl::x509::X509::from_pem(&fs::read(&revoked.certificate).expect("read")).expect("parse certificate");
+    let mut serial = certificate.serial_number().to_bn().expect("serial number").to_vec();
+    if serial[0] >= 0x80 {
+        serial.insert(0, 0);
+    }
+
+    let (ed25519, time) = (der(0x30, &[&[6, 3, 0x2b, 0x65, 0x70]]), der(0x17, &[b"250101000000Z"]));
+    let entry = der(0x30, &[&der(2, &[&serial]), &time]);
+    let list = der(0x30, &[&ed25519, &der(0x30, &[]), &time, &der(0x30, &[&entry])]);
+    fs::write(path, der(0x30, &[&list, &ed25519, &der(3, &[&[0]])])).expect("write CRL");
+}
+
+#[tokio::test]
+async fn revoked_certificate_loses_its_open_connections() {
+    let pki = Pki::new();
+    let [own, alice, bob] = ["server", "alice", "bob"].map(|name| pki.issue(name, &["127.0.0.1"]));
+    let crl = pki.path("crl");
+    write_crl(&crl, &pki.issue("unused", &[]));
+    let settings = |identity: &CertificateAndKeyPaths| Settings {
+        crl_file: Some(crl.clone()),
+        check_server_revocation: true,
+        ..settings_with(identity.clone(), pki.ca_file())
+    };
+    let server = acceptor(settings(&own));
+    let clients = [&alice, &bob].map(|identity| Connector::new(settings(identity), HandshakeThread::start("test").ok()).unwrap());
+    let (mut revoked, mut other) = (connect(&server, &clients[0]).await, connect(&server, &clients[1]).await);
+
+    // An unusable CA file ends no connection, and does not delay the CRL.
+    fs::write(pki.path("ca.pem"), "").unwrap();
+    write_crl(&crl, &alice);
+    assert_eq!(error_message(revoked.0.read_u8().await), "peer certificate is no longer trusted");
+    assert!(revoked.0.write_u8(1).await.is_err());
+    assert_open(&mut other).await;
+
+    write_crl(&crl, &own);
+    assert_eq!(error_message(other.1.read_u8().await), "peer certificate is no longer trusted");
+}
+
+#[tokio::test]
+async fn removed_ca_loses_its_open_connections() {
+    let (kept, removed) = (Pki::new(), Pki::new());
+    let bundle = kept.path("bundle.pem");
+    fs::write(&bundle, [&kept, &removed].map(|pki| pki.issuer.issued.certificate.as_str()).concat()).unwrap();
+    let server = acceptor(settings_with(kept.issue("server", &["127.0.0.1"]), Some(bundle.clone())));
+    let client = |pki: &Pki| Connector::new(settings_with(pki.issue("alice", &[]), kept.ca_file()), None).unwrap();
+    let mut trusted = connect(&server, &client(&kept)).await;
+
+    // This end has ZooKeeper's socket type.
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let (accepted, from) = listener.accept().await.unwrap();
+    let connector = client(&removed);
+    let (accepted, _connected) = tokio::join!(server.secure(accepted, from.ip()), connector.secure(socket, None));
+    let (distrusted, _) = accepted.unwrap();
+
+    fs::write(&bundle, &kept.issuer.issued.certificate).unwrap();
+    while distrusted.try_read(&mut [0]).unwrap_err().kind() == ErrorKind::WouldBlock {
+        std::future::poll_fn(|cx| distrusted.poll_read_ready(cx)).await.unwrap();
+    }
+    assert_eq!(error_message(distrusted.try_read(&mut [0])), "peer certificate is no longer trusted");
+    assert_open(&mut trusted).await;
 }
