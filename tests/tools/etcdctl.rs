@@ -3,7 +3,7 @@
 mod failover;
 mod offline;
 
-use crate::support::{Cluster, Kind, quorate_binary, signal, stderr_text, wait};
+use crate::support::{Addresses, Cluster, Kind, free_ports, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -230,11 +230,22 @@ fn interrupted_check_deletes_its_keys() {
 }
 
 #[test]
-fn skipping_verification_does_not_enable_tls() {
-    let cluster = Cluster::start_with(&[Kind::Quorate], &[], &[]);
-    let shell = Shell::new(&[cluster.endpoints()[0].replace("http://", "")]);
-    let printed = shell.run("etcdctl --insecure-skip-tls-verify put a 1 2>&1");
-    assert!(printed.contains("does not enable TLS") && printed.ends_with("OK\n"), "{printed}");
+fn credentials_are_never_sent_in_plaintext_if_tls_was_requested() {
+    let ports = free_ports(3);
+    let (plain, secure) = (format!("http://127.0.0.1:{}", ports[0]), format!("127.0.0.1:{}", ports[1]));
+    let addresses = Addresses::plain(format!("{plain},https://{secure}"), format!("http://127.0.0.1:{}", ports[2]));
+    let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &["--auto-tls"], &[]);
+    cluster.members[0].client.clone_from(&plain);
+    cluster.members[0].spawn();
+    cluster.wait_healthy();
+
+    let etcdctl = "etcdctl --insecure-skip-tls-verify --user root:secret";
+    let shell = Shell::new(&[secure]);
+    assert_eq!(shell.run(&format!("{etcdctl} put a 1")), "OK\n");
+    let printed = shell.run(&format!("{etcdctl} endpoint health --cluster 2>&1"));
+    assert!(printed.contains(&format!("skipping {plain}")) && printed.matches("is healthy").count() == 1, "{printed}");
+
+    Shell::new(&[plain]).assert_fails(&format!("{etcdctl} get a"), "would get the credentials in plaintext");
 }
 
 #[test]

@@ -101,11 +101,26 @@ impl Client {
             Dialect::Etcdctl => Endpoint::parse_leniently(args),
         };
         let (endpoints, credentials) = (endpoints.map_err(Error::usage)?, session::credentials(args)?);
+        if credentials.is_some()
+            && args.tls.imply_tls()
+            && let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.is_plaintext())
+        {
+            return Err(Error::usage(format!(
+                "{endpoint} would get the credentials in plaintext, despite the TLS options; use https://, or remove the TLS \
+                 options and their ETCDCTL_* variables"
+            )));
+        }
+
         let is_plaintext = policy.dialect == Dialect::Quorate && endpoints.iter().all(|endpoint| endpoint.tls.is_none());
         if is_plaintext && args.tls != TlsArgs::default() && args.tls.differs_from_environment() {
             eprintln!("quorate: warning: the TLS options have no effect, because no endpoint starts with https://");
         }
         Ok(Client { endpoints, policy, credentials, current: Rc::default() })
+    }
+
+    /// Whether this client has credentials that it sends only over TLS.
+    pub(crate) fn protects_credentials(&self) -> bool {
+        self.credentials.is_some() && self.endpoints.iter().all(|endpoint| endpoint.tls.is_some())
     }
 
     /// Returns one client per endpoint.

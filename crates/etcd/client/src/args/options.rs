@@ -47,12 +47,18 @@ pub struct TlsArgs {
     /// Do not verify server certificates
     #[arg(long, env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", help_heading = "TLS", optional_bool = "false")]
     pub(crate) insecure_skip_tls_verify: bool,
-    /// Use http:// for endpoints without a scheme, unless a certificate is given
+    /// Use http:// for endpoints without a scheme, unless another TLS option is given
     #[arg(long, env = "ETCDCTL_INSECURE_TRANSPORT", help_heading = "TLS", optional_bool = "true")]
     pub(crate) insecure_transport: bool,
 }
 
 impl TlsArgs {
+    /// Whether any option asks for TLS.
+    pub(crate) fn imply_tls(&self) -> bool {
+        let has_file = [&self.cacert, &self.cert, &self.key].into_iter().flatten().any(|file| !file.is_empty());
+        has_file || self.insecure_skip_tls_verify || !self.insecure_transport
+    }
+
     /// Whether the command line changed a setting, as opposed to the `ETCDCTL_*` variables.
     pub fn differs_from_environment(&self) -> bool {
         let matches = TlsArgs::augment_args(clap::Command::new("tls")).try_get_matches_from(["tls"]);

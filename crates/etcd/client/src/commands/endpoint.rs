@@ -61,6 +61,14 @@ async fn clients(ctx: &Context, scope: ScopeArgs) -> Result<Vec<(String, Client)
         let request = MemberListRequest { linearizable: ctx.is_etcdctl() };
         let members = client.read(async |rpc| rpc.cluster().member_list(request).await).await.map_err(failed)?.members;
         args.endpoints = members.into_iter().flat_map(|member| member.client_ur_ls).collect();
+        if client.protects_credentials() {
+            for url in args.endpoints.extract_if(.., |url| url.starts_with("http://")) {
+                eprintln!("Warning: skipping {url}, which would get the credentials in plaintext");
+            }
+            if args.endpoints.is_empty() {
+                return Err(Error::failed("no member advertises an https:// URL; list the members in --endpoints"));
+            }
+        }
         client.endpoints = Endpoint::parse_leniently(&args).map_err(Error::usage)?;
     }
     args.endpoints.retain(|endpoint| !endpoint.is_empty() || ctx.is_etcdctl());

@@ -80,6 +80,11 @@ impl Endpoint {
         Session::anonymous(self.connect(timeout).await?, &Policy::QUORATE).status(timeout).await
     }
 
+    /// Whether requests cross the network unencrypted.
+    pub(crate) fn is_plaintext(&self) -> bool {
+        self.url.starts_with("http://")
+    }
+
     /// Another member's client URL, with the same TLS settings. Returns `None` for another scheme, so that credentials meant for
     /// TLS are never sent in plaintext.
     pub(crate) fn sibling(&self, url: &str) -> Option<Endpoint> {
@@ -179,8 +184,7 @@ fn socket_path(address: &str) -> Option<&str> {
 }
 
 fn parse_url(address: &str, args: &TlsArgs) -> Result<String, String> {
-    let wants_tls =
-        !args.insecure_transport || [&args.cacert, &args.cert, &args.key].into_iter().any(|file| path(file).is_some());
+    let wants_tls = args.imply_tls();
     if let Some(path) = socket_path(address) {
         return Ok(format!("{}://{path}", if wants_tls || address.starts_with("unixs:") { "unixs" } else { "unix" }));
     }
@@ -200,9 +204,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_scheme_defaults_to_https_if_certificates_are_given() {
+    fn the_scheme_defaults_to_https_with_any_tls_option() {
         let (plain, with_ca) = (TlsArgs::default(), TlsArgs { cacert: Some("ca.pem".to_owned()), ..TlsArgs::default() });
+        let unverified = TlsArgs { insecure_skip_tls_verify: true, ..TlsArgs::default() };
         for (address, args, url) in [
+            ("a:1", &unverified, "https://a:1"),
             ("127.0.0.1:2379", &plain, "http://127.0.0.1:2379"),
             ("[::1]:2379", &plain, "http://[::1]:2379"),
             ("https://a:1", &plain, "https://a:1"),

@@ -86,20 +86,15 @@ fn connection(options: &EtcdctlOptions) -> Result<ConnectionArgs> {
     // Go reads the list as CSV, so quotes that an environment file leaves in the value are removed.
     let endpoints = connection.endpoints.iter().map(|endpoint| endpoint.trim().trim_matches('"'));
     connection.endpoints = endpoints.filter(|endpoint| !endpoint.is_empty()).map(str::to_owned).collect();
-    let tls = &connection.tls;
-    let has_scheme = connection.endpoints.iter().any(|endpoint| endpoint.contains("://")) || options.discovery_srv.is_some();
-    if tls.insecure_skip_tls_verify && tls.insecure_transport && tls.cacert.is_none() && tls.cert.is_none() && !has_scheme {
-        eprintln!(
-            "Warning: --insecure-skip-tls-verify does not enable TLS; use an https:// endpoint or --insecure-transport=false"
-        );
-    }
     if let Some(domain) = &options.discovery_srv {
         let lookup = srv::lookup(srv::ETCD_CLIENT, options.discovery_srv_name.as_deref().unwrap_or_default(), domain);
         connection.endpoints = block_on(async { lookup.await.map_err(Error::failed) })?.iter().map(srv::Record::url).collect();
-        if !options.insecure_discovery {
+        if !options.insecure_discovery || connection.tls.imply_tls() {
             for endpoint in connection.endpoints.extract_if(.., |endpoint| endpoint.starts_with("http://")) {
                 eprintln!("ignoring discovered insecure endpoint {endpoint:?}");
             }
+        }
+        if !options.insecure_discovery {
             // DNS responses can be forged, so the certificate must be valid for the domain that the user named.
             connection.server_name = Some(domain.clone());
         }

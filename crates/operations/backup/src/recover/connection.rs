@@ -35,7 +35,7 @@ pub(super) struct ClusterArgs {
     /// Timeout for each connection attempt
     #[arg(long, value_name = "SECONDS", help_heading = "etcd")]
     dial_timeout: Option<String>,
-    /// Use http:// for endpoints without a scheme, unless a certificate is given
+    /// Use http:// for endpoints without a scheme, unless another TLS option is given
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(help_heading = "etcd")]
     insecure_transport: Option<String>,
