@@ -116,7 +116,7 @@ pub struct Config {
     pub max_request_bytes: usize,
     /// Maximum number of operations per nesting level of a transaction.
     pub max_txn_ops: usize,
-    /// Allowed CORS origins. `*` or an empty list allows all.
+    /// The origins of the web pages that may use the client port. `*` allows all.
     pub cors: Vec<String>,
     /// Allowed host names in plaintext HTTP requests. `*` or an empty list allows all.
     pub host_whitelist: Vec<String>,

@@ -39,7 +39,7 @@ use etcd_wire::peer::{ReceivedMessage, message};
 use etcd_wire::url::Url;
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, USER_AGENT};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, ORIGIN, USER_AGENT};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -207,6 +207,10 @@ async fn handle_request(
     ctx: &PeerPortState,
     timed_out: WriteTimedOutFlag,
 ) -> PeerResponse {
+    if request.headers().contains_key(ORIGIN) {
+        return text(StatusCode::FORBIDDEN, "web pages may not use the peer port\n".to_owned());
+    }
+
     let shared = &ctx.transport.shared;
     shared.log_request_mismatch(request.headers(), from);
 

@@ -45,8 +45,24 @@ async fn browser_transports_reject_unlisted_hosts_and_origins() {
 
     expect(address, &foreign, only_grpc(421)).await;
     expect(address, &[("origin", "http://ours")], |_| Outcome::Served).await;
-    let no_websocket = |transport| if transport == Transport::WebSocket { Outcome::Http(403) } else { Outcome::Served };
-    expect(address, &[("origin", "http://theirs")], no_websocket).await;
+    expect(address, &[("origin", "http://theirs")], only_grpc(403)).await;
+}
+
+#[tokio::test]
+async fn web_pages_are_rejected_by_default() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let address = cluster.address(0);
+    expect(address, &[("origin", "http://page.example")], only_grpc(403)).await;
+    // DNS rebinding.
+    expect(address, &[("host", "page.example:2379"), ("origin", "http://page.example:2379")], only_grpc(403)).await;
+
+    // Other clients send no origin, or the member's own.
+    expect(address, &[("host", "service.example")], |_| Outcome::Served).await;
+    expect(address, &[("host", address), ("origin", &format!("http://{address}"))], |_| Outcome::Served).await;
+
+    let peer_address = cluster.configs[0].listen_peer_urls[0].as_str().trim_start_matches("http://");
+    let outcome = Transport::JsonHttp1.call(peer_address, ("", "raft"), "", &[("origin", "http://page.example")]).await;
+    assert_eq!(outcome, Outcome::Http(403));
 }
 
 #[tokio::test]

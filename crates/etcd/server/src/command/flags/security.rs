@@ -136,7 +136,7 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("cipher-suites", FlagKind::List, "", "Comma-separated list of allowed TLS cipher suites."),
     flag("tls-min-version", FlagKind::Text, "TLS1.2", "Minimum TLS version."),
     flag("tls-max-version", FlagKind::Text, "", "Maximum TLS version."),
-    flag("cors", FlagKind::List, "*", "Comma-separated origins allowed by CORS."),
+    flag("cors", FlagKind::List, "", "Comma-separated origins of the web pages that may use the JSON gateway, or * for all."),
     flag("host-whitelist", FlagKind::List, "*", "Comma-separated host names allowed in HTTP client requests."),
     flag("auth-token", FlagKind::Text, "simple", "Auth token type: simple, or jwt with options."),
     flag(

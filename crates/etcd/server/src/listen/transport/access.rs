@@ -1,17 +1,17 @@
 //! Access control for plain HTTP: the host allowlist and CORS.
 //!
-//! A malicious web page can resolve its own host name to this machine, and so read data that its server cannot reach (DNS
-//! rebinding, CVE-2018-5702). `--host-whitelist` lists the host names that this member accepts.
+//! Browsers send `Origin` with every POST and WebSocket, so the gateway admits only the origins of `--cors`. A page can also resolve its
+//! own host name to this machine (DNS rebinding, CVE-2018-5702), so an origin that equals `Host` proves nothing by itself.
+//! `--host-whitelist` lists the host names that this member accepts on any route.
 
+use super::http::{TEXT, text};
 use crate::config::Config;
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
+use etcd_wire::url::Address;
 use hyper::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE, HOST, HeaderValue,
-    ORIGIN,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST, HeaderValue, ORIGIN,
 };
 use hyper::{Method, Request, Response, StatusCode};
-use std::convert::Infallible;
+use std::net::IpAddr;
 use tonic::body::Body;
 
 /// Matches any host or origin.
@@ -33,6 +33,31 @@ pub(super) fn add_cors_headers(origin: HeaderValue, response: &mut Response<Body
     headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("accept, content-type, authorization"));
 }
 
+/// Returns an error response if the request may come from a web page that `--cors` does not list.
+pub(super) fn reject_unknown_origin<B>(request: &Request<B>, config: &Config, is_secure: bool) -> Option<Response<Body>> {
+    let origin = request.headers().get(ORIGIN)?.to_str().unwrap_or_default();
+    if allows(&config.cors, origin) || is_own_origin(request, origin, config, is_secure) {
+        return None;
+    }
+    let origin = format!("{origin:.255}");
+    let message = format!("quorate: origin {origin:?} is not allowed. To allow it, add it to the member's --cors\n");
+    Some(text(StatusCode::FORBIDDEN, TEXT, message))
+}
+
+/// Whether the origin is this member, under a name that no web page can rebind. WebSocket libraries send such an origin.
+fn is_own_origin<B>(request: &Request<B>, origin: &str, config: &Config, is_secure: bool) -> bool {
+    let Some((_, authority)) = origin.split_once("://") else { return false };
+    if request.headers().get(HOST).is_none_or(|host| host != authority) {
+        return false;
+    }
+
+    let name = host_name(authority);
+    let is_advertised =
+        config.advertise_client_urls.iter().any(|url| matches!(url.address(), Address::Tcp { host, .. } if host == name));
+    let is_listed = config.host_whitelist.iter().any(|host| host == name);
+    is_secure || is_advertised || is_listed || name == "localhost" || name.parse::<IpAddr>().is_ok()
+}
+
 /// Whether this is a CORS preflight request.
 pub(super) fn is_preflight<B>(request: &Request<B>) -> bool {
     *request.method() == Method::OPTIONS && request.headers().contains_key(ORIGIN)
@@ -40,6 +65,11 @@ pub(super) fn is_preflight<B>(request: &Request<B>) -> bool {
 
 /// Returns an error response if the request's host is not on the allowlist.
 pub(super) fn reject_unknown_host<B>(request: &Request<B>, config: &Config) -> Option<Response<Body>> {
+    // An empty list allows every host, as in etcd.
+    if config.host_whitelist.is_empty() {
+        return None;
+    }
+
     // A request may name several hosts: in an absolute target, and in repeated headers. All must be allowed.
     let headers = request.headers().get_all(HOST).iter().map(|host| host.to_str().unwrap_or_default());
     let mut hosts = request.uri().authority().map(|authority| authority.as_str()).into_iter().chain(headers).map(host_name);
@@ -50,10 +80,7 @@ pub(super) fn reject_unknown_host<B>(request: &Request<B>, config: &Config) -> O
         "quorate: host {host:?} is not allowed. To allow it, start the member with --host-whitelist={host}; with TLS every \
          host is allowed\n"
     );
-    let mut response = Response::new(Body::new(Full::new(Bytes::from(message)).map_err(|never: Infallible| match never {})));
-    *response.status_mut() = StatusCode::MISDIRECTED_REQUEST;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    Some(response)
+    Some(text(StatusCode::MISDIRECTED_REQUEST, TEXT, message))
 }
 
 fn host_name(authority: &str) -> &str {
@@ -62,9 +89,8 @@ fn host_name(authority: &str) -> &str {
     host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
 }
 
-/// An empty list allows every name, as in etcd.
 fn allows(names: &[String], name: &str) -> bool {
-    names.is_empty() || names.iter().any(|known| known == ANY || known == name)
+    names.iter().any(|known| known == ANY || known == name)
 }
 
 #[cfg(test)]
@@ -98,5 +124,21 @@ mod tests {
         assert_eq!(allowed(&["*"], "http://a").unwrap(), "*");
         assert_eq!(allowed(&["http://a", "http://b"], "http://b").unwrap(), "http://b");
         assert_eq!(allowed(&["http://a"], "http://b"), None);
+        assert_eq!(allowed(&[], "http://b"), None);
+    }
+
+    #[test]
+    fn own_origin_needs_a_name_that_cannot_be_rebound() {
+        let config = config(&[], &["*", "listed"]);
+        let is_admitted = |host, origin, is_secure| reject_unknown_origin(&request(host, origin), &config, is_secure).is_none();
+        for (host, origin) in
+            [("10.0.0.1:2379", "http://10.0.0.1:2379"), ("[::1]:1", "http://[::1]:1"), ("listed", "http://listed")]
+        {
+            assert!(is_admitted(host, origin, false), "{origin}");
+        }
+        for (host, origin) in [("page:1", "http://page:1"), ("localhost:2379", "http://localhost:3000"), ("localhost", "null")] {
+            assert!(!is_admitted(host, origin, false), "{origin}");
+        }
+        assert!(is_admitted("member:1", "https://member:1", true) && !is_admitted("member:1", "https://page", true));
     }
 }

@@ -4,7 +4,7 @@
 //! |---|---|---|---|---|
 //! | the port offers the API | yes | yes | yes | yes |
 //! | `--host-whitelist`, without TLS | | yes | yes | |
-//! | `--cors` | | WebSocket | | |
+//! | `--cors` | | yes | | |
 //! | connection limit | except health checks | yes | | |
 //! | the member serves | yes | yes | | |
 //! | no certificate user while authentication is on | | yes | | |
@@ -17,7 +17,7 @@ use super::{ClientPortApis, access, http, startup};
 use crate::listen::limits::Budgets;
 use crate::listen::limits::retry::retry_elsewhere;
 use crate::listen::services::Services;
-use hyper::header::{CONTENT_TYPE, ORIGIN};
+use hyper::header::CONTENT_TYPE;
 use hyper::{Method, Request, Response, Version};
 use tonic::Status;
 use tonic::body::Body;
@@ -88,13 +88,9 @@ impl Guards {
     }
 
     async fn admit_gateway(&self, request: &Request<()>, services: &Services, budgets: &Budgets) -> Result<Route, Status> {
-        let is_websocket = websocket::is_upgrade_request(request);
-        // Browsers send no preflight request for a WebSocket, so the server has to enforce the origin.
-        if is_websocket
-            && request.headers().contains_key(ORIGIN)
-            && access::allowed_origin(request, &services.ctx.config).is_none()
-        {
-            return Ok(Route::Rejected(websocket::forbidden_origin()));
+        // Browsers send no preflight request for a WebSocket or a simple POST, so the server has to enforce the origin.
+        if let Some(rejection) = access::reject_unknown_origin(request, &services.ctx.config, self.is_secure) {
+            return Ok(Route::Rejected(rejection));
         }
 
         let deadline = Deadline::from_gateway(request.headers())?;
@@ -104,7 +100,7 @@ impl Guards {
         if self.has_certificate_user && services.ctx.authenticator.is_enabled() {
             return Err(Status::invalid_argument(CERTIFICATE_USER_ERROR));
         }
-        Ok(if is_websocket { Route::WebSocket } else { Route::Gateway(deadline) })
+        Ok(if websocket::is_upgrade_request(request) { Route::WebSocket } else { Route::Gateway(deadline) })
     }
 
     /// Admits a gRPC or gateway call.

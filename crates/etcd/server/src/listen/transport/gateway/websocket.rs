@@ -68,12 +68,6 @@ pub(crate) fn is_upgrade_request<B>(request: &Request<B>) -> bool {
     has_token(request.headers(), &CONNECTION, "upgrade") && has_token(request.headers(), &UPGRADE, "websocket")
 }
 
-/// The response to an upgrade request from a disallowed origin.
-pub(crate) fn forbidden_origin() -> Response<Body> {
-    let message = "quorate: origin not allowed; to allow it, start this member with --cors=<origin>\n";
-    plain_text(StatusCode::FORBIDDEN, message.into())
-}
-
 /// Validates the handshake. Returns the response, and the call if the upgrade is accepted.
 pub(crate) fn accept(mut request: Request<()>, ctx: Arc<ClientServiceContext>) -> (Response<Body>, Option<WebSocketCall>) {
     let headers = request.headers();
