@@ -119,7 +119,9 @@ fn strict_check_fails_only_on_warnings() {
         let output = check(&["--strict", &file], &[]);
         assert!(output.status.success(), "{output:?}");
         write_file(root.path(), name, &format!("{text}require-login: true\n"));
-        assert!(stdout(&check(&[&file], &[])).contains("has no effect, although it looks like a SECURITY setting"));
+        let output = check(&[&file], &[]);
+        let report = [output.stdout, output.stderr].concat();
+        assert!(String::from_utf8_lossy(&report).contains("has no effect, although it looks like a SECURITY setting"));
         assert_eq!(check(&["--strict", &file], &[]).status.code(), Some(1));
     }
 }

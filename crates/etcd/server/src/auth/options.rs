@@ -24,7 +24,7 @@ impl TokenKind {
         let mut parts = option.split(',');
         match parts.next() {
             // In etcd an empty value means that no token is valid. An operator who sets it does not intend to use tokens.
-            Some("simple" | "") => return Ok(TokenKind::Simple),
+            Some("simple" | "") if !option.contains('=') => return Ok(TokenKind::Simple),
             Some("jwt") => {}
             _ => return Err(TokenOptionError::Kind(option.to_owned())),
         }

@@ -108,7 +108,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
     }
 
     let gates = FeatureGates::read(values, warnings)?;
-    let tokens = tokens::read(values, warnings)?;
+    let tokens = tokens::read(values)?;
     let peer_source_address =
         if gates.get("SetMemberLocalAddr") == Some(true) { source_address(&advertise_peer, warnings) } else { None };
 

@@ -1,17 +1,17 @@
 //! Parses etcd's YAML configuration file. Keys match the flag names, except in the TLS, socket and discovery sections.
 //!
-//! A file on which etcd starts is accepted. Each part of it that has no effect causes a warning.
+//! Each part of a file that has no effect causes a warning, or an error if it looks like a security setting.
 
 mod whitespace;
 
 use super::error::{ConfigError, Source};
 use super::flags::{self, Flag, FlagSupport};
 use super::value::{ExpectedValue, FlagKind, ParsedFlagValue};
-use cli::nearest::{nearest, no_effect_message};
+use cli::nearest::{is_security_setting, nearest, no_effect_message};
 use cli::text;
 use saphyr::{Mapping, Scalar, Yaml, YamlLoader};
 use saphyr_parser::Parser;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// Access restrictions that etcd also reads under the names of its Go fields, each with the documented setting.
@@ -21,6 +21,9 @@ const GO_TLS_FIELDS: [(&str, &str); 4] = [
     ("tlsinfo.servername", "allowed-hostname"),
     ("tlsinfo.ciphersuites", "cipher-suites"),
 ];
+
+/// The one key of etcd that has no effect there either, and would only relax a check.
+const CLIENT_SKIP_SAN_KEY: &str = "client-transport-security.skip-client-san-verification";
 
 type Values = BTreeMap<&'static str, (ParsedFlagValue, Source)>;
 
@@ -37,7 +40,7 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
     let error = Parser::new_from_str(&text).load(&mut loader, true).err().or_else(|| loader.error().cloned());
     let documents = loader.into_documents();
 
-    let mut reader = YamlConfigReader { path, values: Values::new(), warnings };
+    let mut reader = YamlConfigReader { path, values: Values::new(), keys: BTreeSet::new(), warnings };
     match (documents.first(), &error) {
         (Some(Yaml::Mapping(entries)), _) => reader.mapping("", entries)?,
         (_, Some(error)) => return Err(file_error(error.to_string())),
@@ -46,6 +49,14 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
     }
 
     if error.is_some() || !documents.iter().skip(1).all(is_empty) {
+        let is_key = |key: &&str| key.chars().all(|character| character.is_ascii_alphanumeric() || character == '-');
+        let mut keys = text.lines().filter_map(|line| Some(line.split_once(':')?.0.trim())).filter(is_key);
+        if let Some(key) = keys.find(|key| is_security_setting(key) && !reader.keys.contains(*key)) {
+            return Err(file_error(format!(
+                "the security setting {key} follows the first YAML document, and would have no effect; check for `---` and for an \
+                 indented first key"
+            )));
+        }
         reader.warnings.push(format!(
             "all settings after the first YAML document of {path} have no effect, as in etcd; check for `---` and for an indented \
              first key"
@@ -57,14 +68,19 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
 struct YamlConfigReader<'a> {
     path: &'a str,
     values: Values,
+    /// The keys that have been read, without their sections.
+    keys: BTreeSet<String>,
     warnings: &'a mut Vec<String>,
 }
 
 impl YamlConfigReader<'_> {
     fn mapping(&mut self, section: &str, entries: &Mapping<'_>) -> Result<(), ConfigError> {
-        merge(entries)
-            .iter()
-            .try_for_each(|(key, node)| self.entry(&format!("{section}{}", scalar(key).unwrap_or_default()), node))
+        for (key, node) in &merge(entries) {
+            let key = scalar(key).unwrap_or_default();
+            self.entry(&format!("{section}{key}"), node)?;
+            self.keys.insert(key);
+        }
+        Ok(())
     }
 
     fn entry(&mut self, key: &str, node: &Yaml<'_>) -> Result<(), ConfigError> {
@@ -91,6 +107,9 @@ impl YamlConfigReader<'_> {
             return Err(self.error(format!("{key} is not supported, and ignoring it would weaken TLS; use {setting}")));
         }
         let message = no_effect_message(key, suggest(&lowercase));
+        if is_security_setting(key) && !is_unset(node) && lowercase != CLIENT_SKIP_SAN_KEY {
+            return Err(self.error(format!("correct or remove the unknown key {key:?}: it {message}")));
+        }
         self.warnings.push(format!("unknown key {key:?} in the configuration file {} {message}", self.path));
         Ok(())
     }
@@ -116,7 +135,11 @@ impl YamlConfigReader<'_> {
 
         let invalid_value = |expected| ConfigError::InvalidValue {
             flag: flag.name,
-            value: text.clone().unwrap_or_else(|| if node.is_mapping() { "a mapping" } else { "a list" }.to_owned()),
+            value: match &text {
+                Some(_) if flag.is_secret() => "(hidden)".to_owned(),
+                Some(text) => text.clone(),
+                None => if node.is_mapping() { "a mapping" } else { "a list" }.to_owned(),
+            },
             source: Source::File,
             expected,
         };
@@ -177,6 +200,14 @@ fn suggest(key: &str) -> Option<&'static str> {
 
 fn is_empty(node: &Yaml<'_>) -> bool {
     scalar(node).is_some_and(|text| text.is_empty()) || node.as_sequence().is_some_and(Vec::is_empty)
+}
+
+/// Whether the value requests nothing, like those in a file that lists every key.
+fn is_unset(node: &Yaml<'_>) -> bool {
+    match node {
+        Yaml::Mapping(entries) => entries.values().all(is_unset),
+        _ => is_empty(node) || scalar(node).is_some_and(|text| is_one_of(&text, &["false", "no", "off", "0"])),
+    }
 }
 
 fn is_one_of(text: &str, words: &[&str]) -> bool {

@@ -43,6 +43,11 @@ pub(super) enum FlagSupport {
 pub(super) type EtcdVersions = Option<(u8, u8)>;
 
 impl Flag {
+    /// Whether the value may contain a password or a token.
+    pub(super) fn is_secret(&self) -> bool {
+        matches!(self.name, "discovery-user" | "discovery-password" | "discovery-auth-token")
+    }
+
     /// Returns the name of the flag's environment variable.
     pub(super) fn env_var(&self) -> String {
         format!("ETCD_{}", self.name.to_uppercase().replace('-', "_"))
@@ -119,6 +124,12 @@ pub(super) fn all() -> impl Iterator<Item = &'static Flag> {
     SECTIONS.iter().flat_map(|(_, flags)| flags.iter())
 }
 
+/// The security flags that protect something, as opposed to those that only relax a default.
+pub(super) fn protections() -> impl Iterator<Item = &'static Flag> {
+    let relaxes = |name: &str| matches!(name, "cors" | "anonymous-cluster-info") || name.ends_with("san-verification");
+    security::FLAGS.iter().filter(move |flag| matches!(flag.support, FlagSupport::Supported) && !relaxes(flag.name))
+}
+
 pub(super) fn find(name: &str) -> Option<&'static Flag> {
     all().find(|flag| flag.name == name)
 }
@@ -148,8 +159,8 @@ mod tests {
             let flag = find(row[1]).unwrap();
             row.get(3).is_some_and(|default| ParsedFlagValue::parse(flag.kind, default) != Ok(flag.default_value()))
         };
-        // etcd 3.6 lowered this default, because it keeps the log in memory.
-        assert_eq!(captured("flag").filter(differs).map(|row| row[1]).collect::<Vec<_>>(), ["snapshot-count"]);
+        // etcd allows every origin. etcd 3.6 lowered the snapshot count, because it keeps the log in memory.
+        assert_eq!(captured("flag").filter(differs).map(|row| row[1]).collect::<Vec<_>>(), ["cors", "snapshot-count"]);
     }
 
     #[test]

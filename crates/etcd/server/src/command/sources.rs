@@ -74,6 +74,7 @@ pub(super) fn read(
                 .warnings
                 .push(format!("flags and ETCD_* variables are ignored, because the configuration file {path} is used"));
         }
+        flag_values.check_ignored_protections(&ignored, &environment, &path)?;
         flag_values.warn_of_ignored_extensions(&ignored, &environment);
     }
 
@@ -156,6 +157,29 @@ impl FlagValues {
                 nearest(name, flags::all().map(|flag| flag.env_var()).collect::<Vec<_>>().iter().map(String::as_str))
                     .map_or_else(String::new, |candidate| format!("; did you mean {candidate}?"));
             self.warnings.push(format!("unrecognized environment variable {name}{suggestion}"));
+        }
+        Ok(())
+    }
+
+    /// Rejects a security flag or variable that the configuration file would silently turn off.
+    fn check_ignored_protections(
+        &self,
+        arguments: &FlagValues,
+        environment: &BTreeMap<String, String>,
+        path: &str,
+    ) -> Result<(), ConfigError> {
+        for flag in flags::protections().filter(|flag| !self.is_changed(flag.name)) {
+            let variable = environment.get(&flag.env_var()).map(|text| ParsedFlagValue::parse(flag.kind, text));
+            let source = match variable {
+                _ if arguments.is_changed(flag.name) => Source::Flag,
+                Some(value) if value != Ok(flag.default_value()) => Source::Environment,
+                _ => continue,
+            };
+            let (name, key) = (source.name_of(flag), Source::File.name_of(flag));
+            return Err(ConfigError::Invalid(format!(
+                "the security setting {name} has no effect, because the configuration file {path} is used; set {key} in the file, \
+                 or remove {name}"
+            )));
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use crate::command::error::{ConfigError, invalid};
 use crate::command::flags;
 use crate::command::sources::FlagValues;
 use crate::config::{Discovery, DiscoveryCredentials, DiscoveryService};
-use etcd_wire::url::Url;
+use etcd_wire::url::{Scheme, Url};
 
 pub(super) fn read(
     values: &FlagValues,
@@ -93,8 +93,17 @@ fn service(values: &FlagValues) -> Result<DiscoveryService, ConfigError> {
         return invalid("--discovery-request-timeout must be >0, such as 5s");
     }
 
+    let endpoints: Vec<Url> = values.list("discovery-endpoints").iter().map(parse).collect::<Result<_, _>>()?;
+    if let Some(url) = endpoints.iter().find(|url| url.scheme() == Scheme::Http)
+        && scheme == "https"
+    {
+        return invalid(format!(
+            "--discovery-endpoints: {url} would ignore the TLS settings for discovery; use https://, or remove them"
+        ));
+    }
+
     Ok(DiscoveryService {
-        endpoints: values.list("discovery-endpoints").iter().map(parse).collect::<Result<_, _>>()?,
+        endpoints,
         token: values.text("discovery-token").to_owned(),
         dial_timeout: values.duration("discovery-dial-timeout"),
         request_timeout: values.duration("discovery-request-timeout"),

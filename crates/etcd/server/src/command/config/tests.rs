@@ -255,15 +255,25 @@ fn feature_gates_apply_or_warn() {
 }
 
 #[test]
-fn tls_settings_that_etcd_ignores_in_a_file_only_warn() {
-    for text in [
-        "client-transport-security: {cert-file: /absent.pem}",
-        "peer-transport-security: {allowed-cn: [a]}",
-        "peer-transport-security: {auto-tls: true, client-cert-auth: true}\nself-signed-cert-validity: 0",
+fn security_settings_without_effect_prevent_startup() {
+    for (text, expected) in [
+        ("client-transport-security: {cert-file: a, key-file: b}", "no URL in --listen-client-urls uses TLS"),
+        ("client-transport-security: {auto-tls: true}", "no URL in --listen-client-urls uses TLS"),
+        ("peer-transport-security: {client-cert-auth: true, trusted-ca-file: a}", "no URL in --listen-peer-urls uses TLS"),
+        ("peer-transport-security: {allowed-cn: [a]}", "no effect without client certificate authentication"),
+        ("peer-transport-security: {auto-tls: true, client-cert-auth: true}", "cannot be combined"),
+        ("client-transport-security: {client-cert-auth: true}", "every certificate of a public CA"),
+        ("auth-token: jwt,sign-method=HS256,tll=1m", "invalid jwt option"),
+        ("auth-token: simple,ttl=1m", "unknown token type"),
+        ("bcrypt-cost: 32", "must be from 4 to 31"),
+        (
+            "discovery-config: {token: t, client: {endpoints: ['http://a:1'], secure: {cacert: a}}}",
+            "would ignore the TLS settings",
+        ),
     ] {
-        let (file, mut warnings) = (tempfile::NamedTempFile::new().unwrap(), Vec::new());
+        let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        let config = config(&flag_values(&format!("--config-file={}", file.path().display())), &mut warnings).expect(text);
-        assert!(!config.peer_tls.requests_client_certificate() && warnings.concat().contains("SECURITY"), "{text}: {warnings:?}");
+        let message = config_error(&format!("--config-file={}", file.path().display()));
+        assert!(message.contains(expected), "{text}: {message}");
     }
 }

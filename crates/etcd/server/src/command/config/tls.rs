@@ -2,7 +2,7 @@
 
 use super::{ConfigError, FlagValues};
 use crate::command::error::invalid;
-use crate::command::flags;
+use etcd_wire::url::Url;
 use std::path::PathBuf;
 use std::time::Duration;
 use tls::{AllowedNames, CertificateAndKeyPaths, ProtocolSettings, Settings};
@@ -71,28 +71,36 @@ pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<Tl
     );
     let protocol = protocol.map_err(|error| ConfigError::Invalid(error.to_string()))?;
 
-    let client_urls = CLIENTS.listen.iter().chain(&["listen-metrics-urls"]).flat_map(|flag| values.urls(flag));
-    // etcd does not read the files of this section unless a URL needs them.
-    let (clients, client_auto) = if values.is_from_file() && client_urls.into_iter().all(|url| !url.is_secure()) {
-        let mut section = flags::all().filter(|flag| flag.key.is_some_and(|key| key.to_lowercase().starts_with("client")));
-        if section.any(|flag| values.is_changed(flag.name)) {
-            warnings
-                .push("the SECURITY settings in client-transport-security have no effect: no client URL uses https".to_owned());
-        }
-        (Settings::default(), None)
-    } else {
-        read_settings(values, &CLIENTS, &protocol, warnings)?
-    };
-
+    let (clients, client_auto) = read_settings(values, &CLIENTS, &protocol, warnings)?;
     let (mut peers, peer_auto) = read_settings(values, &PEERS, &protocol, warnings)?;
     let certificates = [&clients.identity, &clients.client_identity, &peers.identity, &peers.client_identity];
     if certificates.into_iter().any(Option::is_some) || client_auto.or(peer_auto).is_some() {
         protocol.check().map_err(|error| ConfigError::Invalid(error.to_string()))?;
     }
 
+    let client_flags = [CLIENTS.cert_auth, CLIENTS.trusted_ca, CLIENTS.certificate, CLIENTS.auto];
+    require_secure_listener(values, &client_flags, &[CLIENTS.listen, &["listen-metrics-urls"]].concat())?;
+    // A peer's certificate and CAs also apply to the connections that it opens.
+    require_secure_listener(values, &[PEERS.cert_auth, PEERS.common_names, PEERS.hosts], PEERS.listen)?;
+
+    // Peers send their messages over the streams that this member opens.
+    peers.check_server_revocation = true;
     let skip = ["peer-skip-client-san-verification", "experimental-peer-skip-client-san-verification"];
     peers.check_client_addresses = !skip.into_iter().any(|flag| values.bool(flag));
     Ok(TlsConfig { clients, peers, client_auto, peer_auto })
+}
+
+/// Rejects a setting among `flags` that would protect none of the URLs in `listen`.
+fn require_secure_listener(values: &FlagValues, flags: &[&str], listen: &[&str]) -> Result<(), ConfigError> {
+    let has_secure_url = listen.iter().any(|flag| values.urls(flag).iter().any(Url::is_secure));
+    match flags.iter().find(|flag| values.is_changed(flag)) {
+        Some(flag) if !has_secure_url => invalid(format!(
+            "--{flag} has no effect, because no URL in --{} uses TLS, so anyone could connect in plaintext; listen on an https:// \
+             URL, or remove the TLS settings",
+            listen[0]
+        )),
+        _ => Ok(()),
+    }
 }
 
 fn read_settings(
@@ -103,7 +111,7 @@ fn read_settings(
 ) -> Result<(Settings, Option<Duration>), ConfigError> {
     let TlsFlagNames { certificate, key, trusted_ca, cert_auth, crl, common_names, hosts, auto, .. } = *flags;
     let identity = key_pair(given, certificate, key)?;
-    let mut settings = Settings {
+    let settings = Settings {
         client_identity: key_pair(given, flags.client_certificate, flags.client_key)?,
         ca_file: path(given, trusted_ca),
         require_client_certificate: given.bool(cert_auth),
@@ -120,14 +128,27 @@ fn read_settings(
     let restrictions = restrictions.into_iter().chain([(hosts, !given.list(hosts).is_empty())]);
     if let Some((restriction, _)) = restrictions.into_iter().find(|(_, given)| *given && !settings.requests_client_certificate())
     {
-        let problem = format!(
+        return invalid(format!(
             "--{restriction} has no effect without client certificate authentication; also set --{cert_auth} and --{trusted_ca}"
-        );
-        report_ineffective(given, problem, warnings)?;
+        ));
+    }
+
+    let is_auto = given.bool(auto) && settings.identity.is_none();
+    if is_auto && settings.requests_client_certificate() {
+        return invalid(format!(
+            "--{auto} generates a self-signed certificate and cannot be combined with --{cert_auth} or --{trusted_ca}; use \
+             --{certificate} and --{key} instead"
+        ));
+    }
+    if settings.require_client_certificate && settings.ca_file.is_none() && settings.allowed == AllowedNames::Any {
+        return invalid(format!(
+            "--{cert_auth} without --{trusted_ca} would admit every certificate of a public CA; set --{trusted_ca}, or restrict \
+             the names with --{hosts}"
+        ));
     }
 
     for url in flags.listen.iter().flat_map(|flag| given.urls(flag)).filter(|url| !url.is_secure()) {
-        if settings.identity.is_some() {
+        if settings.identity.is_some() || is_auto {
             warnings.push(format!("scheme is HTTP while key and cert files are present; {url} is served without TLS"));
         }
         if settings.require_client_certificate {
@@ -136,24 +157,9 @@ fn read_settings(
         }
     }
 
-    if !given.bool(auto) {
+    if !is_auto {
+        warnings.extend(given.bool(auto).then(|| format!("--{auto} has no effect, because --{certificate} is set")));
         return Ok((settings, None));
-    }
-    if settings.identity.is_some() {
-        warnings.push(format!("--{auto} has no effect, because --{certificate} is set"));
-        return Ok((settings, None));
-    }
-    if settings.requests_client_certificate() {
-        let problem = format!(
-            "--{auto} generates a self-signed certificate and cannot be combined with --{cert_auth} or --{trusted_ca}; use \
-             --{certificate} and --{key} instead"
-        );
-        report_ineffective(given, problem, warnings)?;
-    }
-
-    if given.is_from_file() {
-        // As in etcd, the generated certificate replaces the whole section.
-        settings = Settings { protocol: protocol.clone(), ..Settings::default() };
     }
 
     let years = u32::try_from(given.number("self-signed-cert-validity")).unwrap_or(u32::MAX);
@@ -162,15 +168,6 @@ fn read_settings(
         0 => invalid("--self-signed-cert-validity must be >0 (set to 0 years)"),
         years => Ok((settings, Some(365 * DAY * years))),
     }
-}
-
-/// Reports a restriction that etcd silently ignores: as a warning for a file, and as an error for flags and variables.
-fn report_ineffective(values: &FlagValues, problem: String, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
-    if !values.is_from_file() {
-        return invalid(problem);
-    }
-    warnings.push(format!("a SECURITY setting has no effect, and connections without a certificate are accepted: {problem}"));
-    Ok(())
 }
 
 pub(super) fn path(values: &FlagValues, flag: &'static str) -> Option<PathBuf> {

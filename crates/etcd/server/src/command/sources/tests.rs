@@ -195,9 +195,8 @@ fn ineffective_parts_of_a_file_only_warn() {
         ("heartbeat-intervall: 100", "has no effect; did you mean heartbeat-interval?"),
         ("ETCD_DATA_DIR: /d", "did you mean data-dir?"),
         ("debug: false", "unknown key \"debug\""),
-        ("cert-file: a.pem", "SECURITY setting; did you mean client-transport-security.cert-file?"),
-        ("peer-transport-security: {ca-file: a}", "SECURITY setting; did you mean peer-transport-security.trusted-ca-file?"),
-        ("peer-transport-securty: {auto-tls: true}", "SECURITY setting; did you mean peer-transport-security?"),
+        ("peer-transport-security: {ca-file: }", "did you mean peer-transport-security.trusted-ca-file?"),
+        ("client-transport-security: {skip-client-san-verification: true}", "has no effect"),
         ("proxy-dial-timeout: soon", "the key has no effect"),
         ("---\nname: m2", "after the first YAML document"),
     ] {
@@ -205,6 +204,27 @@ fn ineffective_parts_of_a_file_only_warn() {
         assert_eq!(values.text("name"), "m1");
         assert!(matches!(&values.warnings[..], [warning] if warning.contains(expected)), "{text}: {:?}", values.warnings);
     }
+}
+
+#[test]
+fn security_settings_that_a_file_would_drop_are_errors() {
+    for (text, expected) in [
+        ("cert-file: a.pem", "SECURITY setting; did you mean client-transport-security.cert-file?"),
+        ("peer-transport-security: {ca-file: a}", "SECURITY setting; did you mean peer-transport-security.trusted-ca-file?"),
+        ("peer-transport-securty: {auto-tls: true}", "SECURITY setting; did you mean peer-transport-security?"),
+        ("name: m1\n---\nclient-transport-security:\n  auto-tls: true", "follows the first YAML document"),
+    ] {
+        let message = parse_file(text).expect_err(text).to_string();
+        assert!(message.contains(expected), "{text}: {message}");
+    }
+
+    let (_file, path) = file("peer-transport-security: {auto-tls: true}\n");
+    assert!(
+        parse_error(&format!("--config-file {path} --client-cert-auth"), &[])
+            .contains("client-transport-security.client-cert-auth")
+    );
+    assert!(parse_error(&format!("--config-file {path}"), &[("ETCD_AUTO_TLS", "true")]).contains("remove ETCD_AUTO_TLS"));
+    parse(&format!("--config-file {path} --peer-auto-tls"), &[("ETCD_AUTO_TLS", "false")]).expect("the file drops nothing");
 }
 
 #[test]
