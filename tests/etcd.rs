@@ -12,6 +12,7 @@ pub mod priority;
 pub mod recovery;
 pub mod request_logs;
 pub mod restore;
+pub mod secrets;
 pub mod tcp_gateway;
 pub mod threads;
 pub mod under_load;

@@ -99,6 +99,8 @@ pub struct MemberFacts {
     pub reload_failures: Vec<ReloadFailure>,
     /// Whether a new client was recently rejected at the limit on all connections.
     pub is_at_connection_limit: bool,
+    /// Whether a client was recently denied a compaction, and the member does not compact automatically.
+    pub has_denied_compaction: bool,
     /// Number of connections whose clients have stopped reading their watch events.
     pub stalled_watchers: u64,
     pub is_repairing: bool,

@@ -87,6 +87,7 @@ kinds! {
     RemovalUnconfirmed "removal_unconfirmed",
     ConnectionLimit "connection_limit",
     TlsReloadFailed "tls_reload_failed",
+    CompactionDenied "compaction_denied",
     QuotaLow "quota_low",
     DiskLow "disk_low",
     CertificateExpiring "certificate_expiring",

@@ -15,6 +15,7 @@
 //!
 //! The order of checks follows `server/auth/store.go` in etcd 3.5.33.
 
+mod access;
 mod authorize;
 mod error;
 pub(crate) mod frames;
@@ -25,6 +26,7 @@ mod reversed_range;
 mod role;
 mod spans;
 
+pub use access::AccessRules;
 pub(crate) use authorize::root_caller;
 pub use error::AuthError;
 pub use login_event::LoginEvent;

@@ -70,7 +70,7 @@ mod watch;
 mod write;
 
 pub use auth::{
-    AuthError, AuthRequest, AuthResponse, AuthStore, Caller, LoginEvent, PasswordHash, Permission, PermissionKind,
+    AccessRules, AuthError, AuthRequest, AuthResponse, AuthStore, Caller, LoginEvent, PasswordHash, Permission, PermissionKind,
     PermissionQuery, ROOT, Role, StoredPasswordHash, User,
 };
 pub use build::{KeyspaceBuilder, RowError};

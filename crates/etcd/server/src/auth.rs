@@ -11,9 +11,8 @@ mod options;
 mod passwords;
 mod tokens;
 
-pub(crate) use error::JWT_OPTIONS;
 pub use error::TokenOptionError;
 pub use jwt::JwtKeys;
 pub use options::TokenKind;
 pub(crate) use passwords::{PasswordHashingError, PasswordWorkers};
-pub(crate) use tokens::{Authenticator, TokenLookup};
+pub(crate) use tokens::{Authenticator, RetainedLogin, TokenLookup};

@@ -8,8 +8,9 @@
 //! - [`services`] dispatches each call to its handler, whichever transport carried it.
 //! - [`reads`] reads keys from the published view, and streams responses that are too large to buffer.
 //!
-//! Each layer imports only those to its right. All share [`context`], [`caller`] and [`limits`].
+//! Each layer imports only those to its right. All share [`context`], [`caller`], [`access`] and [`limits`].
 
+mod access;
 mod caller;
 mod context;
 mod granted_locks;

@@ -60,7 +60,7 @@ async fn new_cluster_has_no_users_or_roles() {
 
 /// Attaches an optional auth token to each request.
 #[derive(Clone)]
-struct Token(Option<MetadataValue<Ascii>>);
+pub(crate) struct Token(Option<MetadataValue<Ascii>>);
 
 impl tonic::service::Interceptor for Token {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
@@ -71,13 +71,13 @@ impl tonic::service::Interceptor for Token {
     }
 }
 
-type AuthChannel = InterceptedService<Channel, Token>;
+pub(crate) type AuthChannel = InterceptedService<Channel, Token>;
 
-fn with_token(channel: &Channel, token: Option<&str>) -> AuthChannel {
+pub(crate) fn with_token(channel: &Channel, token: Option<&str>) -> AuthChannel {
     InterceptedService::new(channel.clone(), Token(token.map(|token| token.parse().expect("token is ASCII"))))
 }
 
-async fn authenticate(channel: &Channel, name: &str, password: &str) -> Result<String, Status> {
+pub(crate) async fn authenticate(channel: &Channel, name: &str, password: &str) -> Result<String, Status> {
     let request = pb::AuthenticateRequest { name: name.into(), password: password.into() };
     Ok(AuthClient::new(channel.clone()).authenticate(request).await?.into_inner().token)
 }
@@ -152,7 +152,7 @@ async fn watch(connection: &AuthChannel, key: &str, range_end: &str) -> String {
 }
 
 /// Enables auth. `alice` can read and write the `own/` prefix, and `root` has full access.
-async fn enable_auth(channel: &Channel) {
+pub(crate) async fn enable_auth(channel: &Channel) {
     let mut auth = AuthClient::new(channel.clone());
     for (name, role) in [("root", "root"), ("alice", "owner")] {
         let user = pb::AuthUserAddRequest { name: name.into(), password: format!("{name}'s"), ..Default::default() };

@@ -28,6 +28,7 @@ mod range_stream;
 mod recovery_flags;
 mod rejected_peers;
 mod reverted_disk;
+mod revocation;
 mod scrub;
 mod standalone;
 mod startup;

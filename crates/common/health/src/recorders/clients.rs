@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 /// Time for which a client must leave watch events unread to count as stalled.
 pub const WATCHER_STALL_MIN: Duration = Duration::from_secs(10);
+/// Time for which a denied compaction is reported. Kubernetes tries every five minutes.
+const DENIED_COMPACTION_WINDOW: Duration = Duration::from_secs(15 * 60);
 /// Maximum number of stalled watchers that one check names.
 const NAMED_MAX: usize = 20;
 
@@ -18,6 +20,7 @@ pub struct ClientRecorder(Arc<Mutex<Clients>>);
 #[derive(Debug, Default)]
 struct Clients {
     rejected_at: Option<Instant>,
+    compaction_denied_at: Option<Instant>,
     stalled: BTreeSet<SocketAddr>,
 }
 
@@ -29,6 +32,18 @@ impl ClientRecorder {
 
     pub fn is_at_limit(&self) -> bool {
         lock(&self.0).rejected_at.is_some_and(|at| at.elapsed() < WINDOW)
+    }
+
+    pub fn record_denied_compaction(&self) {
+        lock(&self.0).compaction_denied_at = Some(Instant::now());
+    }
+
+    pub fn record_compaction(&self) {
+        lock(&self.0).compaction_denied_at = None;
+    }
+
+    pub fn has_denied_compaction(&self) -> bool {
+        lock(&self.0).compaction_denied_at.is_some_and(|at| at.elapsed() < DENIED_COMPACTION_WINDOW)
     }
 
     /// Replaces the addresses of the stalled watchers, and logs the new ones. Facts are public, so they hold only the number.

@@ -238,8 +238,15 @@ fn client_problems(name: &str, facts: &MemberFacts) -> Vec<Finding> {
         Some((Kind::PortUnbound, Warning, format!("{name} cannot bind its {port} port at the address in the membership")))
     });
     let at_limit = facts.is_at_connection_limit.then_some((Kind::ConnectionLimit, Warning, at_limit));
+    let denied = facts.has_denied_compaction.then(|| {
+        (
+            Kind::CompactionDenied,
+            Warning,
+            format!("{name} has denied a compaction to a user without the root role, so the history grows"),
+        )
+    });
     reloads
         .chain(unbound)
-        .chain([at_limit, (facts.stalled_watchers > 0).then_some((Kind::StalledWatcher, Notice, stalled))])
+        .chain([at_limit, denied, (facts.stalled_watchers > 0).then_some((Kind::StalledWatcher, Notice, stalled))])
         .collect()
 }

@@ -292,3 +292,10 @@ fn trouble_with_clients_and_reloads_is_reported() {
     facts(&mut cluster, 2).reload_failures = crate::ReloadFailure::of_port("client", vec!["trusted CAs"]);
     assert_eq!(outcome(&cluster), (vec![Kind::ConnectionLimit, Kind::TlsReloadFailed, Kind::StalledWatcher], Some(1), 1));
 }
+
+#[test]
+fn denied_compaction_is_a_warning() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 1).has_denied_compaction = true;
+    assert_eq!(outcome(&cluster), (vec![Kind::CompactionDenied], Some(1), 1));
+}

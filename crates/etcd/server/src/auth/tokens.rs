@@ -4,13 +4,14 @@
 
 use super::TokenKind;
 use bytes::Bytes;
-use keyspace::{AuthStore, LoginEvent};
+use keyspace::{AccessRules, AuthStore, Caller, LoginEvent};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 use tls::crypto::random_bytes;
+use tokio::sync::watch;
 
 const PREFIX_LEN: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
@@ -23,6 +24,7 @@ pub(crate) struct Authenticator {
     enabled: AtomicBool,
     alarmed: AtomicBool,
     revision: AtomicU64,
+    rules: watch::Sender<Arc<AccessRules>>,
     tokens: Mutex<SimpleTokenTable>,
     ttl: Duration,
 }
@@ -39,6 +41,10 @@ struct SimpleTokenEntry {
     user: Bytes,
     expires_at: Instant,
 }
+
+/// The user of a long call, once its token has been found valid.
+#[derive(Default)]
+pub(crate) struct RetainedLogin(OnceLock<Caller>);
 
 /// The result of looking up a token.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -58,10 +64,15 @@ pub(crate) enum TokenLookup {
 impl Authenticator {
     /// Simple tokens expire after being idle for `ttl`.
     pub(crate) fn new(kind: TokenKind, ttl: Duration, store: &AuthStore) -> Authenticator {
-        let (enabled, alarmed, revision) = Default::default();
-        let authenticator = Authenticator { kind, enabled, alarmed, revision, tokens: Mutex::default(), ttl };
-        authenticator.apply(store, Vec::new());
-        authenticator
+        Authenticator {
+            kind,
+            enabled: store.is_enabled().into(),
+            alarmed: false.into(),
+            revision: store.revision.into(),
+            rules: watch::Sender::new(Arc::new(AccessRules::new(store))),
+            tokens: Mutex::default(),
+            ttl,
+        }
     }
 
     /// Whether authentication is enabled.
@@ -83,6 +94,11 @@ impl Authenticator {
         self.revision.load(Ordering::Acquire)
     }
 
+    /// Subscribes to the users and roles.
+    pub(crate) fn rules(&self) -> watch::Receiver<Arc<AccessRules>> {
+        self.rules.subscribe()
+    }
+
     /// Updates the tokens and the cached auth state after entries were applied.
     pub(crate) fn apply(&self, store: &AuthStore, events: Vec<LoginEvent>) {
         for event in events {
@@ -93,8 +109,17 @@ impl Authenticator {
                 LoginEvent::AllTokensRevoked => self.clear_tokens(),
             }
         }
-        self.revision.store(store.revision, Ordering::Release);
-        self.enabled.store(store.is_enabled(), Ordering::Release);
+
+        if (store.revision, store.is_enabled()) == (self.revision(), self.is_enabled()) {
+            return;
+        }
+        let updated = Arc::new(self.rules.borrow().updated(store));
+        // Under the channel's lock, so that a reader who sees one of the three sees them all.
+        self.rules.send_modify(|rules| {
+            *rules = updated;
+            self.revision.store(store.revision, Ordering::Release);
+            self.enabled.store(store.is_enabled(), Ordering::Release);
+        });
     }
 
     /// Invalidates all simple tokens. This is needed when the state is replaced, because the skipped logins and revocations are
@@ -118,9 +143,12 @@ impl Authenticator {
     /// Resolves a token to its user, and extends the lifetime of a simple token.
     pub(crate) fn lookup(&self, token: &str) -> TokenLookup {
         if let TokenKind::Jwt(keys) = &self.kind {
-            return keys
-                .user_of(token)
-                .map_or(TokenLookup::Invalid, |(name, revision)| TokenLookup::User { name, revision: Some(revision) });
+            return match keys.user_of(token) {
+                Some((name, revision)) if !self.is_login_revoked(&name, revision) => {
+                    TokenLookup::User { name, revision: Some(revision) }
+                }
+                _ => TokenLookup::Invalid,
+            };
         }
         let Some((prefix, index)) = token.split_once('.') else { return TokenLookup::Invalid };
         let Ok(issued_index) = index.parse() else { return TokenLookup::Invalid };
@@ -137,6 +165,28 @@ impl Authenticator {
             }
             None => TokenLookup::Unknown { issued_index },
         }
+    }
+
+    /// Like [`Self::lookup`], for a long call. Once its token was valid, neither an expiry nor a change to another user affects it.
+    pub(crate) fn lookup_retained(&self, token: &str, retained: &RetainedLogin) -> TokenLookup {
+        // Read before the lookup, so that a password change in between counts as later than the login.
+        let current = self.revision();
+        let lookup = self.lookup(token);
+        if let TokenLookup::User { name, revision } = &lookup
+            && revision.is_none_or(|revision| revision >= current)
+        {
+            retained.0.get_or_init(|| Caller { user: name.clone(), revision: revision.unwrap_or(current) });
+        }
+
+        match retained.0.get() {
+            None => lookup,
+            Some(login) if self.is_login_revoked(&login.user, login.revision) => TokenLookup::Invalid,
+            Some(login) => TokenLookup::User { name: login.user.clone(), revision: None },
+        }
+    }
+
+    fn is_login_revoked(&self, user: &Bytes, revision: u64) -> bool {
+        revision < self.revision() && self.rules.borrow().is_login_revoked(user, revision)
     }
 
     /// Generates the random prefix of a simple token. Empty for JWTs, which members do not store.
@@ -222,6 +272,24 @@ mod tests {
             log_in(&authenticator, "bob");
         }
         assert!(authenticator.tokens().entries.len() <= PURGE_THRESHOLD_MIN);
+    }
+
+    #[test]
+    fn retained_login_outlasts_its_token_but_not_its_password() {
+        let store = |revision, password: &'static str| {
+            let alice = keyspace::User { password: keyspace::PasswordHash(password.into()), ..Default::default() };
+            AuthStore { revision, users: [("alice".into(), alice)].into_iter().collect(), ..AuthStore::default() }
+        };
+        let authenticator = Authenticator::new(TokenKind::Simple, Duration::from_secs(600), &store(1, "old"));
+        let (token, retained) = (log_in(&authenticator, "alice"), RetainedLogin::default());
+        authenticator.lookup_retained(&token, &retained);
+
+        authenticator.clear_tokens();
+        authenticator.apply(&store(2, "old"), Vec::new());
+        assert_eq!(authenticator.lookup_retained(&token, &retained), TokenLookup::User { name: "alice".into(), revision: None });
+
+        authenticator.apply(&store(3, "new"), Vec::new());
+        assert_eq!(authenticator.lookup_retained(&token, &retained), TokenLookup::Invalid);
     }
 
     #[test]

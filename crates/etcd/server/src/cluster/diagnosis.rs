@@ -170,6 +170,7 @@ impl Diagnosis {
             reload_failures: self.transport.shared.metrics.certificates.reload_failures(),
             has_diverged: self.status.startup() == StartupState::Diverged,
             is_at_connection_limit: recorders.clients.is_at_limit(),
+            has_denied_compaction: recorders.clients.has_denied_compaction(),
             stalled_watchers: recorders.clients.stalled_watchers(),
             is_repairing: storage.repairing || !has_data,
             // Facts are public, so they omit the directory.

@@ -12,7 +12,7 @@
 use super::context::{ClientServiceContext, keyspace_error_status, known_error, replica_error_status};
 use super::limits::retry::overloaded;
 use super::reads::unchecked;
-use crate::auth::TokenLookup;
+use crate::auth::{RetainedLogin, TokenLookup};
 use crate::budget::Reservation;
 use crate::net::acceptor::ClientCertificateUser;
 use crate::request_log::audit::Origin;
@@ -46,6 +46,8 @@ pub(super) fn token(metadata: &MetadataMap) -> Option<&AsciiMetadataValue> {
 struct Credentials {
     token: Option<String>,
     name: Option<Bytes>,
+    /// Present in a long call with a token.
+    login: Option<Arc<RetainedLogin>>,
 }
 
 /// The identity of the caller.
@@ -62,7 +64,7 @@ impl CallerIdentity {
         CallerIdentity { user: Bytes::new(), revision: Some(0) }
     }
 
-    fn is_anonymous(&self) -> bool {
+    pub(super) fn is_anonymous(&self) -> bool {
         self.revision == Some(0)
     }
 }
@@ -96,13 +98,27 @@ impl CallerContext {
         let token = token(request.metadata()).and_then(|token| token.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
         let name = request.extensions().get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
-        CallerContext { ctx: ctx.clone(), credentials: Credentials { token, name }, origin: origin.cloned(), result_tx: None }
+        CallerContext {
+            ctx: ctx.clone(),
+            credentials: Credentials { token, name, login: None },
+            origin: origin.cloned(),
+            result_tx: None,
+        }
+    }
+
+    /// For a call that may outlast its token: see [`crate::auth::Authenticator::lookup_retained`].
+    pub(super) fn for_long_call(&self) -> CallerContext {
+        let mut ctx = self.clone();
+        if let Some(token) = &ctx.credentials.token {
+            self.authenticator.lookup_retained(token, ctx.credentials.login.get_or_insert_default());
+        }
+        ctx
     }
 
     /// For cleaning up after the call. Acts as the same user, even if the token expires meanwhile.
     pub(super) fn for_cleanup(&self) -> CallerContext {
         let credentials = match self.identify_locally() {
-            Ok(Some(caller)) if !caller.is_anonymous() => Credentials { token: None, name: Some(caller.user) },
+            Ok(Some(caller)) if !caller.is_anonymous() => Credentials { name: Some(caller.user), ..Credentials::default() },
             _ => self.credentials.clone(),
         };
         CallerContext { credentials, ..self.clone() }
@@ -140,7 +156,11 @@ impl CallerContext {
             return Ok(None);
         }
         if let Some(token) = &self.credentials.token {
-            return match self.authenticator.lookup(token) {
+            let lookup = match &self.credentials.login {
+                Some(login) => self.authenticator.lookup_retained(token, login),
+                None => self.authenticator.lookup(token),
+            };
+            return match lookup {
                 TokenLookup::User { name, revision } => Ok(Some(CallerIdentity { user: name, revision })),
                 unknown => Err(unknown),
             };

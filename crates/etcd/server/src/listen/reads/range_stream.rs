@@ -3,7 +3,8 @@
 //! Each chunk is read from the newest view, once the client has received the previous chunk. Merging the chunks yields the
 //! `KV.Range` response: the last one carries the header, `more` and `count` (etcd 3.7: `EtcdServer.rangeStream`).
 
-use super::{check_read, streamed};
+use super::check_read;
+use super::streamed::{self, ReadAccess};
 use crate::budget::Reservation;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::unexpected_response;
@@ -33,13 +34,14 @@ pub(crate) async fn begin(ctx: CallerContext, request: RangeRequest) -> Result<B
     let started = Instant::now();
     let read = wait_for_capacity(|| streamed::begin(&ctx, query.clone(), CHUNK_BYTES)).await;
     ctx.metrics.record_range_duration(started.elapsed(), read.is_ok());
-    let (response, reservation, rest) = read?;
+    let (response, reservation, mut rest) = read?;
+    let access = rest.as_mut().and_then(|rest| rest.access.take());
     let KeyspaceResponse::Range(mut summary) = response else { return Err(unexpected_response(&response)) };
     let (cursor, reservation) = rest.map_or((None, reservation), |mut rest| (rest.cursors.pop(), Some(rest.reservation)));
     let reservation = reservation.expect("a read is charged");
 
     let kvs = take(&mut summary.kvs);
-    let chunks = RangeStream { ctx, cursor, summary, reservation };
+    let chunks = RangeStream { ctx, access, cursor, summary, reservation };
     let first = chunks.chunk(kvs);
     let rest = stream::try_unfold(chunks, async |mut chunks: RangeStream| Ok(chunks.next().await?.map(|chunk| (chunk, chunks))));
     Ok(Box::pin(stream::iter([Ok(first)]).chain(rest)))
@@ -60,6 +62,7 @@ fn check(request: &RangeRequest) -> Result<(), Status> {
 /// The unsent remainder of a streamed range.
 struct RangeStream {
     ctx: CallerContext,
+    access: Option<Box<ReadAccess>>,
     /// `None` once all keys have been read.
     cursor: Option<RangeCursor>,
     /// The response without its keys.
@@ -71,6 +74,10 @@ struct RangeStream {
 impl RangeStream {
     async fn next(&mut self) -> Result<Option<pb::RangeStreamResponse>, Status> {
         let Some(mut cursor) = self.cursor.take() else { return Ok(None) };
+        if let Some(access) = &mut self.access {
+            access.check()?;
+        }
+
         let view = self.ctx.view().await?.into_owned();
         let started = Instant::now();
         // The chunk replaces the previous one, so it needs no further admission.

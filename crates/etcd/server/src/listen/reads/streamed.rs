@@ -8,6 +8,7 @@ mod protobuf;
 
 use super::check_read;
 use crate::budget::{Budget, Reservation};
+use crate::listen::access::OngoingAccess;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::ClientServiceContext;
 use crate::listen::limits::SMALL_MESSAGE_BYTES;
@@ -42,6 +43,20 @@ pub(crate) struct UnreadKeys {
     pub(crate) reservation: Reservation,
     /// Whether the response is to a write, which the client cannot request again.
     pub(crate) is_write: bool,
+    /// Absent for the response to a write.
+    pub(crate) access: Option<Box<ReadAccess>>,
+}
+
+/// A query whose remaining keys are sent only while the caller may run it.
+pub(crate) struct ReadAccess {
+    access: OngoingAccess,
+    query: Query,
+}
+
+impl ReadAccess {
+    pub(crate) fn check(&mut self) -> Result<(), Status> {
+        self.access.check_after_change(&self.query)
+    }
 }
 
 /// A response of which only the first keys have been read.
@@ -83,6 +98,7 @@ pub(crate) struct StreamedResponse {
     is_split: bool,
     encode: EncodeKeys,
     is_write: bool,
+    access: Option<Box<ReadAccess>>,
     /// Covers the parts, and the chunk that is being sent.
     reservation: Reservation,
 }
@@ -93,7 +109,7 @@ pub(crate) struct StreamedResponse {
 pub(crate) async fn begin(ctx: &CallerContext, query: Query, first_bytes: usize) -> Result<StartedResponse, Status> {
     let query = ctx.query_with_identity(query).await?;
     let mut admitted = None;
-    let first = loop {
+    let mut first = loop {
         let responses = ctx.budgets.responses.clone();
         let attempt = ctx.read_on_worker(query.clone(), move |view, query| {
             let (response, cursors) = check_read(&view, view.begin_chunked(query, limit_read_bytes(first_bytes, &responses)))?;
@@ -105,8 +121,13 @@ pub(crate) async fn begin(ctx: &CallerContext, query: Query, first_bytes: usize)
             Err(bytes) => admitted = Some(ctx.budgets.responses.reserve(bytes).await),
         }
     };
-    if !matches!(query, Query::AsUser { .. }) {
-        ctx.reject_if_auth_enabled().await?;
+
+    let query = match query {
+        Query::AsUser { query, .. } => *query,
+        anonymous => ctx.reject_if_auth_enabled().await.map(|()| anonymous)?,
+    };
+    if let (_, _, Some(rest)) = &mut first {
+        rest.access = Some(Box::new(ReadAccess { access: OngoingAccess::new(ctx), query }));
     }
     Ok(first)
 }
@@ -146,7 +167,7 @@ pub(super) fn started_response(
     if cursors.iter().all(RangeCursor::is_done) {
         return (response, Some(reservation), None);
     }
-    (response, None, Some(UnreadKeys { view, cursors, reservation, is_write }))
+    (response, None, Some(UnreadKeys { view, cursors, reservation, is_write, access: None }))
 }
 
 /// The error for an applied write whose response cannot be completed. A standard etcd error would imply that the write was
@@ -170,7 +191,7 @@ impl PartialResponse {
 impl StreamedResponse {
     /// `rest.cursors` is ignored: `parts` holds them.
     fn new(rest: UnreadKeys, parts: Vec<ResponsePart>, encode: EncodeKeys, message_bytes: usize) -> Self {
-        let UnreadKeys { view, reservation, is_write, .. } = rest;
+        let UnreadKeys { view, reservation, is_write, access, .. } = rest;
         StreamedResponse {
             message_bytes,
             view: Some(view),
@@ -179,6 +200,7 @@ impl StreamedResponse {
             is_split: false,
             encode,
             is_write,
+            access,
             reservation,
         }
     }
@@ -196,6 +218,10 @@ impl StreamedResponse {
     }
 
     async fn read_next(&mut self, ctx: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
+        if let Some(access) = &mut self.access {
+            access.check()?;
+        }
+
         // The remainder of a split part pins the whole allocation, and the next chunk takes the place of the previous one.
         let is_split = std::mem::take(&mut self.is_split);
         if !is_split && matches!(self.parts.front(), Some(ResponsePart::Encoded(_))) {

@@ -14,6 +14,7 @@
 
 mod guard;
 
+use crate::listen::access::OngoingAccess;
 use crate::listen::caller::{CallerContext, CallerIdentity};
 use crate::listen::context::{known_error, unexpected_response};
 use crate::listen::limits::retry::{is_overloaded, wait_for_capacity};
@@ -55,8 +56,8 @@ pub(super) struct Ownership {
 }
 
 impl LockOrElectionHandle {
-    pub(super) fn new(ctx: CallerContext, name: &[u8]) -> LockOrElectionHandle {
-        LockOrElectionHandle { ctx, prefix: [name, b"/"].concat().into() }
+    pub(super) fn new(ctx: &CallerContext, name: &[u8]) -> LockOrElectionHandle {
+        LockOrElectionHandle { ctx: ctx.for_long_call(), prefix: [name, b"/"].concat().into() }
     }
 
     /// Enqueues the key of `lease`, and waits until it is the oldest. Returns `None` if it was deleted meanwhile. Only a campaign has a
@@ -69,7 +70,11 @@ impl LockOrElectionHandle {
         let mut revision = Some(candidate.enqueued.max(candidate.modified));
         if candidate.must_wait {
             let guard = CandidateGuard::new(&self.ctx, &key, candidate);
-            let result = self.wait_for_turn(&key, candidate).await;
+            let permission = Query::CheckPermission(PermissionQuery::Write(Box::new(Command::Txn(key.enqueue()))));
+            let mut access = OngoingAccess::new(&self.ctx);
+            let result = access.while_permitted(&permission, self.wait_for_turn(&key, candidate)).await;
+            let result = result.map_err(step_error).flatten();
+
             // Go etcd deletes the key of a failed Lock, but that of a Campaign only after a cancellation, which includes a stop.
             match &result {
                 Ok(_) => guard.keep(),
@@ -223,7 +228,7 @@ pub(super) fn unknown(text: impl Into<String>) -> Status {
 }
 
 /// Converts the error of a step to the error of its call.
-fn step_error(status: Status) -> Status {
+pub(super) fn step_error(status: Status) -> Status {
     let is_stopped = KnownError::from_text(status.message()) == Some(KnownError::Stopped);
     if is_stopped || is_overloaded(&status) { status } else { unknown(status.message()) }
 }

@@ -1,7 +1,8 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
-use super::campaign::{LocalWatch, LockOrElectionHandle, if_created, lease, range, range_when_admitted, unknown};
+use super::campaign::{LocalWatch, LockOrElectionHandle, if_created, lease, range, range_when_admitted, step_error, unknown};
 use super::leaderless::require_leader;
+use crate::listen::access::OngoingAccess;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, VoterRequirement};
 use crate::listen::limits::retry::Backoff;
@@ -11,7 +12,7 @@ use etcd_wire::pb::v3electionpb as pb;
 use etcd_wire::pb::v3electionpb::election_server::Election;
 use etcd_wire::request_id::RequestIdGenerator;
 use futures_util::stream;
-use keyspace::{DeleteRangeRequest, KeyChange, KeyValue, Op, PutRequest};
+use keyspace::{DeleteRangeRequest, KeyChange, KeyValue, Op, PutRequest, Query};
 use std::sync::{Arc, Mutex};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
@@ -50,7 +51,7 @@ impl Election for ElectionService {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::CampaignRequest { name, lease: requested, value } = request.into_inner();
-        let campaign = LockOrElectionHandle::new(ctx.clone(), &name);
+        let campaign = LockOrElectionHandle::new(ctx, &name);
         let lease = lease(ctx, &self.ids, requested).await?;
         let ownership = campaign.acquire(lease, Some(value)).await?.ok_or_else(|| unknown("election: not leader"))?;
         let leader = Some(pb::LeaderKey { name, key: ownership.key, rev: ownership.candidate.created, lease });
@@ -70,7 +71,7 @@ impl Election for ElectionService {
     async fn leader(&self, request: Request<pb::LeaderRequest>) -> Result<Response<pb::LeaderResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
-        let campaign = LockOrElectionHandle::new(ctx.clone(), &request.into_inner().name);
+        let campaign = LockOrElectionHandle::new(ctx, &request.into_inner().name);
         let response = range(ctx, campaign.oldest()).await?;
         match response.kvs.into_iter().next() {
             Some(kv) => Ok(Response::new(pb::LeaderResponse {
@@ -85,19 +86,22 @@ impl Election for ElectionService {
         let needs_leader = self.ctx.admit_stream(request.metadata())?;
         let ctx = CallerContext::for_request(&self.ctx, &request);
         let budgets = ctx.budgets.clone();
-        let campaign = LockOrElectionHandle::new(ctx, &request.into_inner().name);
+        let campaign = LockOrElectionHandle::new(&ctx, &request.into_inner().name);
+        let access = OngoingAccess::new(&campaign.ctx);
         let observer = ObserveStream { campaign, leader: None };
         let service = self.clone();
-        let responses = stream::try_unfold(observer, move |mut observer| {
+        let responses = stream::try_unfold((observer, access), move |(mut observer, mut access)| {
             let (service, budgets) = (service.clone(), budgets.clone());
             async move {
-                let (revision, kv) = observer.next().await?;
+                let permission = Query::Range(observer.campaign.oldest());
+                let (revision, kv) = access.while_permitted(&permission, observer.next()).await.map_err(step_error)??;
+
                 let mut backoff = Backoff::default();
                 while !budgets.may_stream(kv.key.len() + kv.value.len()) {
                     backoff.wait().await;
                 }
                 let response = pb::LeaderResponse { header: service.header(revision), kv: Some(kv.into()) };
-                Ok(Some((response, observer)))
+                Ok(Some((response, (observer, access))))
             }
         });
         Ok(Response::new(if needs_leader { require_leader(&self.ctx, responses) } else { Box::pin(responses) }))

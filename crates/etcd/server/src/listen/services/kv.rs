@@ -30,7 +30,10 @@ use prost::encoding::encoded_len_varint;
 use std::sync::Arc;
 use std::time::Instant;
 use tonic::codegen::BoxStream;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
+
+/// Kubernetes' API server compacts only after a transaction on this key, which is outside its prefix.
+const KUBERNETES_COMPACTION_KEY: &str = "compact_rev_key";
 
 /// The KV service.
 #[derive(Clone)]
@@ -153,7 +156,12 @@ pub(super) async fn txn(
     // Read-only transactions bypass the log.
     if !request.is_read_only() {
         check_size(ctx, size)?;
-        return Reply::with_keys(ctx, deferred::write_txn(ctx, request, Some(FIRST_BYTES)).await?).await;
+        let precedes_compaction = request.compare.first().is_some_and(|compare| compare.key == KUBERNETES_COMPACTION_KEY);
+        let response = deferred::write_txn(ctx, request, Some(FIRST_BYTES)).await;
+        if precedes_compaction && let Err(status) = &response {
+            record_denied_compaction(ctx, status);
+        }
+        return Reply::with_keys(ctx, response?).await;
     }
 
     let timer = ctx.metrics.time_request(RequestType::ReadonlyTxn);
@@ -179,7 +187,7 @@ impl Kv for KvService {
     async fn compact(&self, request: Request<pb::CompactionRequest>) -> Result<Response<pb::CompactionResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
-        ctx.require(PermissionQuery::Root).await?;
+        ctx.require(PermissionQuery::Root).await.inspect_err(|status| record_denied_compaction(ctx, status))?;
 
         let request = CompactRequest::from(request.into_inner());
         let physical = request.physical;
@@ -190,9 +198,19 @@ impl Kv for KvService {
         }
 
         match response? {
-            KeyspaceResponse::Compact { revision } => Ok(Response::new(kv::compaction_response(ctx.header(), revision))),
+            KeyspaceResponse::Compact { revision } => {
+                ctx.metrics.recorders.clients.record_compaction();
+                Ok(Response::new(kv::compaction_response(ctx.header(), revision)))
+            }
             other => Err(unexpected_response(&other)),
         }
+    }
+}
+
+/// A client that compacts periodically only logs the denial, while the history grows.
+fn record_denied_compaction(ctx: &ClientServiceContext, status: &Status) {
+    if status.code() == Code::PermissionDenied && ctx.config.auto_compaction.is_none() {
+        ctx.metrics.recorders.clients.record_denied_compaction();
     }
 }
 

@@ -84,7 +84,7 @@ impl Lease for LeaseService {
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<BoxStream<pb::LeaseKeepAliveResponse>>, Status> {
         let needs_leader = self.ctx.admit_stream(request.metadata())?;
-        let ctx = CallerContext::for_request(&self.ctx, &request);
+        let ctx = CallerContext::for_request(&self.ctx, &request).for_long_call();
         let reservation = ctx.budgets.calls.charge(0);
         let renewals = request.into_inner().map(move |request| {
             let ctx = ctx.clone();

@@ -27,7 +27,7 @@ impl Lock for LockService {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::LockRequest { name, lease: requested } = request.into_inner();
-        let campaign = LockOrElectionHandle::new(ctx.clone(), &name);
+        let campaign = LockOrElectionHandle::new(ctx, &name);
         let lease = lease(ctx, &self.ids, requested).await?;
         let ownership = campaign.acquire(lease, None).await?.ok_or_else(|| unknown("mutex: session is expired"))?;
         Ok(Response::new(pb::LockResponse { header: Some(ctx.header().at(ownership.revision)), key: ownership.key }))

@@ -3,6 +3,7 @@
 use super::downgrade;
 use crate::cluster::diagnosis::alarm_name;
 use crate::disk::BoltSnapshotReader;
+use crate::listen::access::OngoingAccess;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known_error, replica_error_status, unexpected_response};
 use crate::listen::reads::unchecked;
@@ -15,7 +16,7 @@ use etcd_wire::grpc::SERIALIZABLE_SNAPSHOT;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::maintenance_server::Maintenance;
 use etcd_wire::version::{SERVER, recorded_storage_version, storage_version};
-use futures_util::stream::{self, Stream};
+use futures_util::stream::{self, Stream, StreamExt};
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, KeyspaceResponse, PermissionQuery, Query};
 use std::sync::Arc;
 use tonic::codegen::BoxStream;
@@ -138,13 +139,17 @@ impl Maintenance for MaintenanceService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit_finite_stream(request.metadata(), VoterRequirement::AnyMember)?;
         ctx.require(PermissionQuery::Root).await?;
+        let mut access = OngoingAccess::new(ctx);
+
         if !request.metadata().contains_key(SERIALIZABLE_SNAPSHOT) {
             confirm_snapshot(&self.0).await?;
         }
         ctx.handle.flush().await;
         let snapshot = ctx.snapshotting.export().await.map_err(|error| export_error_status(&error))?;
         info!(total_bytes = snapshot.remaining_bytes(), "sending database snapshot to client");
-        Ok(Response::new(Box::pin(snapshot_chunks(snapshot))))
+
+        let check = move |chunk| access.check_after_change(&Query::CheckPermission(PermissionQuery::Root)).and(chunk);
+        Ok(Response::new(Box::pin(snapshot_chunks(snapshot).map(check))))
     }
 
     async fn downgrade(&self, request: Request<pb::DowngradeRequest>) -> Result<Response<pb::DowngradeResponse>, Status> {

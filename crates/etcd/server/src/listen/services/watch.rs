@@ -5,12 +5,17 @@
 //! read either, and the stream stalls.
 //!
 //! At a memory limit, a new watcher or a large response waits. Clients treat a canceled watcher as final.
+//!
+//! A watcher whose user loses the permission is canceled. If the login ends instead, or auth is enabled, the stream ends with
+//! Unavailable, so that a client with valid credentials authenticates again and resumes.
+
+mod watchers;
 
 use super::campaign::watch_for;
 use super::leaderless::require_leader;
 use super::methods::message_bytes_max;
 use super::response_stream::BATCH_BYTES;
-use crate::budget::Reservation;
+use crate::listen::access::OngoingAccess;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, known_error};
 use crate::listen::limits::retry::{Backoff, wait_for_capacity};
@@ -23,8 +28,10 @@ use etcd_wire::grpc::{FramedMessages, Message, Streaming};
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::watch::{fragments, frame_responses, watch_request, watch_response};
-use keyspace::{StreamId, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings};
-use std::collections::{BTreeMap, VecDeque};
+use futures_util::{StreamExt, stream};
+use keyspace::{AuthError, StreamId, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings};
+use std::collections::VecDeque;
+use std::ops::RangeBounds;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
@@ -33,13 +40,12 @@ use tokio::sync::mpsc;
 use tonic::codegen::BoxStream;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::{Code, Request, Response, Status};
+use watchers::StreamWatchers;
 
 /// Maximum in-flight requests per stream (etcd's ctrlStreamBufLen).
 const IN_FLIGHT_REQUESTS_MAX: usize = 16;
 /// Maximum waiting requests per stream. Reading continues behind one waiting create request, because a cancellation frees memory.
 const WAITING_REQUESTS_MAX: usize = 2;
-/// Approximate memory of a watcher, without its keys.
-const WATCHER_BYTES: usize = 512;
 
 /// The [`TokenGrace`] of a connection. The transport attaches it to clientv3's streams.
 #[derive(Clone)]
@@ -85,6 +91,7 @@ impl WatchService {
         let reservation = ctx.budgets.calls.charge(0);
         let (id, responses) = ctx.open_watch().await?;
         let client = *request.extensions().get().expect("the dispatcher attaches the client's address");
+        let access = OngoingAccess::new(&ctx);
         let watch_stream = WatchStream {
             sender: ctx.metrics.watches.senders.register(client),
             id,
@@ -92,7 +99,9 @@ impl WatchService {
             waiting: VecDeque::new(),
             backoff: None,
             responses,
-            memory: WatcherMemory { reservation, pending: VecDeque::new(), watchers: BTreeMap::new() },
+            watchers: StreamWatchers::new(reservation),
+            access_changes: access.changes(),
+            access,
             unsent: Vec::new().into_iter(),
             fragments: None,
             sending: None,
@@ -118,7 +127,10 @@ struct WatchStream {
     /// Set while a request or a response waits for memory.
     backoff: Option<Backoff>,
     responses: mpsc::UnboundedReceiver<MessageToWatchStream>,
-    memory: WatcherMemory,
+    watchers: StreamWatchers,
+    access: OngoingAccess,
+    /// Wakes an idle stream.
+    access_changes: stream::BoxStream<'static, ()>,
     /// Responses taken from `responses` and not yet encoded.
     unsent: std::vec::IntoIter<WatchResponse>,
     /// The remaining fragments of a split response.
@@ -134,56 +146,16 @@ struct WatchStream {
     ctx: CallerContext,
 }
 
-/// Charges a stream's watchers to its connection, from their create request until they end.
-struct WatcherMemory {
-    reservation: Reservation,
-    /// Bytes reserved for each request in flight, in order.
-    pending: VecDeque<usize>,
-    /// Bytes reserved for each watcher, by id.
-    watchers: BTreeMap<i64, usize>,
-}
-
-impl WatcherMemory {
-    /// Records a request as in flight. Returns false if its watcher would exceed the budget.
-    fn admit(&mut self, request: &WatchStreamRequest) -> bool {
-        let bytes = match request {
-            WatchStreamRequest::CreateAsUser { request, .. } => WATCHER_BYTES + request.key.len() + request.range_end.len(),
-            _ => 0,
-        };
-        let fits = self.reservation.try_resize(self.reservation.amount() + bytes, 0);
-        self.pending.extend(fits.then_some(bytes));
-        fits
-    }
-
-    /// Records the outcome of the oldest request in flight.
-    fn complete(&mut self, response: Option<&WatchResponse>) {
-        let bytes = self.pending.pop_front().expect("each reply has a request");
-        if let Some(WatchResponse { watch_id, payload: WatchPayload::Created, .. }) = response {
-            self.watchers.insert(*watch_id, bytes);
-        } else {
-            self.reservation.resize(self.reservation.amount() - bytes);
-        }
-    }
-
-    fn release_if_ended(&mut self, response: &WatchResponse) {
-        if matches!(response.payload, WatchPayload::Canceled | WatchPayload::Compacted { .. })
-            && let Some(bytes) = self.watchers.remove(&response.watch_id)
-        {
-            self.reservation.resize(self.reservation.amount() - bytes);
-        }
-    }
-}
-
 impl WatchStream {
     /// Forwards client requests, up to the in-flight limit.
     fn forward_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
         while let Some(request) = self.waiting.front()
-            && self.memory.admit(request)
+            && self.watchers.admit(request)
         {
             self.handle.send(WatchCommand::Request(self.id, self.waiting.pop_front().expect("checked above")));
         }
 
-        while self.memory.pending.len() < IN_FLIGHT_REQUESTS_MAX
+        while self.watchers.requests_in_flight() < IN_FLIGHT_REQUESTS_MAX
             && self.waiting.len() < WAITING_REQUESTS_MAX
             && let Some(requests) = &mut self.requests
         {
@@ -194,7 +166,7 @@ impl WatchStream {
                 Poll::Ready(Some(Err(status))) => return Err(request_error_status(status)),
                 Poll::Ready(Some(Ok(request))) => {
                     let Some(request) = self.convert_request(request) else { continue };
-                    if self.waiting.iter().all(|earlier| may_overtake(&request, earlier)) && self.memory.admit(&request) {
+                    if self.waiting.iter().all(|earlier| may_overtake(&request, earlier)) && self.watchers.admit(&request) {
                         self.handle.send(WatchCommand::Request(self.id, request));
                     } else {
                         self.waiting.push_back(request);
@@ -217,6 +189,25 @@ impl WatchStream {
         })
     }
 
+    /// Cancels the watchers in `ids` that have lost their permission.
+    fn check_access(&mut self, ids: impl RangeBounds<i64>) -> Result<(), Status> {
+        let reopen = |status: Status| Status::unavailable(format!("quorate: authenticate again ({})", status.message()));
+        for id in self.watchers.check(&self.access, ids).map_err(reopen)? {
+            self.handle.send(WatchCommand::Request(self.id, WatchStreamRequest::Cancel(id)));
+        }
+        Ok(())
+    }
+
+    /// Drops the unsent responses that the client may no longer get.
+    fn drop_withheld(&mut self) {
+        let (withheld, unsent): (Vec<_>, Vec<_>) = self.unsent.by_ref().partition(|response| self.watchers.withholds(response));
+        self.unsent = unsent.into_iter();
+        if !withheld.is_empty() {
+            self.ctx.metrics.watches.sent(count_events(&withheld));
+            self.handle.report_consumed(self.id, withheld.iter().map(WatchResponse::weight).sum());
+        }
+    }
+
     /// Encodes a run of unsent event responses, or one other response. Of a fragmented response, returns the first fragment and
     /// queues the rest.
     fn encode_unsent(&mut self) -> Option<FramedMessages> {
@@ -237,7 +228,7 @@ impl WatchStream {
         };
         self.sending = Some((kind, Instant::now()));
         self.ctx.metrics.watches.sent(events);
-        self.memory.release_if_ended(first);
+        let is_denied = self.watchers.remove_if_ended(first);
 
         self.unreported_weight += responses.iter().map(WatchResponse::weight).sum::<usize>();
         if self.unreported_weight >= self.report_threshold {
@@ -248,6 +239,9 @@ impl WatchStream {
             let limit = message_bytes_max(self.ctx.config.max_request_bytes);
             let fragments = self.fragments.insert(Box::new(fragments(watch_response(self.ctx.header(), first), limit)));
             fragments.next().expect("a response has at least one fragment").framed()
+        } else if is_denied {
+            let cancel_reason = WatchRejection::Auth(AuthError::PermissionDenied).reason().to_owned();
+            pb::WatchResponse { cancel_reason, ..watch_response(self.ctx.header(), first) }.framed()
         } else {
             frame_responses(self.ctx.header(), responses)
         };
@@ -261,8 +255,12 @@ impl WatchStream {
         Some(FramedMessages(bytes))
     }
 
-    /// Polls the stream again later if it waits for memory.
+    /// Polls the stream again after a change of users or roles, and later if it waits for memory.
     fn park<T>(&mut self, cx: &mut Context<'_>, has_waiting_response: bool) -> Poll<T> {
+        if self.access_changes.poll_next_unpin(cx) == Poll::Ready(Some(())) {
+            cx.waker().wake_by_ref();
+        }
+
         if has_waiting_response || !self.waiting.is_empty() {
             self.backoff.get_or_insert_default().schedule(cx);
         } else {
@@ -305,6 +303,16 @@ impl WatchStream {
             if let Err(status) = self.forward_requests(cx) {
                 return self.end(status);
             }
+
+            if self.access.take_change()
+                && let Err(status) = self.check_access(..)
+            {
+                return self.end(status);
+            }
+            if self.watchers.has_denied() {
+                self.drop_withheld();
+            }
+
             if self.unsent.as_slice().first().is_some_and(|response| !self.ctx.budgets.may_stream(response.weight())) {
                 return self.park(cx, true);
             }
@@ -316,7 +324,12 @@ impl WatchStream {
                 Poll::Pending => return self.park(cx, false),
                 Poll::Ready(Some(MessageToWatchStream::Notifications(responses))) => self.unsent = responses.into_iter(),
                 Poll::Ready(Some(MessageToWatchStream::Response(reply))) => {
-                    self.memory.complete(reply.as_ref());
+                    // The permissions may have changed since the member created the watcher.
+                    if let Some(id) = self.watchers.complete(reply.as_ref())
+                        && let Err(status) = self.check_access(id..=id)
+                    {
+                        return self.end(status);
+                    }
                     self.unsent = Vec::from_iter(reply).into_iter();
                 }
                 Poll::Ready(Some(MessageToWatchStream::End(error))) => return self.end(known_error(error)),

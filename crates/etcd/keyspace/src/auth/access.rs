@@ -1,0 +1,71 @@
+//! Decides whether a call that was authorized when it began may continue.
+
+use super::{AuthStore, User};
+use crate::leases::Leases;
+use crate::{KeyspaceError, Query};
+use alloc::collections::BTreeMap;
+use bytes::Bytes;
+
+/// A member's copy of the users and roles, with the age of each password. It is not replicated.
+#[derive(Debug)]
+pub struct AccessRules {
+    store: AuthStore,
+    /// The auth revision at which this member first saw a password. Lacks the passwords that it started with.
+    password_revisions: BTreeMap<Bytes, u64>,
+}
+
+impl AccessRules {
+    /// The rules of a member that starts with `store`.
+    pub fn new(store: &AuthStore) -> AccessRules {
+        AccessRules { store: store.clone(), password_revisions: BTreeMap::new() }
+    }
+
+    /// The rules after any number of changes. It compares the states, because a snapshot skips the entries in between.
+    pub fn updated(&self, store: &AuthStore) -> AccessRules {
+        let password_revision = |(name, user): (&Bytes, &User)| {
+            let is_same = self.store.users.get(name).is_some_and(|previous| previous.password == user.password);
+            let revision = if is_same { *self.password_revisions.get(name)? } else { store.revision };
+            Some((name.clone(), revision))
+        };
+        AccessRules { store: store.clone(), password_revisions: store.users.iter().filter_map(password_revision).collect() }
+    }
+
+    /// Whether the user was deleted or got a new password after authenticating at this auth revision.
+    pub fn is_login_revoked(&self, user: &Bytes, revision: u64) -> bool {
+        if self.store.users.contains_key(user) {
+            self.password_revisions.get(user).is_some_and(|changed| revision < *changed)
+        } else {
+            revision < self.store.revision
+        }
+    }
+
+    /// Checks that the user may run the query now. The keys of leases are not checked.
+    pub fn authorize(&self, user: &Bytes, query: &Query) -> Result<(), KeyspaceError> {
+        self.store.authorize_query(&Leases::default(), user, None, query)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::PasswordHash;
+
+    fn store(revision: u64, users: &[(&'static str, &'static str)]) -> AuthStore {
+        let user = |password: &'static str| User { password: PasswordHash(password.into()), ..User::default() };
+        let users = users.iter().map(|&(name, password)| (name.into(), user(password))).collect();
+        AuthStore { revision, users, ..AuthStore::default() }
+    }
+
+    #[test]
+    fn only_a_deletion_or_a_new_password_revokes_a_login() {
+        let rules = AccessRules::new(&store(5, &[("same", "1"), ("changed", "1"), ("deleted", "1"), ("recreated", "")]))
+            .updated(&store(8, &[("same", "1"), ("changed", "2")]))
+            .updated(&store(9, &[("same", "1"), ("changed", "2"), ("recreated", "")]));
+
+        let revoked =
+            |revision| ["same", "changed", "deleted", "recreated"].map(|user| rules.is_login_revoked(&user.into(), revision));
+        assert_eq!(revoked(4), [false, true, true, true]);
+        assert_eq!(revoked(8), [false, false, true, true]);
+        assert_eq!(revoked(9), [false; 4]);
+    }
+}
