@@ -47,7 +47,7 @@
 //! - Each segment contains the version of the manifest that adds it. So a copy of the objects restores without the stored manifest.
 //! - Each version of the manifest describes a valid archive. So if the object store loses a conditional write, work is only repeated.
 //! - A member extends a timeline only if its own log has the timeline's last entry.
-//! - No wall clock decides which member uploads, or what is deleted.
+//! - No wall clock decides which member uploads, or deletes a restorable state.
 
 #![no_std]
 #![forbid(unsafe_code)]

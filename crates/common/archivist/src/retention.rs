@@ -5,6 +5,8 @@
 //!   longer one for its whole duration. So every write is kept for as long as was configured when it was made.
 //! - An object is removed from the manifest some time before it is deleted, so that running restores can finish. A full archive may
 //!   reject the new manifest; a [`Note`] then records the expiry.
+//! - An archive may reject the note too, and a restart loses the age that the member could not record. So the loss of the oldest
+//!   objects is no damage if they have expired by the wall clock. That clock only decides about objects that restore nothing.
 
 use crate::manifest::Base;
 use crate::{Listing, Manifest, Missing, Moment, Note, SegmentName};
@@ -88,11 +90,7 @@ impl Manifest {
         let mut settings = BTreeMap::new();
         for note in &listing.notes {
             match *note {
-                Note::Expired { base_id } => {
-                    if let Some((timelines, bases)) = self.find_last_base(|base| base.name.id == base_id) {
-                        self.drop_before(timelines, bases);
-                    }
-                }
+                Note::Expired { base_id } => self.expire_before(base_id),
                 Note::Retention { generation, directory, wall_ms, age_ms, retention_ms } if generation == self.generation => {
                     let latest = settings.entry(directory).or_default();
                     *latest = (wall_ms, retention_ms).max(*latest);
@@ -140,6 +138,25 @@ impl Manifest {
 
         legacy.into_iter().for_each(|legacy| legacy.is_expired = true);
         Some(self.drop_before(timelines, bases))
+    }
+
+    /// The id of the oldest base snapshot that is complete in `listing`, if it began by the wall time `horizon_ms`. A member may
+    /// have deleted everything before it without a record.
+    pub(crate) fn unrecorded_expiry(&self, listing: &Listing, horizon_ms: u64) -> Option<u64> {
+        // Earlier segments can still be replayed on a legacy snapshot.
+        if listing.complete_bases().any(|base| base.is_legacy) {
+            return None;
+        }
+
+        let oldest = self.bases().map(|base| base.name).find(|base| listing.parts_of(base).is_some())?;
+        (oldest.moment.time_ms <= horizon_ms).then_some(oldest.id)
+    }
+
+    /// Drops everything before a base snapshot, if this version has it.
+    pub(crate) fn expire_before(&mut self, base_id: u64) {
+        if let Some((timelines, bases)) = self.find_last_base(|base| base.name.id == base_id) {
+            self.drop_before(timelines, bases);
+        }
     }
 
     /// Finds the newest base snapshot that matches. Returns the index of its timeline, and its index in that timeline.

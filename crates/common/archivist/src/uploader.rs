@@ -203,7 +203,7 @@ impl Uploader {
     }
 
     pub fn on_job_result(&mut self, result: JobResult, now: Now) {
-        self.jobs.on_result(result, now.monotonic_ms);
+        self.jobs.on_result(result, now);
         self.jobs.on_manifest(&self.manifest);
         if self.jobs.attachments().base.is_some() {
             self.hurry();

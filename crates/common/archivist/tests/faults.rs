@@ -397,6 +397,40 @@ fn full_archive_resumes_once_objects_expire() {
 }
 
 #[test]
+fn deletions_without_a_record_are_no_damage_after_a_restart() {
+    for (members, retention_ms) in [(1, 5 * MINUTE), (3, 5 * MINUTE), (1, DAY)] {
+        let mut world = World::running(Config { members, ..Config::default() });
+        world.run(6 * MINUTE);
+        world.store.rejects_writes = true;
+        world.run(8 * MINUTE);
+        assert!(!world.store.catalog().unwrap().missing_objects().is_empty());
+
+        world.members().for_each(|node| world.set_retention(node, retention_ms));
+        world.run(INTERVAL);
+        world.converge();
+
+        assert!(!world.events.iter().any(|event| matches!(event, Event::Lost(_))), "{:?}", world.events);
+        assert_eq!(world.store.catalog().unwrap().missing_objects(), []);
+    }
+}
+
+#[test]
+fn loss_of_the_oldest_base_snapshot_within_the_retention_is_damage_after_a_restart() {
+    let mut world = World::running(Config { retention_ms: DAY, ..Config::default() });
+    let catalog = world.store.catalog().unwrap();
+    let oldest: Vec<String> = catalog.parts_of(&catalog.runs()[0].bases[0]).iter().map(ToString::to_string).collect();
+    world.request_base();
+    world.run(MINUTE);
+
+    world.crash_all();
+    world.store.delete(&oldest);
+    world.oracle.accept_loss();
+    world.heal();
+    world.run(2 * MINUTE);
+    assert_eq!(world.failure(0), Some(Failure::Damaged));
+}
+
+#[test]
 fn requested_base_snapshot_is_taken_within_two_intervals() {
     let mut world = World::running(Config { retention_ms: DAY, ..Config::default() });
     let generation = world.request_base();

@@ -3,7 +3,7 @@
 
 use super::{Event, Job, Settings};
 use crate::retention::Legacy;
-use crate::{Catalog, Listing, Manifest, Missing, Note};
+use crate::{Catalog, Listing, Manifest, Missing, Note, Now};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -24,17 +24,32 @@ pub(super) struct Audit {
     deletions: Vec<String>,
     expiry: Option<Note>,
     findings: Option<Findings>,
+    /// The shortest retention of the manifests since the last listing. A restart may have lengthened it after a deletion.
+    retention_ms_min: Option<u64>,
 }
 
 struct Findings {
     /// The manifest from before the listing.
     manifest: Manifest,
     missing: Vec<Missing>,
+    /// See [`Manifest::unrecorded_expiry`].
+    expired_before: Option<u64>,
     is_head_lost: bool,
     legacy: Option<Legacy>,
 }
 
 impl Audit {
+    /// An audit that shares no results with this one.
+    pub(super) fn restarted(&self) -> Audit {
+        Audit { retention_ms_min: self.retention_ms_min, ..Audit::default() }
+    }
+
+    pub(super) fn on_manifest(&mut self, manifest: &Manifest) {
+        if manifest.newest_base().is_some() {
+            self.retention_ms_min = Some(manifest.retention_ms().min(self.retention_ms_min.unwrap_or(u64::MAX)));
+        }
+    }
+
     pub(super) fn is_due(&self, now_ms: u64) -> bool {
         now_ms >= self.due_ms
     }
@@ -65,8 +80,9 @@ impl Audit {
         expiry: Option<Note>,
         listing: Listing,
         settings: &Settings,
-        now_ms: u64,
+        now: Now,
     ) {
+        let now_ms = now.monotonic_ms;
         let pause_min_ms = listing.requests() * settings.interval_ms;
         self.repeat_ms = now_ms + pause_min_ms;
         self.due_ms = now_ms + (manifest.retention_ms() / 4).clamp(pause_min_ms, pause_min_ms * INTERVALS_PER_REQUEST);
@@ -76,12 +92,15 @@ impl Audit {
         self.expiry = expiry;
         self.doomed = garbage.into_iter().collect();
 
+        let retention_ms = self.retention_ms_min.take().unwrap_or(manifest.retention_ms());
+        let expired_before = manifest.unrecorded_expiry(&listing, now.wall_ms.saturating_sub(retention_ms));
         let legacy = Legacy::find(&listing);
         let catalog = Catalog::of_timelines(&manifest, listing);
         self.sample = Some(catalog.iter().flat_map(Catalog::sample_of_latest).collect());
         self.findings = catalog.map(|catalog| Findings {
             missing: catalog.missing_objects().to_vec(),
             is_head_lost: catalog.unrestorable_end().is_some() && manifest.newest_base().is_some(),
+            expired_before,
             legacy,
             manifest,
         });
@@ -92,6 +111,12 @@ impl Audit {
         let Some(findings) = &self.findings else { return };
         if let Some(legacy) = findings.legacy {
             manifest.record_legacy(legacy);
+        }
+
+        if let Some(base_id) = findings.expired_before
+            && !findings.missing.is_empty()
+        {
+            manifest.expire_before(base_id);
         }
 
         // A missing object is no loss if it has expired since the listing.

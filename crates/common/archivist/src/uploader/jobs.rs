@@ -4,7 +4,7 @@ use super::audit::Audit;
 use super::draft::{Attachments, Draft};
 use super::health::update;
 use super::{Failure, Job, JobResult, Settings};
-use crate::{BaseName, Manifest, Note};
+use crate::{BaseName, Manifest, Note, Now};
 use alloc::boxed::Box;
 use alloc::string::String;
 use consensus::Rng;
@@ -114,7 +114,8 @@ impl Jobs {
         Some(job)
     }
 
-    pub(super) fn on_result(&mut self, result: JobResult, now_ms: u64) {
+    pub(super) fn on_result(&mut self, result: JobResult, now: Now) {
+        let now_ms = now.monotonic_ms;
         let (running, started_ms) = self.running.take().expect("a job is running");
         let interval_ms = self.settings.interval_ms;
         match (running, result) {
@@ -131,7 +132,7 @@ impl Jobs {
                 self.hashed = Some((hash.map_or(point, |hash| hash.point), now_ms + pause_ms));
             }
             (Running::List(manifest, expiry), JobResult::Listed(listing)) => {
-                self.audit.on_listed(*manifest, expiry, listing, &self.settings, now_ms);
+                self.audit.on_listed(*manifest, expiry, listing, &self.settings, now);
                 self.has_drafted_findings = false;
                 if !self.audit.has_deletions() {
                     self.audit_retry = Retry::default();
@@ -159,6 +160,8 @@ impl Jobs {
             self.timeline = manifest.timeline_id();
         }
 
+        self.audit.on_manifest(manifest);
+
         let newest = manifest.newest_base().map(|base| base.name);
         self.attachments.base.take_if(|(base, _)| newest.is_some_and(|it| base.id <= it.id || base.position < it.position));
         if !is_base_due(manifest) {
@@ -173,7 +176,8 @@ impl Jobs {
     /// Discards all results, because the timeline has ended or the manifest was replaced.
     pub(super) fn reset(&mut self) {
         let running = self.running.take().map(|(_, started_ms)| (Running::Obsolete, started_ms));
-        *self = Jobs { running, timeline: self.timeline, ..Jobs::new(self.settings, self.process) };
+        *self =
+            Jobs { running, timeline: self.timeline, audit: self.audit.restarted(), ..Jobs::new(self.settings, self.process) };
     }
 
     pub(super) fn attachments(&self) -> Attachments {

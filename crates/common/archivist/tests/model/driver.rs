@@ -78,6 +78,7 @@ impl World {
                     None => Response::NoManifest(self.list()),
                 })
             }
+            Step::Request(Request::PutNote(_), _) if self.store.rejects_writes => step.failure(),
             Step::Request(Request::PutNote(note), _) => {
                 self.store.notes.insert(note.to_string());
                 Step::Respond(Response::Written)
@@ -127,11 +128,15 @@ impl World {
                 let is_readable = |name: &String| self.store.objects.contains_key(name) && !self.store.unreadable.contains(name);
                 if names.iter().all(is_readable) { Step::Finish(JobResult::Checked) } else { step.failure() }
             }
-            Step::Delete(names, note) => {
+            Step::Delete(ref names, note) => {
                 self.trace(format_args!("m{node} deletes {} objects", names.len()));
-                self.store.notes.extend(note.map(|note| note.to_string()));
-                self.store.delete(&names);
-                Step::Finish(JobResult::Deleted)
+                self.store.delete(names);
+                if note.is_some() && self.store.rejects_writes {
+                    step.failure()
+                } else {
+                    self.store.notes.extend(note.map(|note| note.to_string()));
+                    Step::Finish(JobResult::Deleted)
+                }
             }
             Step::Respond(_) | Step::Finish(_) => step,
         };

@@ -141,6 +141,7 @@ impl World {
     pub fn heal(&mut self) {
         self.trace(format_args!("heal"));
         self.store.capacity = None;
+        self.store.rejects_writes = false;
         self.store.unreadable.clear();
         self.clusters[0].has_quorum = true;
         self.clusters[0].write_pause_ms = Some(SECOND);

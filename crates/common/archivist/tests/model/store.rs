@@ -15,6 +15,8 @@ pub struct Store {
     pub objects: BTreeMap<String, Object>,
     /// Writes fail while the store has this number of objects.
     pub capacity: Option<usize>,
+    /// Whether all writes fail, even those of notes. Deletions succeed.
+    pub rejects_writes: bool,
     /// They take no space.
     pub notes: BTreeSet<String>,
     /// Objects in cold storage.
@@ -29,7 +31,7 @@ pub enum Object {
 
 impl Store {
     pub fn is_full(&self) -> bool {
-        self.capacity.is_some_and(|capacity| self.objects.len() >= capacity)
+        self.rejects_writes || self.capacity.is_some_and(|capacity| self.objects.len() >= capacity)
     }
 
     pub fn listing(&self) -> Listing {

@@ -149,7 +149,7 @@ impl World {
         let process = self.processes[index].as_mut().filter(|_| !node.is_paused);
         let is_current =
             cluster.has_quorum && node.lag_ms == 0 && process.as_ref().is_some_and(|it| it.stop_deadline_ms.is_none());
-        if !is_current || node.link != Link::Working || self.store.capacity.is_some() {
+        if !is_current || node.link != Link::Working || self.store.capacity.is_some() || self.store.rejects_writes {
             node.faulty_ms = self.now_ms;
         }
 

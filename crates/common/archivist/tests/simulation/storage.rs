@@ -38,15 +38,18 @@ pub fn copy_archive(world: &mut World) {
 }
 
 /// The members restart while they delete from the full archive, perhaps with a shorter retention that an operator applies.
+/// Every other archive rejects even notes. Only a correct clock then shows that the deleted objects have expired.
 pub fn fill(world: &mut World) {
     world.clusters[0].write_pause_ms = Some(SECOND);
     let events = world.events.len();
     let was_intact = !world.oracle.is_tampered && world.store.catalog().unwrap().missing_objects().is_empty();
     world.store.capacity = Some(world.store.objects.len());
+    world.store.rejects_writes = world.store.objects.len().is_multiple_of(2) && world.config.clock_error_ms == 0;
     run_up_to(world, 5 * MINUTE);
 
     let is_complete = world.store.catalog().unwrap().missing_objects().is_empty();
-    assert!(is_complete || !was_intact || world.oracle.is_tampered, "deletions are not recorded");
+    let must_record = was_intact && !world.store.rejects_writes;
+    assert!(is_complete || !must_record || world.oracle.is_tampered, "deletions are not recorded");
 
     let is_shortened = world.rng.one_in(1, 2);
     for node in world.members() {
